@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/loopback"
 )
 
 // TestSilentConnectionsKeepNobodyOut: silent connections make room for a member at once.
@@ -84,14 +85,16 @@ func TestNothingIsAcceptedAfterClose(t *testing.T) {
 // it would have to wait for a minute here.
 func TestAddressesTakeTurns(t *testing.T) {
 	t.Parallel()
+	const otherHost = "127.0.0.9"
+	loopback.Require(t, otherHost)
 	cfg := testConfig(2)
 	cfg.HandshakesMax, cfg.HandshakeTimeout = 3, time.Minute
 	b := start(t, cfg, newSink())
-	elsewhere := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 9)}}
+	elsewhere := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(otherHost)}}
 	for range 900 {
 		c, err := elsewhere.DialContext(t.Context(), "tcp", b.Addr())
 		if err != nil {
-			t.Skip("this system has one loopback address: ", err)
+			t.Skip("this system does not allow 900 connections: ", err)
 		}
 		t.Cleanup(func() { _ = c.Close() })
 	}

@@ -82,19 +82,27 @@ func TestListenOnAllAddressesOfAName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := startAs(t, cfg, func(tr *TCP) {
+	startAs(t, cfg, func(tr *TCP) {
 		if !slices.EqualFunc(tr.listen, want, func(a, b *net.TCPAddr) bool { return a.IP.Equal(b.IP) }) {
 			t.Errorf("it wants to listen on %v, want %v", tr.listen, want)
 		}
-		tr.listen = []*net.TCPAddr{{IP: net.IPv4(127, 0, 0, 1)}, {IP: net.IPv4(127, 0, 0, 2)}} // not every machine has IPv6
 	})
-	_, port, err := net.SplitHostPort(tr.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, host := range []string{"127.0.0.1", "127.0.0.2"} {
-		if _, status := rawPeer(t, net.JoinHostPort(host, port), helloFrom(2, 1, codec.LaneControl)); status != codec.HandshakeAccepted {
-			t.Errorf("%s answers %v", host, status)
-		}
+	for _, second := range []string{"127.0.0.2", "::1"} { // most machines have at least one of them
+		t.Run(second, func(t *testing.T) {
+			loopback.Require(t, second)
+			tr := startAs(t, cfg, func(tr *TCP) {
+				tr.listen = []*net.TCPAddr{{IP: net.IPv4(127, 0, 0, 1)}, {IP: net.ParseIP(second)}}
+			})
+			_, port, err := net.SplitHostPort(tr.Addr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, host := range []string{"127.0.0.1", second} {
+				_, status := rawPeer(t, net.JoinHostPort(host, port), helloFrom(2, 1, codec.LaneControl))
+				if status != codec.HandshakeAccepted {
+					t.Errorf("%s answers %v", host, status)
+				}
+			}
+		})
 	}
 }

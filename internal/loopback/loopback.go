@@ -3,8 +3,8 @@ package loopback
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
-	"runtime"
 	"sync"
 )
 
@@ -14,6 +14,7 @@ var errNoPorts = errors.New("no free ports on loopback")
 type test interface {
 	Helper()
 	Fatal(args ...any)
+	Skipf(format string, args ...any)
 }
 
 // mu guards what this process was given, since tests run in parallel.
@@ -22,17 +23,18 @@ var (
 	last = blocksFrom // port of the newest address
 )
 
-// Free returns an address with a free port, on Linux one that only this process uses. It never returns the same one twice, and no
-// port that the system gives to outgoing connections, since nodes make these from the address where they listen.
+// Free returns an address with a free port. Where the machine has many loopback addresses, as Linux
+// normally does, only this process uses the host. Free never returns the same address twice, nor a
+// port that the system gives to outgoing connections, since nodes dial from the host they listen on.
 func Free() (string, error) {
 	mu.Lock()
 	defer mu.Unlock()
-	if runtime.GOOS != "linux" { // there is one loopback address
+	pid := os.Getpid()
+	host := fmt.Sprintf("127.%d.%d.%d", 64+pid>>16%128, pid>>8%256, pid%256)
+	if !exists(host) {
 		port, err := ports(1)
 		return address("127.0.0.1", port), err
 	}
-	pid := os.Getpid()
-	host := fmt.Sprintf("127.%d.%d.%d", 64+pid>>16%128, pid>>8%256, pid%256)
 	for last++; last < blocksEnd; last++ {
 		if free(host, last) { // a child of an earlier process with this ID may still run
 			return address(host, last), nil
@@ -59,4 +61,20 @@ func Addresses(t test, n int) []string {
 		all = append(all, Address(t))
 	}
 	return all
+}
+
+// Require skips the test unless this machine has the loopback address host. Only 127.0.0.1 exists
+// everywhere: macOS has no other IPv4 address, and many containers have no IPv6.
+func Require(t test, host string) {
+	t.Helper()
+	if !exists(host) {
+		t.Skipf("this machine does not have the loopback address %s", host)
+	}
+}
+
+// exists reports whether host is an address of this machine. It binds a UDP socket, which takes no
+// TCP port away from another test.
+func exists(host string) bool {
+	c, err := net.ListenPacket("udp", address(host, 0))
+	return err == nil && c.Close() == nil
 }

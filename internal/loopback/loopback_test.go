@@ -2,6 +2,7 @@ package loopback
 
 import (
 	"net"
+	"net/netip"
 	"testing"
 )
 
@@ -21,17 +22,8 @@ func TestFreeNeverRepeats(t *testing.T) {
 }
 
 func TestFreeAvoidsTakenPorts(t *testing.T) {
-	here, err := Free()
-	if err != nil {
-		t.Fatal(err)
-	}
-	host, _, err := net.SplitHostPort(here)
-	if err != nil {
-		t.Fatal(err)
-	}
-	mu.Lock()
-	next := address(host, last+1)
-	mu.Unlock()
+	here := netip.MustParseAddrPort(Address(t))
+	next := netip.AddrPortFrom(here.Addr(), here.Port()+1).String()
 	l, err := net.Listen("tcp", next)
 	if err != nil {
 		t.Skip(err) // another process has it, which is as good
@@ -39,5 +31,25 @@ func TestFreeAvoidsTakenPorts(t *testing.T) {
 	defer l.Close()
 	if got := Address(t); got == next {
 		t.Errorf("%s is taken", got)
+	}
+}
+
+// skipRecorder records a skip instead of ending the test.
+type skipRecorder struct {
+	*testing.T
+	skipped bool
+}
+
+func (r *skipRecorder) Skipf(string, ...any) { r.skipped = true }
+
+// TestRequire checks that Require skips exactly where a TCP listener fails.
+func TestRequire(t *testing.T) {
+	for _, host := range []string{"127.0.0.1", "127.0.0.2", "::1"} {
+		r := &skipRecorder{T: t}
+		Require(r, host)
+		listens := free(host, 0)
+		if r.skipped == listens {
+			t.Errorf("%s: skipped is %v, and listening succeeds is %v", host, r.skipped, listens)
+		}
 	}
 }

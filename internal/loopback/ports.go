@@ -1,8 +1,8 @@
 package loopback
 
 import (
-	"fmt"
 	"net"
+	"strconv"
 )
 
 // Blocks of ports lie below those that systems give to outgoing connections.
@@ -70,4 +70,4 @@ func free(host string, port int) bool {
 	return err == nil && l.Close() == nil
 }
 
-func address(host string, port int) string { return fmt.Sprintf("%s:%d", host, port) }
+func address(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
