@@ -112,6 +112,7 @@ type Host struct {
 	lock     io.Closer         // of that folder; nil if it is in the log's
 	turns    *snapshots.Limits // to write, restore, send and receive snapshots
 	log      pipeline.Log
+	storage  storage
 	network  *host.Network
 	registry *peers.Registry
 	finder   *search.Finder // nil without [Config].Join
@@ -184,7 +185,11 @@ func openHost(hc HostConfig) (*Host, error) {
 	h.time = clock.New(c.Clock)
 	timers := host.NewTimers(func() time.Duration { return time.Duration(h.time.Now()) }, full.HeartbeatInterval/8)
 	h.workers = host.NewWorkers(cmp.Or(hc.Workers, runtime.GOMAXPROCS(0)), transport, timers)
-	if err = h.shareSnapshots(&full, hc.LogBytesMax); err == nil {
+	h.storage, err = full.readStorage()
+	if err == nil {
+		err = h.shareSnapshots(&full, hc.LogBytesMax)
+	}
+	if err == nil {
 		err = h.finishRemovals()
 	}
 	h.finder = full.newFinder(transport, func() bool { return slices.ContainsFunc(h.open(), (*Raft).lacksLeader) })

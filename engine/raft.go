@@ -33,6 +33,7 @@ type Raft struct {
 	cfg       Config
 	group     codec.GroupID
 	log       pipeline.Log
+	storage   storage // that of the host on a [Host]
 	transport pipeline.Transport
 	registry  *peers.Registry
 	joiner    *search.Joiner // nil without [Config].Join, and for a node that belonged to a cluster when it was opened
@@ -114,7 +115,7 @@ func open(cfg Config, sm StateMachine, on *hosted) (*Raft, error) {
 	} else {
 		r.group, r.log, r.transport, r.registry = on.group, host.NewLog(on.host.log), on.host.network.Group(on.group), on.host.registry
 		r.events.group, r.events.host = on.group, &on.host.events
-		r.parts = on.host.limits.Group()
+		r.parts, r.storage = on.host.limits.Group(), on.host.storage
 	}
 	if err != nil {
 		return nil, err
@@ -138,6 +139,10 @@ func (r *Raft) openOwn() (err error) {
 	if others := otherGroups(r.log); len(others) > 0 {
 		return errors.Join(fault.Config("Dir", cfg.Dir, fmt.Sprintf("a directory with one group, or OpenHost: this one has groups %v too", others)),
 			r.transport.Close(), r.log.Close())
+	}
+	r.storage, err = cfg.readStorage()
+	if err != nil {
+		return errors.Join(err, r.transport.Close(), r.log.Close())
 	}
 	r.registry = newRegistry(cfg.NodeID, r.log, r.transport)
 	return nil

@@ -1,0 +1,130 @@
+package repair
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+const filePerm, folderPerm = 0o600, 0o700
+
+// withoutLinks returns a file system that follows no symbolic link below dir. A link is never the
+// node's own, whatever its name.
+func withoutLinks(fsys vfs.FS, dir string) vfs.FS {
+	if _, follows := fsys.(vfs.OS); follows {
+		return vfs.NewOwned(dir, nil)
+	}
+	return fsys
+}
+
+// notOurs reports whether an error says that a name is absent, or is a link or another user's.
+func notOurs(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR)
+}
+
+// filesIn returns the names of the regular files in dir that match. A missing dir has none.
+func filesIn(fsys vfs.FS, dir string, match func(name string) bool) ([]string, error) {
+	return namesIn(fsys, dir, match, false)
+}
+
+// foldersIn does the same for folders.
+func foldersIn(fsys vfs.FS, dir string, match func(name string) bool) ([]string, error) {
+	return namesIn(fsys, dir, match, true)
+}
+
+func namesIn(fsys vfs.FS, dir string, match func(string) bool, folders bool) (found []string, err error) {
+	names, err := fsys.ReadDir(dir)
+	if notOurs(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if !match(name) {
+			continue
+		}
+		info, err := fsys.Stat(filepath.Join(dir, name))
+		if err != nil && !notOurs(err) {
+			return nil, err
+		}
+		if err == nil && info.Dir == folders {
+			found = append(found, name)
+		}
+	}
+	return found, nil
+}
+
+// snapshotsIn returns the files of all groups in a directory for snapshots, relative to it. A folder
+// counts as a group's only if it has a snapshot. The snapshots of a group come after its other files,
+// so the rest is still recognized if the caller is interrupted.
+func snapshotsIn(fsys vfs.FS, dir string) (found []string, err error) {
+	groups, err := foldersIn(fsys, dir, datadir.IsGroupFolder)
+	if err != nil {
+		return nil, err
+	}
+	for _, group := range groups {
+		names, err := filesIn(fsys, filepath.Join(dir, group), datadir.IsSnapshotFile)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(names, datadir.IsSnapshot) {
+			continue
+		}
+		past := group + datadir.PastSuffix
+		info, err := fsys.Stat(filepath.Join(dir, past))
+		if err == nil && !info.Dir {
+			found = append(found, past)
+		}
+		found = append(found, below(group, lastly(names, datadir.IsSnapshot))...)
+	}
+	return found, nil
+}
+
+// below returns the names with a directory in front.
+func below(dir string, names []string) []string {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = filepath.Join(dir, name)
+	}
+	return paths
+}
+
+// lastly returns the names with those that match at the end.
+func lastly(names []string, match func(string) bool) []string {
+	var first, last []string
+	for _, name := range names {
+		if match(name) {
+			last = append(last, name)
+		} else {
+			first = append(first, name)
+		}
+	}
+	return append(first, last...)
+}
+
+// remove deletes a file that may be gone already.
+func remove(fsys vfs.FS, name string) error {
+	err := fsys.Remove(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// removeIfEmpty deletes a folder unless it holds something.
+func removeIfEmpty(fsys vfs.FS, dir string) error {
+	names, err := fsys.ReadDir(dir)
+	if err == nil && len(names) == 0 {
+		err = fsys.Remove(dir)
+	}
+	if notOurs(err) || errors.Is(err, fs.ErrExist) { // ReadDir does not show lost+found
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,66 @@
+package datadir
+
+import "regexp"
+
+// Names in a data directory. A separate directory for snapshots has a Lock, too.
+const (
+	Lock           = "LOCK"
+	Identity       = "IDENTITY"
+	LogFolder      = "wal"
+	SnapshotFolder = "snapshot"
+
+	// UnfinishedIdentity is the name of the identity until an import or a recovery is complete.
+	UnfinishedIdentity = "IDENTITY.unfinished"
+)
+
+const (
+	number   = `\d{20}`
+	group    = `[1-9]\d{0,18}`
+	torn     = number + `\.\d+-\d+\.broken`
+	logID    = number + `-` + number + `-` + number
+	snapshot = logID + `-[0-9a-f]{16}\.snapshot`
+	transfer = logID + `-` + number + `-[0-9a-f]{64}\.part`
+)
+
+var (
+	nodeFile     = whole(`(IDENTITY|RECLAIMED|JOIN(-` + group + `)?)(\.TEMP)?|DURABLE`)
+	segment      = whole(number)
+	tornWrite    = whole(torn)
+	logTemp      = whole(`(` + number + `|` + torn + `|spare-\d+|reserve|opening)\.TEMP`)
+	groupFolder  = whole(group)
+	snapshotFile = whole(snapshot + `(\.\d+\.broken)?|` + transfer)
+	snapshotTemp = whole(`(` + number + `|own|restore)\.TEMP`)
+)
+
+func whole(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(` + pattern + `)$`) }
+
+// IsNodeFile reports whether a file at the top of a data directory belongs to the node's log or to
+// its place in the cluster.
+func IsNodeFile(name string) bool { return nodeFile.MatchString(name) }
+
+// IsSegment reports whether a file in the [LogFolder] is a segment of the log.
+func IsSegment(name string) bool { return segment.MatchString(name) }
+
+// IsLogTemp reports whether a file in the [LogFolder] is unfinished, spare or reserved space. The
+// log deletes such files when it is opened.
+func IsLogTemp(name string) bool { return logTemp.MatchString(name) }
+
+// IsLogFile reports whether the log has written a file in the [LogFolder].
+func IsLogFile(name string) bool {
+	return IsSegment(name) || IsLogTemp(name) || tornWrite.MatchString(name)
+}
+
+// IsGroupFolder reports whether a folder among the snapshots is named like that of a group. The name
+// alone proves nothing, since a date such as 20250131 is a valid group.
+func IsGroupFolder(name string) bool { return groupFolder.MatchString(name) }
+
+// IsSnapshot reports whether a file in a group's folder is a snapshot: complete, damaged, or
+// received in part.
+func IsSnapshot(name string) bool { return snapshotFile.MatchString(name) }
+
+// IsSnapshotFile reports whether the node has written a file in a group's folder.
+func IsSnapshotFile(name string) bool { return IsSnapshot(name) || snapshotTemp.MatchString(name) }
+
+// PastSuffix follows the name of a group's folder in the name of the file, beside that folder, that
+// holds the log digests of its snapshots.
+const PastSuffix = ".past"
