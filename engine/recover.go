@@ -201,7 +201,8 @@ func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 // # After a crash
 //
 // The last step, the renaming of one file, makes the directory that of a node. If Recover did not return nil, [Open] rejects
-// the directory, or treats it as empty. Remove it and the SnapshotDir of cfg, and start again. Recover needs as much disk space
+// the directory, or treats it as empty. Remove it and the SnapshotDir of cfg, and start again, unless the error wraps [fs.ErrExist]
+// or [vfs.ErrLocked]: the files then belong to another call or node. Recover needs as much disk space
 // as the old log and snapshot. An [OnDisk] state machine keeps its own state, and is opened with it.
 //
 // Errors: a [ConfigError]; an [ArgumentError] if a new directory is inside of an old one, or around it; one that wraps

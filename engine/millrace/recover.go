@@ -2,14 +2,10 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,135 +13,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/offline"
-	"github.com/millrace/millrace/wal/vfs"
 )
-
-// newNode has the flags that describe the node to make.
-type newNode struct {
-	cfg    engine.Config
-	asJSON bool
-}
-
-func (n *newNode) addFlags(c *cobra.Command, snapshotDir, id, cluster string) {
-	c.Flags().StringVar(&n.cfg.ClusterID, "cluster", "", cluster)
-	c.Flags().Var(positive[engine.NodeID]{&n.cfg.NodeID, "the ID of a node"}, "id", id)
-	addSnapshotDir(c, &n.cfg.SnapshotDir, snapshotDir, "`directory` for the new node's snapshots, if the program sets Config.SnapshotDir")
-	addJSON(c, &n.asJSON)
-}
-
-// ready is the result of a command that made a node. Its JSON form is part of the interface of this program.
-type ready struct {
-	Directory string        `json:"directory"`
-	Cluster   string        `json:"cluster"`
-	Node      engine.NodeID `json:"node"`
-	Last      engine.Index  `json:"last,omitempty"`     // of the old log that the new cluster has
-	LeftOut   engine.Index  `json:"left_out,omitempty"` // number of entries after it
-
-	Groups []engine.GroupID `json:"groups,omitempty"` // of a host with several, which have different last entries
-}
-
-func (n *newNode) print(w io.Writer, r ready) error {
-	r.Directory, r.Cluster, r.Node = n.cfg.Dir, n.cfg.ClusterID, n.cfg.NodeID
-	if n.asJSON {
-		return printJSON(w, &r)
-	}
-	fmt.Fprintf(w, "node %d of cluster %s is ready in %s", r.Node, oneLine(r.Cluster), oneLine(r.Directory))
-	if r.Last > 0 {
-		fmt.Fprintf(w, ", with all data up to entry %d", r.Last)
-	}
-	if len(r.Groups) > 0 {
-		fmt.Fprintf(w, ", with the groups %d", r.Groups)
-	}
-	if r.LeftOut > 0 {
-		fmt.Fprintf(w, "; %d later ones are left out", r.LeftOut)
-	}
-	_, err := fmt.Fprintln(w)
-	return err
-}
-
-// directories returns where the new node's files will be.
-func (n *newNode) directories() []string { return []string{n.cfg.Dir, n.cfg.SnapshotDir} }
-
-// clear deletes what an interrupted recover or import has left in the directories for the new node, so that the command can be repeated. No
-// node can use that: the last step, which renames one file, was not done.
-func (n *newNode) clear() error {
-	for _, dir := range n.directories() {
-		if dir == "" || !isUnfinished(dir) {
-			continue
-		}
-		if lock := filepath.Join(dir, lockFile); exists(lock) {
-			held, err := vfs.OS{}.Lock(lock, 0o600)
-			if err != nil {
-				return fmt.Errorf("another command writes %s at the moment, or it can't be locked: %w", oneLine(dir), err)
-			}
-			defer held.Close() // nothing was written
-		}
-		names, err := vfs.OS{}.ReadDir(dir)
-		if err != nil {
-			return err
-		}
-		for _, name := range names {
-			if name == lockFile { // which another command may be waiting for
-				continue
-			}
-			if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// beginnings are the files that recover and import write before there is an unfinished identity, or without one.
-var beginnings = regexp.MustCompile(`^(LOCK|IDENTITY\.TEMP|(snapshot/)?\d+/\d+\.TEMP)$`)
-
-// isUnfinished reports whether a directory has nothing but a part of what recover or import writes.
-func isUnfinished(dir string) bool {
-	if exists(filepath.Join(dir, identityFile)) {
-		return false
-	}
-	if exists(filepath.Join(dir, unfinishedFile)) {
-		return true
-	}
-	files := 0
-	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if d != nil && d.IsDir() && d.Name() == "lost+found" { // of an ext4 volume
-			return fs.SkipDir
-		}
-		if err != nil || d.IsDir() {
-			return err
-		}
-		if path, err = filepath.Rel(dir, path); err == nil && !beginnings.MatchString(filepath.ToSlash(path)) {
-			err = fs.ErrExist
-		}
-		files++
-		return err
-	}) == nil && files > 0
-}
-
-// checkEmpty returns an error if there is something in the directory for the new node.
-func (n *newNode) checkEmpty() error {
-	names, err := vfs.OS{}.ReadDir(n.cfg.Dir)
-	names = slices.DeleteFunc(names, func(name string) bool { return name == lockFile })
-	switch {
-	case len(names) > 0:
-		return usagef("%s has %d files, such as %s, want an empty directory, or one that doesn't exist", oneLine(n.cfg.Dir), len(names), oneLine(names[0]))
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	}
-	return err
-}
-
-// failed deletes what is left after an error of the engine, or adds what cannot be deleted. The directory was empty before.
-func (n *newNode) failed(err error) error {
-	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("another command or a node uses %s: %w", oneLine(n.cfg.Dir), err)
-	}
-	if n.clear() != nil || n.checkEmpty() != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w\nDelete the incomplete directory %s before you try again", err, oneLine(n.cfg.Dir))
-	}
-	return err
-}
 
 // recovery is one call of the command.
 type recovery struct {

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+// newNode has the flags that describe the node to make.
+type newNode struct {
+	cfg    engine.Config
+	asJSON bool
+}
+
+func (n *newNode) addFlags(c *cobra.Command, snapshotDir, id, cluster string) {
+	c.Flags().StringVar(&n.cfg.ClusterID, "cluster", "", cluster)
+	c.Flags().Var(positive[engine.NodeID]{&n.cfg.NodeID, "the ID of a node"}, "id", id)
+	addSnapshotDir(c, &n.cfg.SnapshotDir, snapshotDir, "`directory` for the new node's snapshots, if the program sets Config.SnapshotDir")
+	addJSON(c, &n.asJSON)
+}
+
+// ready is the result of a command that made a node. Its JSON form is part of the interface of this program.
+type ready struct {
+	Directory string        `json:"directory"`
+	Cluster   string        `json:"cluster"`
+	Node      engine.NodeID `json:"node"`
+	Last      engine.Index  `json:"last,omitempty"`     // of the old log that the new cluster has
+	LeftOut   engine.Index  `json:"left_out,omitempty"` // number of entries after it
+
+	Groups []engine.GroupID `json:"groups,omitempty"` // of a host with several, which have different last entries
+}
+
+func (n *newNode) print(w io.Writer, r ready) error {
+	r.Directory, r.Cluster, r.Node = n.cfg.Dir, n.cfg.ClusterID, n.cfg.NodeID
+	if n.asJSON {
+		return printJSON(w, &r)
+	}
+	fmt.Fprintf(w, "node %d of cluster %s is ready in %s", r.Node, oneLine(r.Cluster), oneLine(r.Directory))
+	if r.Last > 0 {
+		fmt.Fprintf(w, ", with all data up to entry %d", r.Last)
+	}
+	if len(r.Groups) > 0 {
+		fmt.Fprintf(w, ", with the groups %d", r.Groups)
+	}
+	if r.LeftOut > 0 {
+		fmt.Fprintf(w, "; %d later ones are left out", r.LeftOut)
+	}
+	_, err := fmt.Fprintln(w)
+	return err
+}
+
+// directories returns where the new node's files will be.
+func (n *newNode) directories() []string { return []string{n.cfg.Dir, n.cfg.SnapshotDir} }
+
+// clear deletes what an interrupted recover or import has left in the directories for the new node, so that the command can be repeated. No
+// node can use that: the last step, which renames one file, was not done.
+func (n *newNode) clear() error {
+	for _, dir := range n.directories() {
+		if dir == "" || !isUnfinished(dir) {
+			continue
+		}
+		if err := clearUnfinished(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// clearUnfinished empties a directory if it is unfinished while this command holds its lock. Without
+// the lock, another command may finish it at any moment.
+func clearUnfinished(dir string) error {
+	lock, err := vfs.OS{}.Lock(filepath.Join(dir, lockFile), 0o600)
+	if errors.Is(err, vfs.ErrLocked) {
+		return fmt.Errorf("another command or a node uses %s: %w", oneLine(dir), err)
+	}
+	if err != nil {
+		return err
+	}
+	defer lock.Close() // nothing was written to it
+	if !isUnfinished(dir) {
+		return nil
+	}
+	names, err := vfs.OS{}.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		// Another command may be waiting for the lock. The unfinished identity proves that the rest may
+		// be deleted, so it goes last.
+		if name == lockFile || name == unfinishedFile {
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(filepath.Join(dir, unfinishedFile))
+}
+
+// beginnings are the files that recover and import write before there is an unfinished identity, or without one.
+var beginnings = regexp.MustCompile(`^(LOCK|IDENTITY\.TEMP|(snapshot/)?\d+/\d+\.TEMP)$`)
+
+// isUnfinished reports whether a directory has nothing but a part of what recover or import writes.
+func isUnfinished(dir string) bool {
+	if exists(filepath.Join(dir, identityFile)) {
+		return false
+	}
+	if exists(filepath.Join(dir, unfinishedFile)) {
+		return true
+	}
+	files := 0
+	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if d != nil && d.IsDir() && d.Name() == "lost+found" { // of an ext4 volume
+			return fs.SkipDir
+		}
+		if err != nil || d.IsDir() {
+			return err
+		}
+		if path, err = filepath.Rel(dir, path); err == nil && !beginnings.MatchString(filepath.ToSlash(path)) {
+			err = fs.ErrExist
+		}
+		files++
+		return err
+	}) == nil && files > 0
+}
+
+// checkEmpty returns an error if there is something in the directory for the new node.
+func (n *newNode) checkEmpty() error {
+	names, err := vfs.OS{}.ReadDir(n.cfg.Dir)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == lockFile })
+	switch {
+	case len(names) > 0:
+		return usagef("%s has %d files, such as %s, want an empty directory, or one that doesn't exist", oneLine(n.cfg.Dir), len(names), oneLine(names[0]))
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	}
+	return err
+}
+
+// failed deletes the unfinished files that an error of the engine has left, and returns the error to
+// print. The directory was empty at first, but another command may have taken it since, so failed
+// never advises the operator to delete it: repeating the command removes only unfinished files.
+func (n *newNode) failed(err error) error {
+	switch {
+	case errors.Is(err, vfs.ErrLocked):
+		return fmt.Errorf("another command or a node uses %s: %w", oneLine(n.cfg.Dir), err)
+	case errors.Is(err, fs.ErrExist): // this command wrote nothing
+		return err
+	}
+	clearErr := n.clear()
+	if clearErr == nil || errors.Is(clearErr, vfs.ErrLocked) {
+		return err
+	}
+	return fmt.Errorf("%w\nUnfinished files remain until you repeat the command: %w", err, clearErr)
+}
