@@ -158,6 +158,7 @@ type eventHub struct {
 	group  GroupID
 	host   *eventHub                   // of the group's host, which gets the events too; nil for none
 	counts [eventKindEnd]atomic.Uint64 // events of each kind
+	latest [eventKindEnd]atomic.Int64  // Unix time in nanoseconds of the latest event of each kind; 0 for none
 }
 
 func (h *eventHub) subscribe(queueMax int, kinds []EventKind) (*event.Stream[GroupEvent], error) {
@@ -174,7 +175,9 @@ func (h *eventHub) subscribe(queueMax int, kinds []EventKind) (*event.Stream[Gro
 
 // emit passes an event to all streams that want it, those of the host included. Any goroutine of the node may call it.
 func (h *eventHub) emit(e Event) {
+	now := time.Now().UnixNano()
 	for to := h; to != nil; to = to.host {
+		to.latest[e.Kind()].Store(now)
 		to.counts[e.Kind()].Add(1)
 		to.Emit(GroupEvent{h.group, e})
 	}
