@@ -17,20 +17,34 @@ import (
 // where the node keeps its snapshots. Errors are [codec.ErrCorrupt] for an export without a state, and those of the
 // store.
 func Import(cfg snapshot.Config, from *snapshot.Reader, m codec.Membership) error {
+	return importState(cfg, from, m, true)
+}
+
+// ImportWithoutTime is [Import] for a cluster whose first leader sets the time anew.
+func ImportWithoutTime(cfg snapshot.Config, from *snapshot.Reader, m codec.Membership) error {
+	return importState(cfg, from, m, false)
+}
+
+func importState(cfg snapshot.Config, from *snapshot.Reader, m codec.Membership, keepTime bool) error {
 	if from.Info().Stateless {
 		return fmt.Errorf("the export holds no state: %w", codec.ErrCorrupt)
+	}
+	sessions, err := pipeline.OnlyTime(from.Sessions())
+	if err != nil {
+		return err
+	}
+	hash := from.Info().Hash
+	state := binary.LittleEndian.Uint64(hash[:])
+	if !keepTime && sessions != nil {
+		sessions, state = nil, ^state // the time is part of the state, and equal log IDs mean equal states
 	}
 	store, err := snapshot.Open(cfg)
 	if err != nil {
 		return err
 	}
-	hash := from.Info().Hash
-	id := peers.ImportLogID(&m, binary.LittleEndian.Uint64(hash[:]))
-	meta := snapshot.Meta{Base: codec.LogBase{ID: id, Membership: codec.MembershipRecord{ID: id, Membership: m}}}
-	var w *snapshot.Writer
-	if meta.Sessions, err = pipeline.OnlyTime(from.Sessions()); err == nil {
-		w, err = store.Create(meta)
-	}
+	id := peers.ImportLogID(&m, state)
+	base := codec.LogBase{ID: id, Membership: codec.MembershipRecord{ID: id, Membership: m}}
+	w, err := store.Create(snapshot.Meta{Base: base, Sessions: sessions})
 	if err == nil {
 		if _, err = io.Copy(w, from); err == nil {
 			_, err = w.Commit()
