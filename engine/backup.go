@@ -200,7 +200,8 @@ func OpenExport(dir string) (*Exported, error) { return snapshot.OpenExport(vfs.
 //
 // Errors: a [ConfigError]; an [ArgumentError] if a new directory is inside of the export, or around it; one that wraps
 // [ErrMembership]; those of [OpenExport]; one that wraps [fs.ErrExist] if the data directory or [Config].SnapshotDir is not empty;
-// one of the disk. Remove the data directory before trying again.
+// [vfs.ErrLocked] if another call or a node uses it; one of the disk. After an error of the disk, remove the data
+// directory before trying again. After [fs.ErrExist] or [vfs.ErrLocked], leave it: this call did not write its files.
 func Import(cfg Config, dir string, m Membership) error {
 	cfg, err := cfg.withDefaults()
 	if err != nil {

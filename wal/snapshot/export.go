@@ -80,7 +80,12 @@ func (s *Store) export(info Info, to vfs.FS, dir string) error {
 		return err
 	}
 	name := filepath.Join(dir, exportName)
-	if err := r.copyTo(to, name); err != nil {
+	// Creating the file claims the directory. If that fails, the file may belong to another export.
+	file, err := to.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, filePerm)
+	if err != nil {
+		return err
+	}
+	if err := r.copyTo(file); err != nil {
 		if removeErr := to.Remove(name); !errors.Is(removeErr, fs.ErrNotExist) {
 			err = errors.Join(err, removeErr)
 		}
@@ -97,14 +102,10 @@ func (s *Store) export(info Info, to vfs.FS, dir string) error {
 	return nil
 }
 
-// copyTo verifies the file and copies it.
-func (r *Reader) copyTo(to vfs.FS, name string) error {
-	f, err := to.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, filePerm)
-	if err != nil {
-		return err
-	}
+// copyTo verifies the snapshot, copies it to f, and closes f.
+func (r *Reader) copyTo(f vfs.File) error {
 	unsynced := 0
-	err = r.verified(func(b []byte, at int64) error {
+	err := r.verified(func(b []byte, at int64) error {
 		_, err := f.WriteAt(b, at)
 		if unsynced += len(b); err == nil && unsynced >= syncBytes {
 			unsynced, err = 0, f.Sync()

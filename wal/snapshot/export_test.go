@@ -89,6 +89,35 @@ func TestExportRefused(t *testing.T) {
 	}
 }
 
+// overtaken is a file system on which something happens right after a directory was listed.
+type overtaken struct {
+	vfs.FS
+	afterListing func()
+}
+
+func (o overtaken) ReadDir(name string) ([]string, error) {
+	defer o.afterListing()
+	return o.FS.ReadDir(name)
+}
+
+// TestTwoExportsIntoOneDirectory: both find the directory empty, and the loser spares the winner's files.
+func TestTwoExportsIntoOneDirectory(t *testing.T) {
+	t.Parallel()
+	mem, s, info, _ := exported(t)
+	const dir = "backup/tuesday"
+	loser := overtaken{mem, func() {
+		if err := s.Export(info, mem, dir); err != nil {
+			t.Errorf("the winner: %v", err)
+		}
+	}}
+	if err := s.Export(info, loser, dir); !errors.Is(err, fs.ErrExist) {
+		t.Errorf("the loser: %v, want fs.ErrExist", err)
+	}
+	if r, err := OpenExport(mem, dir); err != nil || r.Close() != nil {
+		t.Errorf("the winner's export afterwards: %v", err)
+	}
+}
+
 // TestExportCut makes each operation fail, and cuts the power. An export is complete or does not exist.
 func TestExportCut(t *testing.T) {
 	t.Parallel()
