@@ -134,6 +134,8 @@ var goFiles = map[string]string{
 	"engine/raft.go":                                    "the group's loop, ended by Close",
 	"engine/snapshot.go":                                "writes, verifies and removes snapshots, and waits for their senders, awaited by Close",
 	"engine/shipment/run.go":                            "reads a snapshot for one peer, or writes what a leader sends, ended by Stop or Close",
+	"examples/kv/client.go":                             "sends a request to each node that is asked, awaited",
+	"examples/kv/released.go":                           "asks all nodes at once, awaited",
 	"examples/kv/main.go":                               "answers HTTP requests, ended with the node",
 	"examples/redis/client.go":                          "asks several groups at once, awaited",
 	"examples/redis/node.go":                            "forms the groups, awaited, and serves clients, awaited by run",

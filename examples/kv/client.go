@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -56,7 +57,18 @@ type client struct {
 	nodes   []string
 	timeout time.Duration // after which it gives up
 	secure  *http.Client  // as in request
+
+	// patience is how long it waits for one node before it asks the next one as well.
+	patience time.Duration
+	// first is the position of the node that answered last. The next request begins there.
+	first int
 }
+
+// patienceDefault is much longer than a healthy node needs, and shorter than an election.
+const patienceDefault = 500 * time.Millisecond
+
+// retryPause is the time between two attempts once every node was asked.
+const retryPause = 50 * time.Millisecond
 
 // certificateFlags adds the flags for TLS.
 func certificateFlags(flags *flag.FlagSet) *engine.TLS {
@@ -76,7 +88,7 @@ func call(ctx context.Context, name string, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	c := client{nodes: strings.Split(*list, ","), timeout: *timeout}
+	c := &client{nodes: strings.Split(*list, ","), timeout: *timeout, patience: patienceDefault}
 	if *files != (engine.TLS{}) {
 		config, err := admin.ClientTLS(*files)
 		if err != nil {
@@ -112,7 +124,7 @@ func call(ctx context.Context, name string, args []string) error {
 
 // once sends a write in a session of its own, so that it takes effect once, even if it is sent several times.
 // Afterwards the session is closed, whatever the answer is.
-func (c client) once(ctx context.Context, r request) error {
+func (c *client) once(ctx context.Context, r request) error {
 	id, err := c.ask(ctx, request{method: "POST", path: "/sessions"})
 	if err != nil {
 		return err
@@ -128,36 +140,83 @@ func (c client) once(ctx context.Context, r request) error {
 	return err
 }
 
-// ask repeats a request until a node answers. Requests must be safe to repeat, because a leader may fail before it
-// answers.
-func (c client) ask(ctx context.Context, r request) (string, error) {
+// reply is the outcome of sending a request to one node.
+type reply struct {
+	node int // position in client.nodes
+	code int
+	body string
+	err  error
+}
+
+// isFinal reports whether asking again can't change the answer.
+func (r reply) isFinal() bool {
+	switch r.code {
+	case http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return false
+	case http.StatusConflict: // another change of members is in progress
+		return false
+	}
+	return r.err == nil
+}
+
+// result returns the meaning of a final reply.
+func (r reply) result() (string, error) {
+	switch r.code {
+	case http.StatusOK:
+		return r.body, nil
+	case http.StatusPreconditionFailed:
+		return "", fmt.Errorf("not set: the value is %.100q", r.body)
+	}
+	return "", errors.New(strings.TrimSpace(r.body))
+}
+
+// ask repeats a request until a node answers. It asks the next node when one fails or is slow, and still
+// accepts the slow one's answer. Requests must therefore be safe to repeat, even concurrently.
+func (c *client) ask(ctx context.Context, r request) (string, error) {
+	var senders sync.WaitGroup
+	defer senders.Wait()
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	pause := time.NewTicker(100 * time.Millisecond)
-	defer pause.Stop()
 	r.secure = c.secure
-	said := make([]string, len(c.nodes)) // last answer or error of each node
-	for i := 0; ctx.Err() == nil; i++ {
-		at := i % len(c.nodes)
-		code, body, err := r.send(ctx, c.nodes[at])
-		switch {
-		case err != nil && ctx.Err() == nil:
-			said[at] = err.Error()
-		case err != nil:
-			said[at] = cmp.Or(said[at], "no answer yet")
-		case code == http.StatusServiceUnavailable, code == http.StatusGatewayTimeout, code == http.StatusConflict: // the last for another change of members
-			said[at] = strings.TrimSpace(body)
-		case code == http.StatusOK:
-			return body, nil
-		case code == http.StatusPreconditionFailed:
-			return "", fmt.Errorf("not set: the value is %.100q", body)
-		default:
-			return "", errors.New(strings.TrimSpace(body))
-		}
-		if at == len(c.nodes)-1 {
-			select {
-			case <-pause.C:
-			case <-ctx.Done():
+	replies := make(chan reply, len(c.nodes))
+	pending := make([]bool, len(c.nodes)) // the node has a request that it has not answered
+	said := make([]string, len(c.nodes))  // last answer or error of each node
+	next := time.NewTimer(0)
+	defer next.Stop()
+	for turn := 0; ctx.Err() == nil; {
+		select {
+		case <-ctx.Done():
+		case <-next.C:
+			for range c.nodes {
+				at := (c.first + turn) % len(c.nodes)
+				turn++
+				if pending[at] {
+					continue
+				}
+				pending[at] = true
+				said[at] = cmp.Or(said[at], "no answer yet")
+				senders.Go(func() { // ends with ctx
+					code, body, err := r.send(ctx, c.nodes[at])
+					replies <- reply{at, code, body, err}
+				})
+				next.Reset(c.patience)
+				break
+			}
+		case got := <-replies:
+			pending[got.node] = false
+			switch {
+			case got.isFinal():
+				c.first = got.node
+				return got.result()
+			case got.err == nil:
+				said[got.node] = strings.TrimSpace(got.body)
+			case ctx.Err() == nil:
+				said[got.node] = got.err.Error()
+			}
+			if turn < len(c.nodes) {
+				next.Reset(0)
+			} else { // every node was asked, so the cluster needs time
+				next.Reset(retryPause)
 			}
 		}
 	}
@@ -169,7 +228,7 @@ func (c client) ask(ctx context.Context, r request) (string, error) {
 
 // lastWords lists the last answer of each node. Only the leader knows why a request failed, and any of them may be
 // the leader.
-func (c client) lastWords(said []string) string {
+func (c *client) lastWords(said []string) string {
 	var lines string
 	for i, words := range said {
 		if words != "" {

@@ -190,7 +190,7 @@ func (c *cluster) leader(nodes []int) int {
 // exactlyOnce repeats a swap, like a client that got no answer to the first one. It must take effect once.
 func (c *cluster) exactlyOnce(nodes []int) {
 	c.Helper()
-	client := client{nodes: c.addresses(nodes), timeout: time.Minute}
+	client := patientClient(c.addresses(nodes))
 	ask := func(r request) (string, error) { return client.ask(c.Context(), r) }
 	id, err := ask(request{method: "POST", path: "/sessions"})
 	if err != nil {
@@ -221,7 +221,7 @@ func (c *cluster) exactlyOnce(nodes []int) {
 // fill writes that many values.
 func (c *cluster) fill(nodes []int, values int) {
 	c.Helper()
-	client := client{nodes: c.addresses(nodes), timeout: time.Minute}
+	client := patientClient(c.addresses(nodes))
 	for i := range values {
 		if _, err := client.ask(c.Context(), request{method: "PUT", path: keyPath(fmt.Sprint("fill-", i)), body: "x"}); err != nil {
 			c.Fatalf("%v\n%s", err, c.logs())

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -119,20 +120,21 @@ func (a *recorded) Write(p []byte) (int, error) { return a.body.Write(p) }
 // releasedCommands ask nodes. Each returns the text to print.
 var releasedCommands = map[string]struct {
 	arguments int
-	run       func(client, context.Context, []string) (string, error)
+	run       func(*client, context.Context, []string) (string, error)
 }{
-	"status": {0, client.status}, "ready": {0, client.ready}, "add": {2, client.add}, "remove": {1, client.remove},
+	"status": {0, (*client).status}, "ready": {0, (*client).ready},
+	"add": {2, (*client).add}, "remove": {1, (*client).remove},
 }
 
-func (c client) add(ctx context.Context, args []string) (string, error) {
+func (c *client) add(ctx context.Context, args []string) (string, error) {
 	return c.change(ctx, args[0], request{method: "PUT", body: args[1]})
 }
 
-func (c client) remove(ctx context.Context, args []string) (string, error) {
+func (c *client) remove(ctx context.Context, args []string) (string, error) {
 	return c.change(ctx, args[0], request{method: "DELETE"})
 }
 
-func (c client) change(ctx context.Context, id string, r request) (string, error) {
+func (c *client) change(ctx context.Context, id string, r request) (string, error) {
 	if _, err := parseID(id); err != nil {
 		return "", err
 	}
@@ -142,11 +144,11 @@ func (c client) change(ctx context.Context, id string, r request) (string, error
 }
 
 // ready waits until every node is ready.
-func (c client) ready(ctx context.Context, _ []string) (string, error) {
+func (c *client) ready(ctx context.Context, _ []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	for _, node := range c.nodes {
-		one := c
+		one := *c
 		one.nodes = []string{node}
 		if _, err := one.ask(ctx, request{method: "GET", path: "/readyz"}); err != nil {
 			return "", fmt.Errorf("not all nodes are ready: %w", err)
@@ -156,19 +158,23 @@ func (c client) ready(ctx context.Context, _ []string) (string, error) {
 }
 
 // status returns a line for each node.
-func (c client) status(ctx context.Context, _ []string) (string, error) {
-	var lines []string
-	for _, node := range c.nodes {
-		line, err := c.statusOf(ctx, node)
-		if err != nil {
-			line = err.Error()
-		}
-		lines = append(lines, node+": "+line)
+func (c *client) status(ctx context.Context, _ []string) (string, error) {
+	lines := make([]string, len(c.nodes))
+	var all sync.WaitGroup
+	for i, node := range c.nodes {
+		all.Go(func() { // concurrently, so that the waits for hanging nodes don't add up
+			line, err := c.statusOf(ctx, node)
+			if err != nil {
+				line = err.Error()
+			}
+			lines[i] = node + ": " + line
+		})
 	}
+	all.Wait()
 	return strings.Join(lines, "\n"), nil
 }
 
-func (c client) statusOf(ctx context.Context, node string) (string, error) {
+func (c *client) statusOf(ctx context.Context, node string) (string, error) {
 	const most = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()

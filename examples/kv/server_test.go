@@ -90,7 +90,7 @@ func (w *web) addresses() (list []string) {
 // ask asks all nodes until one answers, like the command line.
 func (w *web) ask(r request) string {
 	w.Helper()
-	body, err := client{nodes: w.addresses(), timeout: time.Minute}.ask(w.Context(), r)
+	body, err := patientClient(w.addresses()).ask(w.Context(), r)
 	if err != nil {
 		w.Fatalf("%s %s: %v", r.method, r.path, err)
 	}
@@ -239,7 +239,7 @@ func TestBadQueries(t *testing.T) {
 // the last one closes the session.
 func TestWriteEndsItsSession(t *testing.T) {
 	w := startWeb(t, 0)
-	c := client{nodes: w.addresses(), timeout: time.Minute}
+	c := patientClient(w.addresses())
 	for _, args := range [][]string{{"put", "k", "v"}, {"cas", "k", "v", "w"}, {"cas", "k", "v", "x"}, {"cas", "none", "v", "x"}, {"del", "k"}} {
 		r, err := requestOf(args[0], args[1:])
 		if err != nil {
@@ -288,7 +288,7 @@ func TestEachNodesReasonIsTold(t *testing.T) {
 			cancel()
 		}
 	})
-	_, err := client{nodes: []string{leader, follower}, timeout: time.Minute}.ask(ctx, request{method: "PUT", path: keyPath("k")})
+	_, err := patientClient([]string{leader, follower}).ask(ctx, request{method: "PUT", path: keyPath("k")})
 	want := fmt.Sprintf("\n  %s: too many writes wait\n  %s: not the leader", leader, follower)
 	if !errors.Is(err, errNoAnswer) || !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("%v, want an error that ends with %s", err, want)
