@@ -67,6 +67,11 @@ spec:
   serviceName: kv
   replicas: 3
   podManagementPolicy: Parallel # a new cluster needs all of them at once
+  # A rolling update ignores the disruption budget, and with Parallel it stops a pod while another one is down. So changes of the template
+  # take effect only when a pod is deleted; see "Upgrade" in README.md.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null # removes the default from a StatefulSet that was created without OnDelete
   persistentVolumeClaimRetentionPolicy: # even if someone scales to zero for a moment
     whenScaled: Retain
     whenDeleted: Retain

@@ -97,6 +97,9 @@ func TestManifest(t *testing.T) {
 	if peers := m.services[0]; peers.Name != m.set.Spec.ServiceName || peers.Spec.ClusterIP != corev1.ClusterIPNone || !peers.Spec.PublishNotReadyAddresses {
 		t.Errorf("nodes can't find each other by service %s: %+v", peers.Name, peers.Spec)
 	}
+	if strategy := m.set.Spec.UpdateStrategy; strategy.Type != appsv1.OnDeleteStatefulSetStrategyType {
+		t.Errorf("the update strategy is %q, want OnDelete: a rolling update stops a pod while another is down", strategy.Type)
+	}
 	node := &pod.Spec.Containers[0]
 	for what, probe := range map[string]*corev1.Probe{"startup": node.StartupProbe, "readiness": node.ReadinessProbe, "liveness": node.LivenessProbe} {
 		if !slices.ContainsFunc(node.Ports, func(p corev1.ContainerPort) bool { return p.Name == probe.HTTPGet.Port.StrVal }) {

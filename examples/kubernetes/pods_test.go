@@ -3,12 +3,15 @@ package kubernetes
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -174,8 +177,67 @@ func (p *pods) get(pod int, path string) int {
 	return answer.StatusCode
 }
 
+// restartAll runs the upgrade loop of README.md with a stand-in for kubectl, and returns the pods that it
+// deleted. timeout replaces that of the README.
+func (p *pods) restartAll(timeout string) (deleted []int, err error) {
+	p.Helper()
+	readme, err := os.ReadFile("README.md")
+	if err != nil {
+		p.Fatal(err)
+	}
+	loop := regexp.MustCompile("(?s)```sh\n(ready\\(\\).*?)```").FindSubmatch(readme)
+	if loop == nil {
+		p.Fatal("README.md has no upgrade loop")
+	}
+	// To delete a pod, the stand-in prints its number and waits for a line.
+	bash := exec.Command("bash", "-c", `http=(`+strings.Join(p.http, " ")+`)
+kubectl() {
+  case $1 in
+  exec) ".$4" "${@:5}" --at "${http[${2#kv-}]}" --timeout `+timeout+` >&2 ;;
+  delete) echo "${3#kv-}" && read -r ;;
+  *) false ;;
+  esac
+}
+`+string(loop[1]))
+	bash.Dir, bash.Stderr = p.dir, p.Output()
+	requests, outErr := bash.StdoutPipe()
+	done, inErr := bash.StdinPipe()
+	if err := errors.Join(outErr, inErr, bash.Start()); err != nil {
+		p.Fatal(err)
+	}
+	for {
+		var pod int
+		if _, err := fmt.Fscanln(requests, &pod); err != nil {
+			return deleted, bash.Wait()
+		}
+		deleted = append(deleted, pod)
+		p.end(pod, syscall.SIGTERM)
+		p.start(pod)
+		fmt.Fprintln(done)
+	}
+}
+
+// TestUpgrade: the loop restarts no pod while one is down, and all of them otherwise.
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	p := newPods(t)
+	for pod := range 3 {
+		p.start(pod)
+	}
+	p.waitVoters(3)
+	p.end(0, syscall.SIGKILL)
+	if deleted, err := p.restartAll("1s"); err == nil || len(deleted) > 0 {
+		t.Fatalf("while kv-0 is down, the loop deletes the pods %v and ends with %v, want none and a failure", deleted, err)
+	}
+	p.start(0)
+	if deleted, err := p.restartAll("1m"); err != nil || !slices.Equal(deleted, []int{2, 1, 0}) {
+		t.Errorf("the loop deletes the pods %v and ends with %v, want all and success", deleted, err)
+	}
+}
+
 // TestOperation does what README.md explains with the arguments of the manifests.
 func TestOperation(t *testing.T) {
+	t.Parallel()
 	p := newPods(t)
 	for pod := range 3 {
 		p.start(pod)
