@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -87,6 +86,8 @@ func TestOperationsPage(t *testing.T) {
 			"$[ $(./kv get color) = blue ]"},
 		"bring back": {start, ready, "$kill -9 $(cat kv-2.pid) $(cat kv-3.pid); wait $(cat kv-2.pid) || true", "Bring a node back",
 			"$stop 2; start 2 -listen 127.0.0.1:7012; ./kv get color"},
+		"all move": {start, ready, "All addresses change",
+			"$until [ $(./millrace status | grep -c ':710[123] ') = 3 ]; do :; done; ./kv get color"},
 		"replace":   {start, ready, "Replace a node", "$./kv get -nodes 127.0.0.1:8004 color"},
 		"bad entry": {start, ready, "$./kv put color blue", "An entry that stops every node", "$start 1; ./kv get -nodes 127.0.0.1:8001 color"},
 		"upgrade": {start, ready, "Rolling restart and upgrade", "Back up", "$./kv put color red", "Restore into the cluster", "$[ $(./kv get color) = green ]",
@@ -156,28 +157,52 @@ if stop 2 2> /dev/null; then false; fi
 `)
 }
 
-// TestUnitFile: systemd starts nodes that form a cluster, with the flags in the unit file and its comment.
+// TestUnitFile: with the flags in the unit file and its comment, nodes form a cluster, and one that
+// lost its disk replaces itself.
 func TestUnitFile(t *testing.T) {
+	t.Parallel()
 	unit, err := os.ReadFile("kv@.service")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, line, _ := strings.Cut(string(unit), "\nExecStart=/usr/local/bin/kv serve ")
-	line, _, _ = strings.Cut(line, "\n")
-	_, shared, _ := strings.Cut(string(unit), "KV_FLAGS=")
-	shared, _, _ = strings.Cut(shared, " -listen ") // the others are those of one machine
-	c := build(t)
-	shared = strings.NewReplacer("10.0.0.1:7001", c.peers[1], "10.0.0.2:7001", c.peers[2], "10.0.0.3:7001", c.peers[3]).Replace(shared)
-	for id := 1; id <= 3; id++ {
-		flags := strings.Fields(strings.NewReplacer("%i", fmt.Sprint(id), "$KV_FLAGS", shared).Replace(line))
-		if len(flags) < 6 {
-			t.Fatalf("the unit file starts kv serve %q", flags)
-		}
-		c.start(id, flags...)
+	if _, err := exec.LookPath("ip"); err != nil {
+		t.Skip(err)
 	}
-	c.want("ok", "put", []int{3}, "color", "green")
-	if err := c.end(3, syscall.SIGTERM); err != nil {
-		t.Errorf("it ends with %v, which systemd takes for a failure", err)
+	_, command, _ := strings.Cut(string(unit), "\nExecStart=/usr/local/bin/")
+	command, _, _ = strings.Cut(command, "\n")
+	_, flags, _ := strings.Cut(string(unit), "KV_FLAGS=")
+	flags, _, _ = strings.Cut(flags, " -cert ")
+	flags = strings.NewReplacer(
+		"-listen 10.0.0.1", "-listen 127.0.0.$1", "-http 10.0.0.1", "-http 127.0.0.$1", "10.0.0.", "127.0.0.",
+	).Replace(flags)
+	runApart(t, prelude+`
+unit() { KV_FLAGS="`+flags+`"; ./`+strings.ReplaceAll(command, "%i", "$1")+` & }
+unit 1
+unit 2
+unit 3
+./kv put -nodes 127.0.0.3:8001 color green
+kill $!
+wait $! # systemd takes any other exit code than 0 for a failure
+rm -r kv-data/3
+unit 3
+[ $(./kv get -nodes 127.0.0.3:8001 color) = green ]
+`)
+}
+
+// TestLargerDiskIsWritable: the unit's sandbox must include the directory to which "Full disk" moves the data.
+func TestLargerDiskIsWritable(t *testing.T) {
+	page, err := os.ReadFile("../../docs/operations.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	links := regexp.MustCompile(`ln -s (/\S+) kv-data/`).FindAllStringSubmatch(string(page), -1)
+	if len(links) == 0 {
+		t.Fatal("the page links no data directory to another disk")
+	}
+	for _, link := range links {
+		if want := "ReadWritePaths=" + link[1] + "\n"; !strings.Contains(string(page), want) {
+			t.Errorf("the page moves data to %s, but lacks the line %q", link[1], want)
+		}
 	}
 }
 
