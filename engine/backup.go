@@ -193,7 +193,7 @@ func OpenExport(dir string) (*Exported, error) { return snapshot.OpenExport(vfs.
 //
 // The log of the new cluster begins with an entry 1 that stands for the state and the membership, and whose log ID is derived
 // from both. Sessions of the old cluster don't exist in the new one: their commands fail with a [SessionExpiredError]. The time of
-// entries goes on from that of the export.
+// entries goes on from that of the export; see [ImportWithoutTime].
 //
 // If nodes got different exports, or some were initialized without one, the first leader's state wins. The others replace
 // theirs and log a warning.
@@ -202,7 +202,17 @@ func OpenExport(dir string) (*Exported, error) { return snapshot.OpenExport(vfs.
 // [ErrMembership]; those of [OpenExport]; one that wraps [fs.ErrExist] if the data directory or [Config].SnapshotDir is not empty;
 // [vfs.ErrLocked] if another call or a node uses it; one of the disk. After an error of the disk, remove the data
 // directory before trying again. After [fs.ErrExist] or [vfs.ErrLocked], leave it: this call did not write its files.
-func Import(cfg Config, dir string, m Membership) error {
+func Import(cfg Config, dir string, m Membership) error { return importExport(cfg, dir, m, false) }
+
+// ImportWithoutTime is [Import], except that the new cluster does not continue the time of the
+// export: its first leader sets the time from its clock. Use it if the time of entries is far in
+// the future. The state is unchanged, so deadlines in it that were computed from the wrong time
+// remain, and the state machine sees [Entry].Time go back once. Use the same function for all nodes.
+func ImportWithoutTime(cfg Config, dir string, m Membership) error {
+	return importExport(cfg, dir, m, true)
+}
+
+func importExport(cfg Config, dir string, m Membership, resetTime bool) error {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return err
@@ -231,7 +241,9 @@ func Import(cfg Config, dir string, m Membership) error {
 	}
 	files := vfs.NewOwned(cfg.Dir, cfg.logger(ComponentLog))
 	files.Inherit("")
-	if err := cfg.target().Import(files, dir, m.Clone()); err != nil {
+	target := cfg.target()
+	target.ResetTime = resetTime
+	if err := target.Import(files, dir, m.Clone()); err != nil {
 		return fmt.Errorf("import of %s for node %d: %w", brief.Value(dir), cfg.NodeID, brief.Error(err))
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 func importCommand() *cobra.Command {
 	var n newNode
 	var list string
+	var resetTime bool
 	c := &cobra.Command{
 		Use:   "import EXPORT NEW --cluster NAME --id ID --members ID=HOST:PORT,...",
 		Short: "Make a new cluster from an export",
@@ -54,8 +55,12 @@ leader. Commands of sessions of the old cluster are refused in the new one.`,
 			if err := cmp.Or(n.clear(), n.checkEmpty()); err != nil {
 				return err
 			}
+			importExport := engine.Import
+			if resetTime {
+				importExport = engine.ImportWithoutTime
+			}
 			end := showProgress(c.ErrOrStderr(), "writing "+oneLine(n.cfg.Dir), func() int64 { return bytesIn(n.cfg.Dir) + bytesIn(n.cfg.SnapshotDir) })
-			err = engine.Import(n.cfg, args[0], engine.NewMembership(nodes...))
+			err = importExport(n.cfg, args[0], engine.NewMembership(nodes...))
 			end()
 			if err != nil {
 				return n.failed(err)
@@ -65,6 +70,7 @@ leader. Commands of sessions of the old cluster are refused in the new one.`,
 	}
 	directories(c, 2, 2, "the directory of an export and an empty one for the new node")
 	c.Flags().StringVar(&list, "members", "", "voters of the new cluster, `ID=HOST:PORT,...`")
+	c.Flags().BoolVar(&resetTime, "reset-time", false, "take the time of entries from the first leader's clock, not from the export")
 	n.addFlags(c, "snapshot-dir", "`ID` of the new node, one of --members", "`name` of the new cluster")
 	return c
 }

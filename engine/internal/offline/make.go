@@ -24,6 +24,7 @@ type Target struct {
 	Log       wal.Config      // its Dir is the data directory
 	Snapshots snapshot.Config // its Dir has a directory for each group
 	Apart     bool            // snapshots are not stored in the data directory
+	ResetTime bool            // [Target.Import] leaves out the time of the export
 }
 
 // snapshots returns the configuration of a group's snapshots.
@@ -43,7 +44,11 @@ func (t *Target) Import(fsys vfs.FS, dir string, m codec.Membership) error {
 		return err
 	}
 	defer from.Close()
-	return t.make(fsys, func(*wal.Log) error { return snapshots.Import(t.snapshots(firstGroup), from, m) })
+	write := snapshots.Import
+	if t.ResetTime {
+		write = snapshots.ImportWithoutTime
+	}
+	return t.make(fsys, func(*wal.Log) error { return write(t.snapshots(firstGroup), from, m) })
 }
 
 // identityFile makes a directory that of a node: a log without it is rejected. Until the recovery is complete, it has the other name.
