@@ -120,7 +120,7 @@ func New(cfg Config, st codec.LogState, now Instant) (*Core, error) {
 		return nil, fmt.Errorf("%w: start at instant %d, want at least 0", ErrConfig, now)
 	}
 	c := &Core{
-		cfg: cfg, floor: cfg.Former,
+		cfg: cfg, floor: cfg.floorAt(cfg.Floor),
 		rng:  rand.New(rand.NewPCG(cfg.Seed, uint64(cfg.Node))),
 		now:  now,
 		vote: st.Vote,
@@ -276,7 +276,7 @@ func (c *Core) updateRole() {
 		}
 		c.failReads()
 		c.out.Snapshots = c.out.Snapshots[:0]
-		c.lead.end()
+		c.lead.end(c.held())
 	}
 }
 

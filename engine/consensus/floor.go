@@ -9,7 +9,7 @@ import (
 // A node can lose entries that were committed with its copy: its disk is restored from an older one, or the group is removed
 // from it and returns. The caller knows that, and says up to which entry the node must catch up, its floor. Until then it can't
 // be elected, and votes only for candidates that have that entry. Even a majority of such nodes can therefore elect the one
-// that lost nothing.
+// that lost nothing. The caller stores the floor, and passes it to the next core in [Config].
 //
 // A returned node has kept its vote, so that it never votes twice in a term. Its floor holds up no election in the current
 // membership: the entry that made it a voter again is later than any in its old log, and without that entry a candidate does
@@ -21,12 +21,18 @@ var MoreThanAny = codec.LogID{Leader: codec.LeaderID{Term: math.MaxUint64}}
 // LacksFormer reports whether this node has not caught up yet. Its membership may then be one of the past.
 func (c *Core) LacksFormer() bool { return c.log.last.Compare(c.floor) < 0 }
 
+// floorAt returns the floor of a node whose restored disk must catch up to an entry. The floor of a removal always applies.
+func (cfg *Config) floorAt(entry codec.LogID) codec.LogID {
+	if entry.Compare(cfg.Former) < 0 {
+		return cfg.Former
+	}
+	return entry
+}
+
 // wentBack sets the floor, zero once the node has caught up after its disk was restored.
 func (c *Core) wentBack(in *Input) {
 	lacked := c.LacksFormer()
-	if c.floor = in.Log; c.floor.Compare(c.cfg.Former) < 0 {
-		c.floor = c.cfg.Former
-	}
+	c.floor = c.cfg.floorAt(in.Log)
 	lacks := c.LacksFormer()
 	if lacked && !lacks {
 		c.election.reset(c)
@@ -34,4 +40,29 @@ func (c *Core) wentBack(in *Input) {
 	if c.resume = c.resume && !lacks; c.role == Candidate && lacks {
 		c.stepDown()
 	}
+}
+
+// Held says how many committed entries a peer has acknowledged to a leader. If the peer ever has fewer, it has lost entries.
+type Held struct {
+	Node  codec.NodeID
+	Term  codec.Term  // of the leader
+	Index codec.Index // the peer held all entries up to this one
+}
+
+// Held returns what the peers have acknowledged to this leader. In other roles, it returns what they had acknowledged when
+// this node last led, so that the caller can store it after the step that ended the leadership.
+func (c *Core) Held() []Held {
+	if c.role != Leader {
+		return c.lead.heldAtEnd
+	}
+	return c.held()
+}
+
+func (c *Core) held() (held []Held) {
+	for i := range c.lead.peers {
+		if p := &c.lead.peers[i]; p.node != c.cfg.Node {
+			held = append(held, Held{Node: p.node, Term: c.lead.term, Index: min(p.match, c.commit)})
+		}
+	}
+	return held
 }

@@ -16,6 +16,8 @@ type leadership struct {
 	// counting.
 	since Instant
 	first codec.Index
+	// term is the term of this leadership. The vote has already moved on when a leadership ends.
+	term codec.Term
 	// changed is when the effective membership last changed during this leadership.
 	changed Instant
 	// leaseAfter is the latest time at which something was sent before that change. Only answers to later messages
@@ -44,12 +46,16 @@ type leadership struct {
 	// leaseWaived says that a former member may still obey a request to campaign, so that this leadership has no lease
 	// any more.
 	leaseWaived bool
+	// heldAtEnd is what the peers had acknowledged when the last leadership ended; see [Core.Held].
+	heldAtEnd []Held
 	// scratch space for counting, by position
 	matches, matchesScratch   []codec.Index
 	answered, answeredScratch []Instant
 }
 
-func (l *leadership) end() { *l = leadership{streams: l.streams, learnerTermAt: l.learnerTermAt} }
+func (l *leadership) end(held []Held) {
+	*l = leadership{streams: l.streams, learnerTermAt: l.learnerTermAt, heldAtEnd: held}
+}
 
 // becomeLeader commits the vote that a quorum granted, appends a blank entry (Raft 8) and probes every peer from there.
 func (c *Core) becomeLeader() {
@@ -57,6 +63,7 @@ func (c *Core) becomeLeader() {
 	c.ended = EndedNot
 	*l = leadership{
 		streams: l.streams, base: l.streams, since: c.now, first: c.log.last.Index + 1, graceFor: math.MinInt64,
+		term:          c.vote.Leader.Term,
 		learnerTermAt: max(l.learnerTermAt, c.now.Add(c.cfg.ElectionTimeoutMax)),
 	}
 	c.setVote(codec.Vote{Leader: c.vote.Leader, Committed: true})

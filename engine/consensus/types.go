@@ -85,6 +85,9 @@ type Config struct {
 	// Former is the last entry that this node may have held before the group was removed from it, zero for none. The node
 	// has kept its vote, but not its log; see floor.go.
 	Former codec.LogID
+	// Floor is the Log of the last [InputWentBack] before this start. The caller stores it, since a node that has lost entries
+	// must not forget that at a restart.
+	Floor codec.LogID
 	// Seed initializes the core's random numbers. The same seed and inputs give the same run.
 	Seed uint64
 	// Life is a random number that differs in each life of the node; ids of forwarded reads derive from it. It may be 0

@@ -37,10 +37,12 @@
 //     memberships must have the same disk (1), except in recovered clusters.
 //  6. Committed entries stay. A node ignores a leader whose log contradicts an entry committed here.
 //  7. A disk restored from an older copy is detected if a node that remembers more is running. Each run has a number. A leader knows what its members
-//     have acknowledged, and every ten seconds it notes how many committed entries each one holds. A copy of a running node may pass if that run was
-//     its last and ended before the next note, and the leader has changed since.
+//     have acknowledged. It stores how many committed entries each one holds when a connection ends, when its leadership ends, and every ten
+//     seconds. So a copy that was made while its node ran goes unnoticed only if the node was not restarted between the copy and the restore, and
+//     the leader crashed before it stored the later entries.
 //  8. A node that lost entries has a floor: the last entry that it may once have acknowledged. Until its log reaches the floor, it can't lead, and it votes
-//     only for candidates whose logs do. While a node that it has not heard may have later entries, it votes for nobody. See engine/consensus/floor.go.
+//     only for candidates whose logs do. While a node that it has not heard may have later entries, it votes for nobody. The floor is stored, so all
+//     that holds after a restart. See floor.go, and engine/consensus/floor.go.
 //  9. The later recovery wins. If a cluster that lost its quorum was recovered twice, from different copies, nodes of the first recovery take the state of
 //     the second. See engine/consensus/superseded.go.
 //  10. A node is told that it was removed only by one that knows it as a former member, or whose log has just proved to be the same (5). It also concludes
@@ -77,6 +79,6 @@
 // # Reading order
 //
 //   - table.go: what is known of a peer; admit.go: the rules for packets
-//   - registry.go, book.go: rule 1; beginning.go: 3 and 4; history.go: 5; greeting.go, run.go: 7 and 8
+//   - registry.go, book.go: rule 1; beginning.go: 3 and 4; history.go: 5; greeting.go, run.go, floor.go: 7 and 8
 //   - records.go: how all that is saved; locations.go: where peers are
 package peers

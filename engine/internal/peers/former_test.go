@@ -19,7 +19,7 @@ func TestFormer(t *testing.T) {
 		check := func(what string, want codec.LogID) {
 			t.Helper()
 			r = NewRegistry(1, log)
-			if last, since := r.Book(group, nil).Former(&state); last != want || since != 5 {
+			if last, since := r.Book(group, nil).former(&state); last != want || since != 5 {
 				t.Errorf("group %d, %s: %v and run %d, want %v and 5", group, what, last, since, want)
 			}
 		}

@@ -24,6 +24,25 @@ type greetings struct {
 	caughtUp   bool              // this node has caught up with a leader since this run began
 	next       uint32            // number of the run to begin after catching up; 0 unless rolled back
 	nextRecord consensus.Instant // when a leader next records its peers' progress
+
+	// floor is the floor that is stored for this disk, zero for none.
+	floor codec.LogID
+	// inherited is the floor with which this process started, if enough peers had reported the ends of their logs by then.
+	inherited codec.LogID
+	// reportedAgain says that a peer has reported a rollback to this process. It may be a second one, after which the inherited
+	// floor is too low.
+	reportedAgain bool
+}
+
+// start continues where the last process stopped: a node that had not caught up is still rolled back.
+func (g *greetings) start(floor Floor) {
+	g.self.Since, g.floor = floor.Since, floor.RolledBack
+	if !g.floor.IsZero() {
+		g.next = 1
+	}
+	if g.floor != consensus.MoreThanAny {
+		g.inherited = g.floor
+	}
 }
 
 const (
@@ -163,7 +182,7 @@ func (t *Table) takeGreeting(row *Peer, told *Run) {
 func (t *Table) rolledBack(row *Peer, told, now *Run) {
 	g := &t.greetings
 	news := g.next <= told.Number
-	g.next = max(g.next, told.Number+1, g.self.Number+1)
+	g.next, g.reportedAgain = max(g.next, told.Number+1), true
 	t.catchUp() // before the next packet, which may ask for a vote
 	t.sendRun(row.id, runRolledBack, *now, row.differs)
 	if news {
@@ -174,6 +193,7 @@ func (t *Table) rolledBack(row *Peer, told, now *Run) {
 // highest returns the greatest end of a log that a peer has told, and whether this node's lost entries can't have committed anything after
 // that: the leader has told its log end, or so many voters have that the others are no quorum with this node.
 func (t *Table) highest() (end codec.LogID, enough bool) {
+	end = t.greetings.inherited
 	for _, row := range t.rows {
 		if row.end.Compare(end) > 0 {
 			end = row.end
@@ -194,6 +214,9 @@ func (t *Table) Round() {
 	t.adoptFingerprint()
 	if g.self.Number == 0 {
 		t.beginRun(t.nextRun())
+		if t.core.LacksFormer() && !g.floor.IsZero() {
+			t.m.Notice(event.Notice{Kind: event.NodeWentBack, Last: status.LastLog.Index, Index: g.floor.Index})
+		}
 	}
 	if !g.caughtUp {
 		highest, enough := t.highest()
@@ -201,6 +224,8 @@ func (t *Table) Round() {
 	}
 	if g.next != 0 {
 		t.catchUp()
+	} else if !g.floor.IsZero() && status.Flushed.Compare(g.floor) >= 0 { // a crash can't take the entries away any more
+		t.storeFloor(codec.LogID{})
 	}
 	for _, row := range t.rows {
 		if row.greets > 0 && now >= row.greetAt && g.saved.Load() == g.self.Number {
@@ -208,9 +233,8 @@ func (t *Table) Round() {
 		}
 	}
 	if now >= g.nextRecord {
-		if g.nextRecord = now.Add(recordInterval); status.Role == consensus.Leader {
-			t.RecordProgress()
-		}
+		g.nextRecord = now.Add(recordInterval)
+		t.RecordProgress()
 	}
 }
 
@@ -218,29 +242,56 @@ func (t *Table) Round() {
 func (t *Table) catchUp() {
 	g := &t.greetings
 	floor, enough := t.highest()
+	settled := enough || (!g.inherited.IsZero() && !g.reportedAgain)
 	switch {
 	case g.caughtUp:
+		if !g.floor.IsZero() {
+			t.storeFloor(floor) // until the entries are durable
+		}
 		floor = codec.LogID{}
-		t.beginRun(Run{Number: g.next, Draw: uint16(mix(t.cfg.Life))})
+		t.beginRun(Run{Number: max(g.next, g.self.Number+1), Draw: uint16(mix(t.cfg.Life))})
 		g.next = 0
-	case !enough:
+	case settled:
+		t.storeFloor(floor)
+	default:
 		floor = consensus.MoreThanAny
+		t.storeFloor(floor)
 	}
 	t.m.Step(consensus.Input{Kind: consensus.InputWentBack, Log: floor})
 }
 
-// RecordProgress notes how many committed entries each member holds, and tells members that deny entries which they had acknowledged.
+// storeFloor makes the floor outlast a restart.
+func (t *Table) storeFloor(floor codec.LogID) {
+	if g := &t.greetings; floor != g.floor {
+		g.floor = floor
+		t.saveFloor(floor)
+	}
+}
+
+// RecordProgress does nothing unless this node leads. It stores how many committed entries each member holds, and tells members
+// that deny entries which they had acknowledged.
+//
+// A member's disk can go back only after its connection has ended, and only the leader knows what it has acknowledged. So besides
+// a timer, the end of a connection calls this, and the end of a leadership or process calls [Table.StoreHeld].
 func (t *Table) RecordProgress() {
-	status := t.m.Status()
+	if !t.core.Leads() {
+		return
+	}
+	t.StoreHeld()
 	for _, p := range t.core.Peers(nil) {
-		run := t.Run(p.Node)
-		if held := min(p.Match, status.Commit); held > run.Index && run.Number > 0 {
-			run.Index, run.Term = held, max(run.Term, status.Vote.Leader.Term)
-			t.SaveRun(p.Node, run, ignored)
-		}
-		if p.Lost && run.Number > 0 {
+		if run := t.Run(p.Node); p.Lost && run.Number > 0 {
 			run.Index = max(run.Index, p.Match) // it may be needed to commit the rest
 			t.sendOutdated(p.Node, run)
+		}
+	}
+}
+
+// StoreHeld stores what the members have acknowledged in this node's leadership, which may have ended in the last step.
+func (t *Table) StoreHeld() {
+	for _, held := range t.core.Held() {
+		if run := t.Run(held.Node); held.Index > run.Index && run.Number > 0 {
+			run.Index, run.Term = held.Index, max(run.Term, held.Term)
+			t.SaveRun(held.Node, run, ignored)
 		}
 	}
 }

@@ -20,6 +20,8 @@ import (
 //	progress    term of the vote 8, index 8                          term 6, index 6
 //	cluster     fingerprint 8                                        fingerprint 8
 //	former      as other groups                                      number of removals 2, first run since 4, end of the log 6
+//	floor       as other groups                                      term 6, index 6
+//	its leader  as other groups                                      node 8, checksum of the floor's log ID 4
 //
 // Addresses belong to no group; see [Registry.saveLocation].
 
@@ -32,11 +34,13 @@ const clusterRecord codec.NodeID = 0
 type noteKind uint64
 
 const (
-	noteRun      noteKind = 1 + iota // the node's newest run
-	noteProgress                     // how far it had got; see [Run]
-	noteCluster                      // fingerprint of the group's cluster
-	noteFormer                       // what this node had before the group was removed from it; see [Registry.Leave]
-	_                                // older versions noted here that a node had connected before there was a membership
+	noteRun         noteKind = 1 + iota // the node's newest run
+	noteProgress                        // how far it had got; see [Run]
+	noteCluster                         // fingerprint of the group's cluster
+	noteFormer                          // what this node had before the group was removed from it; see [Registry.Leave]
+	_                                   // older versions noted here that a node had connected before there was a membership
+	noteFloor                           // the entry that this node must catch up to; see [Book.saveFloor]
+	noteFloorLeader                     // the leader of that entry
 	noteEnd
 
 	noteAddress noteKind = 1 << 8 // this kind and those after it: where the node was reached
@@ -65,6 +69,7 @@ func (b *Book) recordID(id codec.NodeID, kind noteKind, disk codec.Incarnation) 
 // layouts has the sizes in bytes of the numbers in a record of the first group, and of other groups.
 var layouts = map[noteKind][2][]int{
 	noteRun: {{4, 2, 2, 8}, {4, 2, 0, 6}}, noteProgress: {{8, 8}, {6, 6}}, noteCluster: {{8}, {8}}, noteFormer: {{2, 4, 6}, {2, 4, 6}},
+	noteFloor: {{6, 6}, {6, 6}}, noteFloorLeader: {{8, 4}, {8, 4}},
 }
 
 func (b *Book) layout(kind noteKind) []int { return layouts[kind][min(b.group-firstGroup, 1)] }
@@ -96,7 +101,7 @@ func (b *Book) write(id codec.NodeID, kind noteKind, done func(error), numbers .
 		binary.LittleEndian.PutUint64(number[:], min(numbers[i], uint64(1)<<(8*size)-1))
 		end += copy(record[end:], number[:size])
 	}
-	if b.group != firstGroup || kind == noteFormer {
+	if b.group != firstGroup || kind >= noteFormer {
 		record = seal(at, record)
 	}
 	b.records[at] = record

@@ -99,9 +99,10 @@ const (
 )
 
 // NewTable returns the table of a member with this state.
-func NewTable(cfg consensus.Config, clusterID string, book *Book, m Member, core *consensus.Core, state *codec.LogState, since uint32) *Table {
+func NewTable(cfg consensus.Config, clusterID string, book *Book, m Member, core *consensus.Core, state *codec.LogState, floor Floor) *Table {
 	t := &Table{Book: book, cfg: cfg, clusterID: clusterID, m: m, core: core, history: newHistory(core, cfg.Witness, state)}
-	t.greetings.self.Since, t.start, t.opened = since, core.Status().LastLog, m.Now()
+	t.start, t.opened = core.Status().LastLog, m.Now()
+	t.greetings.start(floor)
 	t.fingerprint = book.Fingerprint()
 	for _, x := range append([]codec.MembershipRecord{state.Base.Membership, state.Snapshot.Membership}, state.Memberships...) {
 		if isFirst(x.ID) {

@@ -77,6 +77,9 @@ func (*closing) abandon(*Replica, error) {}
 func (r *Replica) End(work *Work) {
 	r.work = work
 	r.shutdown.over = true
+	if r.core.Leads() {
+		r.table.StoreHeld()
+	}
 	r.Standing()
 	cause := r.StopCause()
 	for _, b := range r.intake.Take(r.proposals.waiting) {

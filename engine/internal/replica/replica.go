@@ -68,8 +68,8 @@ type Replica struct {
 // New makes a member from the state of its log and snapshots. It takes no step before the first round, and applies
 // nothing before [Replica.Start]. Errors are those of [consensus.New].
 func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Replica, error) {
-	former, since := p.Peers.Former(&state)
-	cfg.Former = former
+	floor := p.Peers.Floor(&state)
+	cfg.Former, cfg.Floor = floor.Removed, floor.RolledBack
 	core, err := consensus.New(cfg.Config, state, now)
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 	r.requests = requests{r: r}
 	r.forwarding = newForwarding(r)
 	r.members = members{r: r, moves: moves{r: r}}
-	r.table = peers.NewTable(cfg.Config, cfg.ClusterID, p.Peers, peering{r}, core, &state, since)
+	r.table = peers.NewTable(cfg.Config, cfg.ClusterID, p.Peers, peering{r}, core, &state, floor)
 	r.removal = removal{r: r}
 	r.compare = newComparing(r)
 	r.disk = diskWatch{r: r}
@@ -203,6 +203,7 @@ func (r *Replica) read(m *Mail) {
 		if r.table.Lost(id) {
 			r.notice(event.Notice{Kind: event.PeerFailed, Peer: id})
 		}
+		r.table.RecordProgress()
 		r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: id})
 	}
 	for _, id := range m.Broken {

@@ -141,6 +141,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 // noteRole returns why this leader stepped down by itself, nil if it did not.
 func (r *Replica) noteRole(e *consensus.Event) (cause error) {
 	if e.Before == consensus.Leader {
+		r.table.StoreHeld()
 		r.proposals.lostCause = ErrLostLeadership
 		if cause = r.endedBy(r.status.Ended); cause != nil {
 			r.proposals.lostCause = fmt.Errorf("%w: %w", ErrLostLeadership, cause)
