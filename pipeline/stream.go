@@ -12,6 +12,8 @@ type ColdFrame struct {
 	Ticket uint64
 	Frame  codec.Frame
 	Err    error
+	// Last is the last entry of the frame, also if it could not be read.
+	Last codec.Index
 
 	truncations uint64 // number of truncations when the log still held it
 }
@@ -126,7 +128,7 @@ func (s *StreamStage) awaitCold(sp streamPacket) {
 		s.waiting[sp.packet.Node] = c
 	}
 	c.ticket = s.tickets
-	cold := ColdFrame{Peer: sp.packet.Node, Ticket: s.tickets, truncations: sp.truncations}
+	cold := ColdFrame{Peer: sp.packet.Node, Ticket: s.tickets, Last: sp.meta.Last(), truncations: sp.truncations}
 	s.log.ReadFrame(sp.meta.First, func(f codec.Frame, err error) {
 		cold.Frame, cold.Err = f, err
 		s.loaded(cold)

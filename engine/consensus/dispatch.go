@@ -91,6 +91,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputRead:           (*Core).read,
 		InputBarrier:        (*Core).barrier,
 		InputSnapshotLost:   (*Core).snapshotLost,
+		InputUnreadable:     (*Core).noteUnreadable,
 		InputWentBack:       (*Core).wentBack,
 		InputApply:          (*Core).noteApply,
 	},
@@ -99,7 +100,8 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 // asks reports whether the input is a request, which may be refused.
 func (k InputKind) asks() bool {
 	switch k {
-	case InputTick, InputMessage, InputFlushed, InputPeerDown, InputSwitch, InputSnapshot, InputSnapshotLost, InputWentBack, InputApply, InputPeerEnded:
+	case InputTick, InputMessage, InputFlushed, InputPeerDown, InputSwitch, InputSnapshot, InputSnapshotLost, InputWentBack, InputApply, InputPeerEnded,
+		InputUnreadable:
 		return false
 	}
 	return true

@@ -131,6 +131,7 @@ func TestDispatchTables(t *testing.T) {
 		{Learner, uint8(InputSnapshotLost)}: true, {Follower, uint8(InputSnapshotLost)}: true,
 		{Candidate, uint8(InputSnapshotLost)}: true,
 		{Candidate, uint8(InputPeerEnded)}:    true, {Leader, uint8(InputPeerEnded)}: true,
+		{Learner, uint8(InputUnreadable)}: true, {Follower, uint8(InputUnreadable)}: true, {Candidate, uint8(InputUnreadable)}: true,
 	}
 	emptyMessages := map[cell]bool{
 		{Learner, uint8(codec.MessageVoteReply)}: true, {Leader, uint8(codec.MessageVoteReply)}: true,

@@ -46,6 +46,8 @@ type leadership struct {
 	// leaseWaived says that a former member may still obey a request to campaign, so that this leadership has no lease
 	// any more.
 	leaseWaived bool
+	// unreadable is the last entry that the log has failed to return, 0 for none; see [Core.sendsAfter].
+	unreadable codec.Index
 	// heldAtEnd is what the peers had acknowledged when the last leadership ended; see [Core.Held].
 	heldAtEnd []Held
 	// scratch space for counting, by position
@@ -199,7 +201,7 @@ func (c *Core) request(kind codec.MessageKind, p *progress, index codec.Index, s
 // entries it already has.
 func (c *Core) stream(p *progress) {
 	for p.state == stateStream && p.next <= c.log.last.Index {
-		if p.next <= c.log.base.Index {
+		if p.next <= c.sendsAfter(p) {
 			c.needSnapshot(p)
 			return
 		}

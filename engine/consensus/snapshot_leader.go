@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A peer whose next entry is purged gets a snapshot instead (thesis 5.1). The core requests it in [Output.Snapshots],
+// A peer whose next entry is purged or unreadable gets a snapshot instead (thesis 5.1). The core requests it in [Output.Snapshots],
 // and the caller transfers it. Meanwhile the peer gets nothing on the append lane. It acknowledges the snapshot's last
 // entry on the requested stream, and streaming resumes there. A peer that lost only its snapshot asks for one in its
 // heartbeat answers and keeps receiving entries, since a quorum may need it.
@@ -38,6 +38,23 @@ type snapshotProgress struct {
 	behind codec.Index
 }
 
+// sendsAfter returns the index after which a peer can get entries from the log. A witness gets only their headers, which are
+// never read from disk.
+func (c *Core) sendsAfter(p *progress) codec.Index {
+	if p.witness {
+		return c.log.base.Index
+	}
+	return max(c.log.base.Index, c.lead.unreadable)
+}
+
+func (c *Core) noteUnreadable(in *Input) {
+	if in.Index == 0 {
+		c.lead.unreadable = 0
+		return
+	}
+	c.lead.unreadable = max(c.lead.unreadable, min(in.Index, c.commit))
+}
+
 // needSnapshot stops the stream to a peer that lacks purged entries and requests a snapshot.
 func (c *Core) needSnapshot(p *progress) {
 	p.window.broken(&c.cfg, p.inflight.n > 0)
@@ -54,7 +71,7 @@ func (c *Core) needSnapshot(p *progress) {
 func (c *Core) askSnapshot(p *progress) {
 	s := &p.snapshot
 	send := SnapshotSend{To: p.node, Stream: p.stream}
-	least := max(s.least, c.log.base.Index)
+	least := max(s.least, c.sendsAfter(p))
 	switch {
 	case p.witness && s.wanted && c.commit < least:
 		s.at = c.now.Add(c.cfg.HeartbeatInterval)
@@ -106,7 +123,7 @@ func (c *Core) snapshotLost(in *Input) {
 // snapshotTaken resumes streaming after a peer acknowledged the snapshot's last entry. If the log has been purged
 // beyond it meanwhile, the peer needs a newer snapshot.
 func (c *Core) snapshotTaken(p *progress) {
-	if p.match < c.log.base.Index {
+	if p.match < c.sendsAfter(p) {
 		p.snapshot.at = min(p.snapshot.at, c.now.Add(c.cfg.HeartbeatInterval))
 		return
 	}
@@ -133,7 +150,7 @@ func (c *Core) snapshotHeard(p *progress, m *codec.Message) {
 		}
 	}
 	// The peer may have received its snapshot elsewhere, or this answer has overtaken its acknowledgement.
-	if p.state == stateSnapshot && m.Status == codec.StatusOK && m.Log.Index >= c.log.base.Index && c.log.holds(m.Log) {
+	if p.state == stateSnapshot && m.Status == codec.StatusOK && m.Log.Index >= c.sendsAfter(p) && c.log.holds(m.Log) {
 		*s = snapshotProgress{active: s.wanted, wanted: s.wanted, least: s.least, at: s.at, behind: m.Log.Index}
 		p.movedAt = c.now
 		c.breakStream(p, m.Log.Index+1)

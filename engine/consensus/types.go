@@ -169,6 +169,9 @@ const (
 	InputApply
 	// InputPeerEnded: the process of Peer closed its connection, and its machine refuses another.
 	InputPeerEnded
+	// InputUnreadable: the log can't return the frame that ends at Index, which is committed. Peers that lack it get a snapshot
+	// instead, until the leadership ends. An Index of 0 makes the leader try the log again. Other roles ignore it.
+	InputUnreadable
 
 	inputKindEnd
 )
@@ -188,7 +191,7 @@ type Input struct {
 	Any      bool           // for InputTransfer
 	Switches Switches       // for InputSwitch
 	Log      codec.LogID    // for InputSnapshot, InputWentBack
-	Index    codec.Index    // for InputPurge
+	Index    codec.Index    // for InputPurge, InputUnreadable
 	Base     *codec.LogBase // for InputInstall
 	Token    uint64         // for InputRead: unique within this life of the node
 	Lease    bool           // for InputRead

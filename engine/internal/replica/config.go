@@ -100,6 +100,9 @@ type Snapshots interface {
 	// Purged receives the new start of the log, and Applied each frame given to the state machine.
 	Purged(codec.LogID)
 	Applied(codec.FrameMeta)
+	// Heal receives the last entry of a frame that can't be read, to purge it from the log. It returns false if the
+	// member takes no snapshots, and so can't.
+	Heal(upTo codec.Index, cause error) bool
 	// Round does what is due, and Deadline returns the latest time for the next call.
 	Round()
 	Deadline() consensus.Instant

@@ -109,6 +109,7 @@ func (noSnapshots) Wanted(consensus.SnapshotSend) {}
 func (noSnapshots) Install(*codec.LogBase)        {}
 func (noSnapshots) Purged(codec.LogID)            {}
 func (noSnapshots) Applied(codec.FrameMeta)       {}
+func (noSnapshots) Heal(codec.Index, error) bool  { return false }
 func (noSnapshots) Round()                        {}
 func (noSnapshots) Deadline() consensus.Instant   { return consensus.Never }
 

@@ -50,6 +50,7 @@ type Replica struct {
 	members    members
 	removal    removal
 	compare    comparing
+	unreadable unreadable
 	disk       diskWatch
 	silence    silenceWatch
 	shutdown   shutdown
@@ -93,6 +94,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 	r.table = peers.NewTable(cfg.Config, cfg.ClusterID, p.Peers, peering{r}, core, &state, floor)
 	r.removal = removal{r: r}
 	r.compare = newComparing(r)
+	r.unreadable = unreadable{r: r}
 	r.disk = diskWatch{r: r}
 	r.silence = silenceWatch{r: r, stored: state.Vote}
 	s := core.Status()
@@ -132,6 +134,7 @@ func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.members.writeIncarnations()
 	r.table.Round()
 	r.compare.round()
+	r.unreadable.round()
 	r.reportLost()
 	r.Standing() // time alone may have changed it
 	if r.failure == nil {
@@ -177,7 +180,7 @@ func (r *Replica) nextRound() consensus.Instant {
 	}
 	at := min(max(r.deadline, r.tickNotBefore), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(), r.shutdown.deadline(), r.requests.deadline(),
 		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline())
-	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until} {
+	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.unreadable.retryAt} {
 		if until != 0 {
 			at = min(at, until)
 		}
@@ -222,7 +225,7 @@ func (r *Replica) read(m *Mail) {
 	}
 	for _, cold := range m.Cold {
 		if err := r.streams.Loaded(cold); err != nil {
-			r.Fail(fmt.Errorf("reading the log for node %d: %w", cold.Peer, err))
+			r.unreadable.handle(&cold, err)
 		}
 	}
 	r.forwarding.proposed(m.Results)

@@ -73,6 +73,7 @@ type Group struct {
 	full     int64             // size of the newest one with a state, 0 if unknown
 	marker   codec.Index       // on a witness: entry at the last purge
 	growthAt codec.Index       // without a store: log end from which its growth is reported again
+	damaged  codec.Index       // last entry that the log can't read, 0 for none
 	machine  string            // type of the state machine
 
 	take      taking
@@ -132,6 +133,7 @@ func (g *Group) Round() {
 	g.notePast()
 	g.takeRound()
 	g.sendRound()
+	g.healRound()
 	g.noteOutgrown()
 	g.freeRound()
 }

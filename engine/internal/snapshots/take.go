@@ -101,7 +101,7 @@ func (g *Group) takeRound() {
 		}
 		// A snapshot lets the log drop the parts of a restored state.
 		replaced := codec.Index(g.collector.completed.Load()) > g.newest.Base.ID.Index
-		wanted = wanted || replaced || g.due()
+		wanted = wanted || replaced || g.healWants() || g.due()
 	}
 	if !wanted {
 		t.leaveLine()

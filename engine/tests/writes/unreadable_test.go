@@ -2,6 +2,7 @@ package writes
 
 import (
 	"errors"
+	"math"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,79 +14,87 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// blindLog is a log that, once told to, forgets its memory and can't read its disk.
+// blindLog is a log that can't return the entries up to an index, from memory or from its disk.
 type blindLog struct {
 	engine.Log
-	blind atomic.Bool
+	blindUpTo atomic.Uint64
 }
 
 var errBlind = errors.New("the disk can't be read")
 
 func (l *blindLog) Group(g codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(g, flushed)
-	return &blindGroup{group, &l.blind}, state, err
+	return &blindGroup{group, &l.blindUpTo}, state, err
 }
 
 type blindGroup struct {
 	engine.GroupLog
-	blind *atomic.Bool
+	blindUpTo *atomic.Uint64
 }
 
 func (g *blindGroup) Frame(index codec.Index) (codec.Frame, bool) {
-	if g.blind.Load() {
+	if uint64(index) <= g.blindUpTo.Load() {
 		return codec.Frame{}, false
 	}
 	return g.GroupLog.Frame(index)
 }
 
 func (g *blindGroup) ReadFrame(index codec.Index, done func(codec.Frame, error)) {
-	if g.blind.Load() {
+	if uint64(index) <= g.blindUpTo.Load() {
 		done(codec.Frame{}, errBlind)
 		return
 	}
 	g.GroupLog.ReadFrame(index, done)
 }
 
-// TestLogThatCantBeRead: ReadLog returns the error; the node stops once it needs an entry itself.
-func TestLogThatCantBeRead(t *testing.T) { synctest.Test(t, testLogThatCantBeRead) }
+// TestLogThatCantBeRead: ReadLog returns the error, and a peer that needs such an entry catches up all the same. The leader
+// sends it a snapshot or, if its state machine takes none, hands over to a node that can read its log.
+func TestLogThatCantBeRead(t *testing.T) {
+	t.Run("snapshots", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testLogThatCantBeRead(t, true) }) })
+	t.Run("none", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testLogThatCantBeRead(t, false) }) })
+}
 
-func testLogThatCantBeRead(t *testing.T) {
+func testLogThatCantBeRead(t *testing.T, snapshots bool) {
 	logs := map[codec.NodeID]*blindLog{}
-	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
+	o := testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
 		logs[cfg.NodeID] = &blindLog{Log: engine.MemoryLog()}
 		cfg.Log = logs[cfg.NodeID]
-	}})
+	}}
+	if snapshots {
+		o.Machine = testbed.KeptMachine
+	}
+	c := testbed.Start(t, o)
 	c.Propose("a")
 	leader := c.Leader()
 	behind := c.Others(leader.NodeID())[0]
 	c.Cables.Part([]codec.NodeID{behind}, c.Others(behind))
 	c.Propose("b")
-	logs[leader.NodeID()].blind.Store(true)
+	logs[leader.NodeID()].blindUpTo.Store(uint64(leader.Metrics().Last.Index))
 	entries, err := testbed.ReadAll(t.Context(), leader, 1, 0)
 	if len(entries) > 0 || !errors.Is(err, errBlind) {
 		t.Errorf("ReadLog returns %d entries and %v, want none and %v", len(entries), err, errBlind)
 	}
+	c.Cables.Heal() // now a peer needs what the leader can't read
+	c.Agree(2)
+	c.Propose("c")
+	c.Agree(3)
 	if err := leader.Err(); err != nil {
 		t.Fatalf("the leader has stopped with %v", err)
 	}
-	c.Cables.Heal() // now a peer needs what the leader's memory has not
-	testbed.Within(t, "a leader that can't read what a peer lacks", leader.Done())
-	if err := leader.Close(); !errors.Is(err, errBlind) {
-		t.Errorf("it stopped with %v, want %v", err, errBlind)
+	installed, leads := c.Nodes[behind].Metrics().Snapshots.Installed > 0, c.Leader() == leader
+	if installed != snapshots || leads != snapshots {
+		t.Errorf("the peer has installed a snapshot: %v, and the leader still leads: %v, want %v for both", installed, leads, snapshots)
 	}
-	delete(c.Nodes, leader.NodeID())
-	c.Propose("c")
-	c.Agree(3)
 }
 
 // TestLogThatCantBeAppliedAtStart: a node that can't read an entry that it must apply does not skip it.
 func TestLogThatCantBeAppliedAtStart(t *testing.T) {
 	t.Parallel()
 	cfg := engine.Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
-	open := func(blind bool, sm engine.StateMachine) *engine.Raft {
+	open := func(blindUpTo uint64, sm engine.StateMachine) *engine.Raft {
 		own := cfg
 		own.Dir, own.Log = "", &blindLog{Log: testbed.OpenFileLog(t, cfg)}
-		own.Log.(*blindLog).blind.Store(blind)
+		own.Log.(*blindLog).blindUpTo.Store(blindUpTo)
 		r, err := engine.Open(own, sm)
 		if err != nil {
 			t.Fatal(err)
@@ -93,7 +102,7 @@ func TestLogThatCantBeAppliedAtStart(t *testing.T) {
 		t.Cleanup(func() { _ = r.Close() })
 		return r
 	}
-	r := open(false, testbed.NewRegister())
+	r := open(0, testbed.NewRegister())
 	if err := r.Initialize(t.Context(), codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1, Address: r.Addr()})); err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +116,7 @@ func TestLogThatCantBeAppliedAtStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	sm := testbed.NewRegister()
-	r = open(true, sm)
+	r = open(math.MaxUint64, sm)
 	testbed.Within(t, "a node that can't read its log", r.Done())
 	if err := r.Err(); !errors.Is(err, errBlind) || sm.Len() > 0 {
 		t.Errorf("it stopped with %v, having applied %d entries", err, sm.Len())

@@ -1,0 +1,60 @@
+package replica
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
+)
+
+const (
+	// readRetryInterval is how often a leader without snapshots reads a frame again that the log has failed to return.
+	readRetryInterval = 10 * time.Second
+	// handOverInterval is how often it may transfer its leadership for that reason. The next leader may have the same damage,
+	// and would hand it back at once.
+	handOverInterval = time.Minute
+)
+
+// unreadable handles frames that a leader can't read back for a peer. The state machine does not need them any more, or will
+// report its own error, so the member goes on. The peer gets a snapshot instead, and the damaged frame is purged.
+//
+// Without snapshots only another leader can fill the peer, so this one offers its leadership.
+type unreadable struct {
+	r          *Replica
+	retryAt    consensus.Instant // when the log is tried again; 0 for never
+	handOverAt consensus.Instant // earliest time for the next transfer
+}
+
+func (u *unreadable) handle(cold *pipeline.ColdFrame, err error) {
+	r := u.r
+	err = fmt.Errorf("reading the log for node %d: %w", cold.Peer, err)
+	if cold.Last > r.out.Commit { // no snapshot can contain it, and the peer may be needed to commit it
+		r.Fail(err)
+		return
+	}
+	r.streams.Reset(cold.Peer)
+	r.Step(consensus.Input{Kind: consensus.InputUnreadable, Index: cold.Last})
+	r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: cold.Peer})
+	if r.snapshots.Heal(cold.Last, err) {
+		return
+	}
+	u.retryAt = r.now.Add(readRetryInterval)
+	if r.now < u.handOverAt || !r.core.Leads() {
+		return
+	}
+	for _, next := range r.core.NextLeaders() {
+		if p := r.peer(next); p != nil && p.Match >= cold.Last {
+			u.handOverAt = r.now.Add(handOverInterval)
+			r.Step(consensus.Input{Kind: consensus.InputTransfer, Peer: next})
+			return
+		}
+	}
+}
+
+func (u *unreadable) round() {
+	if u.retryAt != 0 && u.r.now >= u.retryAt {
+		u.retryAt = 0
+		u.r.Step(consensus.Input{Kind: consensus.InputUnreadable})
+	}
+}

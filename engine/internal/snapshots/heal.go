@@ -1,0 +1,46 @@
+package snapshots
+
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+)
+
+// Heal implements [replica.Snapshots]. A log with a damaged record can't be opened again, so the group purges the entries up to
+// there as soon as a snapshot contains them, whatever its policies say. The log then deletes the file. Heal is called in a round.
+func (g *Group) Heal(upTo codec.Index, cause error) bool {
+	canPurge := g.store != nil || g.cfg.Witness
+	if upTo <= max(g.damaged, g.member.Status().Purged.Index) {
+		return canPurge
+	}
+	g.damaged = upTo
+	if canPurge {
+		g.log.Error("an entry in the log can't be read: the node goes on, and replaces it with a snapshot; check the disk",
+			"index", uint64(upTo), "error", cause)
+	} else {
+		g.log.Error("an entry in the log can't be read, and the state machine takes no snapshots: the node goes on, "+
+			"but may not open again; replace it", "index", uint64(upTo), "error", cause)
+	}
+	return canPurge
+}
+
+// healWants reports whether a damaged entry needs a snapshot that does not exist yet.
+func (g *Group) healWants() bool {
+	return g.damaged > g.newest.Base.ID.Index && g.damaged <= g.member.Given()
+}
+
+// healRound purges a damaged entry once that is possible. The core refuses while a peer is catching up from an earlier one.
+func (g *Group) healRound() {
+	if g.damaged == 0 {
+		return
+	}
+	covered := g.newest.Base.ID.Index
+	if g.cfg.Witness {
+		covered = g.member.Given()
+	}
+	if g.damaged <= covered && g.damaged > g.member.Status().Purged.Index {
+		g.member.Step(consensus.Input{Kind: consensus.InputPurge, Index: g.damaged})
+	}
+	if g.damaged <= g.member.Status().Purged.Index {
+		g.damaged = 0
+	}
+}
