@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/brief"
 )
 
 // briefly returns the arguments of a short run of a ceiling that needs no disk.
@@ -67,12 +68,14 @@ func TestHistogramsAreTriedFirst(t *testing.T) {
 	if err := os.Mkdir(second, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{
-		briefly("--hgrm", dir),
-		briefly("--hgrm", filepath.Join(dir, "x.hgrm"), "--clients", "4,8"),
+	for refused, args := range map[string][]string{
+		dir:    briefly("--hgrm", dir),
+		second: briefly("--hgrm", filepath.Join(dir, "x.hgrm"), "--clients", "4,8"),
 	} {
 		code, stdout, stderr := try(append(args, "--out", filepath.Join(dir, "out"), "--json", filepath.Join(dir, "j"))...)
-		if code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, "--hgrm "+dir) || !strings.HasSuffix(stderr, ": is there, or named twice, and is not overwritten, want another name, or remove it\n") {
+		want := "--hgrm " + brief.Value(refused) +
+			": is there, or named twice, and is not overwritten, want another name, or remove it\n"
+		if code != exitUsage || stdout != "" || stderr != want {
 			t.Errorf("%v: exit code %d, %q, %q", args, code, stdout, stderr)
 		}
 	}

@@ -123,7 +123,11 @@ func TestLatency(t *testing.T) {
 // TestPeers covers programs that work, don't support the scenario, crash, or are missing.
 func TestPeers(t *testing.T) {
 	t.Parallel()
-	binary := withPeers(t, "etcd", "etcd-new", "hashicorp")
+	// The program prints its own folder, and only some systems resolve the links in that path.
+	binary, err := filepath.EvalSymlinks(withPeers(t, "etcd", "etcd-new", "hashicorp"))
+	if err != nil {
+		t.Fatal(err)
+	}
 	out := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
