@@ -184,7 +184,8 @@ func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 	}
 	cuts, swept := 0, 0
 	for i, n := range points {
-		if !*thorough && i%15 != 0 {
+		sampled := *thorough || i%15 == 0
+		if !sampled || !inPart(t, i) {
 			continue
 		}
 		first := newWorldOf(4)

@@ -94,6 +94,9 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	}
 	cuts, moved, reclaimed := 0, int64(0), int64(0)
 	for run := range runs {
+		if !inPart(t, int(run)) {
+			continue
+		}
 		w := newWorldOf(4)
 		if run%3 == 0 {
 			w.cfg.Backend = BackendTidwall

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
@@ -19,6 +20,23 @@ import (
 //
 //	go test ./wal -thorough
 var thorough = flags.Bool("thorough", false, "look at every operation, crash and bit, which takes minutes")
+
+// The two longest crash tests consist of independent runs, which -parts and -part divide:
+//
+//	go test ./wal -thorough -parts 5 -part 3
+var (
+	partsFlag = flags.Int("parts", 1, "with -thorough, divide the two longest crash tests into this many parts")
+	partFlag  = flags.Int("part", 0, "the part to run, from 0")
+)
+
+// inPart reports whether the run with this number belongs to the part that the flags select.
+func inPart(t *testing.T, run int) bool {
+	t.Helper()
+	if *partFlag < 0 || *partFlag >= *partsFlag {
+		t.Fatalf("-part %d -parts %d: want 0 <= part < parts", *partFlag, *partsFlag)
+	}
+	return !*thorough || run%*partsFlag == *partFlag
+}
 
 // world is a log without goroutines on a simulated disk, with a model of everything that it has acknowledged. It is
 // deterministic.
