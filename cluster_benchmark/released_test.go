@@ -18,8 +18,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Scripts written for a released suite, the newest of which is commit 369361d7, must keep working. testdata/released lists the interface that they
-// may use. Releases add lines to it, and never change or remove any.
+// Scripts written for the suite of any commit in .ci/released must keep working. testdata/released
+// lists the interface that they may use. Releases add lines to it, and never change or remove any.
 
 func released(t *testing.T, name string) []byte {
 	t.Helper()

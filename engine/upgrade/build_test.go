@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -13,6 +14,29 @@ import (
 const nodeFolder = "engine/upgrade/member"
 
 var copied = []string{nodeFolder, "cluster_benchmark/member"}
+
+// releasedList is the file that lists the released commits.
+const releasedList = ".ci/released"
+
+// commits returns the commits that a value of -upgrade.from stands for.
+func commits(t *testing.T, checkout, value string) []string {
+	t.Helper()
+	if value != "released" {
+		return strings.Split(value, ",")
+	}
+	text, err := os.ReadFile(filepath.Join(checkout, releasedList))
+	must(t, err)
+	var released []string
+	for line := range strings.Lines(string(text)) {
+		if !strings.HasPrefix(line, "#") {
+			released = append(released, strings.Fields(line)...)
+		}
+	}
+	if len(released) == 0 {
+		t.Fatalf("%s lists no commit", releasedList)
+	}
+	return released
+}
 
 // command runs a program in a directory.
 func command(t *testing.T, dir string, env []string, program string, args ...string) string {
@@ -28,11 +52,13 @@ func command(t *testing.T, dir string, env []string, program string, args ...str
 	return strings.TrimSpace(string(out))
 }
 
-// build builds the node's program with the engine in a checkout.
+// build builds the node's program with the engine in a checkout. With -trimpath, the build cache
+// serves a released commit wherever it is unpacked.
 func build(t *testing.T, checkout, name string, flags ...string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), name)
-	command(t, checkout, nil, "go", append(append([]string{"build", "-buildvcs=false", "-o", program}, flags...), "./"+nodeFolder)...)
+	args := slices.Concat([]string{"build", "-buildvcs=false", "-trimpath", "-o", program}, flags, []string{"./" + nodeFolder})
+	command(t, checkout, nil, "go", args...)
 	return program
 }
 

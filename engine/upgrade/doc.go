@@ -1,9 +1,10 @@
 // Package upgrade tests rolling upgrades from older versions. It has no code besides the tests and a program for the nodes.
 //
-//	go test ./engine/upgrade -upgrade.from 6362d8b,17246fd -v
+//	go test ./engine/upgrade -upgrade.from released -v
 //
-// builds the program with the present engine and with that of each commit, which must be in the history of this checkout. Then a cluster of three
-// old nodes is upgraded, one after the other, while clients write through all of them:
+// builds the program with the present engine and with that of each commit in .ci/released. The flag
+// also takes commits of this checkout, separated by commas. For each commit, a cluster of three old
+// nodes is upgraded one node at a time, while clients write through all of them:
 //
 //	node 1   old ------------------------> new --------------------->
 //	node 2   old --> new -------------------------> old -----> new ->

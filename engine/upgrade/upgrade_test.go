@@ -3,8 +3,8 @@ package upgrade
 import (
 	"context"
 	"flag"
+	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-var from = flag.String("upgrade.from", "", "commits to upgrade from, separated by commas; their engines are built from the history of this checkout")
+var from = flag.String("upgrade.from", "",
+	`commits of this checkout to upgrade from, separated by commas, or "released" for all in `+releasedList)
 
 // stallMax bounds the time without an answer to any write. An election takes up to two seconds by default, and a client may have waited for one
 // of its writes for another second. The rest is for machines that do something else as well.
@@ -46,15 +47,15 @@ var steps = []step{
 // TestRollingUpgrade upgrades a cluster node by node under load.
 func TestRollingUpgrade(t *testing.T) {
 	if *from == "" {
-		t.Skip("builds older versions: -upgrade.from COMMIT,...")
+		t.Skip("builds older versions: -upgrade.from released")
 	}
 	checkout, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
 	present := build(t, checkout, "new")
-	for commit := range strings.SplitSeq(*from, ",") {
-		t.Run(commit, func(t *testing.T) {
+	for _, commit := range commits(t, checkout, *from) {
+		t.Run(fmt.Sprintf("%.8s", commit), func(t *testing.T) {
 			t.Parallel()
 			upgrade(t, older(t, checkout, commit), present)
 		})
