@@ -1,0 +1,24 @@
+# Shortens the output of go test -v. It prints a line per package, the output of failed packages, each
+# skipped test with its reason, and last each failed test with its errors, since a long output is often
+# cut in the middle. The totals go to the file that the variable "counts" names.
+function flush_lines() { for (i = 0; i < n; i++) print lines[i]; n = 0 }
+!/^=== (RUN|PAUSE|CONT) |^ *--- PASS: / { lines[n++] = $0 }
+/^=== (RUN|CONT|NAME) / { test = $3 }
+/^ *--- PASS: / { passed++; delete said[$3] }
+/^ *--- FAIL: / { failures[++failed] = $3; test = $3 }
+/^ *--- SKIP: / { skipped++; skips[skipped] = $3 ": " reason; delete said[$3] }
+/^ +[A-Za-z0-9_]+\.go:[0-9]+: / {
+    reason = $0; sub(/^ +[^ ]+ /, "", reason)
+    said[test] = substr(said[test] "\n" $0, 1, 2000)
+}
+/^panic: / { panics = panics "\n" $0 }
+/^ok  \t/ || /no test files\]$/ { print; n = 0 }
+/^FAIL\t/ { broken++; flush_lines() }
+END {
+    if (n > 1) flush_lines()
+    for (i = 1; i <= skipped; i++) print "skipped " skips[i]
+    for (i = 1; i <= failed; i++) print "failed " failures[i] said[failures[i]]
+    if (panics) print "panicked:" panics
+    printf "%d passed, %d failed, %d skipped", passed, failed, skipped > counts
+    if (broken) printf ", %d packages failed", broken > counts
+}

@@ -1,0 +1,43 @@
+# shellcheck shell=bash disable=SC2154 # steps.sh sets $work
+# Installs the programs that steps need, as root on Debian. Elsewhere a step without its program is
+# left out. Sourced by .ci/run.
+
+have() { command -v "$1" >/dev/null; }
+
+# apt_ready succeeds if packages can be installed. It updates the package lists once per run.
+apt_ready() {
+    [ "$(id -u)" = 0 ] && have apt-get || return 1
+    [ -e "$work/apt.updated" ] || apt_get update || return 1
+    touch "$work/apt.updated"
+}
+
+apt_get() {
+    if ! DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=60 "$@" >"$work/apt.log" 2>&1; then
+        tail -n 3 "$work/apt.log"
+        return 1
+    fi
+}
+
+# ensure PROGRAM PACKAGE installs a package if a program is missing. It succeeds if the program exists.
+ensure() {
+    if ! have "$1" && apt_ready; then
+        apt_get install -y --no-install-recommends "$2" || true
+    fi
+    have "$1"
+}
+
+# ensure_promtool unpacks the package instead of installing it, which would start a Prometheus server.
+# Debian 12 has the program in the package prometheus, and later releases in one of its own.
+ensure_promtool() {
+    local package=prometheus folder=$work/promtool
+    if ! have promtool && apt_ready; then
+        if apt-cache show promtool 2>/dev/null | grep '^Package:' >/dev/null; then
+            package=promtool
+        fi
+        mkdir "$folder"
+        if (cd "$folder" && apt_get download "$package" && dpkg-deb -x ./*.deb .); then
+            PATH=$PATH:$folder/usr/bin
+        fi
+    fi
+    have promtool
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// sample is a small repository with the layout of this one. It begins with a release, and a commit
+// that lists it.
+type sample struct {
+	repository
+	t       *testing.T
+	release string
+}
+
+const simulatorCode = `package simulation
+
+import _ "sample/codec"
+
+func vote() int {
+	a := 1
+	return a + 1
+}
+
+func commit() int {
+	return 2
+}
+`
+
+func fuzzFile(pkg, target string) string {
+	return "package " + pkg + "\n\nimport \"testing\"\n\nfunc " + target + "(*testing.F) {}\n"
+}
+
+func newSample(t *testing.T) *sample {
+	s := &sample{repository: repository(t.TempDir()), t: t}
+	s.mustGit("init", "--initial-branch=main")
+	plant := func(old string) string {
+		return "# A bug.\n--- file engine/simulation/code.go\n" + old + "\n--- becomes\n\treturn 0\n"
+	}
+	for file, text := range map[string]string{
+		"go.mod":                                "module sample\n\ngo 1.26\n",
+		"codec/codec.go":                        "package codec\n",
+		"codec/fuzz_test.go":                    fuzzFile("codec", "FuzzFrame"),
+		"wal/wal.go":                            "package wal\n\nimport _ \"sample/codec\"\n",
+		"wal/fuzz_test.go":                      fuzzFile("wal", "FuzzRecord"),
+		"wal/wal_test.go":                       "package wal\n\nimport _ \"sample/wal/vfs\"\n",
+		"wal/vfs/vfs.go":                        "package vfs\n",
+		"engine/simulation/code.go":             simulatorCode,
+		"cluster_benchmark/peers/harness/a.rs":  "fn main() {}\n",
+		plantedFolder + "/in_vote.txt":          plant("\treturn a + 1"),
+		plantedFolder + "/in_commit.txt":        plant("\treturn 2"),
+		plantedFolder + "/rare_in_commit.txt":   plant("\treturn 2"),
+		plantedFolder + "/missed_in_commit.txt": plant("\treturn 2"),
+		plantedEvidence: "x: rare_in_commit in code.go: found by seed 101: event\n" +
+			"x: in_commit in code.go: found by seed 100: event\n" +
+			"    --- FAIL: TestPlantedAreFound/missed_in_commit (429.22s)\n",
+	} {
+		s.write(file, text)
+	}
+	s.release = s.commit()
+	s.write(releasedList, "# Releases.\n"+s.release+"\n")
+	s.commit()
+	return s
+}
+
+func (s *sample) mustGit(args ...string) string {
+	s.t.Helper()
+	settings := []string{"-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"}
+	out, err := s.git(append(settings, args...)...)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return out
+}
+
+func (s *sample) write(file, text string) {
+	s.t.Helper()
+	name := filepath.Join(string(s.repository), file)
+	err := os.MkdirAll(filepath.Dir(name), 0o700)
+	if err == nil {
+		err = os.WriteFile(name, []byte(text), 0o600)
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// commit commits all files and returns the hash.
+func (s *sample) commit() string {
+	s.t.Helper()
+	s.mustGit("add", "--all")
+	s.mustGit("commit", "--allow-empty", "--message=change")
+	return s.mustGit("rev-parse", "HEAD")
+}
+
+func (s *sample) clone(flags ...string) *sample {
+	s.t.Helper()
+	dir := s.t.TempDir()
+	s.mustGit(append([]string{"clone", "file://" + string(s.repository), dir}, flags...)...)
+	return &sample{repository: repository(dir), t: s.t, release: s.release}
+}
+
+// plan returns the output of the command.
+func (s *sample) plan(share int, base string) string {
+	s.t.Helper()
+	var out strings.Builder
+	err := run(s.repository, share, base, &out, io.Discard)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return out.String()
+}
+
+// wantTouched checks that the plan has one touched check for each of the texts, in order, and no other.
+func (s *sample) wantTouched(base string, want ...string) {
+	s.t.Helper()
+	var got []string
+	for line := range strings.Lines(s.plan(5, base)) {
+		if strings.HasPrefix(line, "touched\t") {
+			got = append(got, line)
+		}
+	}
+	same := len(got) == len(want)
+	for i := 0; same && i < len(got); i++ {
+		same = strings.Contains(got[i], want[i])
+	}
+	if !same {
+		s.t.Errorf("touched:\n%swant %q", strings.Join(got, ""), want)
+	}
+}
