@@ -444,8 +444,8 @@ var classes = map[error]Class{
 	ErrTransferTarget: ClassRefused, ErrMayNotCampaign: ClassRefused, ErrNoLeaderToForget: ClassRefused,
 	ErrLeaseReadsOff: ClassRefused, ErrLeaseReads: ClassRefused, ErrNotSnapshotter: ClassRefused, ErrNotAdopter: ClassRefused,
 	ErrNothingToPurge: ClassRefused, fs.ErrExist: ClassRefused, fs.ErrNotExist: ClassRefused, vfs.ErrLocked: ClassRefused,
-	fs.ErrPermission: ClassRefused,
-	wal.ErrIdentity:  ClassRefused, snapshot.ErrForeign: ClassRefused, netio.ErrConfig: ClassRefused,
+	fs.ErrPermission: ClassRefused, wal.ErrNoLog: ClassRefused,
+	wal.ErrIdentity: ClassRefused, snapshot.ErrForeign: ClassRefused, netio.ErrConfig: ClassRefused,
 	netio.ErrInsecure: ClassRefused, netio.ErrStarted: ClassRefused, netio.ErrClosed: ClassRefused,
 	syscall.EADDRINUSE: ClassRefused, syscall.EADDRNOTAVAIL: ClassRefused, // of [Config].Listen
 

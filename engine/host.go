@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/join/search"
 	"github.com/millrace/millrace/engine/internal/node"
 	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/brief"
@@ -113,6 +114,8 @@ type Host struct {
 	turns    *snapshots.Limits // to write, restore, send and receive snapshots
 	log      pipeline.Log
 	storage  storage
+	listed   *repair.GroupList // nil unless the host repairs itself
+	repaired *repaired         // nil unless it did at this start
 	network  *host.Network
 	registry *peers.Registry
 	finder   *search.Finder // nil without [Config].Join
@@ -152,20 +155,25 @@ type hosted struct {
 
 // OpenHost opens the log and begins to listen. The directory may be that of a node from [Open], whose state is group 1 then.
 // With [Config].Join, the host joins the groups that it opens, or forms them with the others, as a node from Open does. Errors are those of [Open], without those of the state machine.
+//
+// It also repairs itself as such a node does, if each of its groups has a leader without it, and none has an [OnDisk] state
+// machine. It has no groups afterwards: the program opens them, and each joins again and reports [Rejoined].
 func OpenHost(cfg HostConfig) (*Host, error) {
-	h, err := openHost(cfg)
+	if cfg.Workers < 0 || cfg.Workers > workersMax {
+		return nil, fault.Config("Workers", cfg.Workers, fmt.Sprintf("0 to %d", workersMax))
+	}
+	cfg.SnapshotsSentMax = cmp.Or(cfg.SnapshotsSentMax, snapshots.HostSlots)
+	if cfg.HeartbeatInterval == 0 {
+		cfg.HeartbeatInterval = cmp.Or(cfg.ElectionTimeoutMin, electionTimeoutMinDefault) / 5
+	}
+	h, err := openRepairing(repairer{cfg: cfg.Config, host: true}, func(done *repaired) (*Host, error) {
+		return openHost(cfg, done)
+	})
 	return h, brief.Error(err)
 }
 
-func openHost(hc HostConfig) (*Host, error) {
+func openHost(hc HostConfig, done *repaired) (*Host, error) {
 	c := hc.Config
-	if hc.Workers < 0 || hc.Workers > workersMax {
-		return nil, fault.Config("Workers", hc.Workers, fmt.Sprintf("0 to %d", workersMax))
-	}
-	c.SnapshotsSentMax = cmp.Or(c.SnapshotsSentMax, snapshots.HostSlots)
-	if c.HeartbeatInterval == 0 {
-		c.HeartbeatInterval = cmp.Or(c.ElectionTimeoutMin, electionTimeoutMinDefault) / 5
-	}
 	if err := c.setNodeID(); err != nil {
 		return nil, err
 	}
@@ -178,7 +186,10 @@ func openHost(hc HostConfig) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{cfg: c, log: log, network: host.NewNetwork(transport), registry: newRegistry(c.NodeID, log, transport),
-		groups: map[GroupID]*Raft{}, done: make(chan struct{})}
+		groups: map[GroupID]*Raft{}, repaired: done, done: make(chan struct{})}
+	if hc.repairsItself() {
+		h.listed = full.listGroups(log)
+	}
 	h.running, h.stop = context.WithCancel(context.Background())
 	h.bounds = full.bounds()
 	h.limits = host.NewLimits(h.bounds.IntakeBytesMax, h.bounds.ReceiveBytesMax, h.bounds.UnappliedBytesMax, h.bounds.ForwardBytesMax)
@@ -274,7 +285,14 @@ func (h *Host) Open(group GroupID, g GroupConfig, sm StateMachine) (*Raft, error
 	cfg := h.cfg
 	g.apply(&cfg)
 	cfg.Logger = logging.Plain(cfg.Logger).With("group", group)
-	r, err := open(cfg, sm, &hosted{host: h, group: group, opened: time.Now()})
+	var again *Rejoined
+	if h.repaired != nil {
+		logged, _ := host.Groups(h.log)
+		if !slices.Contains(logged, group) { // otherwise it has joined, and is opened once more
+			again = h.repaired.eventFor(group)
+		}
+	}
+	r, err := open(cfg, sm, &hosted{host: h, group: group, opened: time.Now()}, again)
 	if errors.Is(err, wal.ErrPoisoned) {
 		h.fail(err) // it failed while no group was open
 	}

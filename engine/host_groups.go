@@ -108,11 +108,17 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 			return err
 		}
 	}
-	if err := host.Remove(h.log, h.registry, group, h.fail); err != nil {
+	// The JOIN file goes first. Beside an empty log it would say that the host was added, and keep it from joining again.
+	err := h.cfg.forgetJoin(group)
+	if err == nil {
+		err = host.Remove(h.log, h.registry, group, h.fail)
+	}
+	if err != nil {
 		return fmt.Errorf("remove group %d: %w", group, err)
 	}
 	h.registry.Forget(group)
-	return errors.Join(h.cfg.forgetJoin(group), h.removeSnapshots(group))
+	h.listed.Removed(group)
+	return h.removeSnapshots(group)
 }
 
 // endFor closes a member that is about to be removed or abandoned.
@@ -170,7 +176,7 @@ func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 	if !witness {
 		sm = idleState{}
 	}
-	return open(cfg, sm, &hosted{host: h, group: group, opened: time.Now(), idle: true})
+	return open(cfg, sm, &hosted{host: h, group: group, opened: time.Now(), idle: true}, nil)
 }
 
 // idleState stands for the state machine of a member that applies nothing. It is never called.

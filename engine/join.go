@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/join"
 	"github.com/millrace/millrace/engine/internal/join/search"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -68,22 +69,27 @@ func drawNodeID() codec.NodeID { return codec.NodeID(drawnIDMin + rand.Uint64N(d
 
 // joinFile returns the file that keeps, in the data directory, what a node has promised to others before it belonged to a cluster.
 func (c *Config) joinFile(group codec.GroupID) string {
-	name := "JOIN"
+	name := datadir.Join
 	if group != theGroup {
-		name = fmt.Sprintf("JOIN-%d", group)
+		name = fmt.Sprintf("%s-%d", datadir.Join, group)
 	}
 	return filepath.Join(c.Dir, name)
 }
 
-// forgetJoin deletes that file, so that the node can join the group again.
+// forgetJoin durably deletes that file, so that the node can join the group again.
 func (c *Config) forgetJoin(group codec.GroupID) error {
 	if c.Dir == "" {
 		return nil
 	}
-	if err := os.Remove(c.joinFile(group)); !errors.Is(err, fs.ErrNotExist) {
+	fsys := c.dataFS()
+	err := fsys.Remove(c.joinFile(group))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	return nil
+	return fsys.SyncDir(c.Dir)
 }
 
 // newJoiner returns nil for a node without [Config].Join, or one that belongs to a cluster.

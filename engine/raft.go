@@ -78,41 +78,37 @@ type Raft struct {
 //   - a [WitnessError], or one that wraps [ErrWitnessLog], if the log belongs to another kind of node;
 //   - an [IncarnationError] if the log is empty, but its directory has snapshots that were taken with another log, as when the
 //     log's volume is not mounted;
+//   - one that wraps [wal.ErrNoLog] if that log had another node ID, or if the folder "wal" has none of its files;
+//   - one that wraps [codec.ErrCorrupt] for a damaged log, unless the node repairs itself; see [Config].Join;
 //   - an error of the log or the transport, which names the directory or the address.
 func Open(cfg Config, sm StateMachine) (*Raft, error) {
-	r, err := open(cfg, sm, nil)
-	if errors.Is(err, codec.ErrCorrupt) {
-		r, err = rejoin(cfg, sm, err)
-	}
+	r, err := openRepairing(repairer{cfg: cfg, sm: sm}, func(done *repaired) (*Raft, error) {
+		return open(cfg, sm, nil, done.eventFor(theGroup))
+	})
 	return r, brief.Error(err) // errors of the operating system repeat a path of any length
 }
 
-// open starts a node, or a member of a group on a host.
-func open(cfg Config, sm StateMachine, on *hosted) (*Raft, error) {
+// open starts a node, or a member of a group on a host. again is reported once it is a member, unless it is nil.
+func open(cfg Config, sm StateMachine, on *hosted, again *Rejoined) (*Raft, error) {
 	policyGiven := cfg.Snapshot.asks()
 	err := cfg.setNodeID()
 	if err == nil {
 		cfg, err = cfg.withDefaults()
 	}
+	if err == nil {
+		err = cfg.checkMachine(sm)
+	}
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case sm == nil && !cfg.Witness:
-		return nil, fault.Config("StateMachine", "nil", "a state machine, or Witness set")
-	case sm != nil && cfg.Witness:
-		return nil, fault.Config("StateMachine", fmt.Sprintf("%T", sm), "nil for a witness, which has no state")
-	}
-	if _, ok := sm.(Digester); cfg.Compare == CompareDigests && !ok && !cfg.Witness {
-		return nil, fault.Config("Compare", cfg.Compare, fmt.Sprintf("a state machine that is a Digester, which %T is not, or CompareResults", sm))
-	}
-	if _, ok := sm.(Ticker); ok && cfg.EntryTime == 0 {
-		return nil, fault.Config("EntryTime", cfg.EntryTime, fmt.Sprintf("a duration such as 1s, since %T is a Ticker, or -1 until all nodes run this version", sm))
-	}
 	r := &Raft{cfg: cfg, group: theGroup, hosted: on, policyGiven: policyGiven, watch: watch.NewHub[Metrics](), over: make(chan struct{}), done: make(chan struct{})}
+	r.rejoined.Store(again)
 	if on == nil {
 		err = r.openOwn()
 	} else {
+		if !on.idle {
+			on.host.listed.Opened(on.group, keepsOwnState(sm))
+		}
 		r.group, r.log, r.transport, r.registry = on.group, host.NewLog(on.host.log), on.host.network.Group(on.group), on.host.registry
 		r.events.group, r.events.host = on.group, &on.host.events
 		r.parts, r.storage = on.host.limits.Group(), on.host.storage
@@ -128,6 +124,23 @@ func open(cfg Config, sm StateMachine, on *hosted) (*Raft, error) {
 		return nil, errors.Join(err, r.transport.Close(), r.log.Close())
 	}
 	return r, nil
+}
+
+// checkMachine returns an error if the state machine does not suit the configuration.
+func (c *Config) checkMachine(sm StateMachine) error {
+	switch {
+	case sm == nil && !c.Witness:
+		return fault.Config("StateMachine", "nil", "a state machine, or Witness set")
+	case sm != nil && c.Witness:
+		return fault.Config("StateMachine", fmt.Sprintf("%T", sm), "nil for a witness, which has no state")
+	}
+	if _, ok := sm.(Digester); c.Compare == CompareDigests && !ok && !c.Witness {
+		return fault.Config("Compare", c.Compare, fmt.Sprintf("a state machine that is a Digester, which %T is not, or CompareResults", sm))
+	}
+	if _, ok := sm.(Ticker); ok && c.EntryTime == 0 {
+		return fault.Config("EntryTime", c.EntryTime, fmt.Sprintf("a duration such as 1s, since %T is a Ticker, or -1 until all nodes run this version", sm))
+	}
+	return nil
 }
 
 // openOwn opens the log and the transport of a node that shares neither.
@@ -273,7 +286,7 @@ func (r *Raft) begin(l *loop, sm StateMachine, state codec.LogState) error {
 	if err := l.member.CheckWitness(); err != nil {
 		return err
 	}
-	if err := cmp.Or(l.checkSnapshotNeeded(state.Base.ID), l.checkLostLog(&state)); err != nil && !idle {
+	if err := cmp.Or(l.checkSnapshotNeeded(state.Base.ID), l.checkSnapshotsBelong(&state)); err != nil && !idle {
 		return err
 	}
 	for f := range state.All() {

@@ -1,177 +1,285 @@
 package engine
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/join/search"
-	"github.com/millrace/millrace/engine/internal/offline"
+	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/wal"
+	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// A node whose log is damaged can't open. If it has found its cluster by itself, it can do so again: it sets its data aside, and joins under a
-// new ID, as after a lost disk. Before that, the cluster must show that it goes on without this node, whose disk may still be of use.
-// Damaged snapshots need no repair, since the leader sends another one.
+// A node whose log is damaged or lost can't go on under its ID. If it has found its cluster by itself,
+// it can do so again: it sets its data aside, and joins under a new ID. Before that, each of its groups
+// must show that it goes on without this node, whose disk may still be of use. This file decides that,
+// and internal/repair moves the files. Damaged snapshots need no repair, since the leader sends another.
 
-const (
-	asidePrefix   = "damaged-"
-	asideLayout   = "20060102T150405Z"
-	asideInterval = 24 * time.Hour
-)
-
-// rejoin opens a node again that has failed with damage, if it may join its cluster anew.
-func rejoin(cfg Config, sm StateMachine, damage error) (*Raft, error) {
-	if _, onDisk := sm.(pipeline.OnDisk); onDisk || cfg.NodeID != 0 || len(cfg.Join) == 0 || cfg.SnapshotFS != nil {
-		return nil, damage
-	}
-	began := time.Now()
-	name := asidePrefix + began.UTC().Format(asideLayout)
-	if err := cfg.setAside(began, name); err != nil {
-		return nil, fmt.Errorf("%w; the node can't join the cluster anew: %w", damage, err)
-	}
-	aside := filepath.Join(cfg.Dir, name)
-	r, err := open(cfg, sm, nil)
-	if err != nil {
-		return nil, fmt.Errorf("after %w, whose data is in %s now: %w", damage, aside, err)
-	}
-	r.cfg.logger(ComponentLog).Error("the log is damaged, so this node joins the cluster again under a new ID; delete the old data once you don't need it",
-		"dir", aside, "error", damage)
-	r.rejoined.Store(&Rejoined{Dir: aside, Cause: damage})
-	return r, nil
+// repairer repairs the directories of a node or a host before they are opened.
+type repairer struct {
+	cfg  Config // as the program gave it
+	host bool
+	sm   StateMachine // nil for a host and for a witness
 }
 
-// mayRejoin returns why a damaged node must not join again, nil if it may.
-func (c Config) mayRejoin(now time.Time) error {
-	last, err := c.lastAside()
-	if err != nil {
-		return err
-	}
-	if again := last.Add(asideInterval); now.Before(again) {
-		return fmt.Errorf("it did at %s, so look for the cause; it may again at %s", last.Format(time.RFC3339), again.Format(time.RFC3339))
-	}
-	c.NodeID = drawNodeID()
-	if c, err = c.withDefaults(); err != nil {
-		return err
-	}
-	transport, err := newTransport(&c, codec.Incarnation{1})
-	if err != nil {
-		return err
-	}
-	defer transport.Close()
-	if err := transport.Start(codec.Link{
-		Incarnation: codec.Incarnation{1},
-		Verify:      func(NodeID, codec.Incarnation) error { return errors.New("this node is damaged") },
-		Deliver:     func([]codec.Packet) {},
-		Down:        func(NodeID, codec.Lane) {},
-	}); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*c.ElectionTimeoutMax)
-	defer cancel()
-	return search.AwaitLeader(ctx, c.Join, transport.(located).Ask, c.ElectionTimeoutMax)
+// repaired is a repair that was finished at this start.
+type repaired struct {
+	event  Rejoined
+	groups []GroupID
 }
 
-// lastAside returns when data was last set aside.
-func (c *Config) lastAside() (last time.Time, err error) {
-	files, err := os.ReadDir(c.Dir)
-	for _, f := range files {
-		if at, err := time.Parse(asidePrefix+asideLayout, f.Name()); err == nil && at.After(last) {
-			last = at
+// eventFor returns what a group reports once it is a member again, nil for nothing.
+func (done *repaired) eventFor(group GroupID) *Rejoined {
+	if done == nil || !slices.Contains(done.groups, group) {
+		return nil
+	}
+	return &done.event
+}
+
+// repairsItself reports whether the configuration lets a node replace itself.
+func (c *Config) repairsItself() bool { return c.NodeID == 0 && len(c.Join) > 0 }
+
+func keepsOwnState(sm StateMachine) bool {
+	_, onDisk := sm.(pipeline.OnDisk)
+	return onDisk
+}
+
+// openRepairing calls open, after a repair if one is needed and allowed.
+func openRepairing[T any](p repairer, open func(*repaired) (*T, error)) (*T, error) {
+	if p.cfg.Dir == "" || p.cfg.Log != nil {
+		return open(nil)
+	}
+	files := p.files()
+	allowed := p.cfg.repairsItself() && !keepsOwnState(p.sm) && !files.BeingMade()
+	var damage error
+	switch {
+	case files.Begun(): // it was decided under an earlier configuration
+	case allowed && lostLog(files) != nil:
+	default:
+		opened, err := open(nil)
+		halfMoved := errors.Is(err, wal.ErrNoLog) && files.LogMovedEarlier()
+		damaged := errors.Is(err, codec.ErrCorrupt) || halfMoved
+		if !allowed || !damaged {
+			return opened, err
 		}
+		damage = err
 	}
-	return last, err
+	done, err := p.run(files, damage)
+	if err != nil {
+		return nil, err
+	}
+	opened, err := open(done)
+	if err != nil && done != nil {
+		err = fmt.Errorf("after a repair, which has set the old data aside in %s: %w", done.event.Dir, err)
+	}
+	return opened, err
 }
 
-// setAside moves the data of a damaged node, if it may join again, into folders of this name, in the same directories, since those may be mounted
-// disks. Earlier ones go.
-func (c *Config) setAside(now time.Time, name string) error {
-	dirs := []string{c.Dir}
-	if c.SnapshotDir != "" {
-		dirs = append(dirs, c.SnapshotDir)
+func (p *repairer) files() repair.Node {
+	n := repair.Node{FS: p.cfg.dataFS(), Dir: p.cfg.Dir, SnapshotFS: p.cfg.SnapshotFS, SnapshotDir: p.cfg.SnapshotDir}
+	if n.SnapshotFS == nil {
+		n.SnapshotFS = vfs.NewOwned(n.SnapshotDir, nil)
 	}
-	for _, dir := range dirs { // another process may use them: one that runs on, whatever happened to its files, or one that repairs them, too
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return err
+	return n
+}
+
+// lostLog returns an error if the directories have files of a log that is gone.
+func lostLog(files repair.Node) error {
+	orphan, _ := files.Orphan() // opening the node reports a directory that can't be read
+	if orphan == "" {
+		return nil
+	}
+	return fmt.Errorf("%s has no log, but %s belongs to one; mount the volume of that log, or delete the snapshots "+
+		"and the rest of the node's data if it is lost for good: %w", files.Dir, orphan, wal.ErrNoLog)
+}
+
+// run locks the directories and repairs them. damage is nil if the log was not opened. The result is
+// nil if another process has done the work meanwhile.
+func (p *repairer) run(files repair.Node, damage error) (_ *repaired, err error) {
+	cfg, err := p.checkedConfig()
+	if err != nil {
+		return nil, err
+	}
+	unlock, err := files.Lock()
+	if err != nil {
+		return nil, errors.Join(damage, err)
+	}
+	defer func() { err = errors.Join(err, unlock()) }()
+	var cause error
+	if !files.Begun() {
+		cause = damage
+		if cause == nil {
+			cause = lostLog(files)
 		}
-		lock, err := vfs.OS{}.Lock(filepath.Join(dir, offline.LockFile), 0o600)
+		if cause == nil {
+			return nil, nil
+		}
+		err = p.begin(&cfg, files, repair.Reason{Cause: cause.Error(), LogLost: damage == nil})
 		if err != nil {
-			return fmt.Errorf("directory %s: %w", dir, err)
+			return nil, fmt.Errorf("%w; the node can't join the cluster anew: %w", cause, err)
 		}
-		defer lock.Close()
 	}
-	if err := c.mayRejoin(now); err != nil {
+	result, err := files.Finish()
+	if err != nil {
+		return nil, fmt.Errorf("the repair of %s is not finished, and continues at the next start: %w", files.Dir, err)
+	}
+	if cause == nil {
+		cause = earlierCause(result.Reason)
+	}
+	cfg.logger(ComponentLog).Error("the log is damaged, so this node joins the cluster again under a new ID; "+
+		"delete the old data once you don't need it", "dir", strings.Join(result.Folders, ", "), "error", cause)
+	done := &repaired{event: Rejoined{Cause: cause}, groups: result.Groups}
+	if len(result.Folders) > 0 {
+		done.event.Dir = result.Folders[0]
+	}
+	return done, nil
+}
+
+// earlierCause is the cause of a repair that an earlier process began.
+type earlierCause repair.Reason
+
+func (c earlierCause) Error() string { return c.Cause }
+
+func (c earlierCause) Unwrap() error {
+	if c.LogLost {
+		return wal.ErrNoLog
+	}
+	return codec.ErrCorrupt
+}
+
+// checkedConfig returns the complete configuration, under a temporary ID. A start that fails for its
+// arguments must not change any file.
+func (p *repairer) checkedConfig() (Config, error) {
+	cfg := p.cfg
+	if cfg.repairsItself() {
+		cfg.NodeID = drawNodeID()
+	}
+	cfg, err := cfg.withDefaults()
+	if err == nil && !p.host {
+		err = cfg.checkMachine(p.sm)
+	}
+	return cfg, err
+}
+
+// begin decides the repair, or returns why the node must keep its data.
+func (p *repairer) begin(cfg *Config, files repair.Node, why repair.Reason) error {
+	data, err := files.Read()
+	if err != nil {
 		return err
 	}
-	for _, dir := range slices.Backward(dirs) { // until all is done, the log stays damaged
-		if err := setAside(dir, name); err != nil {
+	why.Groups = data.Groups()
+	if !p.host {
+		if slices.ContainsFunc(why.Groups, func(group GroupID) bool { return group != theGroup }) {
+			return fmt.Errorf("its files belong to groups %v, which need OpenHost", why.Groups)
+		}
+		why.Groups = []GroupID{theGroup}
+	}
+	if !why.LogLost { // otherwise no log is given up
+		err = files.CheckInterval(time.Now())
+		if err == nil && p.host {
+			err = data.CheckHost()
+		}
+	}
+	if err == nil {
+		err = cfg.checkSnapshotsOurs(data.SnapshotGroups())
+	}
+	if err == nil {
+		err = cfg.awaitLeaders(why.Groups)
+	}
+	if err != nil {
+		return err
+	}
+	return files.Begin(time.Now(), why)
+}
+
+// checkSnapshotsOurs returns an error for snapshots of another cluster or a newer version, as when
+// SnapshotDir names the wrong directory.
+func (c *Config) checkSnapshotsOurs(groups []GroupID) error {
+	fsys, dir := c.snapshotPlace()
+	for _, group := range groups {
+		store, err := snapshot.Open(snapshot.Config{
+			FS: fsys, Dir: filepath.Join(dir, fmt.Sprint(group)), Cluster: c.ClusterID, Group: group,
+			SettledLater: true, // so that it deletes no snapshot
+		})
+		if err == nil {
+			err = store.Close()
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// nodeFile matches the names of a node's files in its data directory and in its directory for snapshots, where a program may keep others, too.
-var nodeFile = regexp.MustCompile(`^(IDENTITY|RECLAIMED|DURABLE|JOIN(-\d+)?|wal|snapshot|\d+(\.past)?)(\.TEMP)?$`)
-
-func setAside(dir, name string) error {
-	files, err := os.ReadDir(dir)
+// awaitLeaders returns nil once all groups have shown that they have a quorum without this node.
+func (c *Config) awaitLeaders(groups []GroupID) error {
+	transport, err := newTransport(c, codec.Incarnation{1})
 	if err != nil {
 		return err
 	}
-	var earlier, data []string
-	for _, f := range files {
-		switch {
-		case strings.HasPrefix(f.Name(), asidePrefix):
-			earlier = append(earlier, f.Name())
-		case nodeFile.MatchString(f.Name()):
-			data = append(data, f.Name())
-		}
-	}
-	if len(data) == 0 {
-		return nil // there was none, or a crash interrupted this after it was moved
-	}
-	const unfinished = asidePrefix + "unfinished"
-	to := filepath.Join(dir, unfinished)
-	if err := os.MkdirAll(to, 0o700); err != nil {
+	defer transport.Close()
+	err = transport.Start(codec.Link{
+		Incarnation: codec.Incarnation{1},
+		Verify:      func(NodeID, codec.Incarnation) error { return errors.New("this node is damaged") },
+		Deliver:     func([]codec.Packet) {},
+		Down:        func(NodeID, codec.Lane) {},
+	})
+	if err != nil {
 		return err
 	}
-	for _, old := range earlier {
-		if old != unfinished {
-			if err := os.RemoveAll(filepath.Join(dir, old)); err != nil {
-				return err
-			}
-		}
+	questions := make([]GroupID, len(groups))
+	for i, group := range groups {
+		questions[i] = asked(group)
 	}
-	// In this order, a log that is moved only in part stays damaged, and does not open as an empty one.
-	slices.SortFunc(data, func(a, b string) int { return cmp.Compare(moveOrder(a), moveOrder(b)) })
-	for _, f := range data {
-		moved := filepath.Join(to, f)
-		if err := os.RemoveAll(moved); err != nil { // of an earlier repair that a crash interrupted at its end
-			return err
-		}
-		if err := os.Rename(filepath.Join(dir, f), moved); err != nil {
-			return err
-		}
-	}
-	return os.Rename(to, filepath.Join(dir, name))
+	return search.AwaitLeaders(c.Join, questions, transport.(located).Ask, c.ElectionTimeoutMax)
 }
 
-func moveOrder(name string) int {
-	switch name {
-	case "IDENTITY":
-		return 0
-	case "wal":
-		return 2
+// listGroups returns the list that tells a later repair which groups the host has.
+func (c *Config) listGroups(log pipeline.Log) *repair.GroupList {
+	logged, removed := host.Groups(log)
+	held := slices.DeleteFunc(logged, func(group GroupID) bool { return slices.Contains(removed, group) })
+	return repair.OpenGroupList(c.dataFS(), c.Dir, held, func(err error) {
+		c.logger(ComponentLog).Warn("the groups of this host could not be listed in its data directory; "+
+			"if its log is damaged at the next start, it will not repair itself", "dir", c.Dir, "error", err)
+	})
+}
+
+// checkSnapshotsBelong rejects a node with an empty log and snapshots that were taken with another log,
+// under any node ID, as when a volume is not mounted. As the only voter it would lead at once, without
+// the acknowledged writes since the snapshot. Under a new ID it would take itself for removed. It could
+// also bring the state of an old cluster into a new one with the same name.
+//
+// The snapshot of an [Import], which no leader has proposed, does come with an empty log. A log of the
+// program's own, such as one in memory, may begin anew each time.
+func (l *loop) checkSnapshotsBelong(state *codec.LogState) error {
+	id, own := l.cfg.NodeID, l.raft.log.Incarnation()
+	base := &state.Snapshot
+	m := &base.Membership.Membership
+	member, isMember := m.Node(id)
+	emptyLog := l.cfg.Dir != "" && state.Vote.IsZero() && state.Base.ID.IsZero() && !holdsFrames(state)
+	proposed := base.ID.Leader.Term != 0
+	mayBeOwn := isMember && (member.Incarnation.IsZero() || member.Incarnation == own)
+	if !emptyLog || !proposed || mayBeOwn {
+		return nil
 	}
-	return 1
+	var cause error = &IncarnationError{Node: id, Seen: member.Incarnation, Got: own}
+	if !isMember {
+		cause = wal.ErrNoLog
+	}
+	if !onlyVoter(m, id) {
+		return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log: mount the "+
+			"volume of that log, or put its files back; if it is lost for good, or the cluster was created again, "+
+			"remove the snapshots too, and add the node under a new ID: %w", id, base.ID, cause)
+	}
+	return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log, which had the "+
+		"later entries: mount the volume of that log, or put its files back; if it is lost for good, create a new "+
+		"cluster from the snapshot by Recover, or from an export by Import: %w", id, base.ID, cause)
 }

@@ -35,8 +35,8 @@ func (p place) freeBytes() (free int64, known bool) {
 	return free, true
 }
 
-// dataFS returns the file system of the data directory.
-func (c *Config) dataFS() vfs.FS { return vfs.NewOwned(c.Dir, c.logger(ComponentLog)) }
+// dataFS returns the file system of the data directory. It logs nothing: the log warns of loose permissions.
+func (c *Config) dataFS() vfs.FS { return vfs.NewOwned(c.Dir, nil) }
 
 // readStorage describes the directories of a node whose log is open.
 func (c *Config) readStorage() (s storage, err error) {

@@ -11,6 +11,10 @@ var ErrPoisoned = errors.New("log stopped after a failed write or sync")
 // changes nothing in that case. Correct the configuration.
 var ErrIdentity = errors.New("data directory mismatch")
 
+// ErrNoLog is wrapped by [Open] if the directory has an identity, but its folder "wal" has no file of a log. That is
+// not damage: most likely a volume is not mounted yet. Open changes nothing in that case. Mount the volume.
+var ErrNoLog = errors.New("log is missing")
+
 // ErrClosed is wrapped by calls after Close, and by reads that Close interrupts.
 var ErrClosed = errors.New("log is closed")
 

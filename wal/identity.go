@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,19 +9,21 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
 // Names in the directory of a log; see the package documentation.
 const (
-	lockName      = "LOCK"
-	identityName  = "IDENTITY"
+	lockName      = datadir.Lock
+	identityName  = datadir.Identity
 	markName      = "RECLAIMED"
 	hintName      = "DURABLE"
-	segmentFolder = "wal"
+	segmentFolder = datadir.LogFolder
 	brokenSuffix  = ".broken"
 	tempSuffix    = ".TEMP"
 
@@ -28,7 +31,8 @@ const (
 	folderPerm = 0o700
 )
 
-// formatVersion is the version of the whole directory. Increase it when the meaning of a record changes.
+// formatVersion is the version of the whole directory. Increase it when the meaning of a record changes. Version 2 is
+// taken by [datadir.RepairHeader].
 const formatVersion = 1
 
 const identityMagic = "MLRW"
@@ -62,6 +66,9 @@ func (id *identity) fingerprint() uint32 {
 }
 
 func parseIdentity(b []byte) (identity, error) {
+	if bytes.HasPrefix(b, []byte(datadir.RepairHeader)) {
+		return identity{}, fmt.Errorf("the node is in the middle of a repair; start it to finish that: %w", ErrIdentity)
+	}
 	if len(b) < identityFixedSize+4 || string(b[:4]) != identityMagic {
 		return identity{}, fmt.Errorf("not an IDENTITY file (%d bytes): %w", len(b), codec.ErrCorrupt)
 	}
@@ -148,6 +155,22 @@ func createIdentity(fsys vfs.FS, cfg *Config, random io.Reader) (identity, error
 		}
 	}
 	return id, writeAtomic(fsys, filepath.Join(cfg.Dir, identityName), id.append(nil))
+}
+
+// checkMounted returns an error if the log of an identity has left no trace. A log that has only lost its segments
+// still has the files that reserve space.
+func checkMounted(fsys vfs.FS, cfg *Config) error {
+	folder := segmentFolderOf(cfg)
+	names, err := fsys.ReadDir(folder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("wal: %w", err)
+	}
+	if slices.ContainsFunc(names, datadir.IsLogFile) {
+		return nil
+	}
+	return fmt.Errorf("wal: %s has none of the files of node %d, as if its volume is not mounted; mount it, or put the "+
+		"files back; if they are lost for good, delete the node's other files in %s and replace the node: %w",
+		folder, cfg.Node, cfg.Dir, ErrNoLog)
 }
 
 func missing(fsys vfs.FS, name string) bool {

@@ -90,8 +90,8 @@ type Simulation struct {
 // off and saved in a .broken file. For any other damage Open returns an error that wraps [codec.ErrCorrupt], names the file
 // and offset, and leaves the files unchanged.
 //
-// Other errors: [vfs.ErrLocked] if the directory is open already, [ErrIdentity], [codec.ErrVersion] for files of a newer
-// version, an invalid configuration, and errors of the file system.
+// Other errors: [vfs.ErrLocked] if the directory is open already, [ErrIdentity], [ErrNoLog], [codec.ErrVersion] for
+// files of a newer version, an invalid configuration, and errors of the file system.
 func Open(cfg Config) (*Log, error) {
 	return open(cfg, Simulation{FS: vfs.NewOwned(cfg.Dir, cfg.Logger), Random: rand.Reader}, func(l *Log, s *scan) (appender, error) {
 		return openTidwallAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), s.last, l.cfg.SegmentBytes, &l.unlinking, l.makeRoom)
@@ -166,7 +166,11 @@ func (l *Log) openAppender(s *scan, openTidwall func(*Log, *scan) (appender, err
 
 func (l *Log) load(random io.Reader) (*scan, error) {
 	id, found, err := readIdentity(l.fsys, &l.cfg)
-	if err == nil && !found {
+	switch {
+	case err != nil:
+	case found:
+		err = checkMounted(l.fsys, &l.cfg)
+	default:
 		id, err = createIdentity(l.fsys, &l.cfg, random)
 	}
 	if err != nil {

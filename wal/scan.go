@@ -12,6 +12,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -43,7 +44,7 @@ func listSegments(fsys vfs.FS, folder string) (listing, error) {
 	}
 	for _, name := range names {
 		switch ext := filepath.Ext(name); {
-		case ext == tempSuffix:
+		case datadir.IsLogTemp(name):
 			l.temps = append(l.temps, filepath.Join(folder, name))
 		case ext == brokenSuffix:
 			l.brokens[filepath.Join(folder, name)] = true

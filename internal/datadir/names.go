@@ -6,12 +6,17 @@ import "regexp"
 const (
 	Lock           = "LOCK"
 	Identity       = "IDENTITY"
+	Join           = "JOIN" // with a hyphen and the group for other groups than 1
 	LogFolder      = "wal"
 	SnapshotFolder = "snapshot"
 
 	// UnfinishedIdentity is the name of the identity until an import or a recovery is complete.
 	UnfinishedIdentity = "IDENTITY.unfinished"
 )
+
+// RepairHeader begins the [Identity] while a repair moves the node's files. It has the magic of an
+// identity and format version 2, which versions without this marker refuse.
+const RepairHeader = "MLRW\x02\x00REPAIR"
 
 const (
 	number   = `\d{20}`
@@ -23,10 +28,10 @@ const (
 )
 
 var (
-	nodeFile     = whole(`(IDENTITY|RECLAIMED|JOIN(-` + group + `)?)(\.TEMP)?|DURABLE`)
+	nodeFile     = whole(`(IDENTITY|RECLAIMED|JOIN(-` + group + `)?)(\.TEMP)?|DURABLE|GROUP-` + group + `(\.manual)?`)
 	segment      = whole(number)
 	tornWrite    = whole(torn)
-	logTemp      = whole(`(` + number + `|` + torn + `|spare-\d+|reserve|opening)\.TEMP`)
+	logTemp      = whole(`(` + number + `(\.START|\.END)?|` + torn + `|spare-\d+|reserve|opening)\.TEMP`)
 	groupFolder  = whole(group)
 	snapshotFile = whole(snapshot + `(\.\d+\.broken)?|` + transfer)
 	snapshotTemp = whole(`(` + number + `|own|restore)\.TEMP`)

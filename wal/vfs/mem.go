@@ -187,7 +187,7 @@ func (m *Mem) Rename(from, to string) error {
 	if n == nil {
 		return pathError("rename", from, fs.ErrNotExist)
 	}
-	if dir != toDir {
+	if dir != toDir && n.dir {
 		return pathError("rename", to, fs.ErrInvalid)
 	}
 	delete(dir.names, base)

@@ -44,7 +44,8 @@ type FS interface {
 	Mkdir(name string, perm fs.FileMode) error
 	// Remove deletes a file or an empty directory.
 	Remove(name string) error
-	// Rename renames a file within its directory and replaces an existing file.
+	// Rename renames a file within its directory and replaces an existing file. Only the repair of a node also
+	// moves files to another directory; it tries that first, and does not begin if it fails.
 	Rename(from, to string) error
 	// SyncDir makes the names in a directory durable, including renames and deletions.
 	SyncDir(name string) error

@@ -1,5 +1,25 @@
-// Package repair manages the data that a node has set aside because its log was damaged.
+// Package repair sets the data of a node aside, so that the node can join its cluster again under a
+// new ID. Package engine decides whether it may.
 //
-// files.go finds the files of a node, and folders.go lists and deletes the folders with old data.
-// last.go keeps the time of the last repair.
+//	damaged --- prepare ---> damaged --- write the marker ---> under repair --- finish ---> empty
+//	            |                        |                                      |
+//	            creates the folders,     replaces IDENTITY                      moves the files, records
+//	            tries a rename           in one step                            the time, deletes the marker
+//
+// # Guarantees
+//
+//   - One durable marker decides a repair. Until it is written, the node's data is unchanged, and
+//     restoring the damaged file is enough. From then on, each start continues the repair.
+//   - The marker is the IDENTITY file in another format version. So every version of the log, and
+//     every tool, refuses a directory whose files are moved in part.
+//   - Only files with the names that a node writes are moved or deleted; see package datadir. Links
+//     are not followed. The folders "wal" and "snapshot" stay, so they may be mount points.
+//   - Files stay on their volume. They go to "damaged-<time>" in the data directory if that is on the
+//     same one, and otherwise to a folder of that name at the top of their own.
+//
+// # Reading the code
+//
+// node.go inspects a node's directories. begin.go, marker.go and finish.go are the steps above.
+// folders.go lists and deletes the folders with old data, last.go keeps the time of the last repair,
+// and groups.go the groups of a host. files.go has helpers.
 package repair

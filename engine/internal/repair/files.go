@@ -3,8 +3,10 @@ package repair
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/millrace/millrace/internal/datadir"
@@ -12,6 +14,10 @@ import (
 )
 
 const filePerm, folderPerm = 0o600, 0o700
+
+const tempSuffix = ".TEMP"
+
+func isTemp(name string) bool { return strings.HasSuffix(name, tempSuffix) }
 
 // withoutLinks returns a file system that follows no symbolic link below dir. A link is never the
 // node's own, whatever its name.
@@ -73,15 +79,16 @@ func snapshotsIn(fsys vfs.FS, dir string) (found []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(names, datadir.IsSnapshot) {
-			continue
-		}
+		hasSnapshot := slices.ContainsFunc(names, datadir.IsSnapshot)
 		past := group + datadir.PastSuffix
 		info, err := fsys.Stat(filepath.Join(dir, past))
-		if err == nil && !info.Dir {
+		hasPast := err == nil && !info.Dir
+		if hasPast && (hasSnapshot || beginsWith(fsys, filepath.Join(dir, past), pastMagic)) {
 			found = append(found, past)
 		}
-		found = append(found, below(group, lastly(names, datadir.IsSnapshot))...)
+		if hasSnapshot {
+			found = append(found, below(group, lastly(names, datadir.IsSnapshot))...)
+		}
 	}
 	return found, nil
 }
@@ -106,6 +113,31 @@ func lastly(names []string, match func(string) bool) []string {
 		}
 	}
 	return append(first, last...)
+}
+
+// beginsWith reports whether a file can be read, and begins with magic.
+func beginsWith(fsys vfs.FS, name, magic string) bool {
+	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
+	if err != nil {
+		return false
+	}
+	defer f.Close() // nothing was written
+	b := make([]byte, len(magic))
+	n, _ := f.ReadAt(b, 0)
+	return string(b[:n]) == magic
+}
+
+// writeFile makes the content of a file durable, but not its name.
+func writeFile(fsys vfs.FS, name string, b []byte) error {
+	f, err := fsys.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, filePerm)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(b, 0)
+	if err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 // remove deletes a file that may be gone already.

@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"bytes"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -20,6 +19,7 @@ const (
 	unfinishedFolder = folderPrefix + "unfinished"
 
 	identityMagic = "MLRW" // see package wal
+	pastMagic     = "MLRP" // see package snapshot
 )
 
 // Folder is a folder with data that a repair has set aside.
@@ -125,11 +125,6 @@ func readContents(fsys vfs.FS, folder string) (c contents, err error) {
 
 func isSegmentPath(path string) bool { return datadir.IsSegment(filepath.Base(path)) }
 
-func beginsWith(fsys vfs.FS, name, magic string) bool {
-	b, err := vfs.ReadFile(fsys, name, nil)
-	return err == nil && bytes.HasPrefix(b, []byte(magic))
-}
-
 func (c *contents) hasSegments() bool { return slices.ContainsFunc(c.log, isSegmentPath) }
 
 // hasLog reports whether the folder holds a part of a log.
@@ -205,6 +200,10 @@ func removeEmptyFolders(fsys vfs.FS, dir string) error {
 		if err != nil {
 			return err
 		}
+	}
+	err = fsys.Remove(filepath.Join(dir, probeName)) // of a repair that was interrupted before it was decided
+	if err != nil && !notOurs(err) {
+		return err
 	}
 	return removeIfEmpty(fsys, dir)
 }

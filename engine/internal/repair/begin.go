@@ -1,0 +1,204 @@
+package repair
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+// interval is the least time between a repair and the next one for damage. Damage that recurs has a
+// cause that a new log does not remove.
+const interval = 24 * time.Hour
+
+// CheckInterval returns an error if the last repair is too recent for another one. A time far in
+// the future came from a wrong clock, and does not count.
+func (n Node) CheckInterval(now time.Time) error {
+	last, err := Last(n.FS, n.Dir)
+	if err != nil || now.Sub(last).Abs() >= interval {
+		return err
+	}
+	return fmt.Errorf("it did at %s, so look for the cause; it may again at %s",
+		last.Format(time.RFC3339), last.Add(interval).Format(time.RFC3339))
+}
+
+// Reason says why a node is repaired.
+type Reason struct {
+	Cause   string
+	LogLost bool            // the log is gone, rather than damaged
+	Groups  []codec.GroupID // in which the node was a member
+}
+
+// Begin decides a repair, which [Node.Finish] carries out. It first deletes the data of earlier
+// repairs, and checks that every file can be moved. After an error, the node's log and snapshots
+// are where they were.
+func (n Node) Begin(now time.Time, why Reason) error {
+	d, err := n.Read()
+	if err != nil {
+		return err
+	}
+	err = n.makeRoom(d)
+	if err != nil {
+		return err
+	}
+	m := &marker{
+		Time: now.UTC().Truncate(time.Second), Cause: why.Cause, LogLost: why.LogLost, Groups: why.Groups,
+		SnapshotDir: n.SnapshotDir,
+	}
+	for n.taken(m.folder()) {
+		m.Time = m.Time.Add(time.Second)
+	}
+	err = n.prepare(m, d)
+	if err == nil {
+		err = n.writeMarker(m)
+	}
+	if err != nil {
+		return errors.Join(err, n.removeUnused(m))
+	}
+	return nil
+}
+
+// makeRoom deletes the spare files of the log, as opening it would, and the data of earlier repairs
+// as far as this one sets aside newer data of the same kind.
+func (n Node) makeRoom(d Data) error {
+	for _, name := range d.log {
+		if !datadir.IsLogTemp(name) {
+			continue
+		}
+		err := remove(n.FS, filepath.Join(n.logDir(), name))
+		if err != nil {
+			return err
+		}
+	}
+	for _, root := range n.roots() {
+		folders, err := namedFolders(root.fs, root.dir)
+		if err != nil {
+			return err
+		}
+		for _, f := range folders {
+			c, err := readContents(root.fs, f.Path)
+			if err == nil && d.supersedes(f, &c) {
+				err = Delete(root.fs, f)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (d Data) supersedes(f Folder, c *contents) bool {
+	wholeLog := d.hasIdentity() && d.hasSegments()
+	switch {
+	case f.Time.IsZero() && !wholeLog: // an unfinished repair has the other part of this very log
+		return false
+	case c.hasLog():
+		return d.hasSegments()
+	case c.proven():
+		return len(d.SnapshotGroups()) > 0
+	}
+	return true // an interrupted repair prepared it
+}
+
+// places returns all paths that a folder of a repair can have.
+func (n Node) places(folder string) []root {
+	snapshotFS, snapshotDir := n.snapshots()
+	return []root{
+		{n.FS, filepath.Join(n.Dir, folder)},
+		{n.FS, filepath.Join(n.logDir(), folder)},
+		{snapshotFS, filepath.Join(snapshotDir, folder)},
+	}
+}
+
+func (n Node) taken(folder string) bool {
+	for _, p := range n.places(folder) {
+		_, err := p.fs.Stat(p.dir)
+		if err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// removeUnused deletes the folders of a repair that have received no file.
+func (n Node) removeUnused(m *marker) (err error) {
+	for _, p := range n.places(m.folder()) {
+		err = errors.Join(err, removeEmptyFolders(p.fs, p.dir))
+	}
+	return err
+}
+
+// prepare completes the marker, and creates the folders that it names.
+func (n Node) prepare(m *marker, d Data) (err error) {
+	m.Identity, err = vfs.ReadFile(n.FS, n.markerName(), nil)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(d.log) > 0 {
+		m.Log, err = choose([]destination{toDataDir, onVolume}, []string{"."}, func(to destination) move {
+			return n.logMove(m, to)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if len(d.SnapshotGroups()) == 0 {
+		return nil
+	}
+	options := []destination{toDataDir, onVolume}
+	if n.SnapshotDir != "" {
+		options = []destination{onVolume}
+	}
+	var groups []string
+	for _, group := range d.SnapshotGroups() {
+		groups = append(groups, fmt.Sprint(group))
+	}
+	m.Snapshots, err = choose(options, groups, func(to destination) move { return n.snapshotMove(m, to) })
+	return err
+}
+
+// choose returns the first destination to which files can be renamed from all folders. Trying is
+// the only portable way to find out: a bind mount has the device number of its source.
+func choose(options []destination, folders []string, moveTo func(destination) move) (to destination, err error) {
+	for _, to = range options {
+		mv := moveTo(to)
+		err = mv.try(folders)
+		if err == nil {
+			return to, nil
+		}
+		err = errors.Join(err, removeEmptyFolders(mv.fs, mv.to))
+	}
+	return nowhere, err
+}
+
+// probeName is an empty file that both the log and the snapshots delete if a crash leaves it behind.
+const probeName = "00000000000000000000" + tempSuffix
+
+// try creates the destination of each folder, and renames a file out of the folder.
+func (mv move) try(folders []string) error {
+	for _, folder := range folders {
+		from, to := filepath.Join(mv.from, folder, probeName), filepath.Join(mv.to, probeName)
+		err := vfs.MkdirAll(mv.fs, filepath.Join(mv.to, folder), folderPerm)
+		if err == nil {
+			err = touch(mv.fs, from)
+		}
+		if err != nil {
+			return err
+		}
+		err = mv.fs.Rename(from, to)
+		if err != nil {
+			return errors.Join(err, remove(mv.fs, from))
+		}
+		err = remove(mv.fs, to)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
