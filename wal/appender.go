@@ -48,6 +48,8 @@ type appender interface {
 	// Append writes a batch and returns the sequence numbers at which new segments begin. It syncs the segments that it
 	// fills, but not the directory. The remaining records are durable after Sync.
 	Append(b *batch) (rolled []uint64, err error)
+	// End makes the next batch begin a new segment, although the newest one is not full.
+	End()
 	// Sync syncs the newest segment. If last is set, no more records follow, and it first removes preallocated space from
 	// the file.
 	Sync(last bool) error
@@ -63,9 +65,10 @@ type appender interface {
 type roll struct {
 	size  int // bytes in the newest segment
 	limit int
+	ended bool // the newest segment gets no more records, whatever its size
 }
 
-func (r *roll) before() bool { return r.size > r.limit }
+func (r *roll) before() bool { return r.size > r.limit || r.ended }
 
 func (r *roll) after(bytes int) bool {
 	r.size += bytes

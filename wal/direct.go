@@ -159,7 +159,7 @@ func (a *directAppender) cycle(first uint64) error {
 	if err != nil {
 		return err
 	}
-	a.file, a.syncs, a.roll.size, a.rolled = f, 0, 0, append(a.rolled, first)
+	a.file, a.syncs, a.roll, a.rolled = f, 0, roll{limit: a.roll.limit}, append(a.rolled, first)
 	return nil
 }
 
@@ -173,6 +173,8 @@ func (a *directAppender) begin(name string) (f vfs.File, err error) {
 	}
 	return a.fsys.OpenFile(name, flag, filePerm)
 }
+
+func (a *directAppender) End() { a.roll.ended = true }
 
 func (a *directAppender) Sync(last bool) error {
 	a.syncs++

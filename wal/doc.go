@@ -48,7 +48,8 @@
 //     delete, a full disk counts as a failed write.
 //   - File descriptors: if the process has none left, the log waits for one, and writes wait with it. Open does not wait.
 //   - Integrity: Open verifies every byte, and each read from disk verifies the record again. Truncated entries are never
-//     returned.
+//     returned. Damage that a read finds does not end the log: once the groups have purged the damaged frames ([Log.OnDamage]),
+//     the log moves what is live out of the file and deletes it.
 //   - Groups can be closed, opened again and removed while the log stays open. Of a removed group the log keeps only its vote
 //     and the number of removals, so that the node keeps its promises if it joins the group again.
 //   - Space: the log takes up at most about twice the size of its live data plus a few segments, however far one group lags
@@ -84,6 +85,6 @@
 // Start with record.go and payload.go, the format. catalog.go, index.go, segments.go and pending.go track the state and the
 // live records, without I/O. Opening: identity.go, mark.go, scan.go, durable.go, repair.go, reserve.go. Writing: queue.go,
 // writer.go, appender.go, direct.go with spares.go, tidwall.go. Reading and reclaiming: group.go, recent.go, reader.go,
-// ahead.go, move.go, reclaim.go, relief.go. log.go ties them together, and memory.go is a log without files. The crash tests
+// ahead.go, move.go, reclaim.go, salvage.go, relief.go. log.go ties them together, and memory.go is a log without files. The crash tests
 // compare the log with the model in world_test.go.
 package wal

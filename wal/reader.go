@@ -177,6 +177,9 @@ func (r *reader) read(id codec.GroupID, i, end codec.Index) ([]codec.Frame, erro
 	if err != nil {
 		r.forget(s)
 	}
+	if ref := &r.refs[0]; isDamage(err) {
+		r.log.reclaimer.noteLost(lostFrame{id, ref.meta.Last(), ref.at.seq}, err)
+	}
 	return frames, err
 }
 
@@ -251,17 +254,23 @@ func (s *openSegment) frames(refs []frameRef, end codec.Index, log uint32) ([]co
 
 // frame verifies a record and returns the part of its frame that ref describes, up to end.
 func (ref *frameRef) frame(b []byte, end codec.Index, log uint32) (codec.Frame, error) {
-	rec, err := readRecord(b, log)
+	rec, err := readFrameRecord(b, ref.at.seq, log)
 	if err != nil {
 		return codec.Frame{}, err
-	}
-	if rec.seq != ref.at.seq || !rec.kind.framed() {
-		return codec.Frame{}, fmt.Errorf("found %v record %d, want frame record %d: %w", rec.kind, rec.seq, ref.at.seq, codec.ErrCorrupt)
 	}
 	if ref.meta.Last() > end {
 		ref.meta.Count = uint32(end-ref.meta.First) + 1
 	}
 	return ref.part(rec.frame)
+}
+
+// readFrameRecord verifies that b is the record with a sequence number, and holds a frame.
+func readFrameRecord(b []byte, seq uint64, log uint32) (record, error) {
+	rec, err := readRecord(b, log)
+	if err == nil && (rec.seq != seq || !rec.kind.framed()) {
+		err = fmt.Errorf("found %v record %d, want frame record %d: %w", rec.kind, rec.seq, seq, codec.ErrCorrupt)
+	}
+	return rec, err
 }
 
 // short returns the error for a read that returned too few bytes.

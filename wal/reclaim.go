@@ -2,7 +2,6 @@ package wal
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -36,7 +35,7 @@ const (
 // that it needs. A segment is deleted only after the batch with its last copied record is durable.
 //
 // Commits never wait for this work, except that a batch takes longer when it includes copies. An error ends the log like any
-// failed write; see endWalk for the exception. Groups can make it unnecessary by snapshots; see relief.go.
+// failed write, unless it is one of reading; see endWalk. Groups can make it unnecessary by snapshots; see relief.go.
 //
 // Owner: the reader goroutine; in a simulation, the caller of [Log.Pump].
 type reclaimer struct {
@@ -46,6 +45,7 @@ type reclaimer struct {
 	reserved     bool // the reserve exists
 	triedReserve bool // no space was freed since the last attempt to create the reserve
 	relief       relief
+	salvage      salvage
 
 	moving   atomic.Bool   // the writer has records to copy: set here, cleared by the writer
 	ownBytes atomic.Int64  // size of the last batch without copies
@@ -59,9 +59,9 @@ func (r *reclaimer) step() (worked bool) {
 	c := l.catalog
 	c.mu.Lock()
 	n := c.dead(unlinkMax)
-	oldest, bytes := c.segments[0].segment, c.segments[0].bytes
+	oldest, bytes := c.segments[0], c.segments[0].bytes
 	gone := slices.Clone(c.segments[:n])
-	crowded := n == 0 && c.crowded(l.cfg.ReclaimPercent)
+	moves := r.salvage.due(c) || c.crowded(l.cfg.ReclaimPercent)
 	var mark *mark
 	if n > 0 {
 		mark = c.markBehind(n)
@@ -80,8 +80,11 @@ func (r *reclaimer) step() (worked bool) {
 	switch {
 	case n > 0:
 		worked, err = true, r.unlink(gone, mark)
-	case crowded && !r.moving.Load():
-		worked, err = r.collect(oldest, bytes)
+	case !moves || r.moving.Load():
+	case oldest.damaged:
+		worked, err = r.collectLive(oldest)
+	default:
+		worked, err = r.collect(oldest.segment, bytes)
 	}
 	if err != nil {
 		l.queue.fail(fmt.Errorf("reclaim space: %w", err))
@@ -175,19 +178,16 @@ func (r *reclaimer) collect(oldest segment, bytes int64) (worked bool, err error
 	if r.walker == nil {
 		f, err := r.log.fsys.OpenFile(oldest.name, os.O_RDONLY, 0)
 		if err != nil {
-			return false, r.endWalk(err)
+			return r.endWalk(oldest, err), nil
 		}
 		r.walker = &walker{segment: oldest, file: f, size: bytes}
 	}
-	budget := max(moveBytesMin, r.ownBytes.Load())
-	if r.ownBytes.Load() == 0 {
-		budget = moveBytesIdle
-	}
+	budget := r.budget()
 	var moves []move
 	for budget > 0 {
 		rec, ok, err := r.walker.next(r.log.fingerprint)
 		if err != nil {
-			return false, r.endWalk(err)
+			return r.endWalk(oldest, err), nil
 		}
 		if !ok {
 			break
@@ -212,6 +212,14 @@ func (r *reclaimer) collect(oldest segment, bytes int64) (worked bool, err error
 	return r.log.queue.putMoves(moves), nil
 }
 
+// budget returns how many bytes the next batch may copy.
+func (r *reclaimer) budget() int64 {
+	if own := r.ownBytes.Load(); own > 0 {
+		return max(moveBytesMin, own)
+	}
+	return moveBytesIdle
+}
+
 // checkNoneLive checks that a segment was emptied once all its records were read.
 func (r *reclaimer) checkNoneLive() error {
 	c := r.log.catalog
@@ -223,18 +231,19 @@ func (r *reclaimer) checkNoneLive() error {
 	return nil
 }
 
-// endWalk handles an error while reading a segment. Corruption ends the log. Other errors harm nothing: the segment stays,
-// and the next written batch triggers another attempt.
-func (r *reclaimer) endWalk(err error) error {
+// endWalk handles an error while reading a segment, and reports whether there is other work now. A damaged segment is salvaged.
+// Other errors harm nothing: the segment stays, and the next written batch triggers another attempt.
+func (r *reclaimer) endWalk(seg segment, err error) (salvages bool) {
 	r.close()
-	if errors.Is(err, codec.ErrCorrupt) {
-		return err
+	if isDamage(err) {
+		r.noteDamage(seg.first, err)
+		return true
 	}
 	if !r.readFailed {
 		r.readFailed = true
 		r.log.cfg.Logger.Warn("old segments of the log could not be read and still occupy space", "error", err)
 	}
-	return nil
+	return false
 }
 
 // written is called by the writer after each batch. tookMoves reports whether it processed the requested copies; ownBytes is
@@ -248,7 +257,7 @@ func (r *reclaimer) written(tookMoves bool, ownBytes int64) {
 	c.mu.Lock()
 	wants := c.wants(r.log.cfg.ReclaimPercent) || r.hinted.Load() < c.tail().first || r.relief.due(c.live)
 	c.mu.Unlock()
-	if wants {
+	if wants || r.salvage.newest.Load() != 0 {
 		r.log.reader.signal()
 	}
 }

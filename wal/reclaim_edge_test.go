@@ -180,7 +180,7 @@ func crowd(t *testing.T) *world {
 	return w
 }
 
-// A read error during reclamation is logged once and harms nothing. The next batches try again.
+// A read error that does not come from the disk is logged once and harms nothing. The next batches try again.
 func TestReclaimGoesOnAfterAReadError(t *testing.T) {
 	t.Parallel()
 	w := crowd(t)
@@ -188,7 +188,7 @@ func TestReclaimGoesOnAfterAReadError(t *testing.T) {
 	w.log.cfg.Logger = slog.New(slog.NewTextHandler(&told, nil))
 	failing := true
 	for _, op := range []vfs.Op{vfs.OpRead, vfs.OpOpen} {
-		w.fault.InjectIf(op, func() bool { return failing }, vfs.Fail, syscall.EIO)
+		w.fault.InjectIf(op, func() bool { return failing }, vfs.Fail, syscall.ENOMEM)
 		for range 4 {
 			w.groups[1].append(1, 10)
 			w.pump()
@@ -213,12 +213,11 @@ func TestReclaimGoesOnAfterAReadError(t *testing.T) {
 	}
 }
 
-// Corruption found during reclamation stops the log: a live record can't be moved, and Open would fail.
+// A damaged live frame stops a log that has nobody to ask for a purge: it can't be moved, and Open would fail.
 func TestReclaimMeetsDamage(t *testing.T) {
 	t.Parallel()
 	for what, harm := range map[string]func(mem *vfs.Mem, name string) error{
-		"a bit":    func(mem *vfs.Mem, name string) error { return mem.Flip(name, 300, 1) },
-		"a length": func(mem *vfs.Mem, name string) error { return mem.Flip(name, 0, 0x80) },
+		"a bit": func(mem *vfs.Mem, name string) error { return mem.Flip(name, 300, 1) },
 		"the end": func(mem *vfs.Mem, name string) error {
 			f, err := mem.OpenFile(name, os.O_RDWR, 0)
 			if err != nil {

@@ -2,8 +2,10 @@ package wal
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/internal/retryfs"
@@ -28,6 +30,29 @@ func (l *Log) OnFullDisk(giveWay func() bool) { l.giveWay.Store(&giveWay) }
 
 // FreeSpares deletes the files that the log keeps for reuse, and reports whether there were any.
 func (l *Log) FreeSpares() bool { return l.spares.free() }
+
+// reclaimPoll is how often AwaitReclaim looks. It is called only when a disk is full, so commits should pay nothing for it.
+const reclaimPoll = 5 * time.Millisecond
+
+// AwaitReclaim waits until the log has deleted the files that it can, after the purges that are durable. It also returns when ctx or the
+// log ends.
+func (l *Log) AwaitReclaim(ctx context.Context) {
+	poll := time.NewTicker(reclaimPoll)
+	defer poll.Stop()
+	for !l.queue.ends() {
+		l.catalog.mu.Lock()
+		wants := l.catalog.wants(l.cfg.ReclaimPercent) || l.reclaimer.salvage.newest.Load() != 0
+		l.catalog.mu.Unlock()
+		if !wants {
+			return
+		}
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
 
 // makeRoom frees space if err means a full disk, and reports whether it did. What failed can then be tried again.
 func (l *Log) makeRoom(err error) bool {

@@ -13,6 +13,8 @@ type segmentInfo struct {
 	crc   uint32 // of that record
 	bytes int64  // of its records
 	live  int64  // part of bytes in live records
+	// damaged says that a read has failed; see [salvage]. Only the reader goroutine uses it.
+	damaged bool
 	// ends holds the bounds, at the end of the segment, of the groups whose bounds it changed. For the tail, touched lists
 	// these groups instead.
 	ends    []groupEnd
@@ -90,10 +92,13 @@ func (c *catalog) dead(max int) (n int) {
 	return n
 }
 
+// canMove reports whether the oldest segment could be deleted once its live records are moved.
+func (c *catalog) canMove() bool { return len(c.segments) >= 2 && c.segments[0].last != c.last }
+
 // crowded reports whether the dead part of the oldest segment, or of all segments but the tail together, exceeds a
 // percentage, so that live records should be moved.
 func (c *catalog) crowded(percent int) bool {
-	if len(c.segments) < 2 || c.segments[0].last == c.last {
+	if !c.canMove() {
 		return false
 	}
 	over := func(bytes, live int64) bool { return (bytes-live)*100 > bytes*int64(percent) }

@@ -170,7 +170,7 @@ func (s *spares) takeAt(i int) spare {
 // keep renames a dead segment to a spare, or returns false if the segment should be deleted. The file must not be reused
 // before [spares.add], when its old name is durably gone.
 func (s *spares) keep(seg *segmentInfo) (kept spare, ok bool, err error) {
-	if s == nil || seg.bytes < s.segmentBytes || s.keepBytes < 0 {
+	if s == nil || seg.bytes < s.segmentBytes || s.keepBytes < 0 || seg.damaged {
 		return spare{}, false, nil
 	}
 	s.mu.Lock()

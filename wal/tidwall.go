@@ -87,6 +87,11 @@ func (a *tidwallAppender) Append(b *batch) ([]uint64, error) {
 	a.rolled = a.rolled[:0]
 	for !a.hasRoom(len(b.bytes)) && a.makeRoom(syscall.ENOSPC) { // after an error tidwall/wal can't go on
 	}
+	if a.roll.ended {
+		if err := a.beginEarly(b.first); err != nil {
+			return nil, err
+		}
+	}
 	for next := b.first; ; {
 		err := a.write(b, next)
 		if err == nil {
@@ -105,6 +110,24 @@ func (a *tidwallAppender) Append(b *batch) ([]uint64, error) {
 		}
 	}
 	return a.rolled, nil
+}
+
+func (a *tidwallAppender) End() { a.roll.ended = true }
+
+// beginEarly begins a segment although the newest one is not full. tidwall/wal has no call for that, but continues in an empty
+// file of the right name.
+func (a *tidwallAppender) beginEarly(first uint64) error {
+	a.unlinking.Lock()
+	defer a.unlinking.Unlock()
+	f, err := a.fsys.OpenFile(segmentName(a.folder, first), os.O_CREATE|os.O_WRONLY, filePerm)
+	if err != nil {
+		return err
+	}
+	if err := f.Close(); err != nil {
+		return err
+	}
+	a.rolled = append(a.rolled, first)
+	return a.Renew(first - 1)
 }
 
 func (a *tidwallAppender) hasRoom(bytes int) bool {

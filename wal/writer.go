@@ -215,6 +215,9 @@ func (w *writer) flush(last bool) error {
 		return err
 	}
 	l := w.log
+	if l.reclaimer.salvage.newest.Load() != 0 {
+		w.endDamagedTail()
+	}
 	rolled, err := w.appender.Append(&w.batch)
 	if err != nil {
 		return fmt.Errorf("write records %d to %d: %w", w.batch.first, w.seq-1, err)
@@ -245,6 +248,16 @@ func (w *writer) flush(last bool) error {
 	l.counters.records.Add(int64(len(w.batch.records)))
 	l.counters.bytesWritten.Add(int64(len(w.batch.bytes)))
 	return nil
+}
+
+// endDamagedTail ends the newest segment if it is damaged, so that it can be deleted.
+func (w *writer) endDamagedTail() {
+	c := w.log.catalog
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.tail().first == w.log.reclaimer.salvage.newest.Load() {
+		w.appender.End()
+	}
 }
 
 // resume syncs the records that Open has read and rewritten, when no open record is needed.

@@ -1,0 +1,210 @@
+package wal
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/millrace/millrace/codec"
+)
+
+// OnDamage sets a function that the log calls when it finds that a group's frame, which ends with entry upTo, can't be read.
+// Once the group has purged that entry, the log deletes the damaged file, and can be opened again. Until then it can't reclaim
+// the space of that file or of later ones. Without the function, damage that stops reclamation ends the log like a failed write.
+//
+// purge is called from the reader goroutine, perhaps repeatedly, and must not block. OnDamage may be called once.
+func (l *Log) OnDamage(purge func(id codec.GroupID, upTo codec.Index, cause error)) {
+	l.reclaimer.salvage.purge.Store(&purge)
+}
+
+// salvage gets rid of segments that were found damaged while the log was open, since Open would refuse them. The catalog knows
+// the value of every live record except for frames, so nothing is lost if the groups can purge the damaged frames:
+//
+//	damaged frames are purged --> a damaged tail is ended --> all live records up to the damaged segment are moved --> it is deleted
+//
+// Owner: the reader goroutine, like the [reclaimer], except for the atomic fields.
+type salvage struct {
+	purge atomic.Pointer[func(codec.GroupID, codec.Index, error)]
+	// newest is the first record of the newest damaged segment, 0 for none. The writer ends its segment if it is that one.
+	newest atomic.Uint64
+
+	lost []lostFrame  // frames that could not be read, and may be live
+	rest []liveRecord // of the oldest segment, still to be moved in this pass
+	// passed is the tail when the last pass ended. If frames were lost, the next pass waits for a new tail.
+	passed uint64
+}
+
+// lostFrame is a frame that could not be read.
+type lostFrame struct {
+	group codec.GroupID
+	last  codec.Index
+	seq   uint64
+}
+
+// liveRecord is a live record as the catalog describes it.
+type liveRecord struct {
+	at   location
+	move move        // without a value
+	last codec.Index // of a frame
+}
+
+// isDamage reports whether a read has failed because of the bytes on the disk.
+func isDamage(err error) bool { return errors.Is(err, codec.ErrCorrupt) || errors.Is(err, syscall.EIO) }
+
+// noteDamage marks the segment that holds a record as damaged.
+func (r *reclaimer) noteDamage(seq uint64, cause error) {
+	c := r.log.catalog
+	c.mu.Lock()
+	seg := c.segmentOf(seq)
+	known := seg.damaged
+	seg.damaged = true
+	c.mu.Unlock()
+	if known {
+		return
+	}
+	r.salvage.newest.Store(max(r.salvage.newest.Load(), seg.first))
+	r.log.cfg.Logger.Error("a file of the log is damaged, and is deleted once its entries are purged; check the disk",
+		"file", seg.name, "error", cause)
+}
+
+// noteLost asks a group to purge a frame that can't be read. It returns false if there is nobody to ask.
+func (r *reclaimer) noteLost(f lostFrame, cause error) bool {
+	s := &r.salvage
+	r.noteDamage(f.seq, cause)
+	if !slices.Contains(s.lost, f) {
+		s.lost = append(s.lost, f)
+	}
+	purge := s.purge.Load()
+	if purge != nil {
+		(*purge)(f.group, f.last, cause)
+	}
+	return purge != nil
+}
+
+// waits reports whether a frame that could not be read is still live. The catalog must be locked.
+func (s *salvage) waits(c *catalog) bool {
+	s.lost = slices.DeleteFunc(s.lost, func(f lostFrame) bool {
+		x := &c.groups[f.group].index
+		position := x.find(f.last)
+		return position < 0 || x.frames.At(position).at.seq != f.seq
+	})
+	return len(s.lost) > 0
+}
+
+// due reports whether the live records of the oldest segment must be moved, however many they are, to get rid of a damaged one.
+// The catalog must be locked.
+func (s *salvage) due(c *catalog) bool {
+	if s.newest.Load() < c.segments[0].first {
+		s.newest.Store(0)
+		return false
+	}
+	return !s.waits(c) && c.canMove()
+}
+
+// collectLive is [reclaimer.collect] for a damaged segment. It finds the live records in the catalog, and reads only frames.
+func (r *reclaimer) collectLive(oldest *segmentInfo) (worked bool, err error) {
+	s, c := &r.salvage, r.log.catalog
+	if !s.beginPass(c, oldest) {
+		return false, nil
+	}
+	var moves []move
+	for budget := r.budget(); budget > 0 && len(s.rest) > 0; s.rest = s.rest[1:] {
+		live := &s.rest[0]
+		budget -= int64(live.at.bytes)
+		m, err := r.readLive(oldest.segment, live)
+		c.mu.Lock()
+		counts := c.isLive(live) && (err != nil || c.fill(&m))
+		c.mu.Unlock()
+		switch {
+		case !counts:
+		case err == nil:
+			moves = append(moves, m)
+		case !r.noteLost(lostFrame{live.move.group, live.last, live.at.seq}, err) && errors.Is(err, codec.ErrCorrupt):
+			return false, err
+		}
+	}
+	if len(moves) == 0 {
+		return true, nil
+	}
+	r.moving.Store(true)
+	return r.log.queue.putMoves(moves), nil
+}
+
+// beginPass lists the live records of a segment unless a pass is under way. It reports whether there are any to move now.
+func (s *salvage) beginPass(c *catalog, oldest *segmentInfo) bool {
+	if len(s.rest) > 0 && s.rest[0].at.seq >= oldest.first {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.rest = nil
+	if tail := c.tail().first; tail != s.passed || !s.waits(c) {
+		s.rest, s.passed = c.liveIn(oldest), tail
+	}
+	return len(s.rest) > 0
+}
+
+// readLive returns the copy to make of a live record.
+func (r *reclaimer) readLive(seg segment, live *liveRecord) (move, error) {
+	m := live.move
+	if m.kind != kindMovedFrame {
+		return m, nil
+	}
+	f, err := r.log.fsys.OpenFile(seg.name, os.O_RDONLY, 0)
+	if err != nil {
+		return m, fmt.Errorf("wal: %w", err)
+	}
+	defer f.Close()
+	b, offset := make([]byte, live.at.bytes), int64(live.at.offset)
+	if n, err := f.ReadAt(b, offset); n < len(b) {
+		return m, (&openSegment{segment: seg}).short(offset, err)
+	}
+	rec, err := readFrameRecord(b, live.at.seq, r.log.fingerprint)
+	if err != nil {
+		return m, damaged(seg.name, offset, err)
+	}
+	m.frame = rec.frame
+	return m, nil
+}
+
+// isLive reports whether a frame that was listed is still live. Other records are checked when their value is filled in.
+func (c *catalog) isLive(r *liveRecord) bool {
+	if r.move.kind != kindMovedFrame {
+		return true
+	}
+	x := &c.groups[r.move.group].index
+	position := x.find(min(r.last, x.end))
+	return position >= 0 && x.frames.At(position).at.seq == r.at.seq
+}
+
+// liveIn returns the live records of a segment, in their order.
+func (c *catalog) liveIn(seg *segmentInfo) (live []liveRecord) {
+	holds := func(at location) bool { return at.seq >= seg.first && at.seq <= seg.last }
+	add := func(at location, m move, last codec.Index) {
+		if holds(at) {
+			m.seq, m.bytes = at.seq, at.bytes
+			live = append(live, liveRecord{at, m, last})
+		}
+	}
+	for id, p := range c.peers {
+		add(p.at, move{kind: kindPeer, peer: id}, 0)
+	}
+	for id, g := range c.groups {
+		add(g.voteAt, move{kind: kindMovedVote, group: id}, 0)
+		add(g.baseAt, move{kind: kindMovedBase, group: id}, 0)
+		add(g.commitAt, move{kind: kindCommit, group: id}, 0)
+		add(g.removedAt, move{kind: kindMovedRemoval, group: id}, 0)
+		for i := range g.index.frames.Len() {
+			if at := g.index.frames.At(i).at; holds(at) {
+				ref := g.index.ref(i)
+				add(at, move{kind: kindMovedFrame, group: id}, ref.meta.Last())
+			}
+		}
+	}
+	slices.SortFunc(live, func(a, b liveRecord) int { return cmp.Compare(a.at.seq, b.at.seq) })
+	return live
+}
