@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -105,15 +104,6 @@ func (c *Config) snapshots(group codec.GroupID) snapshots.Config {
 	return s
 }
 
-// diskLog is a log in files, such as [wal.Log]. On a full disk, its spare files give way to snapshots, and those to the log.
-type diskLog interface {
-	FreeSpares() bool
-	OnFullDisk(giveWay func() bool)
-	AskSnapshots(liveBytesMax int64, ask func(id GroupID, urgent bool) bool)
-}
-
-var _ diskLog = fileLog{}
-
 // shareSnapshots prepares what the groups share for their snapshots. Before any group is open, the log begins to ask for them.
 func (h *Host) shareSnapshots(c *Config, logBytesMax int64) (err error) {
 	s := c.snapshots(theGroup)
@@ -123,66 +113,17 @@ func (h *Host) shareSnapshots(c *Config, logBytesMax int64) (err error) {
 			h.lock, err = s.FS.Lock(filepath.Join(s.Dir, s.Lock), 0o600)
 		}
 	}
-	if logBytesMax = cmp.Or(logBytesMax, logBytesMaxDefault); logBytesMax < 0 {
-		logBytesMax = math.MaxInt64
-	}
-	if log, ok := h.log.(diskLog); ok {
-		log.OnFullDisk(func() (freed bool) {
-			for _, r := range h.open() {
-				freed = r.loop.snapshots.GiveWay() || freed
-			}
-			return freed
-		})
-		log.AskSnapshots(logBytesMax, func(id GroupID, urgent bool) bool {
-			keep := int64(c.SegmentBytes / keptOfFile)
-			if urgent {
-				keep = c.keptUrgently(logBytesMax)
-			}
-			return h.shrink(id, urgent, keep)
-		})
-	}
+	h.connectLog(c, logBytesMax)
 	return err
-}
-
-// keptUrgently returns how much of a log that takes up too much may remain behind snapshots: a part of what it may take up, and of the free space.
-func (c *Config) keptUrgently(logBytesMax int64) int64 {
-	if free, known := vfs.FreeBytes(vfs.OS{}, c.Dir); known {
-		logBytesMax = min(logBytesMax, free)
-	}
-	return logBytesMax / keptOfLog
-}
-
-const (
-	logBytesMaxDefault = 1 << 30
-	// A group that frees space in the log keeps a little behind its snapshot, so that a peer which is slightly behind needs only
-	// that: this part of a file, or, if the log is too large, of all that it may keep, shared by all groups.
-	keptOfFile, keptOfLog = 64, 4
-	keptMin               = 64 << 10 // for one group of a log that is too large
-)
-
-// shrink makes a group free space in the log, and returns false if it can't. If that is urgent, keep is for all groups.
-func (h *Host) shrink(id GroupID, urgent bool, keep int64) bool {
-	h.mu.Lock()
-	r, groups := h.groups[id], len(h.groups)
-	h.mu.Unlock()
-	if r == nil || r.loop.snapshots.Store() == nil {
-		return false
-	}
-	if urgent {
-		keep = max(keep/int64(groups), keptMin)
-	}
-	return r.box.RunInRound(func() { r.loop.snapshots.Shrink(keep, urgent) })
 }
 
 // snapshots returns the configuration of the group's snapshots.
 func (r *Raft) snapshots() snapshots.Config {
-	s, log := r.cfg.snapshots(r.group), r.log
+	s := r.cfg.snapshots(r.group)
 	if r.hosted != nil {
-		s.Limits, s.Locked, log = r.hosted.host.turns, true, r.hosted.host.log
+		s.Limits, s.Locked = r.hosted.host.turns, true
 	}
-	if disk, ok := log.(diskLog); ok && s.Lock == "" {
-		s.Spares = disk
-	}
+	s.Spares = forSnapshot{r.spaceOrder}
 	return s
 }
 
@@ -210,7 +151,7 @@ func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 //   - one that wraps [ErrNotSnapshotter], also on a witness, or [ErrNothingApplied];
 //   - a [StateMachineError] if Snapshot, WriteTo or Close failed;
 //   - one that wraps [ErrBusy] if an on-disk state machine is ahead of the sessions, which are being rebuilt after a start;
-//   - one of the disk, after which the state machine and older snapshots are unharmed;
+//   - one of the disk, after which the state machine and the newest snapshot are unharmed; see [Trigger.FreeSpace] for a full disk;
 //   - the context's, if it had ended before the call; one that wraps [ErrStopped];
 //   - an [UnknownError], after which the snapshot may exist now or later.
 func (t Trigger) Snapshot(ctx context.Context) (LogID, error) {

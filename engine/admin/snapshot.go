@@ -54,6 +54,9 @@ func (h *handler) snapshot(r *http.Request) (any, error) {
 		return nil, lasting(err)
 	}
 	kept, err := h.shorten(r.Context(), &m)
+	if err == nil { // the older snapshot may be of no use any more
+		_, err = h.node.Trigger().FreeSpace(r.Context())
+	}
 	return Snapshotted{h.node.NodeID(), m.Snapshots.Newest.Index, m.Snapshots.NewestBytes, kept}, err
 }
 

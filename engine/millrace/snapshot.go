@@ -21,7 +21,8 @@ func snapshotCommand() *cobra.Command {
 		Short: "Make nodes of a running cluster take a snapshot, which shortens their logs",
 		Long: `Make nodes of a running cluster take a snapshot now, and delete the entries before it from their logs: the given ones, by ID or address, or all that have
 a state, one after the other until one fails. Nodes do this by themselves from time to time; do it to make room on a disk, or before a restart that
-should be short.`,
+should be short. If a disk has no room for this snapshot or the next one, the node also deletes spare files, older snapshots and
+damaged data that it has set aside.`,
 		Example: "  millrace snapshot\n  millrace snapshot 3",
 		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
 			s, err := c.look(ctx)

@@ -51,8 +51,9 @@ type Config struct {
 	// as ext4 mounted with discard, a gigabyte takes about a second. If the disk is not roomy (see [vfs.Roomy]), files are
 	// always deleted at once.
 	FreeStepBytes int
-	// Spares are files on the same disk that matter less than a snapshot, such as those of a log. FreeSpares deletes them and reports whether
-	// there were any. It is called when a snapshot finds too little free space. Default: nil.
+	// Spares are files on the same disk that matter less than a snapshot, such as those of a log. FreeSpares deletes some and
+	// reports whether there were any. It is called while a snapshot finds too little free space, and may call
+	// [Store.FreeDeleted] and [Store.DeleteBefore]. Default: nil.
 	Spares interface{ FreeSpares() bool }
 	// SettledLater means that the caller calls [Store.Settle] once it knows whether the last process crashed, which saves
 	// syncing the directory if it did not. Default: Open does that, and assumes a crash.

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -84,16 +86,43 @@ func (s *Store) shrink(name string, pause func(bytes int) error) (err error) {
 	return err
 }
 
-// freeAll deletes the files that wait for Free. The next Open deletes any that remain.
-func (s *Store) freeAll() {
+// FreeDeleted frees the space of all snapshots that wait for [Store.Free] at once, and reports whether there were any. The next
+// Open deletes any that remain.
+func (s *Store) FreeDeleted() bool {
 	s.mu.Lock()
 	leaving := s.toFree
 	s.toFree = nil
 	s.mu.Unlock()
 	s.leaving.Add(-int32(len(leaving)))
 	for _, name := range leaving {
-		if err := s.fs.Remove(s.path(name)); err != nil {
-			s.cfg.Logger.Warn("snapshot file could not be deleted", "file", s.path(name), "error", err)
+		s.removeOrWarn(name, "its space is needed")
+	}
+	return len(leaving) > 0
+}
+
+// DeleteBefore deletes the oldest snapshot that ends before an index and is not in use, whatever [Config].Keep says. It returns
+// that snapshot, or false if there is none. It waits for no other call, so it may be used while one of them needs space.
+func (s *Store) DeleteBefore(index codec.Index) (Info, bool) {
+	s.mu.Lock()
+	var oldest *file
+	for _, f := range s.files {
+		if f.info.Base.ID.Index < index && f.pins == 0 {
+			oldest = f
 		}
+	}
+	if oldest == nil || s.closed {
+		s.mu.Unlock()
+		return Info{}, false
+	}
+	info := oldest.info
+	s.files = slices.DeleteFunc(s.files, func(f *file) bool { return f == oldest })
+	s.mu.Unlock()
+	s.removeOrWarn(snapshotName(info.ID()), "its space is needed")
+	return info, true
+}
+
+func (s *Store) removeOrWarn(name, why string) {
+	if err := s.remove(name, why); err != nil {
+		s.cfg.Logger.Warn("snapshot file could not be deleted", "file", s.path(name), "error", err)
 	}
 }

@@ -50,11 +50,8 @@ func (s *Store) Receive(id codec.SnapshotID) (*Receiver, error) {
 			return nil, fmt.Errorf("snapshot: receive %v: %w", id.Log, err)
 		}
 	}
-	if err := s.MakeDir(); err != nil {
-		return nil, fmt.Errorf("snapshot: receive %v: %w", id.Log, err)
-	}
 	r := &Receiver{store: s, id: id, walk: newWalk()}
-	f, err := s.fs.OpenFile(s.path(partName(id)), os.O_CREATE|os.O_RDWR, filePerm)
+	f, err := s.create(partName(id), os.O_RDWR)
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: receive %v: %w", id.Log, err)
 	}

@@ -80,7 +80,7 @@ type Store struct {
 	toFree   []string         // deleted files whose space was not freed yet
 	closed   bool
 
-	unfinished map[*unfinished]bool // files being written
+	unfinished []*unfinished // files being written
 
 	leaving atomic.Int32 // the length of toFree, which nodes look at in each round
 }
@@ -97,7 +97,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, names: newChanMutex(), fs: retryfs.New(cfg.FS, cfg.Logger, false), unfinished: map[*unfinished]bool{}}
+	s := &Store{cfg: cfg, names: newChanMutex(), fs: retryfs.New(cfg.FS, cfg.Logger, false)}
 	err := s.load()
 	if err == nil && !cfg.SettledLater {
 		err = s.Settle(false)
@@ -425,7 +425,7 @@ func (s *Store) Close() error {
 	r, doubtful := s.receiver, s.doubtful
 	s.receiver, s.doubtful = nil, false
 	s.mu.Unlock()
-	s.freeAll()
+	s.FreeDeleted()
 	var err error
 	if doubtful {
 		err = s.fs.SyncDir(s.cfg.Dir) // the next process may rely on the name

@@ -3,12 +3,12 @@ package snapshot
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"sync"
 	"syscall"
 
+	"github.com/millrace/millrace/wal/internal/retryfs"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -34,11 +34,32 @@ type unfinished struct {
 	over bool       // it is complete or closed
 }
 
+// create creates a file, and the directory if necessary.
+func (s *Store) create(name string, flag int) (vfs.File, error) {
+	for {
+		var f vfs.File
+		err := s.MakeDir()
+		if err == nil {
+			f, err = s.fs.OpenFile(s.path(name), os.O_CREATE|flag, filePerm)
+		}
+		if !s.makeRoom(err) {
+			return f, err
+		}
+	}
+}
+
+// makeRoom frees space if err means a full disk, and reports whether it did. What failed can then be tried again.
+func (s *Store) makeRoom(err error) bool {
+	return retryfs.DiskFull(err) && !errors.Is(err, errGaveWay) && s.freeSpares()
+}
+
+func (s *Store) freeSpares() bool { return s.cfg.Spares != nil && s.cfg.Spares.FreeSpares() }
+
 func (s *Store) begin(f vfs.File, size int64) *unfinished {
 	u := &unfinished{File: f, store: s, size: size}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unfinished[u] = true
+	s.unfinished = append(s.unfinished, u)
 	return u
 }
 
@@ -52,10 +73,7 @@ type Spool struct {
 // Spool creates a temporary file, whose name must end in .TEMP. The next [Open] deletes it if [Spool.Close] does not. size is the number of
 // bytes that it will hold, 0 if unknown. Errors: those of the file system.
 func (s *Store) Spool(name string, size int64) (*Spool, error) {
-	if err := s.MakeDir(); err != nil {
-		return nil, err
-	}
-	f, err := s.fs.OpenFile(s.path(name), os.O_CREATE|os.O_TRUNC|os.O_RDWR, filePerm)
+	f, err := s.create(name, os.O_TRUNC|os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}
@@ -72,12 +90,12 @@ func (f *Spool) Close() error {
 
 // WriteAt implements [vfs.File]. It also syncs the file regularly.
 func (u *unfinished) WriteAt(b []byte, at int64) (n int, err error) {
-	u.mu.Lock()
-	if n, err = 0, errGaveWay; !u.gone {
-		n, err = u.File.WriteAt(b, at)
+	n, err = u.write(b, at)
+	for u.store.makeRoom(err) {
+		n, err = u.write(b, at)
 	}
-	u.mu.Unlock()
-	if u.unsynced += int64(n); err != nil || u.unsynced < syncBytes {
+	u.unsynced += int64(n)
+	if err != nil || u.unsynced < syncBytes {
 		return n, err
 	}
 	u.unsynced = 0
@@ -85,6 +103,15 @@ func (u *unfinished) WriteAt(b []byte, at int64) (n int, err error) {
 		err = u.store.checkRoom(syncBytes, u.size-at-int64(n))
 	}
 	return n, err
+}
+
+func (u *unfinished) write(b []byte, at int64) (int, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.gone {
+		return 0, errGaveWay
+	}
+	return u.File.WriteAt(b, at)
 }
 
 // finish makes the complete file durable. After that, it does not give way any more.
@@ -104,7 +131,7 @@ func (u *unfinished) finish() error {
 // Close implements [vfs.File].
 func (u *unfinished) Close() error {
 	u.store.mu.Lock()
-	delete(u.store.unfinished, u)
+	u.store.unfinished = slices.DeleteFunc(u.store.unfinished, func(o *unfinished) bool { return o == u })
 	u.store.mu.Unlock()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -130,7 +157,7 @@ func (u *unfinished) giveWay() (freed bool) {
 // log on the same disk has no room. Writers and receivers then fail with an error that wraps [syscall.ENOSPC].
 func (s *Store) GiveWay() (freed bool) {
 	s.mu.Lock()
-	all := slices.Collect(maps.Keys(s.unfinished))
+	all := slices.Clone(s.unfinished)
 	s.mu.Unlock()
 	for _, u := range all {
 		freed = u.giveWay() || freed
@@ -145,6 +172,9 @@ func (s *Store) GiveWay() (freed bool) {
 	return interrupted && s.dropPart(nil, part) == nil || freed
 }
 
+// MakeRoom frees space as a snapshot of this size would, and reports whether there is enough for it now.
+func (s *Store) MakeRoom(size int64) bool { return s.checkRoom(size, size) == nil }
+
 // checkRoom returns an error that wraps [syscall.ENOSPC] if the next bytes, and those for the log, are not free. It says how much is missing
 // for the rest of the file.
 func (s *Store) checkRoom(next, rest int64) error {
@@ -153,7 +183,7 @@ func (s *Store) checkRoom(next, rest int64) error {
 		if !known || free >= next+logBytes {
 			return nil
 		}
-		if s.cfg.Spares == nil || !s.cfg.Spares.FreeSpares() {
+		if !s.freeSpares() {
 			rest = max(next, rest)
 			return fmt.Errorf("the disk of %s lacks at least %d MiB: %d are free, want %d or more for the rest of the state and %d for the log: %w",
 				s.cfg.Dir, (rest+logBytes-free+1<<20-1)>>20, free>>20, (rest+1<<20-1)>>20, logBytes>>20, syscall.ENOSPC)

@@ -76,10 +76,7 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 		cluster: s.cfg.Cluster, group: s.cfg.Group, base: meta.Base, stateless: meta.Stateless,
 		sessionsBytes: size, chunkBytes: s.cfg.ChunkBytes,
 	}}
-	if err := s.MakeDir(); err != nil {
-		return nil, fmt.Errorf("snapshot: create: %w", err)
-	}
-	f, err := s.fs.OpenFile(s.path(temp), os.O_CREATE|os.O_EXCL|os.O_WRONLY, filePerm)
+	f, err := s.create(temp, os.O_EXCL|os.O_WRONLY)
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: create: %w", err)
 	}

@@ -95,12 +95,13 @@ type Group struct {
 	taken, failed, installed uint64
 	failure                  error
 	installing               bool
-	savingPast               bool         // the log digest of a snapshot is being saved
-	freeing                  bool         // the space of a deleted snapshot is being freed
-	shrinking                bool         // a snapshot was asked for by Shrink
-	restoreBytes             int64        // size of the state last given to the state machine
-	restored                 atomic.Int64 // bytes that it has read
-	interrupted              atomic.Bool  // closing the node interrupted a restore
+	savingPast               bool          // the log digest of a snapshot is being saved
+	freeing                  bool          // the space of a deleted snapshot is being freed
+	shrinking                bool          // a snapshot was asked for by Shrink
+	restoreBytes             int64         // size of the state last given to the state machine
+	restored                 atomic.Int64  // bytes that it has read
+	purged, startsFrom       atomic.Uint64 // last entry before the log, and last entry of newest; see space.go
+	interrupted              atomic.Bool   // closing the node interrupted a restore
 }
 
 // size returns the size by which the policies judge the newest snapshot.
@@ -136,6 +137,7 @@ func (g *Group) Round() {
 	g.healRound()
 	g.noteOutgrown()
 	g.freeRound()
+	g.publishNeeded()
 }
 
 // notePast saves the log digest of the newest snapshot if it was unknown before. The store does one thing at a time, so
@@ -277,10 +279,6 @@ func (g *Group) Stop(cause error) {
 		s.stop()
 	}
 }
-
-// GiveWay deletes unfinished snapshots because the log needs their space, and reports whether there were any. It may be called from any
-// goroutine.
-func (g *Group) GiveWay() bool { return g.store != nil && g.store.GiveWay() }
 
 // Release gives back what the group has of the host's [Limits]. Close does it too.
 func (g *Group) Release() {

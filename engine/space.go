@@ -1,0 +1,196 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/engine/internal/space"
+	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+// FreeSpace makes room for the next snapshot now, if its disk lacks that. It reports whether there is enough.
+//
+// A node does the same by itself before it refuses a snapshot or stops on a full disk. It deletes as little as it can, in this
+// order: spare files; snapshots that the log no longer continues; damaged data that it has set aside, such as after a repair;
+// and then what [Config].SnapshotsKept and [Config].Keep ask it to keep. It never deletes the snapshot that it would start from.
+//
+// Errors: the context's, if it had ended before the call; one that wraps [ErrStopped]; an [UnknownError] if it ended later.
+func (t Trigger) FreeSpace(ctx context.Context) (enough bool, err error) {
+	r, reply := t.r, make(chan bool, 1)
+	enough, err = await(ctx, r, "space to be freed", reply, func() bool {
+		return r.box.RunInRound(func() { r.loop.snapshots.MakeRoom(func(enough bool) { reply <- enough }) })
+	})
+	return enough, r.logCall("Trigger.FreeSpace", err, "enough", enough)
+}
+
+// diskLog is a log in files, such as [wal.Log], which shares its disk with snapshots.
+type diskLog interface {
+	FreeSpares() bool
+	OnFullDisk(giveWay func() bool)
+	AskSnapshots(liveBytesMax int64, ask func(id GroupID, urgent bool) bool)
+}
+
+// reclaimingLog is a [diskLog] that deletes files after a purge. It is apart, since a program's log may have only those methods.
+type reclaimingLog interface {
+	AwaitReclaim(context.Context)
+	OnDamage(purge func(id GroupID, upTo Index, cause error))
+}
+
+var (
+	_ diskLog       = fileLog{}
+	_ reclaimingLog = fileLog{}
+)
+
+// connectLog lets a node's own log ask its snapshots for help when the disk is full or damaged. A host does that for its groups.
+// r.loop must have its snapshots.
+func (r *Raft) connectLog() {
+	if log, ok := r.log.(diskLog); ok {
+		log.OnFullDisk(r.spaceOrder().ForLog)
+		log.AskSnapshots(math.MaxInt64, func(_ GroupID, urgent bool) bool { // only while the disk is nearly full
+			return urgent && r.box.RunInRound(func() { r.loop.snapshots.Shrink(r.cfg.keptUrgently(math.MaxInt64), true) })
+		})
+	}
+	if log, ok := r.log.(reclaimingLog); ok {
+		log.OnDamage(func(_ GroupID, upTo Index, cause error) { r.heal(upTo, cause) })
+	}
+}
+
+// connectLog is [Raft.connectLog] for the log that all groups share.
+func (h *Host) connectLog(c *Config, logBytesMax int64) {
+	logBytesMax = cmp.Or(logBytesMax, logBytesMaxDefault)
+	if logBytesMax < 0 {
+		logBytesMax = math.MaxInt64
+	}
+	if log, ok := h.log.(diskLog); ok {
+		log.OnFullDisk(func() bool { return newSpaceOrder(c, &h.storage, h.log, h.open()).ForLog() })
+		log.AskSnapshots(logBytesMax, func(id GroupID, urgent bool) bool {
+			keep := int64(c.SegmentBytes / keptOfFile)
+			if urgent {
+				keep = c.keptUrgently(logBytesMax)
+			}
+			return h.shrink(id, urgent, keep)
+		})
+	}
+	if log, ok := h.log.(reclaimingLog); ok {
+		log.OnDamage(func(id GroupID, upTo Index, cause error) {
+			h.mu.Lock()
+			r := h.groups[id]
+			h.mu.Unlock()
+			if r != nil { // the log asks again with its next segment
+				r.heal(upTo, cause)
+			}
+		})
+	}
+}
+
+// heal makes the group purge an entry that its log can't read.
+func (r *Raft) heal(upTo Index, cause error) {
+	r.box.RunInRound(func() { r.loop.snapshots.Heal(upTo, cause) })
+}
+
+// forSnapshot frees space when a snapshot finds too little.
+type forSnapshot struct{ order func() *space.Order }
+
+// FreeSpares is called by the store of snapshots.
+func (f forSnapshot) FreeSpares() bool { return f.order().ForSnapshot() }
+
+// spaceOrder returns what gives way on the disks of this node, or of its host.
+func (r *Raft) spaceOrder() *space.Order {
+	if r.hosted == nil {
+		return newSpaceOrder(&r.cfg, &r.storage, r.log, []*Raft{r})
+	}
+	h := r.hosted.host
+	return newSpaceOrder(&r.cfg, &h.storage, h.log, h.open())
+}
+
+func newSpaceOrder(c *Config, s *storage, log Log, members []*Raft) *space.Order {
+	slices.SortFunc(members, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
+	o := &space.Order{
+		Log: space.Place{FS: s.log.fs, Dir: s.log.dir}, Snapshots: space.Place{FS: s.snapshots.fs, Dir: s.snapshots.dir},
+		FreeSpares: func() bool { return false },
+		PurgeKept:  func() bool { return false },
+		Logger:     c.logger(ComponentSnapshots),
+	}
+	if c.Dir != "" {
+		o.Roots = append(o.Roots, space.Place{FS: s.log.fs, Dir: c.Dir})
+	}
+	if c.SnapshotDir != "" {
+		o.Roots = append(o.Roots, o.Snapshots)
+	}
+	for _, r := range members {
+		o.Groups = append(o.Groups, r.loop.snapshots)
+	}
+	if disk, ok := log.(diskLog); ok {
+		o.FreeSpares = disk.FreeSpares
+	}
+	if disk, ok := log.(reclaimingLog); ok {
+		o.PurgeKept = func() bool { return purgeKept(members, disk) }
+	}
+	return o
+}
+
+// purgeWait bounds how long a snapshot waits for the space of purged entries. A log that takes longer is stuck itself.
+const purgeWait = 10 * time.Second
+
+// purgeKept purges all entries that the groups' snapshots contain, and waits for their space. It reports whether there were any.
+func purgeKept(members []*Raft, log reclaimingLog) (purged bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), purgeWait)
+	defer cancel()
+	callers := map[*Raft]*caller{}
+	for _, r := range members {
+		upTo, c := r.loop.snapshots.KeptUpTo(), newCaller("the log to be purged")
+		if upTo != 0 && r.box.Ask(replica.Purge{Caller: c, Index: upTo}) {
+			callers[r] = c
+		}
+	}
+	for r, c := range callers {
+		select {
+		case outcome := <-c.reply:
+			purged = purged || outcome.err == nil
+		case <-r.loop.snapshots.Ending().Done():
+		case <-ctx.Done():
+			return false
+		}
+	}
+	if purged {
+		log.AwaitReclaim(ctx)
+	}
+	return purged
+}
+
+// keptUrgently returns how much of a log that takes up too much may remain behind snapshots: a part of what it may take up, and of
+// the free space.
+func (c *Config) keptUrgently(logBytesMax int64) int64 {
+	if free, known := vfs.FreeBytes(vfs.OS{}, filepath.Join(c.Dir, datadir.LogFolder)); known && c.Dir != "" {
+		logBytesMax = min(logBytesMax, free)
+	}
+	return logBytesMax / keptOfLog
+}
+
+const (
+	logBytesMaxDefault = 1 << 30
+	// A group that frees space in the log keeps a little behind its snapshot, so that a peer which is slightly behind needs only
+	// that: this part of a file, or, if the log is too large, of all that it may keep, shared by all groups.
+	keptOfFile, keptOfLog = 64, 4
+	keptMin               = 64 << 10 // for one group of a log that is too large
+)
+
+// shrink makes a group free space in the log, and returns false if it can't. If that is urgent, keep is for all groups.
+func (h *Host) shrink(id GroupID, urgent bool, keep int64) bool {
+	h.mu.Lock()
+	r, groups := h.groups[id], len(h.groups)
+	h.mu.Unlock()
+	if r == nil || r.loop.snapshots.Store() == nil {
+		return false
+	}
+	if urgent {
+		keep = max(keep/int64(groups), keptMin)
+	}
+	return r.box.RunInRound(func() { r.loop.snapshots.Shrink(keep, urgent) })
+}
