@@ -42,6 +42,7 @@ type disk struct {
 	// group commit, and batches the group commits.
 	damaged, detectable bool
 	harmed, seenHarm    int
+	flipped             bool // an entry was damaged that a healthy leader must get rid of
 	harmedFiles         map[string]bool
 	batches             int64
 	// end is the end of the log after the newest group commit of this life, proven that after the one before. Every

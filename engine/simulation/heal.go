@@ -53,7 +53,10 @@ func (s *cluster) heal() {
 		g.await("equal logs in the end", g.settled)
 		g.finally()
 	}
-	s.groups[len(s.groups)-1].reuseLogIDs()
+	last := s.groups[len(s.groups)-1]
+	last.rotUnderHealthyLeader()
+	last.reuseLogIDs()
+	last.loseAcknowledged()
 }
 
 // recover expects a healthy group after the faults.

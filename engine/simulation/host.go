@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 	shared "github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -164,6 +166,8 @@ func (h *host) begin(log *wal.Log) {
 	if len(h.s.groups) > 1 {
 		h.queueLimits = shared.NewLimits(intakeBytesMax, h.s.shape.receiveBytes, unappliedBytesMax, forwardBytesMax)
 	}
+	log.OnFullDisk(func() bool { return h.spaceOrder().ForLog() })
+	log.OnDamage(h.heal)
 	h.network = shared.NewNetwork(&wire{h: h})
 	if err := h.network.Start(codec.Link{}); err != nil {
 		h.s.violate("node %d: %v", h.id, err)
@@ -177,6 +181,35 @@ func (h *host) begin(log *wal.Log) {
 		n.checkRemoval(log)
 	}
 	h.closing = opened
+}
+
+// spaceOrder returns what gives way on a full disk. The kept log does not, since nothing can wait here.
+func (h *host) spaceOrder() *space.Order {
+	none := func() bool { return false }
+	o := &space.Order{
+		Log: space.Place{FS: h.disk.fault, Dir: segmentFolder}, Snapshots: space.Place{FS: h.disk.fault, Dir: snapshotFolder},
+		FreeSpares: none, PurgeKept: none, Logger: slog.New(slog.DiscardHandler),
+	}
+	for _, n := range h.members {
+		if n.up && n.snaps.Group != nil {
+			o.Groups = append(o.Groups, n.snaps.Group)
+		}
+	}
+	return o
+}
+
+// FreeSpares frees space for a snapshot.
+func (h *host) FreeSpares() bool { return h.spaceOrder().ForSnapshot() }
+
+// heal makes a group purge an entry that the log can't read.
+func (h *host) heal(group codec.GroupID, upTo codec.Index, cause error) {
+	for _, n := range h.members {
+		if k := &n.snaps; n.up && n.s.id == group && !h.dying && !h.stopping {
+			k.healed = true
+			k.rounds = append(k.rounds, func() { k.Heal(upTo, cause) })
+			n.wake()
+		}
+	}
 }
 
 // open starts a new node on a host, which may be running.

@@ -24,6 +24,8 @@ type network struct {
 	disk  *rand.Rand // of disks
 	links map[[2]codec.NodeID]*link
 	mute  codec.NodeID // a node whose messages about its lives are lost, or 0
+	// starved is a node that receives no entries and no snapshots, or 0.
+	starved codec.NodeID
 }
 
 // link is one direction between two nodes.
@@ -113,6 +115,9 @@ func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
 	l, f := w.link(n.id, p.Node), &w.s.faults
 	c := &l.lanes[lane]
 	if c.broken || c.refused[n.s.id] || n.id == w.mute && p.Message.Group != n.s.id && byte(p.Message.Stamp) == topicRun {
+		return
+	}
+	if p.Node == w.starved && len(body) > 0 {
 		return
 	}
 	e := &envelope{from: n.id, to: p.Node, lane: lane, number: c.number, incarnation: n.incarnation, address: n.address,

@@ -64,6 +64,9 @@ type Result struct {
 	Foreign int
 	// Outrun are leaderships resumed although another node had more of their entries.
 	Outrun int
+	// Outlasted are acknowledged entries that restored disks of a quorum lost. Healed are damaged logs that a leader repaired
+	// while it ran.
+	Outlasted, Healed int
 	// Crowded are packets dropped by a node without room for them.
 	Crowded int
 	// Cuts are truncations of logs. Moved are records rewritten to release an old file, Reclaimed the released files.
@@ -120,6 +123,7 @@ type run struct {
 	trial    *trial // nil without a tested state machine
 
 	transfers, meanwhile, removals, restores, rises, refusals, earlierNodes int
+	outlasted, healedLogs                                                   int
 	replaced, informed, foreign, outrun                                     int
 	snapshots, purges, jumps, installs                                      int
 	transfersBegun, pieces, cuts, moved, reclaimed, crowded, diverged       int
@@ -193,7 +197,7 @@ func (s *run) result() *Result {
 		Leaders:  len(s.check.leaders), Entries: len(s.check.committed), Acked: s.workload.acked, Retried: s.workload.retried, Twice: s.workload.twice(),
 		Changes: len(s.check.memberships), Transfers: s.transfers, Meanwhile: s.meanwhile, Restores: s.restores, Rises: s.rises, Refusals: s.refusals,
 		Strangers: s.earlierNodes, Replaced: s.replaced, ToldBack: s.informed, Foreign: s.foreign, Outrun: s.outrun, Snapshots: s.snapshots, Purges: s.purges, Jumps: s.jumps,
-		Cuts: s.cuts, Crowded: s.crowded, Moved: s.moved, Reclaimed: s.reclaimed,
+		Outlasted: s.outlasted, Healed: s.healedLogs, Cuts: s.cuts, Crowded: s.crowded, Moved: s.moved, Reclaimed: s.reclaimed,
 		Shipped: s.transfersBegun, Pieces: s.pieces, Installs: s.installs,
 		Forwards: s.workload.forwards, Requests: s.admin.requests, Removals: s.removals,
 		Sessions: s.workload.sessions, Repeats: s.workload.repeats, Expired: s.workload.expired,
@@ -232,6 +236,8 @@ func (r *Result) add(o *Result) {
 	r.ToldBack += o.ToldBack
 	r.Foreign += o.Foreign
 	r.Outrun += o.Outrun
+	r.Outlasted += o.Outlasted
+	r.Healed += o.Healed
 	r.Crowded += o.Crowded
 	r.Cuts += o.Cuts
 	r.Moved += o.Moved

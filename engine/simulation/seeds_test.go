@@ -78,10 +78,11 @@ func (s *summary) occurrences() string {
 		"logs truncated %d, records moved in them %d, files reclaimed %d; snapshots taken %d, sent %d in %d pieces, installed %d, logs purged %d, logs replaced by a snapshot %d; "+
 		"reads %d, by a lease %d; sessions opened %d, commands repeated in them %d, expired %d; nodes stopped for their state machine %d; "+
 		"imported states replaced %d, nodes told of an older disk %d, leaderships resumed without their newest entries %d, refusals of another log or cluster %d; "+
-		"groups opened again on a running host %d, removed from one %d, returned to it %d; lost members replaced at their address %d",
+		"groups opened again on a running host %d, removed from one %d, returned to it %d; lost members replaced at their address %d; "+
+		"acknowledged entries that a quorum's disks lost %d, damaged logs healed by their leader %d",
 		t.Changes, t.Transfers, t.Meanwhile, t.Restores, t.Rises, t.Refusals, t.Strangers, t.Retried, t.Twice, s.given,
 		t.Forwards, t.Requests, t.Removals, t.Cuts, t.Moved, t.Reclaimed, t.Snapshots, t.Shipped, t.Pieces, t.Installs, t.Purges, t.Jumps, t.Reads, t.LeaseReads, t.Sessions, t.Repeats, t.Expired, t.Diverged,
-		t.Replaced, t.ToldBack, t.Outrun, t.Foreign, t.Reopened, t.Forgotten, t.Returned, t.Succeeded)
+		t.Replaced, t.ToldBack, t.Outrun, t.Foreign, t.Reopened, t.Forgotten, t.Returned, t.Succeeded, t.Outlasted, t.Healed)
 }
 
 func (s *summary) injections() string {
@@ -255,6 +256,7 @@ func checkEnough(t *testing.T, s *summary) {
 		maps.Copy(wanted, map[string]int{
 			"imported states replaced": 3 * s.total.Replaced, "nodes told of an older disk": s.total.ToldBack, "refusals of another log or cluster": s.total.Foreign,
 			"leaderships resumed without their newest entries": 20 * s.total.Outrun, "lost members replaced at their address": 6 * s.total.Succeeded,
+			"acknowledged entries that a quorum's disks lost": 2 * s.total.Outlasted, "damaged logs healed": 2 * s.total.Healed,
 		})
 	}
 	for what, have := range wanted {

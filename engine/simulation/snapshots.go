@@ -42,6 +42,7 @@ type snapshotFiles struct {
 	durable codec.Index          // last entry of the newest complete and durable snapshot, across lives
 	rotten  map[codec.LogID]bool // damaged on purpose, here or at their source
 	greedy  bool                 // the next round purges more than the policy says
+	healed  bool                 // the log has reported an entry that it can't read
 }
 
 // kept returns the last entry of the newest durable snapshot. The node need not store entries up to there, although it
@@ -71,7 +72,7 @@ func (n *node) snapshotConfig(fs vfs.FS) snapshots.Config {
 		Node: n.id, Cluster: "simulation", Group: n.s.id, Witness: n.witness, FS: fs, Dir: snapshotFolder,
 		Policy: snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
 		Kept: 2, SentMax: h.snapshotsSent, Compression: h.compression, ChunkBytes: h.pieceBytes, WindowBytes: h.piecesSent * h.pieceBytes,
-		SendRate: h.sendRate, WriteRate: -1, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout,
+		SendRate: h.sendRate, WriteRate: -1, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout, Spares: n.host,
 	}
 }
 

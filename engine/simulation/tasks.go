@@ -121,7 +121,7 @@ func (j journal) Handle(_ context.Context, r slog.Record) error {
 		text += fmt.Sprintf(", %s %v", a.Key, a.Value)
 		switch x := a.Value.Any().(type) {
 		case error:
-			excused = excused || diskFault(x)
+			excused = excused || diskFault(x) || (errors.Is(x, codec.ErrCorrupt) && (n.disk.damaged || n.disk.flipped))
 		case codec.LogID:
 			excused = excused || n.snaps.rotten[x]
 		}

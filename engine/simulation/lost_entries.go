@@ -1,0 +1,158 @@
+package simulation
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+)
+
+// A healthy cluster loses entries with restored disks, in the two ways that rules 7 and 8 of package peers promise to survive. The
+// restored nodes break their earlier promises, so the usual checks stop. Only one thing counts: every later leader has the entry
+// that was acknowledged.
+
+// loseAcknowledged runs one of the two cases at the end of a run.
+func (s *run) loseAcknowledged() {
+	if s.lenient || s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
+		return
+	}
+	s.await("equal logs before entries are lost", s.settled)
+	if s.failure != nil || s.givenUp {
+		return
+	}
+	l := s.leader()
+	m := s.check.seen[l.id].member
+	var others []*node
+	for _, member := range m.Nodes {
+		n := s.node(member.ID)
+		switch {
+		case !m.IsVoter(n.id):
+		case !s.member(n) || n.isImpaired() || n.snapshotDamaged || elects(m, oneOf(n.id)) || writes(m, oneOf(n.id)):
+			return // a restored node waits for a lost voter, and one that is a quorum by itself waits for nobody
+		case n != l:
+			others = append(others, n)
+		}
+	}
+	if s.faults.rolls[ClassSetBack].IntN(2) == 0 {
+		s.restoreAllFollowers(l, others)
+	} else {
+		s.restartAfterToldOfLoss(l, others, m)
+	}
+}
+
+// restoreAllFollowers restores every follower from a copy that was made while it ran. The leader runs on, but has stepped down by
+// the time they return, so only what it has stored can tell them.
+func (s *run) restoreAllFollowers(l *node, followers []*node) {
+	entry, ok := s.writeAfterImages(l, followers)
+	if !ok {
+		return
+	}
+	r := s.faults.rolls[ClassSetBack]
+	for _, n := range followers {
+		n.crash(r, false)
+		n.restoreImage()
+	}
+	s.within(8*s.shape.timeout, func() bool { return false })
+	for _, n := range followers {
+		n.start()
+	}
+	s.keeps(entry, "all followers were restored from copies that lack it")
+}
+
+// restartAfterToldOfLoss commits an entry with as few followers as possible, and restores one of them. Once that one knows, the
+// other holders fall silent and it restarts. It must not help to elect a node without the entry.
+func (s *run) restartAfterToldOfLoss(l *node, followers []*node, m *codec.Membership) {
+	holders := []*node{l}
+	holds := func(id codec.NodeID) bool { return slices.Contains(holders, s.node(id)) }
+	for len(followers) > 0 && !writes(m, holds) {
+		holders, followers = append(holders, followers[0]), followers[1:]
+	}
+	if len(followers) == 0 {
+		return
+	}
+	restored := holders[len(holders)-1]
+	for _, n := range s.nodes { // a learner must not get the entry either, since it could pass it on
+		if !m.IsVoter(n.id) {
+			followers = append(followers, n)
+		}
+	}
+	s.cutBetween(holders, followers, 1)
+	entry, ok := s.writeAfterImages(l, []*node{restored})
+	r := s.faults.rolls[ClassSetBack]
+	if ok {
+		s.net.starved = restored.id
+		restored.crash(r, false)
+		restored.restoreImage()
+		restored.start()
+		s.within(4*s.shape.timeout, func() bool { return restored.informed && !restored.disk.busy })
+	}
+	s.cutBetween(holders, followers, -1)
+	s.net.starved = 0
+	if !ok || !restored.informed || restored.disk.busy {
+		return
+	}
+	silent := holders[:len(holders)-1]
+	s.cutBetween(silent, append(followers, restored), 1)
+	restored.crash(r, r.IntN(2) == 0)
+	restored.start()
+	s.within(10*s.shape.timeout, func() bool { return s.leadsWithout(entry) != nil })
+	s.cutBetween(silent, append(followers, restored), -1)
+	s.keeps(entry, "a node that was told that it had lost it was restarted")
+}
+
+// writeAfterImages takes images of running nodes, and then has the leader acknowledge an entry that all of them hold.
+func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bool) {
+	for _, n := range nodes {
+		n.image = nil
+		n.takeImage()
+	}
+	number, leadership := s.workload.add(op{}), l.status.Vote
+	s.workload.submit(l, number)
+	allHold := func() bool {
+		o := &s.workload.ops[number]
+		return o.outcome == acked && !slices.ContainsFunc(l.core.Held(), func(held consensus.Held) bool {
+			return held.Index < o.index && slices.Contains(nodes, s.node(held.Node))
+		})
+	}
+	s.within(s.shape.timeout, allHold)
+	unfit := func(n *node) bool { return !n.image.isOf(n.host) || n.isImpaired() || l.book.Run(n.id).Number == 0 }
+	if s.failure != nil || !allHold() || l.status.Vote != leadership || slices.ContainsFunc(nodes, unfit) {
+		return codec.LogID{}, false
+	}
+	s.lenient = true
+	s.outlasted++
+	return l.ghost.mem.entries[s.workload.ops[number].index-1].id, true
+}
+
+// cutBetween cuts all links between two sets of nodes, or restores them if by is -1.
+func (s *run) cutBetween(some, others []*node, by int) {
+	for _, a := range some {
+		for _, b := range others {
+			s.net.link(a.id, b.id).cuts += by
+			s.net.link(b.id, a.id).cuts += by
+		}
+	}
+}
+
+// leadsWithout returns a leader that lacks an entry, or nil.
+func (s *run) leadsWithout(entry codec.LogID) *node {
+	for _, n := range s.nodes {
+		if n.leads() && !n.ghost.mem.holds(entry) {
+			return n
+		}
+	}
+	return nil
+}
+
+// keeps expects the cluster to recover, and no node to lead without an acknowledged entry meanwhile.
+func (s *run) keeps(entry codec.LogID, although string) {
+	s.await("equal logs after "+although, func() bool {
+		if n := s.leadsWithout(entry); n != nil {
+			s.record("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
+		}
+		return s.settled()
+	})
+	if s.givenUp {
+		s.record("the cluster does not recover after entry %v was lost; %s%s", entry, although, s.describeNodes())
+	}
+}
