@@ -26,7 +26,7 @@ func (t Trigger) FreeSpace(ctx context.Context) (enough bool, err error) {
 	enough, err = await(ctx, r, "space to be freed", reply, func() bool {
 		return r.box.RunInRound(func() { r.loop.snapshots.MakeRoom(func(enough bool) { reply <- enough }) })
 	})
-	return enough, r.logCall("Trigger.FreeSpace", err, "enough", enough)
+	return enough, r.logCall("Trigger.FreeSpace", err)
 }
 
 // diskLog is a log in files, such as [wal.Log], which shares its disk with snapshots.
