@@ -413,6 +413,59 @@ func (h *Host) Metrics() HostMetrics {
 	return m
 }
 
+// EventTotal summarizes the events of one kind.
+type EventTotal struct {
+	// Count is the number of events since the node or host was opened.
+	Count uint64
+	// Latest is the time of the latest event by this machine's clock, or zero if there was none. For
+	// [EventRejoined] it is the time of the last repair, even if that was before a restart.
+	Latest time.Time
+}
+
+// EventTotals returns a summary for every kind of event. It includes events during [Open], which no
+// subscription sees. It never waits, and also works after the node has ended.
+func (r *Raft) EventTotals() map[EventKind]EventTotal { return r.events.totals(r.storage.lastRepair) }
+
+// EventTotals is [Raft.EventTotals] for all groups of the host together.
+func (h *Host) EventTotals() map[EventKind]EventTotal { return h.events.totals(h.storage.lastRepair) }
+
+func (h *eventHub) totals(lastRepair time.Time) map[EventKind]EventTotal {
+	totals := make(map[EventKind]EventTotal, eventKindEnd)
+	for kind, count := range h.counted() {
+		total := EventTotal{Count: count}
+		switch {
+		case kind == EventRejoined:
+			total.Latest = lastRepair
+		case count > 0:
+			total.Latest = time.Unix(0, h.latest[kind].Load())
+		}
+		totals[kind] = total
+	}
+	return totals
+}
+
+// FreeSpace is the number of bytes that can still be written to the volumes of the log and of the
+// snapshots, which may be the same volume. A value is -1 if it is unknown, as for data in memory.
+type FreeSpace struct{ LogBytes, SnapshotBytes int64 }
+
+// FreeSpace asks the operating system for the free space of the node's volumes. It runs on the
+// caller's goroutine: a disk that hangs can block the caller, but not the node. It also works after
+// the node has ended.
+func (r *Raft) FreeSpace() FreeSpace { return r.storage.freeSpace() }
+
+// FreeSpace is [Raft.FreeSpace] for a host.
+func (h *Host) FreeSpace() FreeSpace { return h.storage.freeSpace() }
+
+func (s *storage) freeSpace() FreeSpace {
+	bytesAt := func(p place) int64 {
+		if free, known := p.freeBytes(); known {
+			return free
+		}
+		return -1
+	}
+	return FreeSpace{LogBytes: bytesAt(s.log), SnapshotBytes: bytesAt(s.snapshots)}
+}
+
 // View gives the function of [Raft.Inspect] access to the node at one moment. It must not be used after the function has returned.
 type View struct{ l *loop }
 

@@ -1,6 +1,11 @@
 # Alerts for Prometheus: list this file under rule_files. It suits nodes (engine.Open) and hosts with several groups (engine.OpenHost).
 # Alerts with the severity "page" should wake somebody. The thresholds suit the default engine.Config: raise times with ElectionTimeoutMin and
 # DiskStallTimeout. Names with # are sections of docs/operations.md.
+#
+# Alerts on rare events use the time of the last one, because increase() misses an event before the first scrape. Where they also have a
+# counter, it covers nodes whose version of the engine doesn't export that time.
+#
+# To test this file: promtool test rules testdata/alerts_test.yml
 groups:
   - name: millrace
     rules:
@@ -12,13 +17,41 @@ groups:
           summary: "No node of {{ $labels.cluster_id }} has a leader: the cluster serves nobody."
           action: "See #lost-quorum."
       - alert: MillraceNodeDown
-        # A process that is down has no series but up. Its job is one that had nodes lately.
-        expr: up == 0 and on (job) group by (job) (last_over_time(millrace_node_running[1d])) or millrace_node_running == 0
+        # A process that is down has no series but up, so this selects the targets that had a node in the last week.
+        expr: |
+          group without (node_id) (last_over_time(millrace_node_running[7d])) and on (job, instance, namespace, pod) up == 0
+          or millrace_node_running == 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "Node {{ $labels.instance }} is down. One more failure may stop the cluster."
           action: "Read the end of its log, then start it, or see #lost-disk."
+      - alert: MillraceVoterMissing
+        # A pod that is pending, or fails at a new address, is no target that ever had a node. The leader still misses it.
+        expr: |
+          group by (cluster_id, peer_id) (millrace_peer_silent_seconds > 10 and millrace_peer_voter == 1)
+          unless on (cluster_id) ALERTS{alertname="MillraceNodeDown"}
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Voter {{ $labels.peer_id }} of {{ $labels.cluster_id }} has not answered for 5 minutes. One more failure may stop the cluster."
+          action: "Check that its process or pod runs, and the network to it. If it is gone for good, see #lost-disk."
+      - alert: MillraceClusterGone
+        # No target of the last day still has a node or host. A target may have it under a new cluster name, after a recovery, and a pod
+        # at a new address.
+        expr: |
+          group by (cluster_id) (last_over_time({__name__=~"millrace_(node|host)_running"}[1d]))
+          unless on (cluster_id) (
+            last_over_time({__name__=~"millrace_(node|host)_running", pod=""}[1d])
+              and on (job, instance) {__name__=~"millrace_(node|host)_running"}
+            or last_over_time({__name__=~"millrace_(node|host)_running", pod!=""}[1d])
+              and on (namespace, pod) {__name__=~"millrace_(node|host)_running"}
+          )
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "No node of {{ $labels.cluster_id }} reports metrics: all are down, or Prometheus can't find them."
+          action: "Check the processes or pods. If the cluster was retired, silence this alert for a day."
       - alert: MillracePeerLostEntries
         expr: millrace_peer_lost == 1
         labels: {severity: page}
@@ -26,11 +59,15 @@ groups:
           summary: "A peer's disk lost entries that it had acknowledged. It receives nothing more."
           action: "Replace it: #replace-a-node."
       - alert: MillraceDiskFills
-        expr: node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|squashfs|overlay"} / node_filesystem_size_bytes < 0.2 # from the node exporter
+        # Less than 512 MiB is left, or would be after the next snapshot, or the volume will be full in an hour at the recent rate.
+        expr: |
+          millrace_disk_free_bytes < 512 * 2^20
+          or millrace_disk_free_bytes{volume="snapshots"} - ignoring (volume) group_left millrace_snapshot_size_bytes < 512 * 2^20
+          or predict_linear(millrace_disk_free_bytes[1h], 3600) < 0 and millrace_disk_free_bytes and millrace_disk_free_bytes offset 15m
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.mountpoint }} on {{ $labels.instance }} fills up. A node whose disk is full stops."
+          summary: "The {{ $labels.volume }} volume of node {{ $labels.node_id }} is filling up. A node whose disk is full stops."
           action: "See #full-disk."
       - alert: MillraceNodeWithoutLeader
         expr: millrace_node_leader_heard == 0
@@ -54,10 +91,20 @@ groups:
           summary: "A peer can't keep up, or is being sent a snapshot."
           action: "Check its disk and network. While a snapshot is sent, wait."
       - alert: MillraceElectionsRecur
-        expr: increase(millrace_events_total{event="leader-changed"}[15m]) > 4
+        # This counts the minutes with a change of leader, since one restart of a host changes the leaders of many groups at once. Each
+        # node or host that has started recently excuses two such minutes.
+        expr: |
+          max by (cluster_id) (count_over_time(
+            (millrace_events_total{event="leader-changed"} > millrace_events_total{event="leader-changed"} offset 1m)[15m:1m]
+          ))
+          > 4 + 2 * (
+            count by (cluster_id) (time() - millrace_start_timestamp_seconds < 20 * 60)
+            or 0 * group by (cluster_id) (millrace_events_total{event="leader-changed"})
+          )
+        for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "Elections recur. A healthy cluster has none, except in rolling restarts."
+          summary: "Leaders of {{ $labels.cluster_id }} keep changing, more often than restarts explain."
           action: "Look for slow disks, busy processors and packet loss on the leader's machine."
       - alert: MillraceDiskStalls
         expr: millrace_disk_waiting_seconds > 2
@@ -94,7 +141,9 @@ groups:
           summary: "Node {{ $labels.node_id }} refuses writes because too many wait."
           action: "Reduce the load; look at disk and state machine."
       - alert: MillraceSnapshotFailed
-        expr: increase(millrace_snapshots_failed_total[1h]) > 0
+        expr: |
+          time() - max_over_time(millrace_last_event_timestamp_seconds{event="snapshot-failed"}[1h]) < 3600
+          or ignoring (event) increase(millrace_snapshots_failed_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
           summary: "A snapshot could not be taken. It is tried again, and the log grows meanwhile."
@@ -106,20 +155,46 @@ groups:
         annotations:
           summary: "The log grows faster than the snapshot is written."
           action: "Raise Config.SnapshotWriteBytesPerSecond."
+      - alert: MillraceNodeRepaired
+        expr: |
+          time() - max_over_time(millrace_last_event_timestamp_seconds{event="rejoined"}[1d]) < 86400
+          or (
+            increase(millrace_events_total{event="rejoined"}[1d]) > 0
+            or millrace_events_total{event="rejoined"} > 0 unless millrace_events_total{event="rejoined"} offset 1d
+          ) unless millrace_last_event_timestamp_seconds
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} found its log damaged, and joined again under a new ID. It won't repair itself twice within 24 hours."
+          action: "Check the disk, and see #lost-disk."
       - alert: MillraceDiskWentBack
-        expr: increase(millrace_events_total{event="disk-went-back"}[10m]) > 0
+        expr: |
+          time() - max_over_time(millrace_last_event_timestamp_seconds{event="disk-went-back"}[1h]) < 3600
+          or (
+            increase(millrace_events_total{event="disk-went-back"}[1h]) > 0
+            or millrace_events_total{event="disk-went-back"} > 0 unless millrace_events_total{event="disk-went-back"} offset 1h
+          ) unless millrace_last_event_timestamp_seconds
         labels: {severity: ticket}
         annotations:
           summary: "A node runs on an older copy of its data directory."
           action: "See #log-lines-at-level-error."
       - alert: MillraceStatesDiverged
-        expr: increase(millrace_events_total{event="states-diverged"}[10m]) > 0
+        expr: |
+          time() - max_over_time(millrace_last_event_timestamp_seconds{event="states-diverged"}[1h]) < 3600
+          or (
+            increase(millrace_events_total{event="states-diverged"}[1h]) > 0
+            or millrace_events_total{event="states-diverged"} > 0 unless millrace_events_total{event="states-diverged"} offset 1h
+          ) unless millrace_last_event_timestamp_seconds
         labels: {severity: ticket}
         annotations:
           summary: "State machines differ, as Config.Compare found."
           action: "See #log-lines-at-level-error."
       - alert: MillracePeerRefused
-        expr: increase(millrace_events_total{event="peer-refused"}[10m]) > 0
+        expr: |
+          time() - max_over_time(millrace_last_event_timestamp_seconds{event="peer-refused"}[10m]) < 600
+          or (
+            increase(millrace_events_total{event="peer-refused"}[10m]) > 0
+            or millrace_events_total{event="peer-refused"} > 0 unless millrace_events_total{event="peer-refused"} offset 10m
+          ) unless millrace_last_event_timestamp_seconds
         labels: {severity: ticket}
         annotations:
           summary: "A node was refused, usually for its data directory or certificate."
@@ -128,12 +203,32 @@ groups:
   - name: millrace-hosts
     rules:
       - alert: MillraceHostDown
-        expr: up == 0 and on (job) group by (job) (last_over_time(millrace_host_running[1d])) or millrace_host_running == 0
+        expr: |
+          group without (node_id) (last_over_time(millrace_host_running[7d])) and on (job, instance, namespace, pod) up == 0
+          or millrace_host_running == 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "Host {{ $labels.instance }} is down. One more failure may stop some groups."
           action: "Read the end of its log, then start it, or see #lost-disk."
+      - alert: MillraceHostMissing
+        expr: |
+          count by (cluster_id) (millrace_host_running) < max_over_time(count by (cluster_id) (millrace_host_running)[6h:1m])
+          unless on (cluster_id) ALERTS{alertname="MillraceHostDown"}
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.cluster_id }} has fewer hosts than in the last 6 hours."
+          action: "Unless a host was removed on purpose, look for a pod that is pending or fails to start."
+      - alert: MillraceGroupTrouble
+        # Hosts lack the series on which the alerts for nodes report these.
+        expr: |
+          time() - millrace_last_event_timestamp_seconds{event=~"node-failed|peer-lost|disk-stalled"} < 3600
+          and ignoring (event) millrace_host_running
+        labels: {severity: ticket}
+        annotations:
+          summary: "A group on host {{ $labels.node_id }} had the event {{ $labels.event }} in the last hour."
+          action: "The host's log names the group; see #log-lines-at-level-error."
       - alert: MillraceGroupsWithoutLeader
         expr: min by (cluster_id) (millrace_host_leaderless_groups) > 0
         for: 15s

@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// TestAlerts: the rules for Prometheus use only existing series, and say what to do.
+// TestAlerts: the rules for Prometheus use only existing series, say what to do, and each fires in a test for promtool.
 func TestAlerts(t *testing.T) {
 	type rule struct {
 		Alert, Expr, For    string
@@ -35,6 +35,10 @@ func TestAlerts(t *testing.T) {
 	if err != nil || other != nil || missing != nil {
 		t.Fatal(err, other, missing)
 	}
+	ruleTests, err := os.ReadFile("testdata/alerts_test.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
 	sections := map[string]bool{}
 	for _, title := range regexp.MustCompile(`(?m)^##+ (.*)$`).FindAllStringSubmatch(string(page), -1) {
 		sections["#"+strings.ReplaceAll(strings.ToLower(title[1]), " ", "-")] = true
@@ -46,6 +50,9 @@ func TestAlerts(t *testing.T) {
 				t.Errorf("%q is the name of several alerts, or none", r.Alert)
 			}
 			seen[r.Alert] = true
+			if !bytes.Contains(ruleTests, []byte(`alertname="`+r.Alert+`"`)) {
+				t.Errorf("%s fires in no test of testdata/alerts_test.yml", r.Alert)
+			}
 			if _, err := time.ParseDuration(r.For); r.For != "" && err != nil {
 				t.Errorf("%s: %v", r.Alert, err)
 			}

@@ -24,14 +24,13 @@ var buckets = []float64{
 // Collector is a [prometheus.Collector] for one node. Its methods are safe for concurrent use.
 type Collector struct {
 	// mu guards the fields below. A lock and not an owner, because registries collect on goroutines of their own.
-	mu      sync.Mutex
-	named   bool // shown and times are set
-	shown   shown
-	times   times
-	drawn   map[engine.NodeID]times // of nodes that drew their ID when they were opened
-	node    *engine.Raft
-	events  *engine.EventStream
-	counted map[string]float64 // events, by the name of their kind
+	mu     sync.Mutex
+	named  bool // shown and times are set
+	shown  shown
+	times  times
+	drawn  *drawnTimes // nil unless the node draws its ID
+	node   *engine.Raft
+	vitals vitals
 }
 
 // NewCollector returns a collector for the node that will be opened with cfg, whose ClusterID must be set, and NodeID or Join.
@@ -40,13 +39,8 @@ type Collector struct {
 //
 // A node with Join may draw its ID when it is opened. Its collector has no series before it is attached.
 func NewCollector(cfg *engine.Config) *Collector {
-	c := &Collector{counted: map[string]float64{}}
-	for kind := engine.EventKind(0); kind <= engine.EventRejoined; kind++ {
-		c.counted[kind.String()] = 0
-	}
-	if cfg.NodeID == 0 && len(cfg.Join) > 0 {
-		c.drawn = map[engine.NodeID]times{}
-		observe(cfg, c.observeDrawn)
+	c := &Collector{drawn: observeDrawn(cfg)}
+	if c.drawn != nil {
 		return c
 	}
 	labels := labelsFor(cfg.ClusterID, cfg.NodeID)
@@ -55,16 +49,36 @@ func NewCollector(cfg *engine.Config) *Collector {
 	return c
 }
 
-// observeDrawn makes histograms for a node that has drawn its ID. Attach chooses them.
-func (c *Collector) observeDrawn(cluster string, node engine.NodeID) engine.Observer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	t, known := c.drawn[node]
+// drawnTimes has the histograms of nodes that draw their IDs, whose labels are unknown until they are opened.
+type drawnTimes struct {
+	mu   sync.Mutex // nodes ask while they are opened, on any goroutine
+	byID map[engine.NodeID]times
+}
+
+// observeDrawn makes the node that will be opened with cfg fill histograms for the ID that it draws.
+// It returns nil, and does nothing, if the ID is fixed.
+func observeDrawn(cfg *engine.Config) *drawnTimes {
+	if cfg.NodeID != 0 || len(cfg.Join) == 0 {
+		return nil
+	}
+	d := &drawnTimes{byID: map[engine.NodeID]times{}}
+	observe(cfg, func(cluster string, node engine.NodeID) engine.Observer {
+		t := d.obtain(cluster, node)
+		return t.observer()
+	})
+	return d
+}
+
+// obtain returns the histograms of a node, and creates them on first use.
+func (d *drawnTimes) obtain(cluster string, node engine.NodeID) times {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	t, known := d.byID[node]
 	if !known {
 		t = newTimes(labelsFor(cluster, node))
-		c.drawn[node] = t
+		d.byID[node] = t
 	}
-	return t.observer()
+	return t
 }
 
 // labelsFor returns the labels of all series of a node or a host.
@@ -139,24 +153,12 @@ func (t *times) collect(to chan<- prometheus.Metric) {
 // Attach sets the node to collect from. Before that, and after the node has stopped, most series are missing. A node
 // that is reopened in the same process with the same configuration replaces the previous one.
 func (c *Collector) Attach(node *engine.Raft) {
-	events, err := node.Events()
-	if err != nil {
-		panic("BUG: all events were refused: " + err.Error())
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.events != nil {
-		c.countEvents()
-		c.events.Close()
-	}
-	c.node, c.events = node, events
+	c.node, c.vitals = node, newVitals(node)
 	if c.drawn != nil {
-		labels := labelsFor(node.ClusterID(), node.NodeID())
-		t, observed := c.drawn[node.NodeID()]
-		if !observed {
-			t = newTimes(labels)
-		}
-		c.named, c.shown, c.times = true, newShown(labels), t
+		cluster, id := node.ClusterID(), node.NodeID()
+		c.named, c.shown, c.times = true, newShown(labelsFor(cluster, id)), c.drawn.obtain(cluster, id)
 	}
 }
 
@@ -179,10 +181,7 @@ func (c *Collector) Collect(to chan<- prometheus.Metric) {
 		return
 	}
 	c.times.collect(to)
-	if c.events != nil {
-		c.countEvents()
-	}
-	c.shown.events(to, c.counted)
+	c.vitals.collect(to, &c.shown.shownProcess)
 	m, ok := c.ask()
 	c.shown.running(to, ok)
 	if ok {
@@ -201,18 +200,4 @@ func (c *Collector) ask() (m engine.Metrics, ok bool) {
 	}
 	m, err := c.node.Wait(ctx, engine.When("an answer", func(engine.Metrics) bool { return true }))
 	return m, err == nil
-}
-
-// countEvents counts the events since the last call, except those that the stream had no room for; see
-// [engine.Raft.Events].
-func (c *Collector) countEvents() {
-	now, cancel := context.WithCancel(context.Background())
-	cancel()
-	for {
-		e, err := c.events.Next(now)
-		if err != nil {
-			return
-		}
-		c.counted[e.Kind().String()]++
-	}
 }

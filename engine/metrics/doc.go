@@ -5,15 +5,16 @@
 //	collector.Attach(node)
 //	registry.MustRegister(collector)
 //
-// All names begin with millrace_. testdata/names.txt lists them with type, labels and meaning. alerts.yml has alerts for Prometheus, dashboard.json
-// is a dashboard for Grafana, and dashboard_hosts.json one for hosts.
+// All names begin with millrace_. testdata/names.txt lists them with type, labels and meaning. alerts.yml has alerts for Prometheus, tested by
+// testdata/alerts_test.yml. dashboard.json is a dashboard for Grafana, and dashboard_hosts.json one for hosts.
 //
 // Every series has the labels cluster_id and node_id, so that one registry can hold the collectors of several nodes.
 // Bytes of a cluster ID that are not UTF-8 are escaped, as in "\xff". A leader's series about its peers also have
 // peer_id, and disappear when it loses the leadership.
 //
 // Each collection asks the node's loop for one consistent copy of [engine.Metrics] and waits at most a second. If the
-// node doesn't answer or has stopped, millrace_node_running is 0 and the node's other series are missing.
+// node doesn't answer or has stopped, millrace_node_running is 0 and most other series are missing. Events and free
+// space don't depend on the loop. A collection waits at most another second for the free space, and leaves it out while the disk hangs.
 //
 // # Hosts with many groups
 //
@@ -36,6 +37,9 @@
 //   - count by (version) (millrace_build_info): which versions of the engine run, for example during an upgrade.
 //   - millrace_node_leader_heard is 0: the node can't serve clients. On all nodes: there is no quorum.
 //   - rate(millrace_events_total{event="leader-changed"}): 0 in a healthy cluster.
+//   - millrace_disk_free_bytes: a node stops when the volume of its log is full.
+//   - millrace_last_event_timestamp_seconds{event=~"rejoined|disk-went-back"}: when the node last repaired itself, or saw an older
+//     copy of a data directory. These events happen right after a start, so increase() on millrace_events_total misses them.
 //   - millrace_disk_waiting_seconds: how long writes have waited for a disk that syncs nothing.
 //     millrace_disk_sync_seconds: how long syncs take normally.
 //   - millrace_peer_lag_entries and millrace_peer_silent_seconds: peers that lag behind, and peers that don't
@@ -51,5 +55,5 @@
 //
 // Only programs that import this package depend on github.com/prometheus/client_golang.
 //
-// Reading order: collector.go; series.go, the exported series; host.go and busiest.go, the same for hosts.
+// Reading order: collector.go; series.go, the exported series; vitals.go, those that need no loop; host.go and busiest.go, the same for hosts.
 package metrics

@@ -12,21 +12,29 @@ import (
 
 // HostCollector is a [prometheus.Collector] for a host with any number of groups. Its methods are safe for concurrent use.
 type HostCollector struct {
-	shown hostShown
-	times times
+	cluster string
+	drawn   *drawnTimes // nil unless the host draws its ID
 
 	// mu guards the fields below. A lock and not an owner, because registries collect on goroutines of their own.
 	mu     sync.Mutex
+	named  bool // shown and times are set
+	shown  hostShown
+	times  times
 	host   *engine.Host
+	vitals vitals
 	groups busiest
 }
 
-// NewHostCollector returns a collector for the host that will be opened with cfg, whose ClusterID and NodeID must be set. busiestMax is how
+// NewHostCollector returns a collector for the host that will be opened with cfg, whose ClusterID must be set, and NodeID or Join. busiestMax is how
 // many groups may have series of their own; 10 are enough to find the cause of a load. As [NewCollector] does, it adds itself to
-// cfg.Observers and turns on the tracing of some proposals.
+// cfg.Observers and turns on the tracing of some proposals. If the host draws its ID, the collector has no series before it is attached.
 func NewHostCollector(cfg *engine.HostConfig, busiestMax int) *HostCollector {
+	c := &HostCollector{cluster: cfg.ClusterID, drawn: observeDrawn(&cfg.Config), groups: busiest{max: busiestMax}}
+	if c.drawn != nil {
+		return c
+	}
 	labels := labelsFor(cfg.ClusterID, cfg.NodeID)
-	c := &HostCollector{shown: newHostShown(labels), times: newTimes(labels), groups: busiest{max: busiestMax}}
+	c.named, c.shown, c.times = true, newHostShown(labels), newTimes(labels)
 	c.times.observe(&cfg.Config)
 	return c
 }
@@ -36,21 +44,34 @@ func NewHostCollector(cfg *engine.HostConfig, busiestMax int) *HostCollector {
 func (c *HostCollector) Attach(host *engine.Host) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.host = host
+	c.host, c.vitals = host, newVitals(host)
+	if c.drawn != nil {
+		id := host.NodeID()
+		c.named, c.shown, c.times = true, newHostShown(labelsFor(c.cluster, id)), c.drawn.obtain(c.cluster, id)
+	}
 	c.groups.begin(time.Now(), host.Metrics())
 }
 
 // Describe implements [prometheus.Collector].
 func (c *HostCollector) Describe(to chan<- *prometheus.Desc) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.named {
+		return // the registry then checks each collection instead
+	}
 	c.shown.describe(to)
 	c.times.describe(to)
 }
 
 // Collect implements [prometheus.Collector]. It wakes no group.
 func (c *HostCollector) Collect(to chan<- prometheus.Metric) {
-	c.times.collect(to)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if !c.named {
+		return
+	}
+	c.times.collect(to)
+	c.vitals.collect(to, &c.shown.shownProcess)
 	runs := c.host != nil
 	if runs {
 		select {
@@ -129,11 +150,6 @@ func (s *hostShown) metrics(to chan<- prometheus.Metric, m *engine.HostMetrics, 
 			collect(to, s.groups, &shownGroup{g, load, g.Leader == host}, fmt.Sprint(g.Group))
 		}
 	}
-	counted := map[string]float64{}
-	for kind, n := range m.Events {
-		counted[kind.String()] = float64(n)
-	}
-	s.events(to, counted)
 	s.process(to, m.WAL, m.Transport)
 }
 

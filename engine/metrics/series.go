@@ -150,6 +150,7 @@ type peer struct {
 
 func peerSeries() []series[peer] {
 	return []series[peer]{
+		gauge("peer_voter", "Whether the peer is a voter.", func(p *peer) float64 { return truth(p.Voter) }),
 		gauge("peer_match_index", "Last entry known to be durable on the peer.", func(p *peer) float64 { return float64(p.Match) }),
 		gauge("peer_lag_entries", "Entries in the leader's log that are not known to be durable on the peer.",
 			func(p *peer) float64 { return max(0, p.last-float64(p.Match)) }),
@@ -187,17 +188,24 @@ var refusedMessages = reasons{
 
 // shownProcess holds the series that a node and a host with many groups have in common.
 type shownProcess struct {
-	wal      []series[wal.Stats]
-	network  []series[netio.Stats]
-	event    *prometheus.Desc
-	troubles *prometheus.Desc
-	build    *prometheus.Desc
+	wal       []series[wal.Stats]
+	network   []series[netio.Stats]
+	event     *prometheus.Desc
+	lastEvent *prometheus.Desc
+	started   *prometheus.Desc
+	free      *prometheus.Desc
+	troubles  *prometheus.Desc
+	build     *prometheus.Desc
 }
 
 func newShownProcess(desc describer) shownProcess {
 	return shownProcess{
 		wal: described(walSeries(), desc), network: described(networkSeries(), desc),
-		event:    desc("events_total", "Events on the node, by kind.", "event"),
+		event: desc("events_total", "Events on the node, by kind.", "event"),
+		lastEvent: desc("last_event_timestamp_seconds",
+			"Unix time of the latest event of each kind that has occurred. That of rejoined, the last repair, survives restarts.", "event"),
+		started:  desc("start_timestamp_seconds", "Unix time at which the node or host was started."),
+		free:     desc("disk_free_bytes", "Free space on the volume of the log, and on that of the snapshots.", "volume"),
 		troubles: desc("network_troubles_total", "Packets and connections that the transport has dropped, refused or closed, by cause.", "cause"),
 		build:    desc("build_info", "1, with the version of the engine as a label.", "version"),
 	}
@@ -253,6 +261,9 @@ func (s *shownProcess) describe(to chan<- *prometheus.Desc) {
 	describe(to, s.wal)
 	describe(to, s.network)
 	to <- s.event
+	to <- s.lastEvent
+	to <- s.started
+	to <- s.free
 	to <- s.troubles
 	to <- s.build
 }
@@ -275,12 +286,6 @@ func collect[T any](to chan<- prometheus.Metric, all []series[T], v *T, labels .
 
 func (s *shown) running(to chan<- prometheus.Metric, runs bool) {
 	to <- prometheus.MustNewConstMetric(s.alive, prometheus.GaugeValue, truth(runs))
-}
-
-func (s *shownProcess) events(to chan<- prometheus.Metric, counted map[string]float64) {
-	for kind, n := range counted {
-		to <- prometheus.MustNewConstMetric(s.event, prometheus.CounterValue, n, kind)
-	}
 }
 
 func (s *shown) metrics(to chan<- prometheus.Metric, m *engine.Metrics) {
