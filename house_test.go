@@ -56,7 +56,7 @@ var mayImport = map[string][]string{
 	"engine/admin":                {"codec", "engine", "engine/consensus", "internal/brief", "internal/leaks", "internal/loopback", "internal/trust"},
 	"engine/health":               {"codec", "engine", "netio"},
 	"engine/metrics":              {"codec", "engine", "internal/loopback", "netio", "wal", "wal/vfs"},
-	"engine/millrace":             {"codec", "engine", "engine/admin", "engine/internal/offline", "internal/brief", "internal/leaks", "internal/loopback", "internal/trust", "pipeline/session", "wal/vfs"},
+	"engine/millrace":             {"codec", "engine", "engine/admin", "engine/internal/offline", "internal/brief", "internal/datadir", "internal/leaks", "internal/loopback", "internal/trust", "pipeline/session", "wal/vfs"},
 	"engine/moving":               {"codec", "engine", "internal/leaks", "internal/loopback"},
 	"engine/tracing":              {"engine", "internal/leaks", "netio"},
 	"engine/upgrade":              {"cluster_benchmark/cleanup", "cluster_benchmark/member", "cluster_benchmark/safety", "codec", "engine", "internal/leaks", "internal/loopback", "wal"},

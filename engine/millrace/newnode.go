@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -110,13 +111,20 @@ func clearUnfinished(dir string) error {
 // beginnings are the files that recover and import write before there is an unfinished identity, or without one.
 var beginnings = regexp.MustCompile(`^(LOCK|IDENTITY\.TEMP|(snapshot/)?\d+/\d+\.TEMP)$`)
 
+// isForeign reports whether recover and import write nothing under that name in a data directory.
+func isForeign(name string) bool {
+	written := []string{lockFile, unfinishedFile, datadir.LogFolder, datadir.SnapshotFolder}
+	return !slices.Contains(written, name) && !datadir.IsNodeFile(name)
+}
+
 // isUnfinished reports whether a directory has nothing but a part of what recover or import writes.
 func isUnfinished(dir string) bool {
 	if exists(filepath.Join(dir, identityFile)) {
 		return false
 	}
 	if exists(filepath.Join(dir, unfinishedFile)) {
-		return true
+		names, err := vfs.OS{}.ReadDir(dir)
+		return err == nil && !slices.ContainsFunc(names, isForeign)
 	}
 	files := 0
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

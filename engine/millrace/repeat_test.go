@@ -36,6 +36,7 @@ func TestRepeatedAfterCrash(t *testing.T) {
 		{files: []string{"snapshot/1/1.snapshot"}, mine: true},
 		{files: []string{"IDENTITY", "IDENTITY.unfinished"}, mine: true},
 		{files: []string{"LOCK", "wal/1"}, mine: true},
+		{files: []string{"IDENTITY.unfinished", "wal/1", "node.crt"}, mine: true},
 		{files: []string{"notes.TEMP"}, mine: true},
 	} {
 		for command, args := range map[string][]string{
