@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 	"engine/internal/repair":      {"codec", "internal/datadir", "wal/..."},
 	"engine/internal/slots":       {},
 	"engine/internal/space":       {"engine/internal/repair", "internal/datadir", "wal/vfs"},
-	"engine/internal/snapshots":   {"codec", "engine/consensus", "engine/internal/event", "engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment", "pipeline/...", "wal/..."},
+	"engine/internal/snapshots":   {"codec", "engine/consensus", "engine/internal/event", "engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment", "internal/datadir", "pipeline/...", "wal/..."},
 	"engine":                      {"codec", "engine/consensus", "engine/internal/...", "engine/shipment", "engine/storagetest", "internal/brief", "internal/datadir", "internal/leaks", "internal/logging", "internal/loopback", "internal/share", "internal/trust", "netio", "pipeline/...", "wal/..."},
 	"engine/internal/watch":       {"engine/consensus"},
 	"engine/internal/testbed":     {"codec", "engine", "internal/leaks", "internal/loopback", "netio", "pipeline", "wal/..."},

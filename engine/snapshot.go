@@ -211,32 +211,6 @@ func holdsFrames(state *codec.LogState) bool {
 	return false
 }
 
-// checkLostLog rejects a node with an empty log and snapshots that were taken with another log, as when a volume is not
-// mounted. As the only voter it would lead at once, without the answered writes since the snapshot. Otherwise it could bring
-// the state of an old cluster into a new one with the same name.
-//
-// The snapshot of an [Import], which no leader has proposed, does come with an empty log. A log of the program's own, such as
-// one in memory, may begin anew each time.
-func (l *loop) checkLostLog(state *codec.LogState) error {
-	id, own := l.cfg.NodeID, l.raft.log.Incarnation()
-	base := &state.Snapshot
-	m := &base.Membership.Membership
-	member, _ := m.Node(id)
-	if l.cfg.Dir == "" || !state.Vote.IsZero() || !state.Base.ID.IsZero() || holdsFrames(state) || base.ID.Leader.Term == 0 ||
-		member.Incarnation.IsZero() || member.Incarnation == own {
-		return nil
-	}
-	other := &IncarnationError{Node: id, Seen: member.Incarnation, Got: own}
-	if !onlyVoter(m, id) {
-		return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log: mount the volume of that log, or put its "+
-			"files back; if it is lost for good, or the cluster was created again, remove the snapshots too, and add the node under a new ID: %w",
-			id, base.ID, other)
-	}
-	return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log, which had the later entries: mount the "+
-		"volume of that log, or put its files back; if it is lost for good, create a new cluster from the snapshot by Recover, or from an export by "+
-		"Import: %w", id, base.ID, other)
-}
-
 // SnapshotMetrics describes a node's snapshots, and those in progress.
 type SnapshotMetrics struct {
 	// Newest is the last entry in the newest snapshot, and NewestBytes the size of its file. Purged is the last entry removed

@@ -345,3 +345,17 @@ func scrub(t *testing.T, b []byte) []byte {
 	}
 	return b
 }
+
+// TestHazardFilesOfOthersStay: the folder of the segments may be a volume on which an operator keeps files.
+func TestHazardFilesOfOthersStay(t *testing.T) {
+	t.Parallel()
+	eachPlace(t, func(t *testing.T, p place) {
+		session(t, p, 2, 10)
+		notes := filepath.Join(p.folder(), "notes.TEMP")
+		p.write(t, notes, []byte("mine"))
+		mustClose(t, p.mustOpen(t))
+		if _, kept := p.image(t)[notes]; !kept {
+			t.Errorf("%s was deleted", notes)
+		}
+	})
+}

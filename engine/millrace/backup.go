@@ -162,7 +162,7 @@ func (s *survey) sources() (nodes []view) {
 
 // saveFrom writes the export of a node under a temporary name, verifies it, and then gives it its name.
 func (c *cluster) saveFrom(ctx context.Context, stderr io.Writer, from view, dir string) (_ *saved, err error) {
-	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+	if err := vfs.MkdirAll(vfs.OS{}, filepath.Dir(dir), 0o700); err != nil {
 		return nil, err
 	}
 	partial, err := os.MkdirTemp(filepath.Dir(dir), filepath.Base(dir)+".*.partial")

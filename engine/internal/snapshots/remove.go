@@ -3,18 +3,36 @@ package snapshots
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/internal/datadir"
 )
 
-// Remove deletes the snapshots of a group that was removed from the log, and their log digests. No [Group] may have them open.
+// Remove durably deletes the snapshots of a group that was removed from the log, and their log digests.
+// Files of others stay, and with them the group's folder. No [Group] may have the snapshots open.
 func (c *Config) Remove() error {
 	dir := c.dir()
 	if dir == "" {
 		return nil
 	}
-	if err := c.FS.Remove(dir + ".past"); err != nil && !errors.Is(err, fs.ErrNotExist) { // see package snapshot
+	err := c.FS.Remove(dir + datadir.PastSuffix)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return vfs.RemoveDir(c.FS, dir)
+	names, err := c.FS.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, name := range names {
+		if datadir.IsSnapshotFile(name) {
+			err = errors.Join(err, c.FS.Remove(filepath.Join(dir, name)))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if c.FS.Remove(dir) != nil { // it has files of others, or is a mount point
+		return c.FS.SyncDir(dir)
+	}
+	return c.FS.SyncDir(c.Dir)
 }

@@ -1,0 +1,29 @@
+package snapshots
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+// TestRemoveSparesOtherFiles: an operator has kept a copy and a folder among the snapshots of a group.
+func TestRemoveSparesOtherFiles(t *testing.T) {
+	const snapshot = "00000000000000000009-00000000000000000001-00000000000000000002-0123456789abcdef.snapshot"
+	disk := vfs.NewMem()
+	err := vfs.MkdirAll(disk, "/snapshots/7/checked", 0o700)
+	for _, name := range []string{snapshot, snapshot + ".1.broken", snapshot + ".copy", SpoolName, ownName} {
+		_, created := disk.OpenFile("/snapshots/7/"+name, os.O_CREATE|os.O_WRONLY, 0o600)
+		err = errors.Join(err, created)
+	}
+	cfg := Config{FS: disk, Dir: "/snapshots", Group: 7}
+	if err := errors.Join(err, disk.SyncDir("/snapshots/7"), cfg.Remove()); err != nil {
+		t.Fatal(err)
+	}
+	left, err := disk.Crash(vfs.LoseAll()).ReadDir("/snapshots/7")
+	if want := []string{snapshot + ".copy", "checked"}; err != nil || !slices.Equal(left, want) {
+		t.Errorf("after a power cut there are %q, %v; want %q", left, err, want)
+	}
+}
