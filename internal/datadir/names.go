@@ -1,9 +1,6 @@
 package datadir
 
-import (
-	"regexp"
-	"strings"
-)
+import "regexp"
 
 // Names in a data directory. A separate directory for snapshots has a Lock, too.
 const (
@@ -72,20 +69,3 @@ func IsSnapshotFile(name string) bool { return IsSnapshot(name) || snapshotTemp.
 // PastSuffix follows the name of a group's folder in the name of the file, beside that folder, that
 // holds the log digests of its snapshots.
 const PastSuffix = ".past"
-
-// IsNodePath reports whether a node writes a file with this path, which has slashes and is relative to
-// a data directory or to a separate directory for snapshots.
-func IsNodePath(path string) bool {
-	if name, inLog := strings.CutPrefix(path, LogFolder+"/"); inLog {
-		return IsLogFile(name)
-	}
-	if path == Lock || path == UnfinishedIdentity || IsNodeFile(path) {
-		return true
-	}
-	path = strings.TrimPrefix(path, SnapshotFolder+"/")
-	if folder, name, inGroup := strings.Cut(path, "/"); inGroup {
-		return IsGroupFolder(folder) && IsSnapshotFile(name)
-	}
-	folder, isPast := strings.CutSuffix(path, PastSuffix)
-	return isPast && IsGroupFolder(folder)
-}

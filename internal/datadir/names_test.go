@@ -2,19 +2,40 @@ package datadir
 
 import "testing"
 
-func TestIsNodePath(t *testing.T) {
-	const snapshot = "00000000000000000009-00000000000000000001-00000000000000000002-0123456789abcdef.snapshot"
-	for path, want := range map[string]bool{
-		"LOCK": true, "IDENTITY.unfinished": true, "RECLAIMED.TEMP": true, "JOIN-7": true, "GROUP-7.manual": true,
-		"wal/00000000000000000001": true, "wal/spare-3.TEMP": true, "wal/00000000000000000001.40-1.broken": true,
-		"snapshot/1/" + snapshot: true, "1/" + snapshot + ".2.broken": true, "snapshot/7.past": true, "1/own.TEMP": true,
-
-		"20250131": false, "20250131/report.csv": false, "JOIN-07": false, "JOIN-us": false, "IDENTITY.bak": false,
-		"wal": false, "wal/1": false, "wal/notes.TEMP": false, "old/wal/00000000000000000001": false,
-		"snapshot/1/" + snapshot + ".gz": false, "snapshot/best/" + snapshot: false, "snapshot/notes.past": false,
+func TestNames(t *testing.T) {
+	const (
+		segment  = "00000000000000000001"
+		snapshot = segment + "-" + segment + "-" + segment + "-0123456789abcdef.snapshot"
+	)
+	for kind, c := range map[string]struct {
+		is           func(string) bool
+		ours, others []string
+	}{
+		"node": {
+			IsNodeFile,
+			[]string{"IDENTITY", "RECLAIMED.TEMP", "DURABLE", "JOIN", "JOIN-7.TEMP", "GROUP-7", "GROUP-7.manual"},
+			[]string{"20250131", "JOIN-07", "JOIN-us", "IDENTITY.bak", "MY-IDENTITY", "IDENTITY\n", "GROUP-"},
+		},
+		"log": {
+			IsLogFile,
+			[]string{segment, "spare-3.TEMP", "reserve.TEMP", segment + ".40-1.broken", segment + ".40-1.broken.TEMP"},
+			[]string{"1", "notes.TEMP", "disk.broken", segment + ".copy", segment + "1"},
+		},
+		"snapshot": {
+			IsSnapshotFile,
+			[]string{snapshot, snapshot + ".2.broken", segment + ".TEMP", "own.TEMP"},
+			[]string{snapshot + ".gz", "state.snapshot", "video.part", "notes.TEMP"},
+		},
 	} {
-		if got := IsNodePath(path); got != want {
-			t.Errorf("%s: %t, want %t", path, got, want)
+		for _, name := range c.ours {
+			if !c.is(name) {
+				t.Errorf("%q is not recognized as a %s file", name, kind)
+			}
+		}
+		for _, name := range c.others {
+			if c.is(name) {
+				t.Errorf("%q is taken for a %s file", name, kind)
+			}
 		}
 	}
 }
