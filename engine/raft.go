@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -214,12 +213,8 @@ func (r *Raft) start(sm StateMachine) error {
 	if l.snapshots, err = snapshots.Open(r.snapshots(), sm, l.outside(&l.jobs)); err != nil {
 		return fmt.Errorf("node %d: %w", r.cfg.NodeID, err)
 	}
-	if log, ok := r.log.(diskLog); ok {
-		log.OnFullDisk(l.snapshots.GiveWay)
-		log.AskSnapshots(math.MaxInt64, func(_ GroupID, urgent bool) bool { // only while the disk is nearly full
-			return urgent && r.box.RunInRound(func() { l.snapshots.Shrink(r.cfg.keptUrgently(math.MaxInt64), true) })
-		})
-	}
+	r.loop = l
+	r.connectLog()
 	if err := r.begin(l, sm, state); err != nil {
 		if l.book != nil {
 			l.book.Close()
@@ -228,7 +223,6 @@ func (r *Raft) start(sm StateMachine) error {
 		l.jobs.Wait()
 		return errors.Join(err, l.snapshots.Close())
 	}
-	r.loop = l
 	l.logOpen()
 	run()
 	r.joiner.Start()
