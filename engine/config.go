@@ -183,18 +183,28 @@ type Config struct {
 	// system's clock. Default: nil.
 	Clock func() time.Duration
 
-	// EntryTime gives each [Entry] a Time. If nobody writes for this long, a state machine that is a [Ticker] is told the time, which costs as
-	// much as a small write. Set it on all nodes, to [time.Millisecond] or more; a second suits most programs. While clients write, the log
-	// grows by 76 bytes in each millisecond at most, and syncs no more often. Required if the state machine is a Ticker. Default: 0, entries
-	// have no time.
+	// EntryTime gives each [Entry] a Time, and is the interval at which a [Ticker] is told the time.
+	// A tick costs as much as a small write. Set it on all nodes, to [time.Millisecond] or more; a
+	// second suits most programs. While clients write, the log grows by 76 bytes in each millisecond
+	// at most, and syncs no more often. Required if the state machine is a Ticker. Default: 0, entries
+	// have no time. Once the log has a time, every leader writes it; one without EntryTime ticks once
+	// a second.
 	//
-	// It is the time of the leader's clock, but it never goes back: if the next leader's clock is behind, time passes at half its rate until that
-	// clock has caught up. So after a change of leaders, a deadline may come early or late by the difference between the two clocks. If a
-	// leader's clock is an hour ahead, time leaps by an hour, and leases end at once. When the clock is corrected, or another node leads, time
-	// passes at half its rate for two hours. Keep clocks synchronized, as by NTP; a leader whose clock is a second behind logs a warning.
+	// The time is that of the leader's clock, so after a change of leaders, a deadline may come early
+	// or late by the difference between two clocks. Keep clocks synchronized, as by NTP. A wrong clock
+	// causes a warning, and its effect is limited:
 	//
-	// In a cluster that exists, first upgrade all nodes to a version of the program that uses the time, with EntryTime -1: such a leader gives
-	// entries no time. Then set EntryTime in a second rolling restart. Otherwise nodes with the old version would reach another state.
+	//   - The time never goes back. If the leader's clock is behind, time passes at half its rate until
+	//     the clock has caught up, or at its full rate if the clock is more than a day behind.
+	//   - If the leader's clock is more than 10 s ahead, time goes on from the log at its normal rate.
+	//     [Raft.TrustClock] overrides that.
+	//   - A leader that has not seen a current time in the log since it was opened, as after a stop of
+	//     all nodes, or that is the only voter, follows a clock that is up to 180 days ahead. The first
+	//     time in a log is not checked at all. [ImportWithoutTime] is the way back from a wrong leap.
+	//
+	// In a cluster that exists, first upgrade all nodes to a version of the program that uses the time,
+	// with EntryTime -1, which gives entries no time yet. Then set EntryTime in a second rolling
+	// restart. Otherwise nodes with the old version would reach another state.
 	EntryTime time.Duration
 
 	// Compression of the entries that this node proposes, on disk and in transit. Set it if entries compress well and the disk
@@ -418,6 +428,9 @@ func (c *Config) consensus(group codec.GroupID) consensus.Config {
 func (c *Config) replica(group codec.GroupID, sm StateMachine) replica.Config {
 	_, onDisk := sm.(OnDisk)
 	tick := c.EntryTime
+	if tick <= 0 {
+		tick = tickIntervalDefault
+	}
 	if _, ok := sm.(Ticker); !ok {
 		tick = 0
 	}
@@ -432,6 +445,9 @@ func (c *Config) replica(group codec.GroupID, sm StateMachine) replica.Config {
 }
 
 const electionTimeoutMinDefault = time.Second
+
+// tickIntervalDefault applies to a leader without EntryTime whose log has a time.
+const tickIntervalDefault = time.Second
 
 // timeoutMax is the longest timeout that the Consensus Module accepts.
 const timeoutMax = 24 * time.Hour

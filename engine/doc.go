@@ -200,7 +200,7 @@
 //		return nil
 //	}
 //
-// Tick is not called while clients write, so Apply must check deadlines, too.
+// Tick is called once in every EntryTime, so Apply must check the deadlines in between.
 //
 // To test such a state machine, call Apply with entries of any time, or see Testing below.
 //

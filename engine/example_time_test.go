@@ -1,7 +1,9 @@
 package engine_test
 
 import (
+	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -52,4 +54,51 @@ func ExampleTicker() {
 	// 17 s: Bob asks, Ann holds the lock <nil>
 	// 18 s: Bob asks, Bob holds the lock <nil>
 	// <nil> true
+}
+
+// Advance the time of entries to the leader's clock, after an operator has checked that clock.
+func ExampleRaft_TrustClock() {
+	ctx := context.Background()
+	dir, remove := tempDir()
+	defer remove()
+	cfg := engine.Config{NodeID: 1, ClusterID: "locks", Dir: dir, Listen: "127.0.0.1:0", EntryTime: time.Second}
+	node, err := engine.Open(cfg, new(lock))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer node.Close()
+	fmt.Println(node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})))
+	if _, err := node.WaitLeader(ctx); err != nil {
+		fmt.Println(err)
+		return
+	}
+	entry, err := node.TrustClock(ctx)
+	fmt.Println("written:", !entry.IsZero(), err)
+	// Output:
+	// <nil>
+	// written: true <nil>
+}
+
+// Move the state of a cluster whose time is far in the future to a new cluster with the right time.
+func ExampleImportWithoutTime() {
+	ctx := context.Background()
+	dir, remove := tempDir()
+	defer remove()
+	old, _ := openLines(ctx, filepath.Join(dir, "old"))
+	defer old.Close()
+	if _, err := old.Propose(ctx, []byte("one")); err != nil {
+		fmt.Println(err)
+		return
+	}
+	export := filepath.Join(dir, "export")
+	_, err := old.ExportLatest(ctx, export)
+	fmt.Println(err)
+
+	cfg := engine.Config{NodeID: 1, ClusterID: "lines-2", Dir: filepath.Join(dir, "new"), Listen: "127.0.0.1:0"}
+	members := engine.NewMembership(engine.Node{ID: 1, Address: "127.0.0.1:7000"})
+	fmt.Println(engine.ImportWithoutTime(cfg, export, members))
+	// Output:
+	// <nil>
+	// <nil>
 }

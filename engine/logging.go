@@ -292,6 +292,15 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 			StatesDiverged{0, n.First, n.Last}
 	case event.ClockBehind:
 		return slog.LevelWarn, "clock of this node is behind the time that an earlier leader gave to entries: check the clocks of all nodes", nil
+	case event.ClockAhead:
+		return slog.LevelWarn, "clock of this node is ahead of the time of entries, which does not follow it: " +
+			"check the clocks of all nodes, and if they are right, run millrace trust-clock", nil
+	case event.TimeFarAhead:
+		return slog.LevelWarn, "time of entries is more than a day ahead of the clock of this node: " +
+			"check the clocks of all nodes, and if they are right, import a backup with --reset-time", nil
+	case event.TimeLeapt:
+		return slog.LevelWarn, "time of entries leaps to the clock of this node: " +
+			"check the clock, unless the cluster was stopped or idle for that long", nil
 	case event.PeerHeard:
 		return slog.LevelDebug, "peer is heard", PeerConnected{n.Peer}
 	case event.PeerFailed:

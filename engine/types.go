@@ -102,8 +102,8 @@ type (
 	// and delays it. So update the number in Apply instead of reading the whole state.
 	Digester = pipeline.Digester
 
-	// Ticker is a [StateMachine] that is told the time when nobody has written for as long as [Config].EntryTime says, so that
-	// deadlines pass in a quiet cluster, too.
+	// Ticker is a [StateMachine] that is told the time once in every [Config].EntryTime, whatever else
+	// is written, so that deadlines pass in a quiet cluster, too.
 	//
 	// Its method Tick(entry Entry) error works as Apply does for an entry that nobody proposed: it has an ID and a Time, and no data.
 	// An [OnDisk] state machine stores that ID, too. [Open] and [Host.Open] refuse a Ticker if EntryTime is not set.

@@ -41,6 +41,7 @@ type Applier struct {
 	done      chan struct{} // closed when the goroutine has ended after Close
 	applied   logIDCell
 	millis    atomic.Uint64 // see [Applier.Time]
+	timeID    logIDCell     // see [Applier.TimeID]
 	bytes     atomic.Int64  // cost of the queued items that are not done
 	part      *share.Part   // see [ApplierStart]
 	wantsRoom atomic.Bool

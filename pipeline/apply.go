@@ -133,6 +133,7 @@ func (a *Applier) session(raw Entry) error {
 	if e.Session == session.Clock {
 		p.outcomes = append(p.outcomes, outcome{slot: -1, result: Result{LogID: raw.ID}})
 		a.noteTime()
+		a.timeID.store(raw.ID)
 		return a.tick(raw.ID, &e)
 	}
 	if v.Wait {
@@ -168,6 +169,10 @@ func (a *Applier) noteTime() {
 
 // Time returns the newest time that the applied entries have set, in milliseconds since 1970, or 0 if none has.
 func (a *Applier) Time() uint64 { return a.millis.Load() }
+
+// TimeID returns the ID of the newest applied entry with a leader's time, or a zero ID if there was
+// none since the start. A later call of [Applier.Time] includes that entry.
+func (a *Applier) TimeID() codec.LogID { return a.timeID.load() }
 
 // tick tells a [Ticker] of the time, if the entry asks for that.
 func (a *Applier) tick(id codec.LogID, e *session.Entry) error {

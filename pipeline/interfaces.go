@@ -86,7 +86,7 @@ type Digester interface {
 	Digest() uint64
 }
 
-// Ticker is a [StateMachine] that is told of the time while nobody writes, so that a deadline passes in a quiet cluster, too.
+// Ticker is a [StateMachine] that is told the time at regular intervals, so that a deadline passes in a quiet cluster, too.
 type Ticker interface {
 	StateMachine
 	// Tick is Apply for an entry that nobody proposed. It has no data, only its ID and Time. Ticks are in the log: every node gets the same

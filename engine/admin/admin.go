@@ -71,6 +71,7 @@ func serve(g *groups) http.Handler {
 	mux.HandleFunc("GET "+Path+"status", g.status)
 	mux.Handle("POST "+Path+"members", g.answer((*handler).change))
 	mux.Handle("POST "+Path+"transfer", g.answer((*handler).transfer))
+	mux.Handle("POST "+Path+"trust-clock", g.answer((*handler).trustClock))
 	mux.Handle("POST "+Path+"snapshot", g.answer((*handler).snapshot))
 	mux.Handle("POST "+Path+"backup", g.handle((*handler).backup))
 	mux.Handle("POST "+Path+"restore", g.handle((*handler).restore))

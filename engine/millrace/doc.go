@@ -13,6 +13,7 @@
 //	millrace snapshot [NODE...]         make nodes take a snapshot, which shortens their logs
 //	millrace backup DIRECTORY           save the state
 //	millrace restore BACKUP             replace the state by a backup, and save the present one before
+//	millrace trust-clock                advance the time of entries to the leader's clock
 //
 // All of them are safe to repeat, and continue if the leader changes meanwhile. If the program has several groups, status shows a line for each, and
 // the others need --group.

@@ -89,7 +89,10 @@ or one that the cluster refuses; 3 recover found another directory that holds mo
 		SilenceUsage:  true,
 	}
 	root.AddGroup(&cobra.Group{ID: "running", Title: "A running cluster:"}, &cobra.Group{ID: "stopped", Title: "The data of stopped nodes, and exports:"})
-	for _, c := range []*cobra.Command{statusCommand(), addCommand(), removeCommand(), replaceCommand(), transferCommand(), snapshotCommand(), backupCommand(), restoreCommand()} {
+	for _, c := range []*cobra.Command{
+		statusCommand(), addCommand(), removeCommand(), replaceCommand(), transferCommand(),
+		snapshotCommand(), backupCommand(), restoreCommand(), trustClockCommand(),
+	} {
 		c.GroupID = "running"
 		root.AddCommand(c)
 	}

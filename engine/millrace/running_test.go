@@ -34,6 +34,8 @@ type running struct {
 	full int
 	// hurry is the time limit for requests and answers that the program gives its HTTP server, 0 for none.
 	hurry time.Duration
+	// entryTime is the setting of all nodes.
+	entryTime time.Duration
 }
 
 type served struct {
@@ -89,6 +91,7 @@ func (c *running) start(id int) {
 	c.Helper()
 	cfg := engine.Config{
 		NodeID: engine.NodeID(id), ClusterID: c.name, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Listen: c.peer(id), SnapshotWriteBytesPerSecond: c.slowly,
+		EntryTime: c.entryTime,
 	}
 	if id == c.full {
 		disk := vfs.NewFault(vfs.OS{})

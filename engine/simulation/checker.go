@@ -3,11 +3,9 @@ package simulation
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // checker compares all nodes, over all their lives, with Raft's guarantees. Each check looks only at what the last
@@ -33,12 +31,12 @@ type checker struct {
 	committed   []ghostEntry
 	by          []codec.LeaderID
 	effects     []effect
-	timedTo     codec.Index // last entry whose time was checked, and that time
-	newestTime  time.Time
 	memberships []codec.Index
 	// open are the written membership entries that may still be committed.
 	open []codec.LogID
 	seen map[codec.NodeID]*seen
+
+	times entryTimes
 
 	decoded []codec.Entry // scratch space
 	peers   []consensus.PeerStatus
@@ -273,18 +271,6 @@ func (k *checker) effect(n *node, before codec.Index, m *machine) {
 	}
 }
 
-// timed checks that time has not gone back since the entry before, on the first node that applies an entry. On the others it must be the same,
-// since the state depends on it.
-func (k *checker) timed(n *node, e *pipeline.Entry) {
-	if n.fromEarlierCluster || e.ID.Index <= k.timedTo {
-		return
-	}
-	if e.Time.Before(k.newestTime) {
-		k.s.violate("entry %v has time %v, and one before it %v", e.ID, e.Time, k.newestTime)
-	}
-	k.timedTo, k.newestTime = e.ID.Index, e.Time
-}
-
 func (k *checker) stateAt(i codec.Index) effect {
 	at, found := slices.BinarySearchFunc(k.effects, i, func(e effect, i codec.Index) int { return cmp.Compare(e.index, i) })
 	switch {
@@ -330,6 +316,7 @@ func (k *checker) round(n *node) {
 			n.out.Commit, n.status.LastLog)
 	}
 	have.fed = n.fed
+	k.checkTicks(n)
 	g := n.member.Gauges(n.now)
 	k.parts(n, [4]int{n.intake.Bytes(), g.OpenBytes + n.applier.QueuedBytes(), g.ForwardedBytes, g.TakenBytes})
 	if g.Malformed > 0 && k.s.admin.earlierNodes == 0 {

@@ -325,7 +325,7 @@ func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 		cfg := replica.Config{
 			ClusterID: "simulation", Witness: n.witness, Compression: h.compression, UnappliedBytesMax: unappliedBytesMax, ForwardBytesMax: forwardBytesMax,
 			Compare: h.compare, ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(), SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes,
-			Shared: n.parts.Shared, EntryTime: h.tick > 0, TickInterval: h.tick,
+			Shared: n.parts.Shared, EntryTime: n.beginTime(), TickInterval: h.tick,
 		}
 		cfg.Config = consensus.Config{
 			Node: n.id, Group: n.s.id, Witness: n.witness,

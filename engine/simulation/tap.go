@@ -1,8 +1,6 @@
 package simulation
 
 import (
-	"time"
-
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/wal"
@@ -29,6 +27,7 @@ func (t *tap) Submit(w *codec.LogWrite) {
 	var entries []ghostEntry
 	before := uint64(0)
 	if !w.Frame.IsZero() {
+		k.checkTimeOfFrame(t.n, w.Frame)
 		before = g.mem.chainAt(w.Frame.Meta().First - 1)
 		var err error
 		if entries, err = k.entriesOf(before, w.Frame); err != nil {
@@ -87,18 +86,6 @@ func (c *clock) reset(now int64) { c.since = now }
 
 func (c *clock) local(now int64) consensus.Instant {
 	return consensus.Instant((now - c.since) * c.rate / 1000)
-}
-
-// daybreak is the time of day when a run begins, in milliseconds since 1970: eight o'clock.
-const daybreak = 1_800_000_000_000
-
-// wallClock returns the time of day on the node's host, in milliseconds since 1970. Clocks differ by seconds, and are set while a host is down.
-func (n *node) wallClock() int64 {
-	off := mix(uint64(n.host.id), uint64(n.host.life)) % 6000
-	if n.s.trial != nil {
-		off = 0 // for a history that is easy to read
-	}
-	return daybreak + (int64(n.clock.local(n.s.now))+n.clock.since)/int64(time.Millisecond) + int64(off)
 }
 
 // virtual returns the first virtual time at which the clock shows at least local.

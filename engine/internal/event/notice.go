@@ -41,7 +41,10 @@ const (
 	DiskStalled                      // Waited
 	DiskRecovered                    // Waited
 	StatesDiverged                   // First, Last, Peer: differs from all others
-	ClockBehind                      // Waited: how far behind the time in the log this leader's clock is
+	ClockBehind                      // Waited: how far this node's clock is behind the time in the log
+	ClockAhead                       // Waited: how far it is ahead of that time, which does not follow it
+	TimeFarAhead                     // as ClockBehind, but too far for the clock to catch up
+	TimeLeapt                        // Waited: by how much this leader has advanced the time on its clock alone
 
 	PeerHeard        // Peer
 	PeerFailed       // Peer

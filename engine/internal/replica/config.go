@@ -25,8 +25,8 @@ type Config struct {
 	UnappliedBytesMax, ForwardBytesMax, ProposalBytesMax, FrameBytesMax int
 	Shared                                                              Shared
 
-	// EntryTime gives entries the time at which this leader proposes them. TickInterval is how often it tells the time if nobody writes; 0
-	// means never.
+	// EntryTime makes this leader write the time even to a log that has none yet. TickInterval is how
+	// often it writes a tick while it writes the time; 0 means never.
 	EntryTime    bool
 	TickInterval time.Duration
 
@@ -57,7 +57,7 @@ type Parts struct {
 	Post func(change func(*Mail)) bool
 	// Publish is called with each new standing, before a caller is answered because of it. It may be nil.
 	Publish func(*Standing)
-	// WallClock returns the time for entries, in milliseconds since 1970. It is needed only for [Config.EntryTime].
+	// WallClock returns the time for entries, in milliseconds since 1970. It is called only if entries have a time.
 	WallClock func() int64
 	// Observer may be nil.
 	Observer Observer

@@ -1,86 +1,192 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/pipeline/session"
 )
 
-// entryTimes lets a leader tell the state machines of all members its time. It writes that to the log as a command of session
-// [session.Clock], in a frame of its own: before proposals, which then have this time, and when nobody has written for a while.
+// entryTimes decides when a leader writes the time to the log; [timekeeper] decides which time. The
+// time is a command of session [session.Clock] in a frame of its own, and applies to the entries
+// that follow it.
 //
-//	10:00:00.000 | set x | set y | 10:00:00.120 | set z | ... | 10:00:01.120, tick
+//	10:00:00.000, tick | set x | set y | 10:00:00.120 | set z | ... | 10:00:01.000, tick
 //
-// The clocks of leaders differ. If that of the present one is behind the newest time in the log, time passes at half its rate until the clock
-// has caught up. So it never goes back, nothing waits for ever, and a wrong clock does no lasting damage.
+// A leader writes it if [Config.EntryTime] is set or the log has a time already:
+//
+//   - after its election, and when a peer has returned, so that followers can check their clocks;
+//   - before proposals;
+//   - as a tick once in every [Config.TickInterval], whatever else it writes.
 type entryTimes struct {
-	r     *Replica
-	clock func() int64      // see [Parts.WallClock]
-	at    consensus.Instant // when this member last wrote the time
-	known uint64            // newest time, in milliseconds since 1970
-	since consensus.Instant // when it was that
-	// reported says that the operator knows that this clock is behind.
-	reported bool
+	r *Replica
+	timekeeper
+
+	// unread is the last index at which the log may have a time that this member did not write.
+	unread codec.Index
+
+	// The fields below describe the current leadership.
+	vote     codec.Vote        // zero if this member does not lead
+	due      bool              // the time is to be written even without proposals
+	freshTo  consensus.Instant // proposals before this instant need no new time
+	tickAt   consensus.Instant // when the next tick is due
+	returned []codec.NodeID    // peers that are connected again and have not caught up yet
+	// Until yieldUntil, the leader tries to transfer its leadership instead of writing the time; see
+	// [entryTimes.beginRound]. yielded says that the transfer has begun.
+	yieldUntil consensus.Instant
+	yielded    bool
 }
 
-// beforeProposals writes the time if it has changed. Time has a resolution of a millisecond, so most batches cost nothing.
-func (t *entryTimes) beforeProposals() {
-	if t.leads() && (t.at == 0 || t.r.now >= t.at.Add(time.Millisecond)) {
-		t.write(false)
+func newEntryTimes(r *Replica, clock func() int64, state *codec.LogState) entryTimes {
+	t := entryTimes{r: r, timekeeper: newTimekeeper(r, clock)}
+	for f := range state.All() {
+		t.noteFrame(f)
+	}
+	return t
+}
+
+// noteFrame is called for each frame that was in the log at the start, or that a peer has sent.
+func (t *entryTimes) noteFrame(f *codec.FrameMeta) {
+	if f.Kind == codec.EntrySession {
+		t.unread = max(t.unread, f.Last())
 	}
 }
 
-// round writes the time if nothing else has done so for long enough.
+// noteReturned is called when a peer is heard after its connection was lost.
+func (t *entryTimes) noteReturned(peer codec.NodeID) {
+	if t.writes() && !slices.Contains(t.returned, peer) {
+		t.returned = append(t.returned, peer)
+	}
+}
+
+// beginRound notes the elapsed time. A leader whose monotonic clock has leapt can't tell whether it
+// was suspended or its clock is faulty. The other members can, so it lets one of them lead.
+func (t *entryTimes) beginRound() {
+	r := t.r
+	t.advanceUptime()
+	leapt := time.Duration(r.now-r.expected) > ClockLeadMax
+	if leapt && t.writes() && !t.onlyVoter() {
+		t.yieldUntil, t.yielded = r.now.Add(2*r.cfg.ElectionTimeoutMin), false
+	}
+}
+
+// yield transfers the leadership once a successor has answered. It tries that once.
+func (t *entryTimes) yield() {
+	r := t.r
+	switch {
+	case r.status.Transferee != 0:
+	case t.yielded:
+		t.yieldUntil, r.again = 0, true
+	default:
+		r.Step(consensus.Input{Kind: consensus.InputTransfer, Any: true})
+		t.yielded = !r.out.Refused
+	}
+}
+
+// refresh takes note of the applied time and of a new leadership. It precedes the proposals of a round.
+func (t *entryTimes) refresh() {
+	r := t.r
+	t.observe()
+	if r.status.Role != consensus.Leader {
+		t.vote, t.yieldUntil = codec.Vote{}, 0
+		return
+	}
+	if t.vote == r.status.Vote {
+		return
+	}
+	t.vote, t.due, t.freshTo, t.tickAt, t.returned = r.status.Vote, true, 0, r.now, nil
+	t.unread = min(max(t.unread, r.status.Snapshot.Index), r.status.LastLog.Index)
+	t.beginLeadership()
+}
+
+// waits reports whether this leader can't tell the time yet, so that proposals have to wait: it
+// yields, or has to apply more to learn whether the log has a time, and which. The applier then
+// brings another round.
+func (t *entryTimes) waits() bool {
+	if t.r.now < t.yieldUntil {
+		return true
+	}
+	applier := t.r.applier
+	if t.checked || applier.Applied() >= t.unread {
+		return false
+	}
+	applier.AwaitRoom()
+	return applier.Applied() < t.unread
+}
+
+// writes reports whether this member leads a group whose entries have a time.
+func (t *entryTimes) writes() bool {
+	r := t.r
+	return r.status.Role == consensus.Leader && r.failure == nil && (r.cfg.EntryTime || r.applier.Time() != 0)
+}
+
+func (t *entryTimes) mayWrite() bool { return !t.r.status.Blocked && !t.waits() && t.writes() }
+
+func (t *entryTimes) tickDue() bool { return t.r.cfg.TickInterval > 0 && t.r.now >= t.tickAt }
+
+// beforeProposals writes the time if it has changed. Its resolution is a millisecond, so most
+// batches cost nothing.
+func (t *entryTimes) beforeProposals() {
+	if t.r.now >= t.freshTo && t.writes() {
+		t.write()
+	}
+}
+
+// round writes the time if it is due without proposals.
 func (t *entryTimes) round() {
-	if t.r.now >= t.deadline() {
-		t.write(true)
+	if t.vote.IsZero() {
+		return
+	}
+	if t.r.now < t.yieldUntil {
+		t.yield()
+	}
+	if len(t.returned) > 0 {
+		t.returned = slices.DeleteFunc(t.returned, func(id codec.NodeID) bool {
+			p := t.r.peer(id)
+			caughtUp := p != nil && p.Streaming && p.CaughtUp
+			t.due = t.due || caughtUp
+			return caughtUp || p == nil
+		})
+	}
+	if (t.due || t.tickDue()) && t.mayWrite() {
+		t.write()
 	}
 }
 
 func (t *entryTimes) deadline() consensus.Instant {
-	if t.r.cfg.TickInterval == 0 || !t.leads() {
+	r := t.r
+	switch {
+	case r.status.Role != consensus.Leader:
 		return consensus.Never
+	case r.now < t.yieldUntil:
+		return t.yieldUntil
+	case !t.mayWrite():
+		return consensus.Never
+	case t.due || t.vote != r.status.Vote:
+		return r.now
+	case r.cfg.TickInterval > 0:
+		return t.tickAt
 	}
-	return t.at.Add(t.r.cfg.TickInterval)
+	return consensus.Never
 }
 
-func (t *entryTimes) leads() bool {
+// write appends the time to the log. If that is refused, the next proposals are refused or wait, too.
+func (t *entryTimes) write() {
 	r := t.r
-	return r.cfg.EntryTime && r.status.Role == consensus.Leader && r.failure == nil
-}
-
-// now returns the time for new entries, in milliseconds since 1970.
-func (t *entryTimes) now() uint64 {
-	r := t.r
-	if applied := r.applier.Time(); applied > t.known {
-		t.known, t.since = applied, r.now
+	tick := t.tickDue()
+	if tick {
+		t.tickAt = r.now.Add(r.cfg.TickInterval)
 	}
-	half := time.Duration(r.now-t.since) / (2 * time.Millisecond)
-	t.known, t.since = t.known+uint64(half), t.since.Add(half*2*time.Millisecond)
-	clock := t.clock()
-	switch behind := time.Duration(int64(t.known)-clock) * time.Millisecond; {
-	case behind < 0:
-		t.known, t.since, t.reported = uint64(clock), r.now, false
-	case behind >= time.Second && !t.reported:
-		t.reported = true
-		r.notice(event.Notice{Kind: event.ClockBehind, Waited: behind})
-	}
-	return max(t.known, 1) // 0 means that there is none
-}
-
-// write appends the time to the log. If that is refused, as during a transfer, the next proposals are refused or wait, too.
-func (t *entryTimes) write(tick bool) {
-	r := t.r
-	t.at = r.now
+	t.due = false
 	count, body := uint32(1), make([]byte, codec.FrameHeaderSize, codec.FrameHeaderSize+64)
 	if r.applier.Time() == 0 {
 		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0)) // for older versions
 		count++
 	}
-	e := session.Time(t.now(), tick)
+	e := session.Time(t.next(), tick)
 	body = codec.AppendEntry(body, session.AppendEntry(nil, &e))
 	r.in = consensus.Input{Kind: consensus.InputPropose}
 	r.in.Frame = codec.FrameMeta{Group: r.cfg.Group, Kind: codec.EntrySession, Count: count, Size: len(body)}
@@ -89,9 +195,61 @@ func (t *entryTimes) write(tick bool) {
 		r.carryOut(codec.Frame{})
 		return
 	}
+	t.freshTo = r.now.Add(time.Millisecond)
 	f, err := codec.SealFrame(body, r.out.Write.Frame, codec.CompressionNone)
 	if err != nil {
 		panic("BUG: the time makes no frame: " + err.Error())
 	}
 	r.carryOut(f)
+}
+
+// TrustClock asks a leader to advance the time of entries to its clock, however far ahead that is.
+// The answer has the ID of the entry with that time, or a zero ID if entries have no time.
+type TrustClock struct{ Caller Caller }
+
+// trusting is a [TrustClock] in progress.
+type trusting struct {
+	TrustClock
+	entry codec.LogID // zero until the time is written
+}
+
+func (c TrustClock) begin(r *Replica) { r.requests.add(&trusting{TrustClock: c}) }
+
+func (c *trusting) caller() Caller { return c.Caller }
+
+func (c *trusting) advance(r *Replica) (done, stepped bool) {
+	t, written := &r.times, !c.entry.IsZero()
+	switch {
+	case written && r.committed(c.entry):
+		r.answerDone(c.Caller, c.entry)
+		return true, false
+	case r.status.Role != consensus.Leader, written && r.status.Vote.Leader != c.entry.Leader:
+		cause := r.NotLeading()
+		if written {
+			cause = ErrLostLeadership
+		}
+		c.abandon(r, cause)
+		return true, false
+	case written || r.status.Blocked:
+		return false, false
+	}
+	t.refresh()
+	if t.waits() {
+		return false, false
+	}
+	if !t.writes() {
+		r.answerDone(c.Caller, codec.LogID{})
+		return true, false
+	}
+	t.trust()
+	t.write()
+	c.entry = r.status.LastLog
+	return false, true
+}
+
+func (c *trusting) abandon(r *Replica, cause error) {
+	if !c.entry.IsZero() {
+		cause = &pipeline.UnknownError{LogID: c.entry, Cause: cause}
+	}
+	r.answerFailed(c.Caller, cause)
 }

@@ -95,6 +95,8 @@ func (p *proposals) gated() bool {
 		return true
 	case r.status.Role != consensus.Leader:
 		return false
+	case r.times.waits():
+		return true
 	case r.commits.UnflushedBytes() > cmp.Or(r.cfg.Shared.UnflushedBytesMax, r.cfg.UnappliedBytesMax):
 		return true
 	}

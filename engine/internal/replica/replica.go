@@ -84,7 +84,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 		}),
 	}
 	r.proposals = proposals{r: r, delay: batchDelay{r: r}, lostCause: ErrLostLeadership}
-	r.times = entryTimes{r: r, clock: p.WallClock}
+	r.times = newEntryTimes(r, p.WallClock, &state)
 	r.apply = applying{r: r}
 	r.applyWatch = applyWatch{r: r}
 	r.reads = reads{r: r}
@@ -112,7 +112,9 @@ func (r *Replica) Start(applier *pipeline.Applier, from codec.Index) {
 func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.now, r.work = now, work
 	r.wake()
+	r.times.beginRound()
 	r.read(mail)
+	r.times.refresh()
 	r.proposals.endTransfer()
 	r.forwarding.round()
 	r.removal.round()
@@ -302,9 +304,19 @@ func (r *Replica) receive(p *codec.Packet) {
 		}
 	}
 	r.step(p.Frame)
+	replicates := p.Message.Kind == codec.MessageAppend || p.Message.Kind == codec.MessageHeartbeat
+	if replicates && p.Message.Vote == r.status.Vote {
+		r.times.noteFrame(&frame)
+		r.times.noteLeaderMessage(&p.Message)
+	}
 }
 
-func (r *Replica) notice(n event.Notice) { r.work.Notices = append(r.work.Notices, n) }
+func (r *Replica) notice(n event.Notice) {
+	if n.Kind == event.PeerHeard {
+		r.times.noteReturned(n.Peer)
+	}
+	r.work.Notices = append(r.work.Notices, n)
+}
 
 // Drop counts and reports a message that can't be decoded.
 func (r *Replica) Drop(peer codec.NodeID, what string, err error) {

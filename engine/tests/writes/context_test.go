@@ -44,6 +44,7 @@ func TestEndedContextsSayWhatWasWaitedFor(t *testing.T) {
 func testEndedContexts(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 		cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax, cfg.LeaseReads = time.Hour, 2*time.Hour, true
+		cfg.EntryTime = time.Hour
 	}})
 	c.Propose("x")
 	c.AwaitApplied()
@@ -101,6 +102,7 @@ func cutOffCalls(leader *engine.Raft, s *engine.Session, serial uint64, lead eng
 	commit, quorum := "waiting for a proposal to be committed and applied", "no write quorum has answered"
 	nothing := func() error { return nil }
 	return []waiting{
+		{"Raft.TrustClock", func(ctx context.Context) error { return testbed.Err(leader.TrustClock(ctx)) }, "waiting for the time to be committed"},
 		{"Raft.Propose", func(ctx context.Context) error { return testbed.Err(leader.Propose(ctx, x)) }, commit},
 		{"Raft.ProposeBatch", func(ctx context.Context) error { return testbed.Err(leader.ProposeBatch(ctx, [][]byte{x, x})) }, commit},
 		{"Raft.ProposeIf", func(ctx context.Context) error { return testbed.Err(leader.ProposeIf(ctx, lead, x)) }, commit},

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/engine/admin"
+)
+
+func trustClockCommand() *cobra.Command {
+	var c cluster
+	to := &cobra.Command{
+		Use:   "trust-clock",
+		Short: "Advance the time of entries to the leader's clock",
+		Long: `Advance the time of entries to the leader's clock. A cluster does not follow a clock that leaps ahead,
+so use this if nodes warn that their clocks are ahead although the clocks are right.
+
+Check the clocks of all nodes first. Deadlines in between pass at once, and only "millrace import --reset-time"
+can set the time back.`,
+		Example: "  millrace trust-clock",
+		Args:    exactly(0, "no arguments"),
+		RunE: c.runs(func(ctx context.Context, to *cobra.Command, _ []string) error {
+			var done admin.ClockTrusted
+			request := task{path: "trust-clock", request: admin.TrustClock{}, result: &done}
+			err := c.do(ctx, to.ErrOrStderr(), "advancing the time", request)
+			switch {
+			case err != nil:
+			case c.asJSON:
+				err = printJSON(to.OutOrStdout(), done)
+			case done.Entry == 0:
+				_, err = fmt.Fprintln(to.OutOrStdout(), "entries of this cluster have no time, so nothing has changed")
+			default:
+				_, err = fmt.Fprintf(to.OutOrStdout(), "the clock of node %d is trusted since entry %d\n", done.Leader, done.Entry)
+			}
+			return err
+		}),
+	}
+	c.addFlags(to, whileStuck)
+	return to
+}
