@@ -93,9 +93,10 @@ type Config struct {
 	// same change, also if it has moved by then. So each machine needs one address that never passes to another one: for a pod, or a machine
 	// with several addresses, set Advertise to its DNS name.
 	//
-	// If the log of a node without a NodeID is damaged, and the cluster goes on without it, the node does the same by itself, once in 24 hours: it
-	// moves its data into a folder "damaged-" with the time, and joins again. It reports that with a log line at level error, and [Rejoined]. The
-	// exceptions are a state machine that is [pipeline.OnDisk], whose own files may be elsewhere, and a [Host].
+	// If the log of a node or [Host] without a NodeID is damaged, and all of its groups go on without it, it does the same by
+	// itself, once in 24 hours: it moves its data into a folder "damaged-" with the time, and joins again. It also does so with
+	// the snapshots of a log that is gone. It reports that with a log line at level error, and [Rejoined]. The exception is a
+	// state machine that is [pipeline.OnDisk], whose own files may be elsewhere.
 	//
 	// All members need Join. Such a program calls neither [Raft.Initialize] nor [Raft.ChangeMembership], only [Raft.WaitLeader].
 	// Addresses are looked up at each attempt. A member uses them too while it has no leader, since all others may have moved.

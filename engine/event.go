@@ -318,10 +318,11 @@ type DiskWentBack struct {
 	Last, Known Index // last entry in its log, and the last committed one that it was known to have; it may have had more
 }
 
-// Rejoined: the log of this node was damaged. It has set its data aside, and is a member again under a new ID; see [Config].Join.
+// Rejoined: the log of this node was damaged or lost. It has set its data aside, and is a member
+// again under a new ID; see [Config].Join. On a [Host], each group reports it.
 type Rejoined struct {
-	Dir   string // where the old data is
-	Cause error  // the damage
+	Dir   string // where the old data is; other volumes have a folder of the same name
+	Cause error  // wraps [codec.ErrCorrupt] or [wal.ErrNoLog]
 }
 
 func (LeaderChanged) Kind() EventKind       { return EventLeaderChanged }
