@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -70,5 +71,39 @@ func TestRolledBackAfterARemoval(t *testing.T) {
 		if got := known.RolledBack(&x.now); got != x.want {
 			t.Errorf("%s: rolled back %v, want %v", what, got, x.want)
 		}
+	}
+}
+
+// TestFloorOfARestoredDisk: it outlives restarts and the removal of its group, and half of a change is never read as a lower floor.
+func TestFloorOfARestoredDisk(t *testing.T) {
+	t.Parallel()
+	first := codec.LogID{Leader: codec.LeaderID{Term: 7, Node: 1<<63 + 5}, Index: 90}
+	second := codec.LogID{Leader: codec.LeaderID{Term: 8, Node: 2}, Index: 95}
+	for _, group := range []codec.GroupID{firstGroup, 7} {
+		log := wal.NewMemory()
+		book := func() *Book { return NewRegistry(1, log).Book(group, nil) }
+		check := func(what string, want codec.LogID) {
+			t.Helper()
+			if got := book().Floor(&codec.LogState{}).RolledBack; got != want {
+				t.Errorf("group %d, %s: floor %v, want %v", group, what, got, want)
+			}
+			if nodes := book().Nodes(); len(nodes) != 1 {
+				t.Errorf("group %d, %s: records are taken for nodes %v", group, what, nodes)
+			}
+		}
+		half := func() { book().write(1, noteFloor, ignored, uint64(second.Leader.Term), uint64(second.Index)) }
+		check("at first", codec.LogID{})
+		half()
+		check("half of the first one", consensus.MoreThanAny)
+		book().saveFloor(first)
+		check("a whole one", first)
+		book().Forget(group)
+		check("after a removal", first)
+		half()
+		check("half of the next one", consensus.MoreThanAny)
+		book().saveFloor(consensus.MoreThanAny)
+		check("an unknown one", consensus.MoreThanAny)
+		book().saveFloor(codec.LogID{})
+		check("cleared", codec.LogID{})
 	}
 }

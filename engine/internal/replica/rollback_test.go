@@ -72,3 +72,71 @@ func TestLateWordOfAnOldRun(t *testing.T) {
 		t.Errorf("it believes that its disk was rolled back: %+v", told)
 	}
 }
+
+// TestToldNodeRemembersAtRestart: a node that knows that it has lost entries votes for no shorter log after a restart either.
+func TestToldNodeRemembersAtRestart(t *testing.T) {
+	t.Parallel()
+	g, leader, back := led(t, 3)
+	other := g.members[6-leader.id-back.id]
+	g.pass(timeout)
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == other.id || p.Node == other.id }
+	kept := back.Status().LastLog
+	write := &answers{}
+	leader.mail.Asks = []Ask{Barrier{write}}
+	g.until("the entry is committed", func() bool { return len(write.errs) > 0 })
+	entry := leader.Status().LastLog
+
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		return from == other.id || p.Node == other.id || !p.Frame.IsZero()
+	}
+	back.MemoryGroup.Submit(&codec.LogWrite{Seq: back.written + 1, HasTruncate: true, Truncate: kept.Index})
+	forget := func(state *codec.LogState) { state.Commit = min(state.Commit, kept.Index) }
+	back.restart(forget)
+	leader.mail.Downs = []codec.NodeID{back.id}
+	g.until("the node is told", func() bool { return len(noticesOf(back, event.NodeWentBack)) > 0 })
+
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
+	for range 2 {
+		back.notices = nil
+		back.restart(forget)
+		g.pass(10 * timeout)
+		if back.Status().Role == consensus.Leader || other.Status().Role == consensus.Leader {
+			t.Fatalf("a node leads without %v", entry)
+		}
+		if !back.Status().WentBack || len(noticesOf(back, event.NodeWentBack)) == 0 {
+			t.Fatal("after a restart, the node does not say why it gives no vote")
+		}
+	}
+
+	g.lost = nil
+	g.until("the node has caught up", func() bool { return back.Status().Commit > entry.Index })
+	g.pass(timeout)
+	if floor := back.table.Floor(&codec.LogState{}); !floor.RolledBack.IsZero() {
+		t.Errorf("the floor is still %v", floor.RolledBack)
+	}
+}
+
+// TestLeaderStoresProgressInTime: what a member has acknowledged is stored before its disk can go back unnoticed.
+func TestLeaderStoresProgressInTime(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(g *group, leader, follower *member){
+		"the connection ends": func(_ *group, leader, follower *member) {
+			leader.mail.Downs = []codec.NodeID{follower.id}
+			leader.round()
+		},
+		"the leadership ends": func(g *group, leader, _ *member) {
+			g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
+			g.until("the leader steps down", func() bool { return leader.Status().Role != consensus.Leader })
+		},
+		"the leader is closed": func(_ *group, leader, _ *member) { leader.End(&leader.work) },
+	} {
+		g, leader, follower := led(t, 3)
+		g.pass(timeout)
+		leader.mail.Asks = []Ask{Barrier{&answers{}}}
+		g.pass(timeout)
+		end(g, leader, follower)
+		if got, want := leader.table.Run(follower.id).Index, leader.Status().Commit; got != want {
+			t.Errorf("%s: the leader has stored index %d for its follower, want %d", name, got, want)
+		}
+	}
+}
