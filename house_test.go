@@ -177,6 +177,7 @@ var sleepFiles = map[string]string{
 var quietErrors = map[string]string{
 	"wal/tidwall.go: a.batch.Write":       "returns nothing: it fills a batch in memory",
 	"wal/reader.go: s.file.Close":         "closes a file that was only read",
+	"wal/salvage.go: f.Close":             "closes a file that was only read",
 	"wal/reclaim.go: r.walker.file.Close": "closes a file that was only read",
 
 	"wal/snapshot/export.go: r.Close":   "closes a file that was only read",

@@ -10,14 +10,16 @@ package engine
 //     assigns the ID.
 //   - An entry is committed: consensus/commit.go on the leader. internal/replica/apply.go gives it to the [pipeline.Applier], which calls the
 //     state machine and then answers the caller.
-//   - An entry gets its time: entryTimes in internal/replica/entrytime.go writes the leader's time to the log, and [pipeline.Applier] gives it to
-//     the entries behind it.
+//   - An entry gets its time: entryTimes in internal/replica/entrytime.go decides when a leader writes the time to the log, timekeeper in
+//     entrytime_clock.go decides which, and [pipeline.Applier] gives it to the entries behind it.
 //   - A read is confirmed: read.go collects reads, internal/replica/reads.go asks for many at once, and consensus/read.go asks the quorum.
 //   - A leader is elected: consensus/election.go. It transfers its leadership: consensus/transfer.go.
 //   - A membership changes: membership.go has the edits, internal/replica/change.go waits for new voters, and consensus/change.go proposes it.
 //   - A follower is sent a snapshot: Core.askSnapshot in consensus/snapshot_leader.go asks for it if the follower needs entries that the log
 //     no longer has, or lost its own snapshot. Group.startSending in internal/snapshots/send.go chooses the newest one, and
 //     shipment/sender.go sends it in pieces.
+//   - An entry can't be read: internal/replica/unreadable.go sends the peer a snapshot instead, internal/snapshots/heal.go purges the
+//     entry, and ../wal/salvage.go deletes the damaged file.
 //   - A node learns that it was removed: the leader stops sending to it before it could get that entry. Once it hears no leader, or its
 //     leader refuses its requests, removal.round in internal/replica/removal.go asks the other members. A leader that removes itself knows it
 //     once that is committed.
@@ -102,8 +104,8 @@ package engine
 // What users call, in the order of the guide:
 //
 //   - types.go, config.go, errors.go: what all calls share. raft.go: opening and closing a node. join.go: joining a cluster;
-//     repair.go: again, with a damaged log.
-//   - write.go, read.go, session.go.
+//     repair.go: again, with a damaged or lost log. storage.go: where a node's files are; space.go: what gives way on a full disk.
+//   - write.go, read.go, session.go, entrytime.go.
 //   - membership.go, leadership.go.
 //   - snapshot.go, log.go: snapshots, and the log before them. backup.go, recover.go: export, import and recovery.
 //   - host.go, host_groups.go: several groups.
@@ -113,7 +115,8 @@ package engine
 //
 // In internal, from the member outwards: replica is a group's member, peers decides which nodes it may work with, snapshots has its
 // snapshots, and slots limits how many are made at a time. node and host bring rounds to one member or to many. join forms the first
-// cluster, offline reads and writes the files of stopped nodes, and clock, event, fault and watch are small helpers.
+// cluster, repair sets the data of a damaged node aside, space has the order in which a full disk is freed,
+// offline reads and writes the files of stopped nodes, and clock, event, fault and watch are small helpers.
 //
 // # Tests
 //

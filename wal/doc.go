@@ -20,7 +20,7 @@
 //	DURABLE                       hint: a record that was recently known to be durable
 //	wal/00000000000000000001      segments, named after the sequence number of their first record
 //	wal/00000000000000008123      the newest segment, or tail
-//	wal/*.TEMP                    unfinished files, spare segments and reserved space; deleted by Open
+//	wal/*.TEMP                    unfinished files, spare segments and reserved space; Open deletes those that the log has named
 //	wal/*.broken                  data that a repair removed; never read, delete it when you like
 //
 // A segment is a sequence of records. Integers are little endian; record.go has the exact layout.
@@ -67,6 +67,7 @@
 //	bad record at the end, not known durable       cut off and saved in a .broken file, if the disk has room
 //	bad record known durable                       error with file and offset; no file is changed
 //	first or middle segment missing                error
+//	no file of the log in wal                      [ErrNoLog], which is not damage: the volume may not be mounted
 //	IDENTITY or RECLAIMED missing, RECLAIMED old   error
 //	newest segment missing or old                  error if it held the record named in DURABLE, which is updated on a clean
 //	                                               close and soon after each segment begins

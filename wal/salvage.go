@@ -158,7 +158,7 @@ func (r *reclaimer) readLive(seg segment, live *liveRecord) (move, error) {
 	if err != nil {
 		return m, fmt.Errorf("wal: %w", err)
 	}
-	defer func() { _ = f.Close() }() // opened for reading only
+	defer f.Close()
 	b, offset := make([]byte, live.at.bytes), int64(live.at.offset)
 	if n, err := f.ReadAt(b, offset); n < len(b) {
 		return m, (&openSegment{segment: seg}).short(offset, err)

@@ -52,7 +52,9 @@
 //     remembered, and a member is heard only once its own is. A disk counts as an older copy only if it is one. Of a removed
 //     group the log keeps only its vote. If the group returns, its member votes as if it still had its log.
 //   - State machines apply every entry once, in order, with the same time on all nodes, and only what a client proposed. Time
-//     never goes back, although the hosts' clocks differ by seconds and are set between two lives. Reads and writes are linearizable. A node with a different state machine stops, and no other node does.
+//     never goes back, and does not leap to a clock that jumps or is years ahead, but follows all clocks after an outage. Every leader
+//     of a log with a time writes it before proposals, and ticks, whatever its setting.
+//   - Reads and writes are linearizable. A node with a different state machine stops, and no other node does.
 //   - Imported states and files of an earlier cluster never mix with the cluster's own state.
 //
 // Then all faults end. Within fifty election timeouts all members must follow one leader, the membership must be permanent,
@@ -78,6 +80,7 @@
 //	host.go                   a process with its directory from start to crash
 //	life.go, node.go, apply.go   a member of a group on such a host, its rounds, its state machine
 //	snapshots.go, tasks.go    snapshot files, and work that runs beside a member's rounds
+//	entrytime.go              wall clocks, their faults, and the checks for the time of entries
 //	tested.go                 a user's state machine beside that
 //	workload.go, sessions.go, reads.go   clients, and the known outcome of their entries and reads
 //	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores
