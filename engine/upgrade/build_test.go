@@ -52,12 +52,11 @@ func command(t *testing.T, dir string, env []string, program string, args ...str
 	return strings.TrimSpace(string(out))
 }
 
-// build builds the node's program with the engine in a checkout. With -trimpath, the build cache
-// serves a released commit wherever it is unpacked.
+// build builds the node's program with the engine in a checkout.
 func build(t *testing.T, checkout, name string, flags ...string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), name)
-	args := slices.Concat([]string{"build", "-buildvcs=false", "-trimpath", "-o", program}, flags, []string{"./" + nodeFolder})
+	args := slices.Concat([]string{"build", "-buildvcs=false", "-o", program}, flags, []string{"./" + nodeFolder})
 	command(t, checkout, nil, "go", args...)
 	return program
 }
