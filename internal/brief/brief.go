@@ -11,6 +11,7 @@ import (
 // Limits in bytes. A value is cut at its end, a text in the middle, because its reason is often at the end.
 const (
 	valueMax = 100
+	pathMax  = 250
 	textMax  = 1000
 )
 
@@ -20,6 +21,14 @@ func Quote(text string) string {
 		return strconv.Quote(text)
 	}
 	return fmt.Sprintf("%q... (%d bytes)", head(text, valueMax), len(text))
+}
+
+// Path returns a path in quotes. Above 250 bytes it omits the middle, so that the file's name remains.
+func Path(path string) string {
+	if len(path) <= pathMax {
+		return strconv.Quote(path)
+	}
+	return fmt.Sprintf("%q...%q (%d bytes)", head(path, pathMax/2), tail(path, pathMax/2), len(path))
 }
 
 // Value returns the %v form of a value if that is a printable line of at most 100 bytes, else the same as [Quote].

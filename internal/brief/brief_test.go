@@ -63,3 +63,15 @@ func TestLine(t *testing.T) {
 		}
 	}
 }
+
+func TestPathKeepsTheFileName(t *testing.T) {
+	deep := "/" + strings.Repeat("d", 200) + "/node.key"
+	got := Path(deep)
+	if got != `"`+deep+`"` {
+		t.Errorf("%s, want the whole path", got)
+	}
+	got = Path(strings.Repeat("/d", 5000) + "/node.key")
+	if len(got) > 300 || !strings.HasPrefix(got, `"/d/d`) || !strings.HasSuffix(got, `/node.key" (10009 bytes)`) {
+		t.Errorf("%s, want both ends of the path in at most 300 bytes", got)
+	}
+}

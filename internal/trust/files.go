@@ -39,7 +39,7 @@ func (s *Source) read() (c contents, err error) {
 	return c, nil
 }
 
-func about(setting, path string) string { return setting + " " + brief.Quote(path) }
+func about(setting, path string) string { return setting + " " + brief.Path(path) }
 
 func readFile(path string) ([]byte, error) {
 	if path == "" {
@@ -162,7 +162,7 @@ func (s *Source) config(c *contents) (*tls.Config, error) {
 		return nil, fmt.Errorf("%s: %w, want the certificate's private key as PEM, without a passphrase", about("Key", s.Key), err)
 	}
 	if own, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(chain[0].PublicKey) {
-		return nil, fmt.Errorf("%s: it is the key of another certificate, want that of the first one in %s", about("Key", s.Key), brief.Quote(s.Certificate))
+		return nil, fmt.Errorf("%s: it is the key of another certificate, want that of the first one in %s", about("Key", s.Key), brief.Path(s.Certificate))
 	}
 	authorities, err := certificates(c.authorities)
 	if err != nil {
