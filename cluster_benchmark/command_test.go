@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/loopback"
 )
 
@@ -103,7 +104,8 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --quiet=perhaps", "--quiet perhaps: want true or false"},
 		{"run quick --out " + file, "--out " + file + ": not a directory, want a directory that can be written to"},
 		{"run quick --out " + dir + "/out --json " + dir + "/no/such.json", "--json " + dir + "/no/such.json: no such file or directory, want a file that can be written, or - for standard output"},
-		{"run quick --out " + dir + "/out --hgrm " + dir + "/no/x.hgrm", "--hgrm " + dir + "/no/x.millrace-3n-256c-1i-1b-128B-r1.hgrm: no such file or directory, want a file that can be written"},
+		{"run quick --out " + dir + "/out --hgrm " + dir + "/no/x.hgrm",
+			"--hgrm " + brief.Value(dir+"/no/x.millrace-3n-256c-1i-1b-128B-r1.hgrm") + ": no such file or directory, want a file that can be written"},
 		{"run quick --json=", `--json "": want a file that can be written, or - for standard output`},
 		{"run quick --hgrm=", `--hgrm "": want a file that can be written`},
 		{"run quick --out=", `--out "": want a directory that can be written to`},

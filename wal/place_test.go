@@ -38,7 +38,11 @@ type place struct {
 
 func places(t testing.TB) []place {
 	onDisk := func(b Backend) place {
-		cfg := testConfig(filepath.Join(t.TempDir(), "node"))
+		dir, err := filepath.EvalSymlinks(t.TempDir()) // strace prints paths without links
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg := testConfig(filepath.Join(dir, "node"))
 		cfg.Backend = b
 		return place{string(b), vfs.OS{}, cfg, func() (*Log, error) { return Open(cfg) }}
 	}
