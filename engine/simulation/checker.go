@@ -316,6 +316,7 @@ func (k *checker) round(n *node) {
 			n.out.Commit, n.status.LastLog)
 	}
 	have.fed = n.fed
+	k.checkTimeKept(n)
 	k.checkTicks(n)
 	g := n.member.Gauges(n.now)
 	k.parts(n, [4]int{n.intake.Bytes(), g.OpenBytes + n.applier.QueuedBytes(), g.ForwardedBytes, g.TakenBytes})

@@ -27,7 +27,7 @@ type clockFault uint8
 
 const (
 	clocksRight     clockFault = iota
-	clockYearsAhead            // some nodes start with a wrong date, once the log has a time
+	clockYearsAhead            // most nodes start with a wrong date, once the log has a time
 	clockJumps                 // the clocks of some leaders jump an hour ahead
 	clockBehind                // some nodes start an hour or a month behind
 	clocksOutage               // a month passes while all nodes are down
@@ -41,6 +41,7 @@ type entryTimes struct {
 
 	checkedTo codec.Index // last applied entry whose time was checked
 	applied   time.Time   // its time
+	timedFrom codec.Index // first applied entry with a time, 0 for none
 	newest    int64       // latest time that any leader has written
 	// firsts has the first entry with a time of each leader, until one is known to be applied.
 	firsts []codec.LogID
@@ -54,7 +55,8 @@ type entryTimes struct {
 
 // nodeTime is the part of [entryTimes] for one life of a node.
 type nodeTime struct {
-	offset int64 // of its wall clock
+	offset    int64 // of its wall clock
+	everWrote bool  // it has written a time
 
 	// The fields below describe its newest leadership.
 	leader         codec.LeaderID
@@ -91,7 +93,7 @@ func (n *node) beginTime() (entryTime bool) {
 	hasTime, chosen := !t.applied.IsZero(), n.lot(1)%3 == 0
 	alone := !slices.ContainsFunc(s.nodes, func(o *node) bool { return o != n && o.up })
 	switch fault := s.clockFault(); {
-	case fault == clockYearsAhead && hasTime && chosen:
+	case fault == clockYearsAhead && hasTime && !chosen:
 		own.offset = decade
 	case fault == clockBehind && chosen:
 		own.offset = []int64{-hour, -month}[n.lot(2)%2]
@@ -124,7 +126,10 @@ func (n *node) wallClock() int64 {
 func (t *entryTimes) leadership(n *node, leader codec.LeaderID) *nodeTime {
 	own := t.nodes[n.id]
 	if own.leader != leader {
-		*own = nodeTime{offset: own.offset, leader: leader, electedAt: n.now, inherited: int64(n.applier.Time())}
+		*own = nodeTime{
+			offset: own.offset, everWrote: own.everWrote,
+			leader: leader, electedAt: n.now, inherited: int64(n.applier.Time()),
+		}
 	}
 	return own
 }
@@ -139,7 +144,18 @@ func (k *checker) timed(n *node, e *codec.Entry) {
 	if e.Time.Before(t.applied) {
 		k.s.violate("entry %v has time %v, and one before it %v", e.ID, e.Time, t.applied)
 	}
+	if t.timedFrom == 0 && !e.Time.IsZero() {
+		t.timedFrom = e.ID.Index
+	}
 	t.checkedTo, t.applied = e.ID.Index, e.Time
+}
+
+// checkTimeKept checks after a round that a node has not lost the time, for example in a snapshot.
+func (k *checker) checkTimeKept(n *node) {
+	from := k.times.timedFrom
+	if from != 0 && !k.s.lenient && !n.witness && n.appliedTo() >= from && n.applier.Time() == 0 {
+		k.s.violate("node %d has no time at index %d, although entry %d had one", n.id, n.appliedTo(), from)
+	}
 }
 
 // checkTimeOfFrame checks a frame that a leader has just made: the time in it, or the time before it.
@@ -171,6 +187,9 @@ func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 // checkWrittenTime checks a time that a leader writes against the true time.
 func (k *checker) checkWrittenTime(n *node, own *nodeTime, millis int64) {
 	s, t := k.s, &k.times
+	if !own.everWrote && n.applier.Time() == 0 && slices.ContainsFunc(t.firsts, n.ghost.mem.holds) {
+		s.violate("node %d writes a time without knowing the one in its log", n.id)
+	}
 	m := n.core.Membership()
 	onlyVoter := !slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return o.ID != n.id && m.IsVoter(o.ID) })
 	mayLeap := onlyVoter && s.clockFault() == clockJumps
@@ -193,7 +212,7 @@ func (k *checker) noteWrittenTime(n *node, own *nodeTime, id codec.LogID, e *ses
 		t.firsts = append(t.firsts, id)
 	}
 	t.newest, t.awaited = max(t.newest, int64(e.Answered)), false
-	own.wrote, own.timeAt = true, n.now
+	own.wrote, own.everWrote, own.timeAt = true, true, n.now
 	if e.IsTick() {
 		own.ticked, own.tickAt = true, n.now
 	}
