@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/fault"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/netio"
@@ -257,7 +257,7 @@ type ArgumentError = fault.ArgumentError
 // were taken with another one.
 //
 // Its fields are the Node, and the incarnations that were Seen before and that it has now (Got). Seen is zero on the rejected node.
-type IncarnationError = peers.IncarnationError
+type IncarnationError = identity.IncarnationError
 
 // RemovedError means that this node was removed from its cluster. [Raft.WaitLeader], [Raft.Ready] and all calls that need a
 // leader return it, and [EventRemoved] reports it, also after a restart: a node that hears no leader for

@@ -6,8 +6,8 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/clock"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/node"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
@@ -16,7 +16,7 @@ import (
 
 // What the tests in package engine_test see of a node beyond its exported API.
 
-func (r *Raft) Book() *peers.Book           { return r.loop.book }
+func (r *Raft) Book() *identity.Book        { return r.loop.book }
 func (r *Raft) Clock() *clock.Clock         { return r.loop.time }
 func (r *Raft) Mailbox() *node.Mailbox      { return r.box }
 func (r *Raft) Snapshots() *snapshots.Group { return r.loop.snapshots }

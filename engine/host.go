@@ -18,9 +18,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/clock"
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/host"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/join/search"
 	"github.com/millrace/millrace/engine/internal/node"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
@@ -117,7 +117,7 @@ type Host struct {
 	listed   *repair.GroupList // nil unless the host repairs itself
 	repaired *repaired         // nil unless it did at this start
 	network  *host.Network
-	registry *peers.Registry
+	registry *identity.Registry
 	finder   *search.Finder // nil without [Config].Join
 	time     *clock.Clock
 	workers  *host.Workers

@@ -32,7 +32,7 @@ package engine
 //   - An event or a log line is written: logging.go, from what the member notices in internal/event/notice.go.
 //   - A peer's packet is refused: internal/peers/admit.go.
 //   - A peer is looked for: netio/addresses.go has the sources of its address, in their order. [Config].PeerAddress is asked in network.go,
-//     and [Config].Join in internal/join/search/finder.go. Where a peer was last reached is kept in internal/peers/locations.go, from which
+//     and [Config].Join in internal/join/search/finder.go. Where a peer was last reached is kept in internal/identity/locations.go, from which
 //     internal/replica/moves.go also corrects the membership.
 //
 // # The loop
@@ -73,7 +73,7 @@ package engine
 //
 //	group 1 --- Raft, loop ---+                 +--- wal.Log
 //	group 2 --- Raft, loop ---+--- [Host] ------+--- transport
-//	group n --- Raft, loop ---+                 +--- peers.Registry
+//	group n --- Raft, loop ---+                 +--- identity.Registry
 //
 // A member on a host is the same [Raft], with its part of the shared log and transport from internal/host in place of its own. Its
 // rounds run on a few workers for all members, which also send the packets of several members together.
@@ -113,7 +113,8 @@ package engine
 //
 // Behind them are loop.go, which drives the member, and network.go, which connects it to its peers.
 //
-// In internal, from the member outwards: replica is a group's member, peers decides which nodes it may work with, snapshots has its
+// In internal, from the member outwards: replica is a group's member, control has its messages beside Raft's, peers decides which nodes it may
+// work with, identity stores what it knows about them, snapshots has its
 // snapshots, and slots limits how many are made at a time. node and host bring rounds to one member or to many. join forms the first
 // cluster, repair sets the data of a damaged node aside, space has the order in which a full disk is freed,
 // offline reads and writes the files of stopped nodes, and clock, event, fault and watch are small helpers.

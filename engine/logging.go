@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/fault"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/wal"
 )
@@ -158,7 +158,7 @@ var errOtherMode = errors.New("it was initialized in another cluster of the same
 
 // warnRarely logs a warning about a peer at its first, second, fourth, eighth occurrence and so on.
 func (l *loggers) warnRarely(log *slog.Logger, words string, peer codec.NodeID, err error) {
-	if len(l.counts) >= 4*peers.UnknownPeersMax { // unknown peers may use any number of IDs
+	if len(l.counts) >= 4*identity.UnknownPeersMax { // unknown peers may use any number of IDs
 		clear(l.counts)
 	}
 	key := fmt.Sprint(words, peer)

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/clock"
 	"github.com/millrace/millrace/engine/internal/host"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/node"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
@@ -31,7 +31,7 @@ type loop struct {
 	applier   *pipeline.Applier
 	snapshots *snapshots.Group
 	jobs      sync.WaitGroup // goroutines of snapshots
-	book      *peers.Book
+	book      *identity.Book
 	intake    *pipeline.Intake
 	box       *node.Mailbox
 	out       *host.Outbox // of the worker whose turn it is; nil for none

@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/fault"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/node"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
@@ -100,8 +100,8 @@ func (c *Config) warnOfKey() {
 func (t located) Addr() string { return t.PeerAddr() }
 
 // newRegistry returns the registry of peers. It records their addresses if the transport knows them.
-func newRegistry(id codec.NodeID, log pipeline.Log, transport pipeline.Transport) *peers.Registry {
-	r := peers.NewRegistry(id, log)
+func newRegistry(id codec.NodeID, log pipeline.Log, transport pipeline.Transport) *identity.Registry {
+	r := identity.NewRegistry(id, log)
 	if t, ok := transport.(interface {
 		Where(n codec.Node, last string) (reached, named string)
 	}); ok {
@@ -111,12 +111,12 @@ func newRegistry(id codec.NodeID, log pipeline.Log, transport pipeline.Transport
 }
 
 // link returns the functions through which the transport reports.
-func (r *Raft) link(book *peers.Book) codec.Link {
+func (r *Raft) link(book *identity.Book) codec.Link {
 	return codec.Link{
 		Incarnation: r.log.Incarnation(),
-		Knows:       book.Knows,
+		Knows:       book.Registry().Knows,
 		Verify: func(id codec.NodeID, incarnation codec.Incarnation) error {
-			err := book.Verify(id, incarnation)
+			err := book.Registry().Verify(id, incarnation)
 			if err != nil {
 				r.reportRefused(replica.RefusedPeer{Peer: id, Cause: err})
 			}

@@ -14,9 +14,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/clock"
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/host"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/join/search"
 	"github.com/millrace/millrace/engine/internal/node"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/watch"
@@ -34,7 +34,7 @@ type Raft struct {
 	log       pipeline.Log
 	storage   storage // that of the host on a [Host]
 	transport pipeline.Transport
-	registry  *peers.Registry
+	registry  *identity.Registry
 	joiner    *search.Joiner // nil without [Config].Join, and for a node that belonged to a cluster when it was opened
 	finder    *search.Finder // nil without [Config].Join, and on a [Host], which has one
 	hosted    *hosted        // nil unless it is on a [Host]

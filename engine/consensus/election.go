@@ -147,7 +147,7 @@ func (c *Core) isVoter() bool { return c.members.self >= 0 && c.members.voter[c.
 
 // electable reports whether this node can be elected: an ordinary voter, or one that is needed.
 func (c *Core) electable() bool {
-	if c.LacksFormer() {
+	if c.BelowFloor() {
 		return false
 	}
 	if c.isVoter() {
@@ -180,7 +180,7 @@ func (c *Core) mayCampaign() error {
 	switch {
 	case c.electable():
 		return nil
-	case c.LacksFormer():
+	case c.BelowFloor():
 		return fmt.Errorf("%w: node %d has lost entries, because its disk was restored from an older copy or the group was removed from it, and has not caught up to %v yet",
 			ErrMayNotCampaign, c.cfg.Node, c.floor)
 	case c.isVoter():

@@ -18,8 +18,11 @@ import (
 // MoreThanAny is the floor while an unreachable node may know of a later entry. The node then votes for no candidate.
 var MoreThanAny = codec.LogID{Leader: codec.LeaderID{Term: math.MaxUint64}}
 
-// LacksFormer reports whether this node has not caught up yet. Its membership may then be one of the past.
-func (c *Core) LacksFormer() bool { return c.log.last.Compare(c.floor) < 0 }
+// BelowFloor reports whether this node has not caught up yet. Its membership may then be one of the past.
+func (c *Core) BelowFloor() bool { return c.log.last.Compare(c.floor) < 0 }
+
+// LacksFormer is another name for [Core.BelowFloor].
+func (c *Core) LacksFormer() bool { return c.BelowFloor() }
 
 // floorAt returns the floor of a node whose restored disk must catch up to an entry. The floor of a removal always applies.
 func (cfg *Config) floorAt(entry codec.LogID) codec.LogID {
@@ -31,9 +34,9 @@ func (cfg *Config) floorAt(entry codec.LogID) codec.LogID {
 
 // wentBack sets the floor, zero once the node has caught up after its disk was restored.
 func (c *Core) wentBack(in *Input) {
-	lacked := c.LacksFormer()
+	lacked := c.BelowFloor()
 	c.floor = c.cfg.floorAt(in.Log)
-	lacks := c.LacksFormer()
+	lacks := c.BelowFloor()
 	if lacked && !lacks {
 		c.election.reset(c)
 	}

@@ -20,7 +20,7 @@ func (c *Core) StatusTo(s *Status) {
 	s.LastLog, s.Flushed, s.Commit = c.log.last, c.log.flushedID(), c.commit
 	s.MemberAt = c.members.at
 	s.Purged, s.Snapshot = c.log.base, c.snapshot
-	s.WentBack, s.WantsSnapshot = c.LacksFormer(), c.wantsSnapshot()
+	s.WentBack, s.WantsSnapshot = c.BelowFloor(), c.wantsSnapshot()
 	s.Voter = c.members.self >= 0 && c.members.voter[c.members.self]
 	s.Established = leads && c.commit >= c.lead.first
 	s.LeaseUntil = c.leaseUntil()

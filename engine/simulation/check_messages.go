@@ -5,25 +5,17 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 )
 
 // named checks the digest that a node sends of the entries before an entry. All nodes with that entry must agree.
-func (k *checker) named(n *node, m *codec.Message) {
-	if m.Stamp != topicPast {
-		return
+func (k *checker) named(n *node, m control.Digest) {
+	at := naming{m.Entry, m.Sum.Origin}
+	if digest, named := k.digests[at]; named && digest != m.Sum.Digest {
+		k.s.violate("node %d says that %016x precedes %v, another node said %016x", n.id, m.Sum.Digest, m.Entry, digest)
 	}
-	at := naming{m.Log, uint64(m.Commit)}
-	if digest, named := k.digests[at]; named && digest != m.Stream {
-		k.s.violate("node %d says that %016x precedes %v, another node said %016x", n.id, m.Stream, m.Log, digest)
-	}
-	k.digests[at] = m.Stream
+	k.digests[at] = m.Sum.Digest
 }
-
-// The first byte of the stamp says what a message outside of the protocol is about.
-const (
-	topicPast = 1 // the digest of a log
-	topicRun  = 2 // a life of a node
-)
 
 // naming identifies such a digest by its last entry and its start.
 type naming struct {
@@ -38,8 +30,10 @@ func (k *checker) leaves(n *node, p *codec.Packet) {
 		return
 	}
 	m, d := &p.Message, &n.ghost.disk
-	if m.Group != k.s.id {
-		k.named(n, m)
+	if control.Is(m) {
+		if digest, is := control.Decode(p).(control.Digest); is {
+			k.named(n, digest)
+		}
 		return
 	}
 	forwards := m.Kind == codec.MessageForward || m.Kind == codec.MessageForwardReply // they don't state who leads

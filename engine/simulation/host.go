@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	shared "github.com/millrace/millrace/engine/internal/host"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/wal"
@@ -41,7 +41,7 @@ type host struct {
 	log                           *wal.Log
 	moved                         moves                   // by its log in this life
 	named, heard                  map[codec.NodeID]string // addresses of peers: from the membership, and as last heard
-	registry                      *peers.Registry
+	registry                      *identity.Registry
 	network                       *shared.Network
 	limits                        *snapshots.Limits
 	queueLimits                   *shared.Limits                     // of its nodes' queues in this life; nil if it has only one node
@@ -172,7 +172,7 @@ func (h *host) begin(log *wal.Log) {
 	if err := h.network.Start(codec.Link{}); err != nil {
 		h.s.violate("node %d: %v", h.id, err)
 	}
-	h.registry = peers.NewRegistry(h.id, disks{h, log, h.life})
+	h.registry = identity.NewRegistry(h.id, disks{h, log, h.life})
 	for _, n := range h.members {
 		if !n.gone && !n.begin(log) {
 			h.end(opened)

@@ -115,7 +115,7 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 		})
 	}
 	s.within(s.shape.timeout, allHold)
-	unfit := func(n *node) bool { return !n.image.isOf(n.host) || n.isImpaired() || l.book.Run(n.id).Number == 0 }
+	unfit := func(n *node) bool { return !n.image.isOf(n.host) || n.isImpaired() || l.book.Epoch(n.id).Number == 0 }
 	if s.failure != nil || !allHold() || l.status.Vote != leadership || slices.ContainsFunc(nodes, unfit) {
 		return codec.LogID{}, false
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
@@ -114,7 +115,7 @@ func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
 	}
 	l, f := w.link(n.id, p.Node), &w.s.faults
 	c := &l.lanes[lane]
-	if c.broken || c.refused[n.s.id] || n.id == w.mute && p.Message.Group != n.s.id && byte(p.Message.Stamp) == topicRun {
+	if c.broken || c.refused[n.s.id] || (n.id == w.mute && tellsEpoch(p)) {
 		return
 	}
 	if p.Node == w.starved && len(body) > 0 {
@@ -214,7 +215,7 @@ func (w *network) deliver(e *envelope) bool {
 		w.s.violate("message of %d bytes from node %d to %d can't be read: %v", len(e.bytes), e.from, e.to, err)
 	case e.bad:
 		w.s.violate("a damaged %v message from node %d was accepted by node %d", m.Kind, e.from, e.to)
-	case !slices.ContainsFunc(w.s.groups, func(s *run) bool { return s.id == m.Group&^outsideProtocol }):
+	case !slices.ContainsFunc(w.s.groups, func(s *run) bool { return s.id == control.GroupOf(m) }):
 		w.s.violate("message of group %d from node %d to %d", m.Group, e.from, e.to)
 	default:
 		p.Node = e.from
@@ -223,8 +224,17 @@ func (w *network) deliver(e *envelope) bool {
 	return true
 }
 
-// outsideProtocol marks the group in messages between nodes that are no part of Raft.
-const outsideProtocol codec.GroupID = 1 << 63
+// tellsEpoch reports whether a packet is about the epoch of a node.
+func tellsEpoch(p *codec.Packet) bool {
+	if !control.Is(&p.Message) {
+		return false
+	}
+	switch control.Decode(p).(type) {
+	case control.Hello, control.HelloAck, control.StaleDisk, control.RolledBack, control.Diverged:
+		return true
+	}
+	return false
+}
 
 // wire is a host's transport, of which package engine/internal/host gives each node a part. The nodes send by [lanes].
 type wire struct{ h *host }

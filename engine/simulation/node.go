@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	shared "github.com/millrace/millrace/engine/internal/host"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -58,7 +58,7 @@ type node struct {
 	toldOfLoss  bool // by the transport, of the newest loss
 	openedIn    int  // the host's life in which it last opened its group
 	tap         tap
-	book        *peers.Book
+	book        *identity.Book
 	member      *replica.Replica
 	core        *consensus.Core // the member's core, for inspection
 	applier     *pipeline.Applier

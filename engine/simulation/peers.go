@@ -16,13 +16,13 @@ type disks struct {
 	life int
 }
 
-// Incarnation implements [peers.Log].
+// Incarnation implements [identity.Log].
 func (d disks) Incarnation() codec.Incarnation { return d.log.Incarnation() }
 
-// Peers implements [peers.Log].
+// Peers implements [identity.Log].
 func (d disks) Peers() map[codec.NodeID]codec.Incarnation { return d.log.Peers() }
 
-// RememberPeer implements [peers.Log].
+// RememberPeer implements [identity.Log].
 func (d disks) RememberPeer(peer codec.NodeID, incarnation codec.Incarnation, done func(error)) {
 	h := d.h
 	d.log.RememberPeer(peer, incarnation, func(err error) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -20,7 +20,7 @@ func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
 }
 
 // Remove removes a group that is not open from the log, and returns once that is durable. It also tells failed if the log failed.
-func Remove(log pipeline.Log, registry *peers.Registry, group codec.GroupID, failed func(error)) error {
+func Remove(log pipeline.Log, registry *identity.Registry, group codec.GroupID, failed func(error)) error {
 	durable := make(chan error, 2) // a failure may follow
 	g, state, err := log.Group(group, func(seq uint64, err error) {
 		if err != nil {

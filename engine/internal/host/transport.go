@@ -9,11 +9,9 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
 )
-
-// messageGroup returns the group that a message is for. The highest bit marks messages that are no part of Raft.
-func messageGroup(m *codec.Message) codec.GroupID { return m.Group &^ (1 << 63) }
 
 // Network is a transport that several groups share. [Network.Group] returns the transport of one of them.
 type Network struct {
@@ -74,8 +72,8 @@ func (n *Network) each(call func(*codec.Link)) {
 func (n *Network) deliver(packets []codec.Packet) {
 	members := *n.members.Load()
 	for len(packets) > 0 {
-		group, same := messageGroup(&packets[0].Message), 1
-		for same < len(packets) && messageGroup(&packets[same].Message) == group {
+		group, same := control.GroupOf(&packets[0].Message), 1
+		for same < len(packets) && control.GroupOf(&packets[same].Message) == group {
 			same++
 		}
 		if t := members[group]; t != nil {
@@ -107,7 +105,7 @@ func (n *Network) ended(peer codec.NodeID) {
 
 // groupDown reports lost packets to the only group that lost any.
 func (n *Network) groupDown(peer codec.NodeID, lane codec.Lane, group codec.GroupID) {
-	if t := (*n.members.Load())[messageGroup(&codec.Message{Group: group})]; t != nil {
+	if t := (*n.members.Load())[control.GroupOf(&codec.Message{Group: group})]; t != nil {
 		t.tell(func(l *codec.Link) { l.Down(peer, lane) })
 	}
 }

@@ -216,7 +216,7 @@ func (s *Member) copySnapshot(to *snapshot.Store, info snapshot.Info, base *code
 	}
 	meta := snapshot.Meta{Base: *base, Sessions: r.Sessions(), Stateless: info.Stateless}
 	if s.Core.Status().Purged.Index > 0 && info.ID() == s.Snapshots[0].ID() { // otherwise the log itself has the entries before
-		meta.Past = peers.RandomPast(mathrand.Uint64())
+		meta.Past = peers.RandomDigest(mathrand.Uint64())
 	}
 	w, err := to.Create(meta)
 	if err == nil {

@@ -2,163 +2,182 @@ package peers
 
 import (
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
-// Rule is the number of the rule in doc.go by which a packet is refused.
-type Rule uint8
+// rule is the number of the rule in doc.go that refuses a packet.
+type rule uint8
 
-// The rules that refuse packets.
 const (
-	RuleDisk      Rule = 1
-	RuleOutsider  Rule = 2
-	RuleBeginning Rule = 3
-	RuleHistory   Rule = 5
-	RuleCommitted Rule = 6
+	ruleNone      rule = 0
+	ruleDisk      rule = 1
+	ruleOutsider  rule = 2
+	ruleCluster   rule = 3
+	ruleDigest    rule = 5
+	ruleCommitted rule = 6
 )
 
-// Verdict says whether a packet may be processed.
-type Verdict struct {
-	Rule  Rule        // that refuses it, 0 for none
-	Entry codec.LogID // an entry up to which the logs were found to differ just now, zero for none
-	Later bool        // it may be admitted later
+// verdict says whether a packet may be processed.
+type verdict struct {
+	refusedBy rule
+	// divergedAt is an entry up to which this packet shows the logs to differ, zero for none.
+	divergedAt codec.LogID
+	// later says that the packet may be admitted later.
+	later bool
 }
 
-// admit decides about a packet. It changes nothing that is known of the sender.
-func (t *Table) admit(row *Peer, p *codec.Packet, frame *codec.FrameMeta) Verdict {
-	m := &p.Message
-	vote := m.Kind == codec.MessageVote || m.Kind == codec.MessageVoteReply
+// Admit is the gate for every packet. It applies the rules, does what follows from them, and reports whether the member still has
+// to process the packet. It is false for a packet that was refused, and for one that was only meant for the table.
+//
+// Control messages pass after rule 1, since they are how peers find out about the other rules; see [Table.HandleControl].
+func (t *Table) Admit(in *codec.Packet, frame *codec.FrameMeta) (forMember bool) {
+	p := t.add(in.Node)
+	v := t.judge(p, in, frame)
 	switch {
-	case !row.heard:
-		_, saving := t.Hears(p.Node)
-		return Verdict{Rule: RuleDisk, Later: saving}
-	case m.Group != t.cfg.Group: // a fact, or a packet that the member refuses
-		return Verdict{}
-	case t.isOutsider(row):
-		return Verdict{Rule: RuleOutsider}
-	case row.conflict == Diverged:
-		return Verdict{Rule: RuleHistory}
-	case vote && !t.sameBeginning(p.Node, m) || !vote && row.conflict == OtherCluster:
-		return Verdict{Rule: RuleBeginning}
-	case m.Kind == codec.MessageRead && t.core.Unproven(p.Node): // with a diverged log it could serve an old state
-		return Verdict{Rule: RuleHistory, Later: true}
-	case t.core.Contradicts(m):
-		return Verdict{Rule: RuleCommitted, Entry: m.Log}
+	case v.later && t.hold(in):
+		return false
+	case v.refusedBy != ruleNone:
+		return t.refuse(p, in, v)
+	case in.Message.Group != t.cfg.Group:
+		return true
 	}
-	if at := t.history.compare(frame, p.Frame); !at.IsZero() {
-		return Verdict{Rule: RuleHistory, Entry: at}
-	}
-	return Verdict{}
+	return t.accept(p, in, frame)
 }
 
-// Admit reports whether the member may process a peer's packet. If not, it does what follows from that.
-func (t *Table) Admit(p *codec.Packet, frame *codec.FrameMeta) bool {
-	row, m := t.row(p.Node), &p.Message
-	v := t.admit(row, p, frame)
-	if v.Later && t.hold(p) {
-		return false
+// judge applies the rules to a packet. It changes nothing.
+func (t *Table) judge(p *peer, in *codec.Packet, frame *codec.FrameMeta) verdict {
+	m := &in.Message
+	if !p.trust.trusted {
+		_, saving := t.store.Trusts(p.id)
+		return verdict{refusedBy: ruleDisk, later: saving}
 	}
-	switch v.Rule {
-	case RuleDisk:
-		t.Untrusted++
-	case RuleOutsider:
-		t.Untrusted++
+	if m.Group != t.cfg.Group { // a control message, or one that the member drops
+		return verdict{}
+	}
+	// Only votes carry a fingerprint. For other messages, the last vote decides.
+	otherCluster := p.conflict.kind == OtherCluster
+	if control.IsVote(m) {
+		otherCluster = !t.sameCluster(p.id, m)
+	}
+	switch {
+	case t.isOutsider(p):
+		return verdict{refusedBy: ruleOutsider}
+	case p.conflict.kind == Diverged:
+		return verdict{refusedBy: ruleDigest}
+	case otherCluster:
+		return verdict{refusedBy: ruleCluster}
+	case m.Kind == codec.MessageRead && t.core.Unproven(p.id): // with a diverged log, the peer could serve an old state
+		return verdict{refusedBy: ruleDigest, later: true}
+	case t.core.Contradicts(m):
+		return verdict{refusedBy: ruleCommitted, divergedAt: m.Log}
+	}
+	if at := t.history.compare(frame, in.Frame); !at.IsZero() {
+		return verdict{refusedBy: ruleDigest, divergedAt: at}
+	}
+	return verdict{}
+}
+
+// refuse does what follows from a refused packet, so that the sender finds out too. It reports whether the core should see the
+// packet all the same, to refuse it by a rule of its own.
+func (t *Table) refuse(p *peer, in *codec.Packet, v verdict) (forCore bool) {
+	m := &in.Message
+	switch v.refusedBy {
+	case ruleDisk:
+		t.untrusted++
+	case ruleOutsider:
+		t.untrusted++
 		if m.Kind == codec.MessageVote { // a leader that wants to add this node learns that it belongs to another cluster
-			t.refuseVote(p)
+			t.refuseVote(in)
 		}
-		if t.m.Now() >= row.greetAt { // it may remember a later run of this disk, from when it was a member
-			t.greet(p.Node)
+		if t.member.Now() >= p.hello.sendAt { // the peer may remember a later epoch of this disk, from when it was a member
+			p.hello.schedule()
 		}
-	case RuleBeginning:
-		if m.Kind != codec.MessageVote && m.Kind != codec.MessageVoteReply {
-			break
+	case ruleCluster:
+		return control.IsVote(m) && t.refuseOtherCluster(p, in)
+	case ruleDigest, ruleCommitted:
+		if !v.divergedAt.IsZero() {
+			t.reject(p, Diverged, v.divergedAt)
 		}
-		t.noteAnswer(row, m)
-		t.reject(p.Node, OtherCluster, codec.LogID{})
-		if own := t.core.Membership(); own != nil && m.Mode != 0 && m.Mode != own.Mode {
-			return true // the core refuses it and counts that
-		}
-		if m.Kind == codec.MessageVote {
-			t.refuseVote(p)
-		}
-	case RuleHistory, RuleCommitted:
-		if !v.Entry.IsZero() {
-			t.reject(p.Node, Diverged, v.Entry)
-		}
-		t.prove(row)
-	default:
-		return t.admitted(row, p, frame)
+		t.proveDiverged(p)
 	}
 	return false
 }
 
-// admitted follows a packet that the member may process. It reports whether the core needs it.
-func (t *Table) admitted(row *Peer, p *codec.Packet, frame *codec.FrameMeta) bool {
-	m := &p.Message
-	if m.Group != t.cfg.Group {
+// refuseOtherCluster handles a vote request or reply with another fingerprint. It returns true if the vote mode differs as well:
+// the core then refuses the message, and counts that.
+func (t *Table) refuseOtherCluster(p *peer, in *codec.Packet) (forCore bool) {
+	m := &in.Message
+	p.cluster.noteVote(m, t.member.Now())
+	t.reject(p, OtherCluster, codec.LogID{})
+	if own := t.core.Membership(); own != nil && m.Mode != 0 && m.Mode != own.Mode {
 		return true
 	}
-	if row.conflict != NoConflict {
-		t.accept(p.Node)
+	if m.Kind == codec.MessageVote {
+		t.refuseVote(in)
 	}
-	if m.Kind == codec.MessageVote || m.Kind == codec.MessageVoteReply {
-		t.noteAnswer(row, m)
+	return false
+}
+
+// accept does what follows from one of Raft's messages that no rule refuses. It returns false for the answer to a probe.
+func (t *Table) accept(p *peer, in *codec.Packet, frame *codec.FrameMeta) (forCore bool) {
+	m := &in.Message
+	if p.conflict.kind != NoConflict {
+		p.conflict.clear()
 	}
-	if own := t.core.Vote().Leader; m.Kind == codec.MessageVoteReply && row.checked != own {
+	if control.IsVote(m) {
+		p.cluster.noteVote(m, t.member.Now())
+	}
+	if m.Kind == codec.MessageVoteReply && p.cluster.verifiedFor != t.core.Vote().Leader {
 		if t.core.Leads() {
-			t.check(row, m.Commit)
+			t.handleProbeReply(p, control.VoteInfoOf(m))
 			return false
 		}
-		row.checked = own
+		p.cluster.verifiedFor = t.core.Vote().Leader
 	}
-	if row.lost {
-		row.lost = false
-		t.m.Notice(event.Notice{Kind: event.PeerHeard, Peer: p.Node})
-		t.greet(p.Node)
+	if p.hello.disconnected {
+		p.hello.disconnected = false
+		t.member.Notice(event.Notice{Kind: event.PeerHeard, Peer: p.id})
+		p.hello.schedule()
 	}
-	t.beforeReply(p, frame)
+	if m.Kind == codec.MessageAppend {
+		t.sendDigestBeforeReply(in, frame)
+	}
 	return true
 }
 
-// prove sends a peer whose log diverged a digest that shows that, and thereby asks whether it still does. Without one, it just says so.
-func (t *Table) prove(row *Peer) {
-	if ours := t.history.at(row.differs); ours.Origin != 0 {
-		t.SendPast(row.id, codec.LaneAppend, row.differs, ours)
-	} else {
-		t.sendRun(row.id, runDiverged, Run{Index: codec.Index(row.id)}, row.differs)
+// HandleControl handles a control message that [Table.Admit] has let pass: a Digest, Hello, HelloAck, StaleDisk, RolledBack or
+// Diverged.
+func (t *Table) HandleControl(from codec.NodeID, m control.Message) {
+	p := t.add(from)
+	if t.isOutsider(p) {
+		t.handleOutsider(p, m)
+		return
 	}
-}
-
-func (t *Table) noteAnswer(row *Peer, m *codec.Message) {
-	if row.fingerprint = m.Stream; m.Kind == codec.MessageVoteReply {
-		row.answered = t.m.Now() + 1
-	} else {
-		row.candidacy, row.candidate = m.Vote.Leader, m.Stream
+	switch m := m.(type) {
+	case control.Digest:
+		t.handleDigest(p, m)
+	case control.Diverged:
+		t.handleDiverged(p, m)
+	case control.Hello:
+		t.handleHello(p, m)
+	case control.HelloAck:
+		t.handleHelloAck(p, m)
+	case control.StaleDisk:
+		t.handleStaleDisk(p, m)
+	case control.RolledBack:
+		t.handleRolledBack(p, m)
 	}
-}
-
-// refuseVote answers a candidate of another cluster, so that it finds out too.
-func (t *Table) refuseVote(p *codec.Packet) {
-	m, status := &p.Message, t.m.Status()
-	no := codec.Message{
-		Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Group: t.cfg.Group, Vote: status.Vote, Log: status.LastLog,
-		Stamp: m.Stamp, PreVote: m.PreVote,
-	}
-	if own := t.core.Membership(); own != nil {
-		no.Mode = own.Mode
-	}
-	t.Sign(p.Node, &no)
-	t.m.Send(codec.LaneControl, codec.Packet{Node: p.Node, Message: no})
 }
 
 // hold keeps a packet that may be admitted later, and reports whether there was room. The limit is what a leader sends without an
 // answer: if its packets were dropped, it would wait.
-func (t *Table) hold(p *codec.Packet) bool {
-	if t.heldBytes+len(p.Body()) > t.cfg.WindowBytesMax || len(t.held) >= 2*t.cfg.WindowFramesMax {
+func (t *Table) hold(in *codec.Packet) bool {
+	if t.heldBytes+len(in.Body()) > t.cfg.WindowBytesMax || len(t.held) >= 2*t.cfg.WindowFramesMax {
 		return false
 	}
-	t.held = append(t.held, *p)
-	t.heldBytes += len(p.Body())
+	t.held = append(t.held, *in)
+	t.heldBytes += len(in.Body())
 	return true
 }
 

@@ -7,26 +7,10 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// ErrOutdated stops a member that believes to be the only voter of its cluster, while other nodes know later runs of its data directory or have
-// later entries of its log (rule 2). Two clusters would continue from there.
+// ErrOutdated stops a member that believes it is the only voter of its cluster, while other nodes know later epochs of its data
+// directory or have later entries of its log (rule 2). Two clusters would continue from there.
 var ErrOutdated = errors.New("the data directory is an old copy from when this node was the only member; restore the newest copy, or use an " +
 	"empty directory and a new node ID")
-
-// IncarnationError rejects a peer because another data directory already uses its node ID (rule 1). The rejected node does not
-// learn that incarnation: its Seen is zero.
-type IncarnationError struct {
-	Node      codec.NodeID
-	Seen, Got codec.Incarnation
-}
-
-// Error names both incarnations.
-func (e *IncarnationError) Error() string {
-	if e.Seen.IsZero() {
-		return fmt.Sprintf("node %d has incarnation %v, but its peers know another one; open it with its original data directory, "+
-			"or add it under a new ID", e.Node, e.Got)
-	}
-	return fmt.Sprintf("node %d has incarnation %v, want %v; open it with its original data directory, or add it under a new ID", e.Node, e.Got, e.Seen)
-}
 
 // WitnessError says that a node was opened as a witness but is an ordinary member, or the reverse.
 type WitnessError struct {

@@ -52,10 +52,10 @@ func (x *bootstrap) advance(r *Replica) (done, stepped bool) {
 		if n.ID == r.cfg.Node || !x.wasEmpty {
 			continue
 		}
-		fingerprint, answered := r.table.Answer(n.ID, x.since)
+		fingerprint, answered := r.table.ProbeAnswer(n.ID, x.since)
 		x.check(r, n.ID, fingerprint)
 		if all = all && answered; asks && !answered {
-			r.table.Ask(n.ID)
+			r.table.Probe(n.ID)
 		}
 	}
 	if asks {

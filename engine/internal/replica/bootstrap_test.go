@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 )
 
 // TestBootstrapWhileConnectionsEnd: members that knew this node by another data directory are asked again. A connection
@@ -21,7 +21,7 @@ func TestBootstrapWhileConnectionsEnd(t *testing.T) {
 				nodes = append(nodes, codec.Node{ID: id, Address: fmt.Sprint("node ", id)})
 			}
 			first := codec.NewMembership(codec.SeveralLeadersPerTerm, nodes...)
-			lost, caller, disk := g.members[1], &answers{}, &peers.IncarnationError{Node: 1}
+			lost, caller, disk := g.members[1], &answers{}, &identity.IncarnationError{Node: 1}
 			lost.mail.Refused = []RefusedPeer{{Peer: 3, Cause: disk}}
 			lost.round()
 			lost.mail.Asks = []Ask{Bootstrap{caller, &first}}
@@ -42,7 +42,7 @@ func TestBootstrapWhileConnectionsEnd(t *testing.T) {
 // TestBootstrapAlone: a node that begins a cluster alone waits for members of an earlier one, which know it by another data directory. Once it leads,
 // they can't stop it.
 func TestBootstrapAlone(t *testing.T) {
-	first, disk := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1, Address: "1"}), &peers.IncarnationError{Node: 1}
+	first, disk := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1, Address: "1"}), &identity.IncarnationError{Node: 1}
 	for _, sought := range []bool{false, true} {
 		t.Run(fmt.Sprint("sought=", sought), func(t *testing.T) {
 			g, caller := newGroup(t, 1), &answers{}

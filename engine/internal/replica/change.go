@@ -153,7 +153,7 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 		}
 	}
 	want := &wanted.Membership
-	if err := r.table.Complete(want); err != nil {
+	if err := r.book.Complete(want); err != nil {
 		return c.fail(r, err)
 	}
 	if undecided, err := c.otherDisk(r, now, &wanted); err != nil {
@@ -183,7 +183,7 @@ func (c *change) otherDisk(r *Replica, now *codec.Membership, wanted *Wanted) (u
 	for _, id := range wanted.Added {
 		have, member := now.Node(id)
 		want, _ := wanted.Membership.Node(id)
-		other := r.table.OtherDisk(id)
+		other := r.book.OtherDisk(id)
 		if !member || other == nil || have.Address != want.Address || now.IsVoter(id) != wanted.Membership.IsVoter(id) {
 			continue
 		}
@@ -218,7 +218,7 @@ func (c *change) stage(r *Replica, now *codec.Membership, learners []codec.Node)
 		SetNode(&next, n)
 		c.learners = append(c.learners, n.ID)
 	}
-	if err := r.table.Complete(&next); err != nil {
+	if err := r.book.Complete(&next); err != nil {
 		return c.fail(r, err)
 	}
 	if !r.changeTo(&next, c.expected) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -70,19 +71,6 @@ const (
 	markIntervals = 4
 )
 
-// stateStep is the kind of a message about states, in the term of its log ID. That ID's node is the
-// [pipeline.Comparison], its index the mark; the commit index is the entry before the first result.
-type stateStep codec.Term
-
-const (
-	stepMark   stateStep = iota + 1 // from the leader: a new mark
-	stepAnswer                      // to the leader: Stream is the value
-	stepLater                       // to the leader: no value, because this member's results start after entry Stream
-	stepAgreed                      // from the leader: others have the same value
-	stepAlone                       // from the leader: no other member has the receiver's value, and most have Stream
-	stepSplit                       // from the leader: members differ, and it is unknown which are right
-)
-
 // Summed is the applier's checksum for a mark.
 type Summed struct {
 	leader codec.LeaderID
@@ -137,7 +125,7 @@ func (c *comparing) announce() {
 	}
 	for _, id := range c.stateMembers() {
 		if id != c.r.cfg.Node && c.r.table.Reaches(id) {
-			c.send(id, codec.LaneAppend, stepMark, &m, 0)
+			c.send(id, control.StateMark, &m, 0)
 		}
 	}
 	c.add(m)
@@ -175,15 +163,15 @@ func (c *comparing) summed(s *Summed) {
 	case m == nil || s.leader != c.leader || s.sum.At != s.at:
 	case s.sum.Known:
 		m.known, m.value = true, s.sum.Value
-		c.answer(m, stepAnswer, m.value)
+		c.answer(m, control.StateAnswer, m.value)
 	case s.sum.Since > s.behind:
-		c.answer(m, stepLater, uint64(s.sum.Since))
+		c.answer(m, control.StateLater, uint64(s.sum.Since))
 	}
 }
 
-func (c *comparing) answer(m *mark, step stateStep, value uint64) {
+func (c *comparing) answer(m *mark, step control.StateStep, value uint64) {
 	if leader := c.leader.Node; leader != c.r.cfg.Node {
-		c.send(leader, codec.LaneControl, step, m, value)
+		c.send(leader, step, m, value)
 		return
 	}
 	c.answered(c.r.cfg.Node, m, step, value)
@@ -196,35 +184,35 @@ func (c *comparing) find(s span) *mark {
 	return nil
 }
 
-func (c *comparing) send(to codec.NodeID, lane codec.Lane, step stateStep, m *mark, value uint64) {
-	c.r.SendFact(to, lane, topicState, codec.Message{
-		Vote: codec.Vote{Leader: c.leader, Committed: true}, Commit: m.behind, Stream: value,
-		Log: codec.LogID{Leader: codec.LeaderID{Term: codec.Term(step), Node: codec.NodeID(c.by)}, Index: m.at},
+func (c *comparing) send(to codec.NodeID, step control.StateStep, m *mark, value uint64) {
+	c.r.SendControl(to, control.StateCheck{
+		Step: step, Vote: codec.Vote{Leader: c.leader, Committed: true}, Comparison: uint64(c.by),
+		After: m.behind, UpTo: m.at, Value: value,
 	})
 }
 
-func (c *comparing) take(p *codec.Packet) {
-	m, s := &p.Message, &c.r.status
-	if c.by == pipeline.CompareOff || m.Log.Leader.Node != codec.NodeID(c.by) || m.Vote != s.Vote {
+func (c *comparing) handleStateCheck(from codec.NodeID, m control.StateCheck) {
+	s := &c.r.status
+	if c.by == pipeline.CompareOff || m.Comparison != uint64(c.by) || m.Vote != s.Vote {
 		return
 	}
 	c.follow()
-	about := span{m.Commit, m.Log.Index}
-	step, known := stateStep(m.Log.Leader.Term), c.find(about)
+	about := span{behind: m.After, at: m.UpTo}
+	known := c.find(about)
 	switch {
-	case step == stepAnswer || step == stepLater:
-		if s.Role == consensus.Leader && known != nil && slices.Contains(c.stateMembers(), p.Node) {
-			c.answered(p.Node, known, step, m.Stream)
+	case m.Step == control.StateAnswer || m.Step == control.StateLater:
+		if s.Role == consensus.Leader && known != nil && slices.Contains(c.stateMembers(), from) {
+			c.answered(from, known, m.Step, m.Value)
 		}
-	case p.Node != c.leader.Node || s.Role == consensus.Leader:
-	case step == stepMark:
+	case from != c.leader.Node || s.Role == consensus.Leader: // the other steps come from the leader
+	case m.Step == control.StateMark:
 		if about.at >= c.r.apply.to {
 			c.add(mark{span: about})
 		} else if known != nil && known.known { // the answer may have been lost
-			c.answer(known, stepAnswer, known.value)
+			c.answer(known, control.StateAnswer, known.value)
 		}
 	case known != nil && known.known:
-		c.learn(known, step, m.Stream)
+		c.learn(known, m.Step, m.Value)
 	}
 }
 
@@ -241,8 +229,8 @@ func (c *comparing) stateMembers() (ids []codec.NodeID) {
 }
 
 // answered records a member's answer. The leader waits for all of them, but not beyond the next mark.
-func (c *comparing) answered(from codec.NodeID, m *mark, step stateStep, value uint64) {
-	if step == stepLater {
+func (c *comparing) answered(from codec.NodeID, m *mark, step control.StateStep, value uint64) {
+	if step == control.StateLater {
 		if since := min(codec.Index(value), m.at); since > c.behind {
 			c.behind, c.next = since, c.r.now
 		}
@@ -277,13 +265,13 @@ func (c *comparing) evaluate(m *mark) {
 		}
 	}
 	for i := range m.answers {
-		a, step := &m.answers[i], stepAgreed
+		a, step := &m.answers[i], control.StateAgreed
 		switch {
 		case alone(*a):
-			step = stepAlone
+			step = control.StateAlone
 			c.noteAlone(a, m)
 		case rest != count[a.value]:
-			step = stepSplit
+			step = control.StateSplit
 		case a.told:
 			continue
 		}
@@ -291,9 +279,9 @@ func (c *comparing) evaluate(m *mark) {
 		if a.node == c.r.cfg.Node {
 			c.learn(m, step, most)
 		} else {
-			c.send(a.node, codec.LaneControl, step, m, most)
+			c.send(a.node, step, m, most)
 		}
-		if step == stepAgreed {
+		if step == control.StateAgreed {
 			c.peers[a.node] = comparedPeer{agreed: m.span}
 		}
 	}
@@ -306,14 +294,14 @@ func (c *comparing) noteAlone(a *stateAnswer, m *mark) {
 	}
 }
 
-func (c *comparing) learn(m *mark, step stateStep, others uint64) {
+func (c *comparing) learn(m *mark, step control.StateStep, others uint64) {
 	switch {
-	case step == stepAgreed:
+	case step == control.StateAgreed:
 		c.agreed, c.split = m.span, false
 		c.count++
-	case step == stepAlone && m.value != others:
+	case step == control.StateAlone && m.value != others:
 		c.r.Fail(&DivergedError{Node: c.r.cfg.Node, First: m.divergedSince(c.agreed), Last: m.at})
-	case step == stepSplit && !c.split:
+	case step == control.StateSplit && !c.split:
 		c.split = true
 		c.r.notice(event.Notice{Kind: event.StatesDiverged, First: m.divergedSince(c.agreed), Last: m.at})
 	}

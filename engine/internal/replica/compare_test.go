@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -89,12 +90,15 @@ func TestStatesAreCompared(t *testing.T) {
 
 // TestLostMessagesAboutStates: the next comparison makes up for lost messages, even without writes.
 func TestLostMessagesAboutStates(t *testing.T) {
-	for _, step := range []stateStep{stepMark, stepAnswer, stepAlone} {
+	for _, step := range []control.StateStep{control.StateMark, control.StateAnswer, control.StateAlone} {
 		t.Run(fmt.Sprint("step ", step), func(t *testing.T) {
 			g, leader, follower := newComparingGroup(t, 3, pipeline.CompareResults).lead()
 			lost := 0
 			g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
-				if p.Message.Group&extensionGroup == 0 || stateStep(p.Message.Log.Leader.Term) != step || lost == 4 {
+				if !control.Is(&p.Message) || lost == 4 {
+					return false
+				}
+				if check, _ := control.Decode(p).(control.StateCheck); check.Step != step {
 					return false
 				}
 				lost++

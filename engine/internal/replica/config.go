@@ -5,7 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/internal/share"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -50,7 +50,7 @@ type Parts struct {
 	Log       Log
 	Transport pipeline.Transport // used by [Replica.Send] only
 	Intake    *pipeline.Intake
-	Peers     *peers.Book
+	Peers     *identity.Book
 	Snapshots Snapshots
 	// Post changes the mail of the next round, which then comes soon. It may be called from any goroutine, and returns
 	// false if there will be no further round.

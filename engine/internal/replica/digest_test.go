@@ -22,7 +22,7 @@ func (g *group) submitEach(leader *member, lines ...string) {
 func (g *group) sameDigests(a, b *member) (compared int) {
 	g.t.Helper()
 	for i := codec.Index(1); i <= min(a.Status().LastLog.Index, b.Status().LastLog.Index); i++ {
-		pa, pb := a.PastAt(i), b.PastAt(i)
+		pa, pb := a.DigestAt(i), b.DigestAt(i)
 		if pa.Origin == 0 || pb.Origin == 0 {
 			continue
 		}
@@ -75,7 +75,7 @@ func TestDigestIsCorrected(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.submitEach(leader, "a", "b")
 	third := g.members[6-leader.id-follower.id]
-	right := third.PastAt(third.Status().LastLog.Index).Origin
+	right := third.DigestAt(third.Status().LastLog.Index).Origin
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == third.id || p.Node == third.id }
 	leader.restart(withoutDigests)
 	follower.restart(withoutDigests)
@@ -87,7 +87,7 @@ func TestDigestIsCorrected(t *testing.T) {
 	})
 	g.submitEach(g.members[third.Status().Leader], "c", "d")
 	for _, m := range g.members {
-		if m.PastAt(m.Status().LastLog.Index).Origin != right {
+		if m.DigestAt(m.Status().LastLog.Index).Origin != right {
 			t.Errorf("node %d still has the random digest", m.id)
 		}
 	}
@@ -98,4 +98,4 @@ func TestDigestIsCorrected(t *testing.T) {
 func withoutDigests(state *codec.LogState) { clear(state.Checksums) }
 
 // knowsDigest reports whether a member knows the digest of its newest entry.
-func (m *member) knowsDigest() bool { return m.PastAt(m.Status().LastLog.Index).Origin != 0 }
+func (m *member) knowsDigest() bool { return m.DigestAt(m.Status().LastLog.Index).Origin != 0 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/peers"
 )
@@ -16,13 +17,11 @@ func (m *member) divergedFrom(o *member) bool { return m.table.Conflict(o.id) ==
 
 // tell sends a member the digest of another one for an entry, as if its log were different if wrong.
 func (m *member) tell(o *member, id codec.LogID, wrong bool) {
-	past := o.PastAt(id.Index)
+	past := o.DigestAt(id.Index)
 	if wrong {
 		past.Digest++
 	}
-	m.mail.Packets = append(m.mail.Packets, codec.Packet{Node: o.id, Message: codec.Message{
-		Kind: codec.MessageHeartbeat, Group: 1 | extensionGroup, Log: id, Commit: codec.Index(past.Origin), Stream: past.Digest, Stamp: int64(topicDigest),
-	}})
+	m.receiveFrom(o.id, control.Digest{Entry: id, Sum: past})
 }
 
 // TestFollowerRejectsSnapshotOfDivergedLeader: the snapshot ends after the follower's log, but with an entry of an
@@ -57,12 +56,12 @@ func TestFollowerRejectsSnapshotOfAnotherCluster(t *testing.T) {
 		}
 		base.Membership.Membership = membership.Clone()
 		base.Membership.Membership.Nodes[i].Incarnation[0]++
-		if n.ID != follower.id && follower.Succeeds(leader.id, &base) {
+		if n.ID != follower.id && follower.AdmitSnapshot(leader.id, &base) {
 			t.Errorf("a snapshot with another disk of node %d is accepted", n.ID)
 		}
 	}
 	base.Membership.Membership = membership
-	if !follower.Succeeds(leader.id, &base) || !follower.divergedFrom(leader) {
+	if !follower.AdmitSnapshot(leader.id, &base) || !follower.divergedFrom(leader) {
 		t.Errorf("a snapshot with the same disks is refused, or its leader diverged: %v", follower.divergedFrom(leader))
 	}
 }
@@ -220,7 +219,7 @@ func TestSnapshotHasTheLeadersDigest(t *testing.T) {
 			Message: codec.Message{Kind: codec.MessageSnapshot, Group: 1, Mode: codec.SeveralLeadersPerTerm, Vote: leader.Status().Vote, Log: at},
 			Base:    &codec.LogBase{ID: at, Membership: codec.MembershipRecord{ID: leader.Status().MemberAt, Membership: *leader.Core().Membership()}},
 		})
-		if got, want := behind.PastAt(at.Index), leader.PastAt(at.Index); got != want {
+		if got, want := behind.DigestAt(at.Index), leader.DigestAt(at.Index); got != want {
 			t.Errorf("the other node told its digest last: %v; the member has %+v, want %+v", last, got, want)
 		}
 	}

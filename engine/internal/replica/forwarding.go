@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/pipeline/session"
 )
@@ -25,7 +26,7 @@ type forwarding struct {
 	until  consensus.Instant
 	late   []Submitted // answers for nodes to which there is no connection yet
 	taken  int         // unanswered bytes of other nodes' proposals
-	traced map[codec.NodeID]tracedForward
+	traced map[codec.NodeID]control.TraceContext
 }
 
 // Submitted is the outcome of a forwarded proposal in this member's own intake.
@@ -37,7 +38,7 @@ type Submitted struct {
 }
 
 func newForwarding(r *Replica) forwarding {
-	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, traced: map[codec.NodeID]tracedForward{}}
+	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, traced: map[codec.NodeID]control.TraceContext{}}
 }
 
 // idle reports whether no caller waits, here or on another node.
@@ -217,7 +218,7 @@ func (w *forwarding) end(f *Forward, result pipeline.Result, err error) {
 
 func (w *forwarding) replied(p *codec.Packet) {
 	r := w.r
-	if r.removal.receiveAnswer(p) {
+	if r.removal.handleAnswer(p) {
 		return
 	}
 	f := w.sent[p.Message.Stream]
@@ -252,7 +253,7 @@ func (w *forwarding) take(p *codec.Packet) {
 	answer := codec.Packet{Node: p.Node, Message: codec.Message{
 		Kind: codec.MessageForwardReply, Group: r.cfg.Group, Vote: r.status.Vote, Stream: p.Message.Stream, Stamp: p.Message.Stamp,
 	}}
-	if r.removal.answerQuery(p, answer) {
+	if query, is := control.DecodeRemovalQuery(p); is && r.removal.handleRemovalQuery(query) {
 		return
 	}
 	proposal, err := w.readProposal(p)
@@ -264,7 +265,7 @@ func (w *forwarding) take(p *codec.Packet) {
 		err = r.StopCause()
 	case r.status.Leader != r.cfg.Node && !r.proposals.paused():
 		err = r.NotLeading()
-	case !r.table.IsMember(p.Node): // it finds out whether it was removed
+	case !r.book.IsMember(p.Node): // it finds out whether it was removed
 		err = &NotLeaderError{Node: r.cfg.Node, Group: r.cfg.GroupInErrors}
 	case w.taken > 0 && w.taken+cost > r.cfg.Shared.Taken.Max(r.cfg.ForwardBytesMax):
 		r.refusals.ForwardFull++

@@ -8,8 +8,9 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 )
@@ -131,7 +132,7 @@ func newComparingGroup(t testing.TB, size int, by pipeline.Comparison) *group {
 	for id, m := range g.members {
 		for peer, other := range logs {
 			if peer != id {
-				if err := m.table.Verify(peer, other.Incarnation()); err != nil {
+				if err := m.book.Registry().Verify(peer, other.Incarnation()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -157,7 +158,7 @@ func (m *member) start(change func(*codec.LogState)) {
 	if m.proposed, err = pipeline.NewIntake(pipeline.IntakeConfig{}); err != nil {
 		t.Fatal(err)
 	}
-	book := peers.NewBook(m.id, m.log, func(peer codec.NodeID) { m.mail.Trusted = append(m.mail.Trusted, peer) })
+	book := identity.NewBook(m.id, m.log, func(peer codec.NodeID) { m.mail.Trusted = append(m.mail.Trusted, peer) })
 	cfg := Config{ClusterID: "test", UnappliedBytesMax: 1 << 20, ForwardBytesMax: 1 << 20, ProposalBytesMax: 1 << 20, FrameBytesMax: 1 << 16}
 	cfg.Node, cfg.Group, cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax, cfg.HeartbeatInterval = m.id, 1, timeout, 2*timeout, timeout/10
 	cfg.Compare, cfg.Witness, cfg.Config.Witness = m.comparison, m.witness, m.witness
@@ -182,6 +183,12 @@ func (m *member) restart(change func(*codec.LogState)) {
 	}
 	m.mail, m.applied, m.written, m.flushed = Mail{}, nil, 0, 0
 	m.start(change)
+}
+
+// receiveFrom puts a peer's control message into a member's mail.
+func (m *member) receiveFrom(peer codec.NodeID, message control.Message) {
+	_, p := control.Encode(1, peer, message)
+	m.mail.Packets = append(m.mail.Packets, p)
 }
 
 // round runs a round with the member's mail.

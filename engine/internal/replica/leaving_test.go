@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -149,7 +150,7 @@ func TestStrangerIsNotToldOfARemoval(t *testing.T) {
 	const stranger = 9
 	g, leader, _ := led(t, 3)
 	g.submit(leader, "x")
-	if err := leader.table.Verify(stranger, codec.Incarnation{stranger}); err != nil {
+	if err := leader.book.Registry().Verify(stranger, codec.Incarnation{stranger}); err != nil {
 		t.Fatal(err)
 	}
 	told := false
@@ -162,15 +163,8 @@ func TestStrangerIsNotToldOfARemoval(t *testing.T) {
 		want      bool
 	}{{codec.LogID{Index: 1}, false}, {codec.LogID{Leader: leader.Status().Vote.Leader, Index: 99}, false}, {leader.Status().LastLog, true}} {
 		told = false
-		past := leader.PastAt(x.committed.Index)
-		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: stranger, Message: codec.Message{
-			Kind: codec.MessageAppend, Group: 1 | extensionGroup, Log: x.committed, Commit: codec.Index(past.Origin), Stream: past.Digest, Stamp: int64(topicDigest),
-		}})
-		question := codec.Forward{Kind: codec.EntryNormal, IfLeader: removalQuery(stranger)}
-		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: stranger,
-			Message: codec.Message{Kind: codec.MessageForward, Group: 1, Stream: 1, Log: x.committed},
-			Data:    codec.SealData(codec.AppendForward(make([]byte, codec.DataHeaderSize), &question)),
-		})
+		leader.receiveFrom(stranger, control.Digest{Entry: x.committed, Sum: leader.DigestAt(x.committed.Index), WithAppends: true})
+		leader.receiveFrom(stranger, control.RemovalQuery{Query: control.Query{Number: 1}, Sender: stranger, Committed: x.committed})
 		if leader.round(); told != x.want {
 			t.Errorf("a node whose newest committed entry is %v is told of its removal: %v, want %v", x.committed, told, x.want)
 		}

@@ -116,7 +116,7 @@ func (m *members) writeIncarnations() {
 		return
 	}
 	full := now.Clone()
-	err := r.table.Complete(&full)
+	err := r.book.Complete(&full)
 	unknown := slices.ContainsFunc(full.Nodes, func(n codec.Node) bool { return n.Incarnation.IsZero() }) // its first contact sets incomplete again
 	m.incomplete = err == nil && !unknown && !sameMembership(now, &full)
 	if m.incomplete && r.changeTo(&full, nil) {

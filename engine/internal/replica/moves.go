@@ -6,10 +6,11 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 )
 
 // moves follows members to new addresses. Every member remembers where it reaches the others; the leader also corrects
-// the membership. See [peers.Book.Locate] for which addresses it corrects. It also corrects one that another member has: that
+// the membership. See [identity.Registry.Locate] for which addresses it corrects. It also corrects one that another member has: that
 // of a member which seemed to be lost, and was to be replaced by a learner that moved; see engine/consensus/replace.go.
 type moves struct {
 	r    *Replica
@@ -36,7 +37,7 @@ func (m *moves) round() {
 	}
 	var next codec.Membership
 	for i, n := range now.Nodes {
-		place, moved := r.table.Locate(n)
+		place, moved := r.book.Registry().Locate(n)
 		if place == "" {
 			continue
 		}
@@ -60,16 +61,17 @@ func (m *moves) round() {
 func (m *moves) tell(now *codec.Membership, id codec.NodeID, address string) {
 	r := m.r
 	for _, to := range now.Nodes {
-		if to.ID == id || to.ID == r.cfg.Node || r.status.Leader != to.ID && (r.status.Leader != 0 || !now.IsVoter(to.ID)) {
+		mayLead := to.ID == r.status.Leader || (r.status.Leader == 0 && now.IsVoter(to.ID))
+		if to.ID == id || to.ID == r.cfg.Node || !mayLead {
 			continue
 		}
-		r.sendWithData(to.ID, topicAddress, uint64(id), []byte(address))
+		r.SendControl(to.ID, control.AddressHint{Node: id, Address: address})
 	}
 }
 
-func (m *moves) take(p *codec.Packet) {
-	if m.r.table.IsMember(p.Node) {
-		m.r.table.Hint(codec.NodeID(p.Message.Stream), string(p.Data.Payload()))
+func (m *moves) handleAddressHint(from codec.NodeID, hint control.AddressHint) {
+	if book := m.r.book; book.IsMember(from) {
+		book.Registry().Hint(hint.Node, hint.Address)
 		m.hurry()
 	}
 }

@@ -1,38 +1,30 @@
 package replica
 
 import (
-	"math"
 	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/engine/internal/peers"
 )
 
-// removal finds out whether this member was removed: leaders no longer talk to it, and it may have missed the entry.
-// Without a leader, or when its leader refuses it, it asks the members it knows, and names its last committed entry. A
-// node answers if its newest committed membership is later and does not contain the member. A node that was added again
-// hears from its leader. A leader knows by itself that it has committed its own removal.
+// removal finds out whether this member was removed. Leaders no longer talk to it then, and it may have missed the entry.
 //
-// If all have left that the member knows, nobody can tell, and no membership with it may be left: hosts from which the
-// group was removed say so. Without those the membership can't elect a leader any more. A later one that still has this
-// member would have let it hear a leader before long.
+// Without a leader, or when its leader refuses it, the member sends a [control.RemovalQuery] to the members that it knows. A node
+// replies if its newest committed membership is later and does not contain the member. A node that was added again hears from its
+// leader. A leader knows by itself that it has committed its own removal.
 //
-// The question is a proposal for an impossible leadership, which no version appends. The refusal of a version that does
-// not know the question says nothing.
+// If every peer that this member knows has left the group, none can confirm its removal. Their hosts answer [control.GroupGone].
+// Once the rest can't elect a leader, the member concludes that it was removed: a later membership with it would have let it hear a
+// leader before long.
 type removal struct {
 	r       *Replica
 	next    consensus.Instant // when to ask; 0 while a leader is heard
 	refused consensus.Instant // when the leader last refused this member
-	number  uint64            // of the newest question
-	gone    []codec.NodeID    // who answered it that the group was removed there
+	number  uint64            // of the newest query
+	gone    []codec.NodeID    // the nodes that have answered it with GroupGone
 	removed *RemovedError     // nil as far as this member knows
-}
-
-// removalQuery returns the impossible leadership in a question.
-func removalQuery(asker codec.NodeID) codec.LeaderID {
-	return codec.LeaderID{Term: math.MaxUint64, Node: asker}
 }
 
 func (x *removal) round() {
@@ -56,18 +48,18 @@ func (x *removal) round() {
 	r.forwarding.number++
 	x.number, x.gone = r.forwarding.number, nil
 	committed, _ := r.core.LogIDAt(r.status.Commit)
+	query := control.RemovalQuery{
+		Query: control.Query{Number: x.number, SentAt: int64(r.now)}, Sender: r.cfg.Node, Vote: r.status.Vote, Committed: committed,
+	}
 	for _, n := range m.Nodes {
-		if n.ID != r.cfg.Node {
-			if !m.IsVoter(r.cfg.Node) { // voters find out by their vote requests that a peer belongs to another cluster
-				r.table.Ask(n.ID)
-			}
-			r.table.SendDigest(n.ID, codec.LaneAppend, committed)
-			question := codec.Forward{Kind: codec.EntryNormal, IfLeader: removalQuery(r.cfg.Node)}
-			r.streams.Send(codec.LaneAppend, codec.Packet{Node: n.ID,
-				Message: codec.Message{Kind: codec.MessageForward, Group: r.cfg.Group, Vote: r.status.Vote, Stream: x.number, Stamp: int64(r.now), Log: committed},
-				Data:    codec.SealData(codec.AppendForward(make([]byte, codec.DataHeaderSize), &question)),
-			}, codec.FrameMeta{})
+		if n.ID == r.cfg.Node {
+			continue
 		}
+		if !m.IsVoter(r.cfg.Node) { // voters find out by their vote requests that a peer belongs to another cluster
+			r.table.Probe(n.ID)
+		}
+		r.table.SendDigest(n.ID, committed)
+		r.SendControl(n.ID, query)
 	}
 }
 
@@ -95,71 +87,63 @@ func (x *removal) deadline() consensus.Instant {
 	return at
 }
 
-// answerQuery answers a peer's question if a committed membership does not contain it. It reports whether it answered.
-func (x *removal) answerQuery(p *codec.Packet, answer codec.Packet) bool {
+// handleRemovalQuery tells a peer that a committed membership does not contain it. It reports whether it did.
+func (x *removal) handleRemovalQuery(q control.RemovalQuery) bool {
 	r := x.r
-	f, err := codec.ReadForward(p.Data.Payload())
-	if err != nil || f.IfLeader != removalQuery(p.Node) || r.members.uncommitted || r.core.Membership() == nil || r.table.IsMember(p.Node) {
+	if r.members.uncommitted || !r.table.MayConfirmRemoval(q) {
 		return false
 	}
-	asked := p.Message.Log
-	ours, held := r.core.LogIDAt(asked.Index)
-	proven := asked.Index > peers.SharedEntries && r.table.Matches(p.Node, asked)
-	if ours != asked && held || !proven && !r.table.WasMember(p.Node) {
-		return false // one of the two nodes may have files of another cluster
-	}
-	answer.Message.Status, answer.Message.Log = codec.StatusRefused, r.status.MemberAt
-	no := codec.Refusal{Reason: codec.RefusalOther, Text: consensus.ErrNotMember.Error()}
-	answer.Data = codec.SealData(codec.AppendRefusal(make([]byte, codec.DataHeaderSize), &no))
-	r.streams.Send(codec.LaneAppend, answer, codec.FrameMeta{})
+	r.SendControl(q.Sender, control.RemovalReply{Query: q.Query, Vote: r.status.Vote, Membership: r.status.MemberAt})
 	return true
 }
 
-func (x *removal) receiveAnswer(p *codec.Packet) bool {
-	if x.number == 0 || p.Message.Stream != x.number {
+// handleAnswer reports whether the reply to a forwarded proposal answers this member's query, and handles it if so.
+func (x *removal) handleAnswer(p *codec.Packet) bool {
+	if x.number == 0 {
 		return false
 	}
-	r, at := x.r, p.Message.Log
-	no, err := codec.ReadRefusal(p.Data.Payload())
-	old := at.Index <= r.status.Commit && at != r.status.MemberAt // a former leader has committed its own removal
-	switch {
-	case err != nil || no.Reason != codec.RefusalOther:
-	case at.IsZero() && p.Message.Vote.IsZero(): // only a host without the group has neither
-		x.noteGone(p.Node)
-	case !old && at.Index >= r.status.MemberAt.Index && !x.hearsLeader() && x.removed == nil:
-		x.learn(at, p.Node)
+	answer, answers := control.DecodeRemovalAnswer(p, x.number)
+	switch answer := answer.(type) {
+	case control.RemovalReply:
+		x.handleRemovalReply(p.Node, answer)
+	case control.GroupGone:
+		x.handleGroupGone(p.Node)
 	}
-	return true
+	return answers
+}
+
+func (x *removal) handleRemovalReply(from codec.NodeID, m control.RemovalReply) {
+	status, at := &x.r.status, m.Membership
+	// The member's own membership may count: a former leader has committed its own removal.
+	outdated := (at.Index <= status.Commit && at != status.MemberAt) || at.Index < status.MemberAt.Index
+	if !outdated && !x.hearsLeader() && x.removed == nil {
+		x.learn(at, from)
+	}
 }
 
 // goneTimeouts is for how many maximum election timeouts a member hears no leader before it believes that it was removed because others
 // have left. That is long enough for a leader to reach a member that has just started.
 const goneTimeouts = 5
 
-// AnswerGone returns the answer to a member's question on a host from which the group was removed. It returns false for all other packets.
+// AnswerGone returns the answer to a member's query on a host from which the group was removed. It returns false for all other
+// packets.
 func AnswerGone(p *codec.Packet) (answer codec.Packet, asked bool) {
-	if p.Message.Kind != codec.MessageForward {
-		return answer, false
+	query, asked := control.DecodeRemovalQuery(p)
+	if asked {
+		_, answer = control.Encode(p.Message.Group, p.Node, control.GroupGone{Query: query.Query})
 	}
-	if f, err := codec.ReadForward(p.Data.Payload()); err != nil || f.IfLeader != removalQuery(p.Node) {
-		return answer, false
-	}
-	no := codec.Refusal{Reason: codec.RefusalOther, Text: "this host has left the group and deleted it"} // earlier versions know it by this text
-	return codec.Packet{
-		Node:    p.Node,
-		Message: codec.Message{Kind: codec.MessageForwardReply, Status: codec.StatusRefused, Group: p.Message.Group, Stream: p.Message.Stream, Stamp: p.Message.Stamp},
-		Data:    codec.SealData(codec.AppendRefusal(make([]byte, codec.DataHeaderSize), &no)),
-	}, true
+	return answer, asked
 }
 
-func (x *removal) noteGone(peer codec.NodeID) {
+func (x *removal) handleGroupGone(from codec.NodeID) {
 	r := x.r
-	if !slices.Contains(x.gone, peer) {
-		x.gone = append(x.gone, peer)
+	if !slices.Contains(x.gone, from) {
+		x.gone = append(x.gone, from)
 	}
-	since, m := r.silence.leaderlessSince, r.core.Membership()
-	if x.removed == nil && since != 0 && r.now >= since.Add(goneTimeouts*r.cfg.ElectionTimeoutMax) &&
-		!consensus.CanElect(m, func(id codec.NodeID) bool { return !slices.Contains(x.gone, id) }) {
-		x.learn(codec.LogID{}, peer)
+	since := r.silence.leaderlessSince
+	longWithoutLeader := since != 0 && r.now >= since.Add(goneTimeouts*r.cfg.ElectionTimeoutMax)
+	remains := func(id codec.NodeID) bool { return !slices.Contains(x.gone, id) }
+	if x.removed == nil && longWithoutLeader && !consensus.CanElect(r.core.Membership(), remains) {
+		x.learn(codec.LogID{}, from)
 	}
 }

@@ -6,7 +6,9 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -23,6 +25,7 @@ type Replica struct {
 	commits   *pipeline.CommitStage
 	streams   *pipeline.StreamStage
 	table     *peers.Table
+	book      *identity.Book
 	snapshots Snapshots
 	post      func(func(*Mail)) bool
 	publish   func(*Standing)
@@ -76,7 +79,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 		return nil, err
 	}
 	r := &Replica{
-		cfg: cfg, core: core, log: p.Log, intake: p.Intake, snapshots: p.Snapshots, post: p.Post, publish: p.Publish, observer: p.Observer,
+		cfg: cfg, core: core, book: p.Peers, log: p.Log, intake: p.Intake, snapshots: p.Snapshots, post: p.Post, publish: p.Publish, observer: p.Observer,
 		now:     now,
 		commits: pipeline.NewCommitStage(p.Log),
 		streams: pipeline.NewStreamStage(p.Log, p.Transport, func(f pipeline.ColdFrame) {
@@ -91,7 +94,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 	r.requests = requests{r: r}
 	r.forwarding = newForwarding(r)
 	r.members = members{r: r, moves: moves{r: r}}
-	r.table = peers.NewTable(cfg.Config, cfg.ClusterID, p.Peers, peering{r}, core, &state, floor)
+	r.table = peers.NewTable(peers.Config{Config: cfg.Config, ClusterID: cfg.ClusterID, Since: floor.Since}, p.Peers, peering{r}, core, &state)
 	r.removal = removal{r: r}
 	r.compare = newComparing(r)
 	r.unreadable = unreadable{r: r}
@@ -199,13 +202,13 @@ func (r *Replica) read(m *Mail) {
 		return
 	}
 	for _, id := range m.Trusted {
-		r.members.incomplete = r.table.Look(id) || r.members.incomplete
+		r.members.incomplete = r.table.RefreshTrust(id) || r.members.incomplete
 	}
 	r.noteFlushed()
 	for _, id := range m.Downs {
 		r.streams.Reset(id)
 		r.members.moves.hurry()
-		if r.table.Lost(id) {
+		if r.table.NoteDisconnected(id) {
 			r.notice(event.Notice{Kind: event.PeerFailed, Peer: id})
 		}
 		r.table.RecordProgress()
@@ -238,7 +241,7 @@ func (r *Replica) read(m *Mail) {
 		r.apply.loaded(m.Apply)
 	}
 	for _, p := range m.Refused {
-		r.table.Refuse(p.Peer, p.Cause)
+		r.table.NoteRefused(p.Peer, p.Cause)
 		if p.Other != 0 {
 			r.wrongNode = fmt.Sprintf("node %d answers at the address of node %d; Config.PeerAddress can return the right address of each", p.Other, p.Peer)
 		}
@@ -260,12 +263,12 @@ func (r *Replica) receive(p *codec.Packet) {
 	if !r.table.Admit(p, &frame) {
 		return
 	}
-	if p.Message.Group == r.cfg.Group|extensionGroup {
-		r.receiveExtension(p)
+	if control.GroupOf(&p.Message) != r.cfg.Group {
+		r.malformed++
 		return
 	}
-	if p.Message.Group != r.cfg.Group {
-		r.malformed++
+	if control.Is(&p.Message) {
+		r.receiveControl(p)
 		return
 	}
 	switch p.Message.Kind {

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -116,8 +117,8 @@ func TestLearnersDontConnectToEachOther(t *testing.T) {
 func TestUnknownPeersAreEvicted(t *testing.T) {
 	g, _, follower := led(t, 3)
 	ask := codec.Message{Kind: codec.MessageVote, Group: follower.cfg.Group, Mode: codec.SeveralLeadersPerTerm, Stream: 1} // of another cluster
-	for id := codec.NodeID(1000); id < 1000+3*peers.UnknownPeersMax; id++ {
-		if err := follower.table.Verify(id, codec.Incarnation{1}); err != nil {
+	for id := codec.NodeID(1000); id < 1000+3*identity.UnknownPeersMax; id++ {
+		if err := follower.book.Registry().Verify(id, codec.Incarnation{1}); err != nil {
 			t.Fatal(err)
 		}
 		follower.mail.Packets = append(follower.mail.Packets, codec.Packet{Node: id, Message: ask})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
@@ -36,10 +37,7 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 	back.round() // answers the pre-vote, since it does not know yet
 	last := back.Status().LastLog
 	last.Index++
-	back.mail.Packets = append(back.mail.Packets, codec.Packet{Node: candidate.id, Message: codec.Message{ // it has seen the tenth run
-		Kind: codec.MessageHeartbeat, Group: 1 | extensionGroup, Vote: codec.Vote{Leader: codec.LeaderID{Term: last.Leader.Term, Node: 2}},
-		Stream: 10 << 16, Commit: last.Index, Log: last, Stamp: int64(topicRun),
-	}})
+	back.receiveFrom(candidate.id, control.StaleDisk{Remembered: control.Epoch{Number: 10, Term: last.Leader.Term, Index: last.Index}, Committed: last})
 	candidate.round()
 	if len(back.mail.Packets) < 2 {
 		t.Fatalf("%d packets arrive, want the warning and a request for a vote", len(back.mail.Packets))
@@ -64,9 +62,7 @@ func TestLateWordOfAnOldRun(t *testing.T) {
 	t.Parallel()
 	_, leader, follower := led(t, 3)
 	follower.restart(func(*codec.LogState) {})
-	follower.mail.Packets = append(follower.mail.Packets, codec.Packet{Node: leader.id, Message: codec.Message{
-		Kind: codec.MessageHeartbeat, Group: 1 | extensionGroup, Vote: codec.Vote{Leader: codec.LeaderID{Node: 2}}, Stream: 1<<16 | 1, Stamp: int64(topicRun),
-	}})
+	follower.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 1, Nonce: 1}})
 	follower.round()
 	if told := noticesOf(follower, event.NodeWentBack); len(told) != 0 {
 		t.Errorf("it believes that its disk was rolled back: %+v", told)
@@ -111,7 +107,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	g.lost = nil
 	g.until("the node has caught up", func() bool { return back.Status().Commit > entry.Index })
 	g.pass(timeout)
-	if floor := back.table.Floor(&codec.LogState{}); !floor.RolledBack.IsZero() {
+	if floor := back.book.Floor(&codec.LogState{}); !floor.RolledBack.IsZero() {
 		t.Errorf("the floor is still %v", floor.RolledBack)
 	}
 }
@@ -135,7 +131,7 @@ func TestLeaderStoresProgressInTime(t *testing.T) {
 		leader.mail.Asks = []Ask{Barrier{&answers{}}}
 		g.pass(timeout)
 		end(g, leader, follower)
-		if got, want := leader.table.Run(follower.id).Index, leader.Status().Commit; got != want {
+		if got, want := leader.book.Epoch(follower.id).Index, leader.Status().Commit; got != want {
 			t.Errorf("%s: the leader has stored index %d for its follower, want %d", name, got, want)
 		}
 	}

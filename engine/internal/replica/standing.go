@@ -137,8 +137,8 @@ func (r *Replica) Standing() *Standing {
 		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
 		if absent := r.Absent(); absent != nil {
 			now.noQuorum = QuorumLacks(absent)
-			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.table.OtherDisk(id) != nil }); i >= 0 {
-				now.noQuorum += ": " + r.table.OtherDisk(absent[i]).Error()
+			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.book.OtherDisk(id) != nil }); i >= 0 {
+				now.noQuorum += ": " + r.book.OtherDisk(absent[i]).Error()
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 		Refusals:  r.refusals,
 		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.forwarding.sentBytes, TakenBytes: r.forwarding.taken,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
-		Untrusted: r.table.Untrusted, Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
+		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
 		Questions: len(r.reads.waiting[0]) + len(r.reads.waiting[1]) + len(r.reads.asked),
 	}
 	if r.applier.Applied() < r.applyWatch.mark {

@@ -48,7 +48,7 @@ func (r *Replica) carryOut(came codec.Frame) {
 	}
 	for i := range out.AfterFlush {
 		s := &out.AfterFlush[i]
-		r.table.Sign(s.To, &s.Message)
+		r.table.AddVoteInfo(s.To, &s.Message)
 		r.commits.Hold(s.Lane, codec.Packet{Node: s.To, Message: s.Message})
 	}
 	if out.Fatal != nil {
@@ -83,7 +83,7 @@ func (r *Replica) write(w *consensus.Write, came codec.Frame) bool {
 	r.table.BeforeWrite(w)
 	r.commits.Submit(lw)
 	r.streams.Wrote(lw.Frame)
-	r.table.Wrote(lw, &w.Frame, came)
+	r.table.AfterWrite(lw, &w.Frame, came)
 	if w.Purge != nil {
 		r.streams.Truncated() // a frame that is being read may be gone
 		r.snapshots.Purged(w.Purge.ID)

@@ -146,7 +146,7 @@ func (g *Group) notePast() {
 	if g.newest.Size == 0 || g.newest.Past.Origin != 0 || g.savingPast || g.take.running != nil || g.installing {
 		return
 	}
-	if past := g.member.PastAt(g.newest.Base.ID.Index); past.Origin != 0 {
+	if past := g.member.DigestAt(g.newest.Base.ID.Index); past.Origin != 0 {
 		g.writePast(g.newest, past)
 	}
 }

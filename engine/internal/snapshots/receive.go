@@ -64,7 +64,7 @@ func (g *Group) Complete(a shipment.Arrival) bool {
 
 // install offers a snapshot to the core, which decides whether to install it.
 func (g *Group) install(a *arrival) {
-	if a.Peer != 0 && !g.member.Succeeds(a.Peer, &a.Base) {
+	if a.Peer != 0 && !g.member.AdmitSnapshot(a.Peer, &a.Base) {
 		g.putAside(a)
 	} else if !a.gone || a.Base.ID.Index <= g.member.Commit() {
 		g.arrived = a

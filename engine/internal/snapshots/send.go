@@ -233,9 +233,9 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 	}
 	past := info.Past
 	if past.Origin == 0 {
-		past = g.member.PastAt(info.Base.ID.Index)
+		past = g.member.DigestAt(info.Base.ID.Index)
 	}
-	g.member.SendPast(to, info.Base.ID, past)
+	g.member.SendSnapshotDigest(to, info.Base.ID, past)
 	s.sender, s.told = shipment.NewSender(sc, s.to.Stream), g.member.Now()
 	g.env.Tell(event.Notice{Kind: event.SnapshotSendStarted, Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
 }

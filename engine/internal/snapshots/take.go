@@ -113,7 +113,7 @@ func (g *Group) takeRound() {
 	if !g.hasTurn(&t.turn, g.limits.Write) {
 		return
 	}
-	run := &take{at: g.member.Given(), marked: g.sizes.total, full: full || !g.onDisk, past: g.member.PastAt(g.member.Given()), turn: t.turn, began: g.member.Now()}
+	run := &take{at: g.member.Given(), marked: g.sizes.total, full: full || !g.onDisk, past: g.member.DigestAt(g.member.Given()), turn: t.turn, began: g.member.Now()}
 	t.running, t.turn = run, nil
 	g.env.Tell(event.Notice{Kind: event.SnapshotStarted, Index: run.at})
 	if run.full {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
@@ -30,7 +30,7 @@ func testLaggingMemberHearsALeaderItDoesNotKnow(t *testing.T) {
 	c.Propose("by members that node 3 has never met")
 	c.Close(1)
 	c.Close(2)
-	for id := codec.NodeID(1000); id < 1000+2*peers.UnknownPeersMax; id++ {
+	for id := codec.NodeID(1000); id < 1000+2*identity.UnknownPeersMax; id++ {
 		stranger := c.Net.Transport(id, "test", codec.Incarnation{1})
 		err := stranger.Start(codec.Link{
 			Verify: func(codec.NodeID, codec.Incarnation) error { return nil }, Deliver: func([]codec.Packet) {}, Down: func(codec.NodeID, codec.Lane) {},

@@ -1,4 +1,4 @@
-package peers
+package identity
 
 import (
 	"encoding/binary"
@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -56,7 +57,7 @@ func wantHeard(t *testing.T, what string, b *Book, want ...codec.NodeID) {
 	t.Helper()
 	var heard []codec.NodeID
 	for id := codec.NodeID(2); id < 10; id++ {
-		if hears, _ := b.Hears(id); hears {
+		if hears, _ := b.Trusts(id); hears {
 			heard = append(heard, id)
 		}
 	}
@@ -83,7 +84,7 @@ func TestPeersAreKnownByTheirFirstIncarnation(t *testing.T) {
 	var changed []codec.NodeID
 	log := &slowPeers{}
 	b := NewBook(1, log, func(id codec.NodeID) { changed = append(changed, id) })
-	mustVerify(t, b.Registry, 2, 2)
+	mustVerify(t, b.Registry(), 2, 2)
 	if len(log.done) != 1 {
 		t.Fatalf("a peer that connected twice was saved %d times", len(log.done))
 	}
@@ -94,33 +95,33 @@ func TestPeersAreKnownByTheirFirstIncarnation(t *testing.T) {
 		t.Errorf("told of changes for %v, want node 2", changed)
 	}
 	var other *IncarnationError
-	if err := b.Verify(2, codec.Incarnation{7}); !errors.As(err, &other) || *other != (IncarnationError{2, codec.Incarnation{2}, codec.Incarnation{7}}) {
+	if err := b.Registry().Verify(2, codec.Incarnation{7}); !errors.As(err, &other) || *other != (IncarnationError{2, codec.Incarnation{2}, codec.Incarnation{7}}) {
 		t.Errorf("another incarnation: %v", err)
 	}
-	mustVerify(t, b.Registry, 3)
+	mustVerify(t, b.Registry(), 3)
 	log.done[1](wal.ErrPoisoned)
 	wantHeard(t, "the log failed to save node 3", b, 2)
 	for id, says := range map[codec.NodeID]string{1: "peer claims to be node 1, which is this node", 0: "without a node ID"} {
-		if err := b.Verify(id, codec.Incarnation{2}); err == nil || !strings.Contains(err.Error(), says) {
+		if err := b.Registry().Verify(id, codec.Incarnation{2}); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("node %d: %v, want an error that says %q", id, err, says)
 		}
 	}
-	if err := b.Verify(4, codec.Incarnation{}); err == nil {
+	if err := b.Registry().Verify(4, codec.Incarnation{}); err == nil {
 		t.Error("a peer without an incarnation was accepted")
 	}
-	for id := codec.NodeID(10); b.saved() < savedMax; id++ {
-		mustVerify(t, b.Registry, id)
+	for id := codec.NodeID(10); b.registry.numSaved() < savedMax; id++ {
+		mustVerify(t, b.Registry(), id)
 	}
 	written := len(log.done)
-	if mustVerify(t, b.Registry, 1<<40); len(log.done) != written {
+	if mustVerify(t, b.Registry(), 1<<40); len(log.done) != written {
 		t.Errorf("one ID more than the limit was saved")
 	}
 	setMembers(b, one, two, codec.Node{ID: 1 << 40})
-	if _, saving := b.Hears(1 << 40); !saving {
+	if _, saving := b.Trusts(1 << 40); !saving {
 		t.Error("a new member is not saved, because the limit of others is reached")
 	}
 	again := NewBook(1, &slowPeers{known: map[codec.NodeID]codec.Incarnation{2: {2}}}, nil)
-	if err := again.Verify(2, codec.Incarnation{7}); !errors.As(err, &other) {
+	if err := again.Registry().Verify(2, codec.Incarnation{7}); !errors.As(err, &other) {
 		t.Errorf("another incarnation after a restart: %v", err)
 	}
 }
@@ -133,8 +134,8 @@ func TestUnknownPeersAreAccepted(t *testing.T) {
 	b := open(NewRegistry(1, log), 1, one, two)
 	const first, count = 100, 3 * UnknownPeersMax
 	for id := codec.NodeID(first); id < first+count; id++ {
-		mustVerify(t, b.Registry, id)
-		if hears, _ := b.Hears(id); !hears {
+		mustVerify(t, b.Registry(), id)
+		if hears, _ := b.Trusts(id); !hears {
 			t.Fatalf("unknown peer %d is not heard", id)
 		}
 		if kept := len(b.Nodes()); kept > 1+UnknownPeersMax {
@@ -144,7 +145,7 @@ func TestUnknownPeersAreAccepted(t *testing.T) {
 	if len(log.done) != 0 {
 		t.Errorf("%d saved", len(log.done))
 	}
-	if err := b.Verify(first+count-1, codec.Incarnation{2}); !errors.As(err, new(*IncarnationError)) {
+	if err := b.Registry().Verify(first+count-1, codec.Incarnation{2}); !errors.As(err, new(*IncarnationError)) {
 		t.Errorf("an unknown peer with another incarnation: %v", err)
 	}
 }
@@ -163,7 +164,7 @@ func TestUnknownPeerBecomesAMember(t *testing.T) {
 		t.Errorf("mismatched %v, want node 5", mismatched)
 	}
 	wantHeard(t, "members", b, 4)
-	if _, saving := b.Hears(3); !saving || len(log.done) != 2 {
+	if _, saving := b.Trusts(3); !saving || len(log.done) != 2 {
 		t.Errorf("node 3 will be heard: %v; %d saved, want nodes 3 and 4", saving, len(log.done))
 	}
 	setMembers(second, one, two, three)
@@ -187,10 +188,10 @@ func TestMembershipNamesIncarnations(t *testing.T) {
 	}
 	for id := codec.NodeID(2); id <= 3; id++ {
 		var other *IncarnationError
-		if err := b.Verify(id, second); !errors.As(err, &other) || *other != (IncarnationError{id, first, second}) {
+		if err := b.Registry().Verify(id, second); !errors.As(err, &other) || *other != (IncarnationError{id, first, second}) {
 			t.Errorf("node %d with another disk: %v", id, err)
 		}
-		if err := b.Verify(id, first); err != nil {
+		if err := b.Registry().Verify(id, first); err != nil {
 			t.Errorf("node %d with its own disk: %v", id, err)
 		}
 	}
@@ -202,15 +203,15 @@ func TestNewDiskStartsWithoutHistory(t *testing.T) {
 	t.Parallel()
 	now := codec.Incarnation{7}
 	b := open(NewRegistry(1, &slowPeers{known: map[codec.NodeID]codec.Incarnation{2: {2}}}), 1, one, two)
-	b.SaveRun(2, Run{Number: 7}, ignored)
-	if b.Verify(2, now) == nil {
+	b.SaveEpoch(2, control.Epoch{Number: 7})
+	if b.Registry().Verify(2, now) == nil {
 		t.Fatal("another disk was let in")
 	}
 	setMembers(b, one, codec.Node{ID: 2, Incarnation: now})
-	if err := b.Verify(2, now); err != nil {
+	if err := b.Registry().Verify(2, now); err != nil {
 		t.Fatal(err)
 	}
-	if run := b.Run(2); run != (Run{}) {
+	if run := b.Epoch(2); run != (control.Epoch{}) {
 		t.Errorf("%+v is remembered of a disk that was never seen", run)
 	}
 }
@@ -220,12 +221,12 @@ func TestOldDiskBecomesDurableLate(t *testing.T) {
 	t.Parallel()
 	log, now := &slowPeers{}, codec.Incarnation{7}
 	b := open(NewRegistry(1, log), 1, one, two)
-	mustVerify(t, b.Registry, 2)
-	if b.Verify(2, now) == nil {
+	mustVerify(t, b.Registry(), 2)
+	if b.Registry().Verify(2, now) == nil {
 		t.Fatal("another disk was let in")
 	}
 	setMembers(b, one, codec.Node{ID: 2, Incarnation: now})
-	if err := b.Verify(2, now); err != nil {
+	if err := b.Registry().Verify(2, now); err != nil {
 		t.Fatal(err)
 	}
 	setMembers(b, one, two)
@@ -299,13 +300,13 @@ func TestRecordsOfTheFirstGroup(t *testing.T) {
 	t.Parallel()
 	log := recorded{}
 	use := func(b *Book) {
-		b.SetLocator(func(codec.Node, string) (_, _ string) { return "10.0.0.9:7001", "10.0.0.9:7001" })
-		if err := b.Verify(2, codec.Incarnation{1, 2, 3}); err != nil {
+		b.Registry().SetLocator(func(codec.Node, string) (_, _ string) { return "10.0.0.9:7001", "10.0.0.9:7001" })
+		if err := b.Registry().Verify(2, codec.Incarnation{1, 2, 3}); err != nil {
 			t.Fatal(err)
 		}
-		b.SaveRun(1, Run{Number: 5, Draw: 6, Previous: 7}, ignored)
-		b.SaveRun(2, Run{Number: 3, Draw: 4, Term: 5, Index: 6, Previous: 7}, ignored)
-		b.Locate(codec.Node{ID: 2, Address: "10.0.0.2:7001"})
+		b.SaveEpoch(1, control.Epoch{Number: 5, Nonce: 6, Previous: 7})
+		b.SaveEpoch(2, control.Epoch{Number: 3, Nonce: 4, Term: 5, Index: 6, Previous: 7})
+		b.Registry().Locate(codec.Node{ID: 2, Address: "10.0.0.2:7001"})
 		b.SaveFingerprint(1 << 60)
 	}
 	use(NewBook(1, log, func(codec.NodeID) {}))
@@ -340,9 +341,9 @@ func TestRecordsOfTheFirstGroup(t *testing.T) {
 func TestGroupsHaveRecordsOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	log := recorded{}
-	run := func(group codec.GroupID, id codec.NodeID) Run {
+	run := func(group codec.GroupID, id codec.NodeID) control.Epoch {
 		n := uint64(group)<<8 | uint64(id)
-		return Run{Number: uint32(n), Draw: uint16(n + 1), Term: codec.Term(1<<47 + n&0xffffff), Index: codec.Index(1<<46 + n&0xffffff), Previous: previousMask - n&0xffffff}
+		return control.Epoch{Number: uint32(n), Nonce: uint16(n + 1), Term: codec.Term(1<<47 + n&0xffffff), Index: codec.Index(1<<46 + n&0xffffff), Previous: control.PreviousMax - n&0xffffff}
 	}
 	groups := []codec.GroupID{1, 2, 3, 1<<62 + 1}
 	r := NewRegistry(1, log)
@@ -350,7 +351,7 @@ func TestGroupsHaveRecordsOfTheirOwn(t *testing.T) {
 		b := r.Book(group, func(codec.NodeID) {})
 		mustVerify(t, r, 2, 3)
 		for id := codec.NodeID(1); id <= 3; id++ {
-			b.SaveRun(id, run(group, id), ignored)
+			b.SaveEpoch(id, run(group, id))
 		}
 		b.SaveFingerprint(uint64(group) + 5)
 	}
@@ -359,8 +360,8 @@ func TestGroupsHaveRecordsOfTheirOwn(t *testing.T) {
 		if removed != 0 {
 			r.Forget(removed)
 			groups = slices.DeleteFunc(slices.Clone(groups), func(g codec.GroupID) bool { return g == removed })
-			own, peer, want := r.Book(removed, nil).Run(1), r.Book(removed, nil).Run(2), run(removed, 1)
-			if r.Book(removed, nil).Fingerprint() != 0 || !own.same(&want) || peer != (Run{}) {
+			own, peer, want := r.Book(removed, nil).Epoch(1), r.Book(removed, nil).Epoch(2), run(removed, 1)
+			if r.Book(removed, nil).Fingerprint() != 0 || own.Number != want.Number || own.Nonce != want.Nonce || peer != (control.Epoch{}) {
 				t.Errorf("group %d is remembered: runs %+v and %+v", removed, own, peer)
 			}
 			r = NewRegistry(1, log)
@@ -372,7 +373,7 @@ func TestGroupsHaveRecordsOfTheirOwn(t *testing.T) {
 				t.Errorf("without group %d: the fingerprint of group %d is %d, want %d", removed, group, got, want)
 			}
 			for id := codec.NodeID(1); id <= 3; id++ {
-				if got, want := b.Run(id), run(group, id); got != want {
+				if got, want := b.Epoch(id), run(group, id); got != want {
 					t.Errorf("without group %d: group %d remembers %+v of node %d, want %+v", removed, group, got, id, want)
 				}
 			}

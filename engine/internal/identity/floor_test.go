@@ -1,10 +1,11 @@
-package peers
+package identity
 
 import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -15,7 +16,7 @@ func TestFormer(t *testing.T) {
 	for _, group := range []codec.GroupID{firstGroup, 7} {
 		log := wal.NewMemory()
 		r := NewRegistry(1, log)
-		r.Book(group, nil).SaveRun(1, Run{Number: 4, Draw: 3}, ignored)
+		r.Book(group, nil).SaveEpoch(1, control.Epoch{Number: 4, Nonce: 3})
 		var state codec.LogState
 		check := func(what string, want codec.LogID) {
 			t.Helper()
@@ -55,25 +56,6 @@ func TestFormer(t *testing.T) {
 	}
 }
 
-// Peers take a member that returned without its log for one with an old copy of its disk only if it is one.
-func TestRolledBackAfterARemoval(t *testing.T) {
-	t.Parallel()
-	known := Run{Number: 6, Draw: 1, Term: 3, Index: 50}
-	for what, x := range map[string]struct {
-		now  Run
-		want bool
-	}{
-		"returned":                 {Run{Number: 7, Since: 7, Term: 3}, false},
-		"returned some boots ago":  {Run{Number: 9, Since: 7, Term: 3}, false},
-		"removed before the entry": {Run{Number: 7, Since: 5, Term: 3}, true},
-		"never removed":            {Run{Number: 7, Term: 3}, true},
-	} {
-		if got := known.RolledBack(&x.now); got != x.want {
-			t.Errorf("%s: rolled back %v, want %v", what, got, x.want)
-		}
-	}
-}
-
 // TestFloorOfARestoredDisk: it outlives restarts and the removal of its group, and half of a change is never read as a lower floor.
 func TestFloorOfARestoredDisk(t *testing.T) {
 	t.Parallel()
@@ -91,19 +73,19 @@ func TestFloorOfARestoredDisk(t *testing.T) {
 				t.Errorf("group %d, %s: records are taken for nodes %v", group, what, nodes)
 			}
 		}
-		half := func() { book().write(1, noteFloor, ignored, uint64(second.Leader.Term), uint64(second.Index)) }
+		half := func() { book().write(1, &floorRecord{uint64(second.Leader.Term), uint64(second.Index)}, ignored) }
 		check("at first", codec.LogID{})
 		half()
 		check("half of the first one", consensus.MoreThanAny)
-		book().saveFloor(first)
+		book().SaveFloor(first)
 		check("a whole one", first)
-		book().Forget(group)
+		book().Registry().Forget(group)
 		check("after a removal", first)
 		half()
 		check("half of the next one", consensus.MoreThanAny)
-		book().saveFloor(consensus.MoreThanAny)
+		book().SaveFloor(consensus.MoreThanAny)
 		check("an unknown one", consensus.MoreThanAny)
-		book().saveFloor(codec.LogID{})
+		book().SaveFloor(codec.LogID{})
 		check("cleared", codec.LogID{})
 	}
 }

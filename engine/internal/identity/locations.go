@@ -1,4 +1,4 @@
-package peers
+package identity
 
 import (
 	"cmp"
@@ -34,7 +34,7 @@ type place struct {
 // it names. An unspecified address such as 0.0.0.0 leads every machine to itself, so it always counts as left.
 func (p *location) left(address string) bool {
 	sum := codec.Checksum([]byte(address))
-	return address != "" && slices.Contains(p.homes[:], sum) || hostIP(address).IsUnspecified()
+	return (address != "" && slices.Contains(p.homes[:], sum)) || hostIP(address).IsUnspecified()
 }
 
 // hostIP returns the IP address in host:port, the zero Addr for a name.
@@ -70,11 +70,13 @@ func (r *Registry) Locate(n codec.Node) (elsewhere string, moved bool) {
 	now := old
 	switch {
 	case reached == n.Address:
-		if now.address = ""; shared { // the memberships of other groups may have another one
+		now.address = ""
+		if shared { // the memberships of other groups may have another one
 			now.address = reached
 		}
 		if home := codec.Checksum([]byte(named)); named == reached && home != old.homes[0] {
-			if now.homes = [4]uint32{home}; shared {
+			now.homes = [4]uint32{home}
+			if shared {
 				copy(now.homes[1:], old.homes[:])
 			}
 		}

@@ -1,9 +1,10 @@
-package peers
+package identity
 
 import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -12,16 +13,18 @@ import (
 // Book is one group's part of the registry: its members, and what it has saved. Any goroutine may use it. Membership changes of one
 // group have no effect on the others.
 type Book struct {
-	*Registry // whose mu guards the fields below
-	group     codec.GroupID
-	changed   func(codec.NodeID)
-	members   map[codec.NodeID]codec.Incarnation // with the incarnation that the membership names, or zero; nil while none is known
+	registry *Registry // its mu guards members
+	group    codec.GroupID
+	changed  func(codec.NodeID)
+	members  map[codec.NodeID]codec.Incarnation // with the incarnation that the membership names, or zero; nil while none is known
+
+	durableEpoch atomic.Uint32
 }
 
-// Book opens the book of a group, in place of an earlier one. changed is called when the answer of [Book.Hears] for a node may
+// Book opens the book of a group, in place of an earlier one. changed is called when the answer of [Book.Trusts] for a node may
 // have changed. It runs on any goroutine and must not block.
 func (r *Registry) Book(group codec.GroupID, changed func(codec.NodeID)) *Book {
-	b := &Book{Registry: r, group: group, changed: changed}
+	b := &Book{registry: r, group: group, changed: changed}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i, found := r.find(group)
@@ -38,20 +41,24 @@ func NewBook(self codec.NodeID, log Log, changed func(codec.NodeID)) *Book {
 	return NewRegistry(self, log).Book(firstGroup, changed)
 }
 
+// Registry returns the registry that the book is part of.
+func (b *Book) Registry() *Registry { return b.registry }
+
 // Close ends the group's part in the registry: its membership no longer counts there.
 func (b *Book) Close() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if i, found := b.find(b.group); found && b.books[i] == b {
-		b.books = slices.Delete(b.books, i, i+1)
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	if i, found := b.registry.find(b.group); found && b.registry.books[i] == b {
+		b.registry.books = slices.Delete(b.registry.books, i, i+1)
 	}
 }
 
-// Hears reports whether the packets of a node may be processed. If not, saving says that they may be once its data directory is saved.
-func (b *Book) Hears(id codec.NodeID) (hears, saving bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	n := b.nodes[id]
+// Trusts reports whether the packets of a node may be processed. If not, saving says that they may be once its data directory is
+// durable.
+func (b *Book) Trusts(id codec.NodeID) (trusted, saving bool) {
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	n := b.registry.nodes[id]
 	if n == nil {
 		return false, false
 	}
@@ -59,21 +66,21 @@ func (b *Book) Hears(id codec.NodeID) (hears, saving bool) {
 	if !named.IsZero() {
 		return n.disk == named, false
 	}
-	counts := member || b.members == nil && n.saved // otherwise nothing depends on what it says
+	counts := member || (b.members == nil && n.saved) // otherwise nothing depends on what it says
 	return !counts || n.durable, counts && !n.durable
 }
 
 // Nodes returns all nodes that the registry knows, this one included, in ascending order.
 func (b *Book) Nodes() []codec.NodeID {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Sorted(maps.Keys(b.nodes))
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	return slices.Sorted(maps.Keys(b.registry.nodes))
 }
 
 // IsMember reports whether a node is a member.
 func (b *Book) IsMember(id codec.NodeID) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
 	_, is := b.members[id]
 	return is
 }
@@ -82,15 +89,16 @@ func (b *Book) IsMember(id codec.NodeID) bool {
 // the membership has.
 func (b *Book) SetMembers(m *codec.Membership) (mismatched []codec.NodeID) {
 	var save []codec.NodeID
-	b.mu.Lock()
-	if b.members = nil; m != nil {
+	b.registry.mu.Lock()
+	b.members = nil
+	if m != nil {
 		b.members = make(map[codec.NodeID]codec.Incarnation, len(m.Nodes))
 		for _, n := range m.Nodes {
 			b.members[n.ID] = n.Incarnation
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.members)) {
-		switch want, known := b.members[id], b.nodes[id]; {
+		switch want, known := b.members[id], b.registry.nodes[id]; {
 		case known == nil:
 		case !want.IsZero() && known.disk != want:
 			mismatched = append(mismatched, id)
@@ -99,9 +107,9 @@ func (b *Book) SetMembers(m *codec.Membership) (mismatched []codec.NodeID) {
 			save = append(save, id)
 		}
 	}
-	b.mu.Unlock()
+	b.registry.mu.Unlock()
 	for _, id := range save {
-		b.save(id)
+		b.registry.save(id)
 	}
 	return mismatched
 }
@@ -109,12 +117,12 @@ func (b *Book) SetMembers(m *codec.Membership) (mismatched []codec.NodeID) {
 // Complete adds the known incarnations to a membership, so that later nodes know them without having met the members.
 // An incarnation that differs is an error.
 func (b *Book) Complete(m *codec.Membership) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
 	for i := range m.Nodes {
 		n := &m.Nodes[i]
 		have := b.members[n.ID]
-		if known := b.nodes[n.ID]; have.IsZero() && known != nil {
+		if known := b.registry.nodes[n.ID]; have.IsZero() && known != nil {
 			have = known.disk
 		}
 		switch {
@@ -127,16 +135,16 @@ func (b *Book) Complete(m *codec.Membership) error {
 	return nil
 }
 
-// OtherDisk returns the error if a member last came with another data directory, else nil.
+// OtherDisk returns an error if a member last connected with another data directory, else nil.
 func (b *Book) OtherDisk(id codec.NodeID) *IncarnationError {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
 	want, member := b.members[id]
 	if want.IsZero() {
-		want = b.disk(id)
+		want = b.registry.disk(id)
 	}
-	if came := b.came[id]; member && !came.IsZero() && came != want {
-		return &IncarnationError{Node: id, Seen: want, Got: came}
+	if seen := b.registry.lastSeen[id]; member && !seen.IsZero() && seen != want {
+		return &IncarnationError{Node: id, Seen: want, Got: seen}
 	}
 	return nil
 }

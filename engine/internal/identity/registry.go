@@ -1,4 +1,4 @@
-package peers
+package identity
 
 import (
 	"cmp"
@@ -31,17 +31,17 @@ type Registry struct {
 	// goroutines and need the answer at once.
 	mu        sync.Mutex
 	books     []*Book                            // of the open groups, by group
-	nodes     map[codec.NodeID]*node             // with this one
-	came      map[codec.NodeID]codec.Incarnation // with which members last tried to connect
+	nodes     map[codec.NodeID]*node             // including this one
+	lastSeen  map[codec.NodeID]codec.Incarnation // the incarnation with which each member last tried to connect
 	locations map[codec.NodeID]place             // where to look for members; see locations.go
-	records   map[codec.NodeID]codec.Incarnation // see records.go
+	records   map[codec.NodeID]codec.Incarnation // see v1.go
 }
 
 // node is another node that has connected.
 type node struct {
 	disk    codec.Incarnation
-	saved   bool // or about to be
-	durable bool // it is saved for certain
+	saved   bool // the incarnation was submitted to the log, or is about to be
+	durable bool // the log has reported it as durable
 }
 
 // Log is the part of a node's log that stores incarnations.
@@ -53,7 +53,7 @@ type Log interface {
 
 // NewRegistry returns the registry of a process, with what its log has saved.
 func NewRegistry(self codec.NodeID, log Log) *Registry {
-	r := &Registry{self: self, log: log, nodes: map[codec.NodeID]*node{}, came: map[codec.NodeID]codec.Incarnation{}}
+	r := &Registry{self: self, log: log, nodes: map[codec.NodeID]*node{}, lastSeen: map[codec.NodeID]codec.Incarnation{}}
 	saved := map[codec.NodeID]codec.Incarnation{self: log.Incarnation()}
 	maps.Copy(saved, log.Peers())
 	r.takeRecords(saved)
@@ -80,53 +80,73 @@ func (r *Registry) Verify(id codec.NodeID, disk codec.Incarnation) error {
 	if save {
 		r.save(id)
 	} else if news {
-		r.tell(id)
+		r.notify(id)
 	}
 	return err
 }
 
-// connect checks a node's data directory. It reports whether that is new here. All groups use the same connections, so the process accepts only
-// one data directory of a node. That is the one that a membership names, unless another group already counts the messages of a different one. mu
-// must be held.
+// connect checks a node's data directory, and reports whether that is new here. mu must be held.
+//
+// All groups use the same connections, so the process accepts only one data directory of a node. That is the one that a membership
+// names, unless another group already counts the messages of a different one.
 func (r *Registry) connect(id codec.NodeID, disk codec.Incarnation) (news bool, err error) {
-	n, want := r.nodes[id], disk
-	member, founding, counts := false, false, false
-	var named codec.Incarnation
-	for _, b := range r.books {
-		by, is := b.members[id]
-		member, founding = member || is, founding || b.members == nil
-		counts = counts || n != nil && is && (by.IsZero() || by == n.disk)
-		if !by.IsZero() && named != disk {
-			named = by
-		}
+	known, use := r.nodes[id], r.useOf(id, disk)
+	if use.member {
+		r.lastSeen[id] = disk
 	}
-	if member {
-		r.came[id] = disk
-	}
-	if n != nil && (counts || named.IsZero()) {
-		want = n.disk
-	} else if !named.IsZero() {
-		want = named
+	want := disk
+	switch {
+	case known != nil && (use.counted || use.named.IsZero()):
+		want = known.disk
+	case !use.named.IsZero():
+		want = use.named
 	}
 	if want != disk {
 		return false, &IncarnationError{Node: id, Seen: want, Got: disk}
 	}
-	save := member || founding && r.saved() < savedMax
-	if n != nil && n.disk == disk && (n.saved || !save) {
+	save := use.member || (use.founding && r.numSaved() < savedMax)
+	if known != nil && known.disk == disk && (known.saved || !save) {
 		return false, nil
 	}
-	if !save && len(r.nodes)-r.saved() >= UnknownPeersMax {
+	if !save && len(r.nodes)-r.numSaved() >= UnknownPeersMax {
 		maps.DeleteFunc(r.nodes, func(_ codec.NodeID, n *node) bool { return !n.saved })
 	}
-	if n != nil && n.disk != disk {
+	if known != nil && known.disk != disk {
 		delete(r.locations, id)
 	}
 	r.nodes[id] = &node{disk: disk, saved: save}
 	return true, nil
 }
 
-// saved returns how many nodes are. mu must be held.
-func (r *Registry) saved() (count int) {
+// use says what a node ID means to the open groups.
+type use struct {
+	// member says that the node is in a membership, and founding that a group has none yet.
+	member, founding bool
+	// counted says that a group counts the messages of the data directory that is known for the node.
+	counted bool
+	// named is the incarnation that a membership has for the node, zero for none.
+	named codec.Incarnation
+}
+
+// useOf asks all groups about a node that connects from a disk. If their memberships differ, it prefers that disk. mu must be held.
+func (r *Registry) useOf(id codec.NodeID, disk codec.Incarnation) (u use) {
+	known := r.nodes[id]
+	for _, b := range r.books {
+		named, member := b.members[id]
+		u.member = u.member || member
+		u.founding = u.founding || b.members == nil
+		if known != nil && member && (named.IsZero() || named == known.disk) {
+			u.counted = true
+		}
+		if !named.IsZero() && u.named != disk {
+			u.named = named
+		}
+	}
+	return u
+}
+
+// numSaved returns the number of nodes whose incarnation is persisted. mu must be held.
+func (r *Registry) numSaved() (count int) {
 	for _, n := range r.nodes {
 		if n.saved {
 			count++
@@ -147,12 +167,12 @@ func (r *Registry) save(id codec.NodeID) {
 		r.mu.Lock()
 		n.durable = true // has no effect if the node has another one by now
 		r.mu.Unlock()
-		r.tell(id)
+		r.notify(id)
 	})
 }
 
-// tell lets all groups look whether they may hear a node now.
-func (r *Registry) tell(id codec.NodeID) {
+// notify makes all groups check whether they trust a node now.
+func (r *Registry) notify(id codec.NodeID) {
 	r.mu.Lock()
 	books := slices.Clone(r.books)
 	r.mu.Unlock()
@@ -166,7 +186,7 @@ func (r *Registry) Knows(id codec.NodeID, disk codec.Incarnation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.nodes[id]
-	return n != nil && n.saved && n.disk == disk || slices.ContainsFunc(r.books, func(b *Book) bool { return b.members[id] == disk })
+	return (n != nil && n.saved && n.disk == disk) || slices.ContainsFunc(r.books, func(b *Book) bool { return b.members[id] == disk })
 }
 
 // disk returns the saved incarnation of a node, which may be this one. mu must be held.

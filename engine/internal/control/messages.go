@@ -1,0 +1,210 @@
+package control
+
+import "github.com/millrace/millrace/codec"
+
+// Message is one of the structs in this file.
+type Message interface {
+	// encode returns the message as a packet of a group, without a receiver, and the stream that it travels on.
+	encode(group codec.GroupID) (codec.Lane, codec.Packet)
+}
+
+// Encode returns the packet that carries a message of a group to a peer, and the stream to send it on.
+func Encode(group codec.GroupID, to codec.NodeID, m Message) (codec.Lane, codec.Packet) {
+	lane, p := m.encode(group)
+	p.Node = to
+	return lane, p
+}
+
+// LogDigest is a checksum of a log up to an entry. Only digests with the same Origin can be compared; 0 means unknown.
+type LogDigest = codec.Past
+
+// Digest tells a peer the digest of the sender's log.
+type Digest struct {
+	// Entry is the last entry that the digest covers.
+	Entry codec.LogID
+	Sum   LogDigest
+	// WithAppends sends the message on the append stream, where it keeps its place among the entries. The receiver answers such a
+	// digest with its own. Answers travel on the control stream, so they are not answered again.
+	WithAppends bool
+}
+
+// Epoch identifies one boot of a node on its data directory, and says how far the node had got in it. A node also begins an epoch
+// when a leader replaces entries in its log.
+//
+// Invariant: Term and Index never decrease on one disk. The log ID of the last entry may, if a leader that was elected without
+// this node sends entries of older terms.
+type Epoch struct {
+	// Number grows by one with each epoch. 0 means unknown.
+	Number uint32
+	// Nonce is random, since two boots from the same copy of a disk have the same Number.
+	Nonce uint16
+	// Term is the term of the node's vote.
+	Term codec.Term
+	// Index is an entry up to which the node held all committed entries.
+	Index codec.Index
+	// Since is the number of the first epoch after the group was last removed from the node, 0 if it never was.
+	Since uint32
+	// Previous has a byte of the nonce of each earlier epoch, the newest lowest, and 0 for an unknown one.
+	// Invariant: at most [PreviousMax].
+	Previous uint64
+}
+
+// PreviousMax keeps as many earlier epochs as fit into a message.
+const PreviousMax = 1<<48 - 1
+
+// Hello tells a peer the sender's epoch, and where its log ends.
+type Hello struct {
+	Epoch   Epoch
+	LastLog codec.LogID
+}
+
+// HelloAck confirms a [Hello].
+type HelloAck struct {
+	// Epoch repeats that of the Hello, since the answer may arrive in a later one.
+	Epoch Epoch
+	// LastLog is where the log of the answering node ends.
+	LastLog codec.LogID
+}
+
+// StaleDisk tells a peer that it had got further than it says: its disk was restored from an older copy.
+type StaleDisk struct {
+	// Remembered is the newest epoch of the receiver that the sender knows.
+	Remembered Epoch
+	// Committed is the sender's last committed entry. Only commit 9ff6075 reads it.
+	Committed codec.LogID
+}
+
+// RolledBack confirms a [StaleDisk].
+type RolledBack struct {
+	Epoch Epoch
+	// DivergedAt is an entry up to which the sender's log differs from the receiver's, zero for none.
+	DivergedAt codec.LogID
+}
+
+// Diverged tells a peer that the sender rejects it for its log, and has no digest to prove that.
+type Diverged struct {
+	// Node is the receiver.
+	Node codec.NodeID
+	// Entry is one up to which the two logs differ.
+	Entry codec.LogID
+}
+
+// VoteInfo is what a vote request, or its reply, says about the sender.
+type VoteInfo struct {
+	// Fingerprint identifies the sender's cluster by how it began. 0 means unknown.
+	Fingerprint uint64
+	// Kind is set in replies only.
+	Kind NodeKind
+}
+
+// NodeKind says how a node was opened.
+type NodeKind uint64
+
+// The kinds of nodes.
+const (
+	KindUnknown NodeKind = iota // commit 6362d8b does not tell
+	KindOrdinary
+	KindWitness
+)
+
+// KindOf returns the kind of a node that is a witness, or is none.
+func KindOf(witness bool) NodeKind {
+	if witness {
+		return KindWitness
+	}
+	return KindOrdinary
+}
+
+// ClusterProbe asks a peer for its [VoteInfo]. To the receiver it is a pre-vote request (thesis 9.6), which changes nothing.
+type ClusterProbe struct {
+	// Sender is the sender's ID and its term, at least 1.
+	Sender codec.LeaderID
+	// Mode and Fingerprint are those of the sender's cluster. A node without a cluster sends neither, so that it is not rejected.
+	Mode        codec.VoteMode
+	Fingerprint uint64
+	// LastLog is where a leader's log ends, so that no learner believes that its vote is needed. Other nodes send none, so that
+	// they are refused.
+	LastLog codec.LogID
+	SentAt  int64
+}
+
+// Query identifies a [RemovalQuery] in its answers. Forwarded proposals draw their numbers from the same sequence.
+type Query struct {
+	Number uint64
+	SentAt int64
+}
+
+// RemovalQuery asks whether the sender was removed from the group.
+type RemovalQuery struct {
+	Query
+	Sender codec.NodeID
+	Vote   codec.Vote
+	// Committed is the sender's last committed entry. A [Digest] of it comes first.
+	Committed codec.LogID
+}
+
+// RemovalReply says that the asker is not in the sender's committed membership.
+type RemovalReply struct {
+	Query
+	Vote codec.Vote
+	// Membership is the entry of that membership.
+	Membership codec.LogID
+}
+
+// GroupGone says that the group was removed from the sender's host.
+type GroupGone struct{ Query }
+
+// StateCheck is a step in the comparison of state machines.
+type StateCheck struct {
+	Step StateStep
+	// Vote is that of the leader who began the comparison.
+	Vote codec.Vote
+	// Comparison is the sender's pipeline.Comparison. Nodes that compare in different ways ignore each other.
+	Comparison uint64
+	// The comparison covers the entries after After, up to and including UpTo.
+	After, UpTo codec.Index
+	// Value depends on the step.
+	Value uint64
+}
+
+// StateStep is the kind of a [StateCheck].
+type StateStep uint64
+
+// The steps.
+const (
+	// StateMark comes from the leader, on the append stream: checksum the state as of UpTo.
+	StateMark StateStep = iota + 1
+	// StateAnswer goes to the leader. Value is the checksum.
+	StateAnswer
+	// StateLater goes to the leader: there is no checksum, since the sender's results start after entry Value.
+	StateLater
+	// StateAgreed comes from the leader: other members have the same checksum.
+	StateAgreed
+	// StateAlone comes from the leader: no other member has the receiver's checksum, and most have Value.
+	StateAlone
+	// StateSplit comes from the leader: the members differ, and it is unknown which are right.
+	StateSplit
+)
+
+// AddressHint says where the sender reaches a member, if that is not its address in the membership.
+type AddressHint struct {
+	Node codec.NodeID
+	// Address must not be empty.
+	Address string
+}
+
+// TraceParent identifies a span as W3C Trace Context does: 16 bytes for the ID of the trace, 8 for that of the span, and one for
+// the flags.
+type TraceParent [25]byte
+
+// TraceStateMax limits a tracestate: 32 entries with a key and a value of 256 bytes each, and their separators.
+const TraceStateMax = 32 * (256 + 1 + 256 + 1)
+
+// TraceContext says that the sender's next forwarded proposal belongs to a trace.
+type TraceContext struct {
+	// Proposal is the number of that proposal.
+	Proposal uint64
+	Parent   TraceParent
+	// State is the tracestate, at most [TraceStateMax] bytes. Nodes that don't know it ignore a message that has one.
+	State string
+}

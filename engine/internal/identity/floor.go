@@ -1,0 +1,139 @@
+package identity
+
+import (
+	"encoding/binary"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+)
+
+// Floor describes the entries that this node lost before it started (rule 8). A floor is stored until the log has reached it,
+// whichever way the entries were lost, because a restart must not give the node its vote back.
+type Floor struct {
+	// Removed is the last entry that the node may have had before the group was removed from its host, zero for none.
+	Removed codec.LogID
+	// Since is the number of the first epoch after that removal, 0 if the group never was removed.
+	Since uint32
+	// RolledBack is the entry that the node must catch up to because its disk was restored from an older copy, zero for none.
+	// It is [consensus.MoreThanAny] if too few peers have reported where their logs end.
+	RolledBack codec.LogID
+}
+
+// Floor returns the stored floor of a member whose log has this state.
+func (b *Book) Floor(state *codec.LogState) Floor {
+	removed, since := b.former(state)
+	return Floor{Removed: removed, Since: since, RolledBack: b.savedFloor()}
+}
+
+// SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a crash comes between them, or
+// a number does not fit, the checksum differs and the floor is read as [consensus.MoreThanAny], which is always safe.
+func (b *Book) SaveFloor(floor codec.LogID) {
+	self := b.registry.self
+	b.write(self, &floorRecord{term: uint64(floor.Leader.Term), index: uint64(floor.Index)}, ignored)
+	b.write(self, &floorLeaderRecord{node: uint64(floor.Leader.Node), checksum: floorChecksum(floor)}, ignored)
+}
+
+func (b *Book) savedFloor() codec.LogID {
+	var entry floorRecord
+	var leader floorLeaderRecord
+	r := b.registry
+	r.mu.Lock()
+	hasEntry, hasLeader := b.read(r.self, &entry), b.read(r.self, &leader)
+	r.mu.Unlock()
+	floor := codec.LogID{
+		Leader: codec.LeaderID{Term: codec.Term(entry.term), Node: codec.NodeID(leader.node)},
+		Index:  codec.Index(entry.index),
+	}
+	switch {
+	case !hasEntry && !hasLeader:
+		return codec.LogID{}
+	case !hasEntry || !hasLeader || floorChecksum(floor) != leader.checksum:
+		return consensus.MoreThanAny
+	}
+	return floor
+}
+
+func floorChecksum(floor codec.LogID) uint64 {
+	b := binary.LittleEndian.AppendUint64(nil, uint64(floor.Leader.Term))
+	b = binary.LittleEndian.AppendUint64(b, uint64(floor.Leader.Node))
+	b = binary.LittleEndian.AppendUint64(b, uint64(floor.Index))
+	return uint64(codec.Checksum(b))
+}
+
+// Leave stores what a group's next member on this host must know, given the state of the group's log. The end of that log still
+// counts in elections (rule 8). Peers remember how much the member had, so they need the number of its next epoch, or they would take
+// its empty log for a restored disk.
+//
+// Submit [codec.LogWrite].Remove after done was called, or at once if the log keeps the order.
+func (r *Registry) Leave(group codec.GroupID, state *codec.LogState, done func(error)) {
+	b := &Book{registry: r, group: group}
+	last, removals := lastOf(state), uint32(1)
+	if state.Removed != nil {
+		removals += state.Removed.Lives
+		if former, _ := b.former(state); former.Compare(last) > 0 {
+			last = former
+		}
+	}
+	b.write(r.self, &removalRecord{
+		removals:  uint64(uint16(removals)),
+		nextEpoch: uint64(b.Epoch(r.self).Number + 1),
+		logEnd:    endOf(last, state.Vote.Leader),
+	}, done)
+}
+
+// former returns the last entry that this node may have had before the group was removed from this host, and the number of the
+// first epoch since. Both are zero if the group never was removed.
+func (b *Book) former(state *codec.LogState) (last codec.LogID, since uint32) {
+	r := b.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var stored removalRecord
+	if state.Removed == nil || !b.read(r.self, &stored) {
+		return codec.LogID{}, 0
+	}
+	last = lastEntry(stored.logEnd, state.Removed.Vote.Leader)
+	if stored.removals != uint64(uint16(state.Removed.Lives)) { // a crash came before the next removal, and the log is still there
+		last = lastOf(state)
+	}
+	return last, uint32(stored.nextEpoch)
+}
+
+// lastOf returns the last entry of a log.
+func lastOf(state *codec.LogState) codec.LogID {
+	last := state.Base.ID
+	for f := range state.All() {
+		last = f.LastID()
+	}
+	return last
+}
+
+// The end of a removed group's log is saved relative to the node's vote, since there is little room for it:
+const (
+	endEmpty       = 0         // there are no entries
+	endOlder       = 1         // + the index of the last entry, if that is of the leader of the vote; else it is of an earlier one
+	endEarlierTerm = 1<<48 - 2 // it is of an earlier term
+)
+
+// lastEntry returns the last entry that a log with this end may have had, or a later one.
+func lastEntry(end uint64, vote codec.LeaderID) codec.LogID {
+	switch end {
+	case endEmpty:
+		return codec.LogID{}
+	case endEarlierTerm:
+		return codec.LogID{Leader: codec.LeaderID{Term: vote.Term}}
+	}
+	return codec.LogID{Leader: vote, Index: codec.Index(end - endOlder)}
+}
+
+// endOf is the reverse of lastEntry.
+func endOf(last codec.LogID, vote codec.LeaderID) uint64 {
+	switch {
+	case last.IsZero():
+		return endEmpty
+	case last.Compare(lastEntry(endEarlierTerm, vote)) <= 0:
+		return endEarlierTerm
+	case last.Leader == vote:
+		return endOlder + min(uint64(last.Index), endEarlierTerm-endOlder-1)
+	}
+	return endOlder
+}

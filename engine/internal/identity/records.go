@@ -1,0 +1,71 @@
+package identity
+
+// record is something that a group stores about a node.
+type record interface {
+	// layout returns the kind of the record, and its fields in their order.
+	layout() (recordKind, []field)
+}
+
+// field is a number in a record, with its size in bytes in a record of the first group, and of any other group.
+type field struct {
+	value        *uint64
+	first, other int
+}
+
+// epochRecord is the newest known epoch of a node, which may be this one.
+type epochRecord struct {
+	number, nonce uint64
+	// diskMark tells to which data directory of the node the epoch belongs, 0 for any. Other groups than the first have no room
+	// for it, and use the ID of the record instead.
+	diskMark uint64
+	previous uint64
+}
+
+func (r *epochRecord) layout() (recordKind, []field) {
+	return kindEpoch, []field{{&r.number, 4, 4}, {&r.nonce, 2, 2}, {&r.diskMark, 2, 0}, {&r.previous, 8, 6}}
+}
+
+// progressRecord says how far a node had got in that epoch.
+type progressRecord struct{ term, index uint64 }
+
+func (r *progressRecord) layout() (recordKind, []field) {
+	return kindProgress, []field{{&r.term, 8, 6}, {&r.index, 8, 6}}
+}
+
+// fingerprintRecord is the fingerprint of the group's cluster. It belongs to no node.
+type fingerprintRecord struct{ fingerprint uint64 }
+
+func (r *fingerprintRecord) layout() (recordKind, []field) {
+	return kindFingerprint, []field{{&r.fingerprint, 8, 8}}
+}
+
+// removalRecord says what this node had when the group was last removed from it; see [Registry.Leave].
+type removalRecord struct {
+	// removals counts that removal and all earlier ones.
+	removals uint64
+	// nextEpoch is the number of the first epoch after it.
+	nextEpoch uint64
+	// logEnd is where the log ended, relative to the node's vote; see [endOf].
+	logEnd uint64
+}
+
+func (r *removalRecord) layout() (recordKind, []field) {
+	return kindRemoval, []field{{&r.removals, 2, 2}, {&r.nextEpoch, 4, 4}, {&r.logEnd, 6, 6}}
+}
+
+// floorRecord and floorLeaderRecord together are the entry that this node must catch up to; see [Book.SaveFloor].
+type floorRecord struct{ term, index uint64 }
+
+func (r *floorRecord) layout() (recordKind, []field) {
+	return kindFloor, []field{{&r.term, 6, 6}, {&r.index, 6, 6}}
+}
+
+type floorLeaderRecord struct {
+	node uint64
+	// checksum covers the whole log ID.
+	checksum uint64
+}
+
+func (r *floorLeaderRecord) layout() (recordKind, []field) {
+	return kindFloorLeader, []field{{&r.node, 8, 8}, {&r.checksum, 4, 4}}
+}

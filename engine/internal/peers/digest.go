@@ -1,0 +1,198 @@
+package peers
+
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+)
+
+// Rules 5 and 6. Raft takes two logs with the same log ID for equal up to there. That fails if a leader's disk was restored, or a
+// cluster was created twice. So nodes also compare a digest of their logs, before each stream of entries:
+//
+//	leader                               follower
+//	  |-- Digest of the entry before -->   holds that entry?  no: the append that follows finds that out
+//	  |-- appends ... ---------------->    same digest?       no: rejects the leader, and answers with its own digest
+//	  |<-- its own Digest -------------                       yes: answers as well
+//
+// history.go computes the digests.
+
+// digestState is what this member and a peer have told each other about their logs.
+type digestState struct {
+	// stream is the newest stream of entries to the peer that began with a digest.
+	stream uint64
+	// entry and sum are the newest digest that the peer has sent.
+	entry codec.LogID
+	sum   control.LogDigest
+}
+
+func (d *digestState) noteReported(m control.Digest) { d.entry, d.sum = m.Entry, m.Sum }
+
+// sumAt returns the peer's digest of an entry if that is the last one it has sent, else zero.
+func (d *digestState) sumAt(entry codec.LogID) control.LogDigest {
+	if d.entry != entry {
+		return control.LogDigest{}
+	}
+	return d.sum
+}
+
+// RandomDigest returns a unique digest from a random number, for a state from which a cluster starts anew.
+func RandomDigest(random uint64) control.LogDigest {
+	return control.LogDigest{Origin: fromBeginning, Digest: random}
+}
+
+// DigestAt returns the digest of this member's entry at an index, zero if unknown.
+func (t *Table) DigestAt(index codec.Index) control.LogDigest {
+	id, _ := t.core.LogIDAt(index)
+	return t.history.at(id)
+}
+
+// matchesUpTo reports whether a peer has just shown that its log is the same as this one up to an entry.
+func (t *Table) matchesUpTo(p *peer, entry codec.LogID) bool {
+	ours := t.history.at(entry)
+	return ours.Origin != 0 && p.digest.sumAt(entry) == ours
+}
+
+// handleDigest compares a peer's digest with this log's.
+func (t *Table) handleDigest(p *peer, m control.Digest) {
+	h := &t.history
+	if h.witness { // it has no entries to compare, and repeats its leader's digest with each vote
+		if p.id == t.member.Status().Leader {
+			h.known, h.knownSum = m.Entry, m.Sum
+		}
+		return
+	}
+	p.digest.noteReported(m)
+	if !t.core.Holds(m.Entry) {
+		if m.WithAppends { // the peer may believe that this log still has the entry, and has diverged
+			p.hello.schedule()
+		}
+		return
+	}
+	if t.compareDigest(p, m) {
+		t.sendDigest(p.id, control.Digest{Entry: m.Entry, Sum: h.at(m.Entry)})
+	}
+}
+
+// compareDigest compares the digest of an entry that this log holds. It reports whether the peer needs this log's digest in return.
+func (t *Table) compareDigest(p *peer, m control.Digest) (answer bool) {
+	h, theirs := &t.history, m.Sum
+	mark, endsFrame := h.find(m.Entry.Index)
+	ours := control.LogDigest{Origin: h.origin, Digest: h.offset + mark.sum}
+	sameOrigin := theirs.Origin == ours.Origin
+	// Frames are sent whole, so a log with a digest inside one of this log's frames has other entries.
+	framesDiffer := !endsFrame && sameOrigin && h.splitsFrame(m.Entry.Index)
+	switch {
+	case !endsFrame && !framesDiffer:
+		return false
+	case endsFrame && theirs == ours:
+		if p.conflict.kind == Diverged && m.Entry.Index >= p.conflict.divergedAt.Index {
+			p.conflict.clear()
+		}
+		return m.WithAppends // a leader that has rejected this node hears nothing else from it
+	case sameOrigin:
+		return t.reject(p, Diverged, m.Entry)
+	case ours.Origin == fromBeginning: // no other origin is better, so the peer should take this one
+		return true
+	case t.acceptsDigestFrom(p.id, theirs.Origin == fromBeginning || ours.Origin == 0):
+		h.adopt(mark, theirs)
+		for _, other := range t.peers { // they got a digest of the old origin
+			other.digest.stream = 0
+		}
+	}
+	return false
+}
+
+// acceptsDigestFrom reports whether this node, whose digests don't go back to the beginning of the log, takes over a peer's. A
+// follower takes its leader's, and a leader a better one from a voter. Other nodes may have files of an earlier cluster.
+func (t *Table) acceptsDigestFrom(id codec.NodeID, better bool) bool {
+	if s := t.member.Status(); s.Role != consensus.Leader {
+		return id == s.Leader
+	}
+	return better && t.core.Membership().IsVoter(id)
+}
+
+// handleDiverged handles a peer's word that it rejects this node. Callers learn of it, but only this node's own finding counts.
+func (t *Table) handleDiverged(p *peer, m control.Diverged) {
+	if m.Node == t.cfg.Node && !m.Entry.IsZero() {
+		t.reject(p, NoConflict, m.Entry)
+	}
+}
+
+// proveDiverged sends a rejected peer the digest that differs. Its answer shows whether the logs match again.
+func (t *Table) proveDiverged(p *peer) {
+	at := p.conflict.divergedAt
+	if t.history.at(at).Origin == 0 {
+		t.member.SendControl(p.id, control.Diverged{Node: p.id, Entry: at})
+		return
+	}
+	t.SendDigest(p.id, at)
+}
+
+// SendDigest sends a peer this member's digest of an entry on the append stream, if there is one.
+func (t *Table) SendDigest(to codec.NodeID, entry codec.LogID) {
+	t.SendSnapshotDigest(to, entry, t.history.at(entry))
+}
+
+// SendSnapshotDigest is [Table.SendDigest] for the last entry of a snapshot, whose digest was stored with it.
+func (t *Table) SendSnapshotDigest(to codec.NodeID, entry codec.LogID, sum control.LogDigest) {
+	t.sendDigest(to, control.Digest{Entry: entry, Sum: sum, WithAppends: true})
+}
+
+func (t *Table) sendDigest(to codec.NodeID, m control.Digest) {
+	if m.Sum.Origin != 0 {
+		t.member.SendControl(to, m)
+	}
+}
+
+// sendDigestBefore sends a digest before a message of the core, if that begins a stream or probes where one can begin. A witness
+// gets one with each heartbeat.
+func (t *Table) sendDigestBefore(p *peer, s *consensus.Send) {
+	h, m := &t.history, &s.Message
+	if m.Kind == codec.MessageHeartbeat {
+		if n, _ := t.core.Membership().Node(p.id); n.Witness {
+			t.sendDigest(p.id, control.Digest{Entry: m.Log, Sum: h.at(m.Log)})
+		}
+		return
+	}
+	continuesStream := !s.Frame.IsZero() && p.digest.stream == m.Stream
+	if m.Kind != codec.MessageAppend || continuesStream {
+		return
+	}
+	p.digest.stream = m.Stream
+	if h.origin == 0 && !h.witness { // no peer has sent a digest, so perhaps none knows one
+		origin := mix(t.cfg.Life^uint64(m.Vote.Leader.Term)) &^ 1
+		h.adopt(h.last(), control.LogDigest{Origin: origin, Digest: mix(uint64(t.member.Now()))})
+	}
+	t.SendDigest(p.id, m.Log)
+}
+
+// sendDigestBeforeReply sends the digest of the last entry that the reply to an append will acknowledge, if that is beyond the
+// append itself. A leader that was rolled back may have written other entries under the same log IDs.
+func (t *Table) sendDigestBeforeReply(in *codec.Packet, frame *codec.FrameMeta) {
+	sent := in.Message.Log.Index
+	if frame.Count > 0 {
+		sent = frame.Last()
+	}
+	if acknowledged := max(t.member.Status().Commit, t.core.Verified()); acknowledged > sent {
+		id, _ := t.core.LogIDAt(acknowledged)
+		t.SendDigest(in.Node, id)
+	}
+}
+
+// AdmitSnapshot reports whether a leader's snapshot may continue this log, and rejects the leader if not. If the snapshot ends after
+// the log, there is no digest to compare. But no cluster binds a node ID to two data directories (rule 1), unless it was recovered.
+func (t *Table) AdmitSnapshot(leader codec.NodeID, base *codec.LogBase) bool {
+	now := t.core.Membership()
+	if now == nil || t.member.Status().Commit <= SharedEntries || base.ID.Leader.Term >= consensus.RecoveryTerms {
+		return true
+	}
+	for _, theirs := range base.Membership.Membership.Nodes {
+		ours, _ := now.Node(theirs.ID)
+		bothKnown := !ours.Incarnation.IsZero() && !theirs.Incarnation.IsZero()
+		if bothKnown && ours.Incarnation != theirs.Incarnation {
+			t.reject(t.add(leader), Diverged, base.ID)
+			return false
+		}
+	}
+	return true
+}

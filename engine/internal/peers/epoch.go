@@ -1,0 +1,38 @@
+package peers
+
+import "github.com/millrace/millrace/engine/internal/control"
+
+// sameEpoch reports whether two reports are of one epoch, however far it had got.
+func sameEpoch(a, b control.Epoch) bool { return a.Number == b.Number && a.Nonce == b.Nonce }
+
+// markOf returns the byte in [control.Epoch].Previous by which a node recognizes an epoch of its own. It is never 0.
+func markOf(e control.Epoch) uint64 { return uint64(byte(e.Nonce) | 1) }
+
+// epochAfter returns a node's next epoch.
+func epochAfter(e control.Epoch, nonce uint16) control.Epoch {
+	next := control.Epoch{Number: e.Number + 1, Nonce: nonce}
+	if e.Number > 0 {
+		next.Previous = (e.Previous<<8 | markOf(e)) & control.PreviousMax
+	}
+	return next
+}
+
+// removedSince reports whether the group was removed from a node after its known epoch. The node has lost its log since, by
+// design, and kept its vote.
+func removedSince(known, now control.Epoch) bool { return known.Number < now.Since }
+
+// rolledBack reports whether a node that is in the epoch now runs on a copy of its disk from before its known epoch had got so far.
+func rolledBack(known, now control.Epoch) bool {
+	if removedSince(known, now) {
+		return false
+	}
+	if now.Number == known.Number {
+		return now.Nonce != known.Nonce || now.Index < known.Index
+	}
+	epochsAgo := uint64(now.Number - known.Number) // wraps around if now is older, and then finds no mark
+	mark := now.Previous >> (8 * (epochsAgo - 1)) & 0xff
+	if mark != 0 && mark != markOf(known) {
+		return true // the known epoch is none of this copy's
+	}
+	return now.Number < known.Number || now.Term < known.Term || now.Index < known.Index
+}

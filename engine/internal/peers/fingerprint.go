@@ -1,0 +1,201 @@
+package peers
+
+import (
+	"hash/fnv"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// Rules 3 and 4. A cluster's fingerprint is a hash of its first membership and of the state that it began with. Vote requests and
+// their replies carry it. The log yields it while it holds the first membership, and it is stored before a purge. A node that joined
+// later takes over its leader's.
+
+// clusterState is what a peer has reported about its cluster.
+type clusterState struct {
+	// fingerprint is the one that the peer last reported, 0 if unknown.
+	fingerprint uint64
+	// candidacy is the leadership for which the peer last asked for a vote, and candidateFingerprint the fingerprint in that request.
+	candidacy            codec.LeaderID
+	candidateFingerprint uint64
+	// answeredAt is just after the peer last answered a vote request, or could not be reached.
+	answeredAt consensus.Instant
+	// verifiedFor is this node's leader ID when the peer last reported a matching fingerprint. A leader sends the peer no appends
+	// and no heartbeats until this is the current one.
+	verifiedFor codec.LeaderID
+	// wrongKind says that the peer was opened as a witness but is none, or the reverse, and that this was reported.
+	wrongKind bool
+}
+
+// noteVote records a vote request or reply of the peer.
+func (c *clusterState) noteVote(m *codec.Message, now consensus.Instant) {
+	c.fingerprint = control.VoteInfoOf(m).Fingerprint
+	if m.Kind == codec.MessageVoteReply {
+		c.answeredAt = now + 1
+	} else {
+		c.candidacy, c.candidateFingerprint = m.Vote.Leader, c.fingerprint
+	}
+}
+
+// SharedEntries is how many entries all clusters have in common that began with the same membership: that and the blank entry of
+// the first leader.
+const SharedEntries = 2
+
+// isFirst reports whether a cluster started with this entry.
+func isFirst(id codec.LogID) bool { return id.Index == 1 && id.Leader.Term == 0 }
+
+// ImportLogID returns the first log ID of a cluster that starts with an imported state. Only nodes with the same
+// membership and state derive the same one. Its node is the cluster's fingerprint.
+func ImportLogID(m *codec.Membership, state uint64) codec.LogID {
+	members := FingerprintOf(m)
+	low := uint32(mix(members ^ state))
+	if low == uint32(members) { // reserved for the cluster without a state
+		low++
+	}
+	return codec.LogID{Index: 1, Leader: codec.LeaderID{Node: codec.NodeID(members>>32<<32 | uint64(low))}}
+}
+
+// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities and incarnations.
+func FingerprintOf(m *codec.Membership) uint64 {
+	voters := m.Clone()
+	for i := range voters.Nodes {
+		voters.Nodes[i].Address, voters.Nodes[i].Priority, voters.Nodes[i].Incarnation = "", 0, codec.Incarnation{}
+	}
+	h := fnv.New64a()
+	h.Write(codec.AppendMembership(nil, &voters))
+	return max(h.Sum64(), 1)
+}
+
+// SameMembers reports whether two clusters started with the same membership, with any state.
+func SameMembers(a, b uint64) bool { return a>>32 == b>>32 }
+
+// Fingerprint returns the fingerprint of this member's cluster, 0 if it is unknown.
+func (t *Table) Fingerprint() uint64 { return t.fingerprint }
+
+// ProbeAnswer returns the fingerprint of a peer's cluster, 0 for none. done reports whether the peer has answered a
+// [Table.Probe], or could not be reached, after a time.
+func (t *Table) ProbeAnswer(id codec.NodeID, since consensus.Instant) (fingerprint uint64, done bool) {
+	if c := &t.find(id).cluster; c.answeredAt > since {
+		return c.fingerprint, true
+	}
+	return 0, false
+}
+
+// noteFirstMembership takes the fingerprint from a membership if the cluster began with it.
+func (t *Table) noteFirstMembership(first *codec.MembershipRecord) {
+	switch {
+	case !isFirst(first.ID):
+	case first.ID.Leader.Node != 0:
+		t.fingerprint = uint64(first.ID.Leader.Node)
+	default:
+		t.fingerprint = FingerprintOf(&first.Membership)
+	}
+}
+
+func (t *Table) saveFingerprint() {
+	if t.fingerprint != t.store.Fingerprint() {
+		t.store.SaveFingerprint(t.fingerprint)
+	}
+}
+
+// adoptFingerprint takes over the fingerprint of a leader that has committed an entry of its own here, which proves that both nodes
+// are in one cluster. Only the leader's vote request counts: before that, another leader may have replaced its log.
+func (t *Table) adoptFingerprint() {
+	s := t.member.Status()
+	if t.fingerprint != 0 || s.Role == consensus.Leader || s.Leader == 0 || t.core.Membership() == nil {
+		return
+	}
+	leader := &t.find(s.Leader).cluster
+	committedOwnEntry := t.core.Holds(codec.LogID{Leader: s.Vote.Leader, Index: s.Commit})
+	if committedOwnEntry && leader.candidacy == s.Vote.Leader {
+		t.fingerprint = leader.candidateFingerprint
+		t.saveFingerprint()
+	}
+}
+
+// sameCluster reports whether a vote request or its reply may come from this cluster.
+func (t *Table) sameCluster(from codec.NodeID, m *codec.Message) bool {
+	theirs, status := control.VoteInfoOf(m).Fingerprint, t.member.Status()
+	if t.fingerprint == 0 || theirs == 0 || theirs == t.fingerprint {
+		return true
+	}
+	// One of the two nodes may only have been prepared for the cluster, with another state. The first leader's state wins.
+	onlyPrepared := isFirst(m.Log) || isFirst(status.LastLog)
+	if onlyPrepared && SameMembers(t.fingerprint, theirs) {
+		return true
+	}
+	// A voter in a membership that outlived the first one belongs to this cluster, whatever its log starts with. Commit 6362d8b
+	// accepted such nodes.
+	now := t.core.Membership()
+	return now != nil && status.Purged.Index >= 1 && now.IsVoter(from)
+}
+
+// AddVoteInfo completes a vote request or reply of this node, and leaves other messages as they are.
+func (t *Table) AddVoteInfo(to codec.NodeID, m *codec.Message) {
+	if !control.IsVote(m) {
+		return
+	}
+	if t.cfg.Witness && m.Kind == codec.MessageVoteReply {
+		t.sendDigest(to, control.Digest{Entry: t.history.known, Sum: t.history.knownSum})
+	}
+	control.VoteInfo{Fingerprint: t.fingerprint, Kind: control.KindOf(t.cfg.Witness)}.AddTo(m)
+}
+
+// Probe asks a node for the fingerprint of its cluster.
+func (t *Table) Probe(id codec.NodeID) {
+	status := t.core.Status()
+	probe := control.ClusterProbe{
+		Sender: codec.LeaderID{Term: max(status.Vote.Leader.Term, 1), Node: t.cfg.Node},
+		SentAt: int64(t.member.Now()),
+	}
+	if m := t.core.Membership(); m != nil {
+		probe.Mode, probe.Fingerprint = m.Mode, t.fingerprint
+	}
+	if status.Role == consensus.Leader {
+		probe.LastLog = status.LastLog
+	}
+	t.member.SendControl(id, probe)
+}
+
+// needsProbe reports whether this node leads and must not send to a peer yet, since that could make a node of another cluster follow
+// it (rule 4). Voters answer when they are asked for their votes. Every leader probes the others anew, since the last one may not
+// have. A peer that is down is probed until it answers, since it may come back with old files.
+func (t *Table) needsProbe(p *peer) bool {
+	return p.cluster.verifiedFor != t.core.Vote().Leader && t.fingerprint != 0 && t.core.Leads()
+}
+
+// handleProbeReply handles a member's answer to a leader's probe, and lets the core start to replicate to it.
+func (t *Table) handleProbeReply(p *peer, info control.VoteInfo) {
+	n, member := t.core.Membership().Node(p.id)
+	if !member {
+		return
+	}
+	if info.Kind != control.KindUnknown && info.Kind != control.KindOf(n.Witness) {
+		err := &WitnessError{Node: n.ID, Opened: !n.Witness, Member: n.Witness, LogID: t.member.Status().MemberAt}
+		t.member.Refused(n.ID, err)
+		if !p.cluster.wrongKind {
+			p.cluster.wrongKind = true
+			t.member.Notice(event.Notice{Kind: event.PeerWrongKind, Peer: n.ID, Err: err})
+		}
+		return
+	}
+	p.cluster.verifiedFor, p.cluster.wrongKind = t.core.Vote().Leader, false
+	// A new leader could lose its quorum if it waited for the next heartbeat.
+	t.member.Step(consensus.Input{Kind: consensus.InputHeartbeat, Peer: p.id})
+}
+
+// refuseVote answers a candidate of another cluster, so that it finds out too.
+func (t *Table) refuseVote(request *codec.Packet) {
+	status := t.member.Status()
+	reply := codec.Message{
+		Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Group: t.cfg.Group,
+		Vote: status.Vote, Log: status.LastLog, Stamp: request.Message.Stamp, PreVote: request.Message.PreVote,
+	}
+	if own := t.core.Membership(); own != nil {
+		reply.Mode = own.Mode
+	}
+	t.AddVoteInfo(request.Node, &reply)
+	t.member.Send(codec.LaneControl, codec.Packet{Node: request.Node, Message: reply})
+}

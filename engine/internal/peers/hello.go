@@ -1,0 +1,156 @@
+package peers
+
+import (
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// Rule 7: how a node notices that the disk of a peer was restored from an older copy. rollback.go has what that peer does then.
+//
+//	node                                         peer
+//	  |-- Hello: my epoch, my last entry ------->  remembers a later epoch, or more entries?
+//	  |<-- StaleDisk: what I remember ----------   yes
+//	  |<-- HelloAck: my last entry -------------   in any case
+//	  |-- RolledBack --------------------------->  as leader, fills the log again
+//
+// A node sends a Hello when an epoch begins, and after a broken connection. A rollback of all nodes that could tell is not noticed.
+
+const (
+	// helloAttempts is how often a node sends a Hello, once each heartbeat interval, to a peer that does not answer. Commit 6362d8b
+	// never does.
+	helloAttempts = 10
+	// recordInterval is how often a leader stores the progress of its peers, in a few records each.
+	recordInterval = 10 * time.Second
+)
+
+// helloState is the exchange of Hellos with a peer.
+type helloState struct {
+	// disconnected says that the peer was not heard since packets to it may have been lost, or ever. It needs a Hello once it is.
+	disconnected bool
+	// attempts is how many Hellos are still to be sent, the next one at sendAt.
+	attempts int
+	sendAt   consensus.Instant
+	// logEnd is the greatest last entry that the peer has reported to this process, if reportedEnd is set.
+	logEnd      codec.LogID
+	reportedEnd bool
+}
+
+// schedule sends Hellos from the end of this round on.
+func (h *helloState) schedule() { h.attempts, h.sendAt = helloAttempts, 0 }
+
+func (h *helloState) noteLogEnd(last codec.LogID) {
+	h.reportedEnd = true
+	if last.Compare(h.logEnd) > 0 {
+		h.logEnd = last
+	}
+}
+
+// Reaches reports whether a peer was heard since packets to it were last lost.
+func (t *Table) Reaches(id codec.NodeID) bool { return !t.find(id).hello.disconnected }
+
+// NoteDisconnected records that packets to a peer may have been lost. It reports whether the peer was reachable until now.
+func (t *Table) NoteDisconnected(id codec.NodeID) (wasReachable bool) {
+	p := t.add(id)
+	wasReachable = !p.hello.disconnected
+	p.hello.disconnected = true
+	p.cluster.answeredAt = t.member.Now() + 1
+	return wasReachable
+}
+
+// sendHellos sends the Hellos that are due, once this node's epoch is durable.
+func (t *Table) sendHellos() {
+	now := t.member.Now()
+	for _, p := range t.peers {
+		if p.hello.attempts == 0 || now < p.hello.sendAt || t.store.DurableEpoch() != t.disk.epoch.Number {
+			continue
+		}
+		if t.isOutsider(p) { // its answer shows whether it continues this log
+			t.SendDigest(p.id, t.startLog)
+		}
+		t.member.SendControl(p.id, control.Hello{Epoch: t.ownProgress(), LastLog: t.member.Status().LastLog})
+		p.hello.attempts--
+		p.hello.sendAt = now.Add(t.cfg.HeartbeatInterval)
+	}
+}
+
+// handleHello compares a peer's epoch with the one that this node remembers.
+func (t *Table) handleHello(p *peer, m control.Hello) {
+	p.hello.noteLogEnd(m.LastLog)
+	known := t.store.Epoch(p.id)
+	if known.Number > 0 && removedSince(known, m.Epoch) { // it may have been added again before its host removed the group
+		known = control.Epoch{Term: known.Term}
+		t.member.Step(consensus.Input{Kind: consensus.InputAllowReversion, Peer: p.id})
+	}
+	// An epoch without predecessors, other than the first, only says that the peer has caught up after a rollback.
+	logMayDiffer := !sameEpoch(known, m.Epoch) && (m.Epoch.Previous != 0 || m.Epoch.Number == 1)
+	if logMayDiffer && p.conflict.kind == Diverged {
+		p.conflict.clear()
+	}
+	switch {
+	case sameEpoch(known, m.Epoch): // a Hello may be late, and this node know more about the epoch by now
+	case rolledBack(known, m.Epoch):
+		t.sendStaleDisk(p.id, known)
+	case p.trust.wasMember:
+		known.Number, known.Nonce = m.Epoch.Number, m.Epoch.Nonce // its term and index may not be durable or committed there
+		t.store.SaveEpoch(p.id, known)
+	}
+	t.member.SendControl(p.id, control.HelloAck{Epoch: m.Epoch, LastLog: t.member.Status().LastLog})
+}
+
+// handleHelloAck ends the Hellos of the current epoch.
+func (t *Table) handleHelloAck(p *peer, m control.HelloAck) {
+	if sameEpoch(m.Epoch, t.disk.epoch) {
+		p.hello.attempts = 0
+		p.hello.noteLogEnd(m.LastLog)
+	}
+}
+
+// handleRolledBack lets a leader fill the log of a peer that has confirmed its rollback, and so has a floor.
+func (t *Table) handleRolledBack(p *peer, m control.RolledBack) {
+	t.member.Step(consensus.Input{Kind: consensus.InputAllowReversion, Peer: p.id})
+	t.member.Notice(event.Notice{Kind: event.PeerWentBack, Peer: p.id, Last: m.Epoch.Index, Index: t.store.Epoch(p.id).Index})
+}
+
+func (t *Table) sendStaleDisk(to codec.NodeID, remembered control.Epoch) {
+	committed, _ := t.core.LogIDAt(t.member.Status().Commit)
+	t.member.SendControl(to, control.StaleDisk{Remembered: remembered, Committed: committed})
+}
+
+func (t *Table) recordProgressIfDue() {
+	if now := t.member.Now(); now >= t.disk.recordAt {
+		t.disk.recordAt = now.Add(recordInterval)
+		t.RecordProgress()
+	}
+}
+
+// RecordProgress does nothing unless this node leads. It stores how many committed entries each member holds, and tells members
+// that deny entries which they had acknowledged.
+//
+// A member's disk can go back only after its connection has ended, and only the leader knows what it has acknowledged. So besides
+// a timer, the end of a connection calls this, and the end of a leadership or process calls [Table.StoreHeld].
+func (t *Table) RecordProgress() {
+	if !t.core.Leads() {
+		return
+	}
+	t.StoreHeld()
+	for _, p := range t.core.Peers(nil) {
+		if known := t.store.Epoch(p.Node); p.Lost && known.Number > 0 {
+			known.Index = max(known.Index, p.Match) // the peer may be needed to commit the rest
+			t.sendStaleDisk(p.Node, known)
+		}
+	}
+}
+
+// StoreHeld stores what the members have acknowledged in this node's leadership, which may have ended in the last step.
+func (t *Table) StoreHeld() {
+	for _, held := range t.core.Held() {
+		if known := t.store.Epoch(held.Node); held.Index > known.Index && known.Number > 0 {
+			known.Index, known.Term = held.Index, max(known.Term, held.Term)
+			t.store.SaveEpoch(held.Node, known)
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package peers
+
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// Rule 8: what a node does when it learns that its own disk was restored from an older copy. It has forgotten votes, and perhaps
+// committed entries, so it stays out of elections until it has caught up.
+//
+//	start --> diskUnconfirmed --StaleDisk--> diskRolledBack <-- start with a stored floor
+//	                 |                             |
+//	                 +--------- caught up ---------+--> diskCurrent
+//
+// A StaleDisk that comes later sets no floor. The node has caught up with a leader, so its cluster has moved on, and the peer that
+// still holds the lost entries has a diverged log.
+
+// diskHealth is what a node knows about its own disk.
+type diskHealth uint8
+
+const (
+	// diskUnconfirmed: no peer has complained, but the node has not caught up since its process started.
+	diskUnconfirmed diskHealth = iota
+	// diskRolledBack: a peer remembers more than the disk has. The core has a floor.
+	diskRolledBack
+	// diskCurrent: the node has caught up since its process started.
+	diskCurrent
+)
+
+// diskState is this node's part in rules 7 and 8.
+type diskState struct {
+	health diskHealth
+	// epoch is this node's epoch. Its Number is 0 before the first round.
+	epoch control.Epoch
+	// resumeAt is the least number for the epoch after a rollback: above all that peers remember. It is 0 without a rollback.
+	resumeAt uint32
+	// floor is the stored floor, zero for none.
+	floor codec.LogID
+	// inherited is the floor with which this process started, if enough peers had reported the ends of their logs by then.
+	inherited codec.LogID
+	// reportedAgain says that a peer has reported a rollback to this process. It may be a second one, after which the inherited
+	// floor is too low.
+	reportedAgain bool
+	// recordAt is when a leader next stores the progress of its peers.
+	recordAt consensus.Instant
+}
+
+// newDiskState continues where the last process stopped: a node that had not caught up is still rolled back.
+func newDiskState(since uint32, floor codec.LogID) diskState {
+	d := diskState{epoch: control.Epoch{Since: since}, floor: floor}
+	if !floor.IsZero() {
+		d.health, d.resumeAt = diskRolledBack, 1
+	}
+	if floor != consensus.MoreThanAny {
+		d.inherited = floor
+	}
+	return d
+}
+
+// beginEpoch begins an epoch, also in the middle of a process's life: peers then forget what they found out about this log.
+func (t *Table) beginEpoch(e control.Epoch) {
+	e.Since = t.disk.epoch.Since
+	t.disk.epoch = e
+	t.store.SaveEpoch(t.cfg.Node, e)
+	for _, id := range t.store.Nodes() {
+		// An outsider may have become a member after this disk was copied.
+		if id != t.cfg.Node && (t.store.IsMember(id) || t.isOutsider(t.find(id))) {
+			t.add(id).hello.schedule()
+		}
+	}
+}
+
+func (t *Table) nextEpoch() control.Epoch { return epochAfter(t.store.Epoch(t.cfg.Node), t.nonce()) }
+
+func (t *Table) nonce() uint16 { return uint16(mix(t.cfg.Life)) }
+
+// ownProgress returns this node's epoch and how far it has got.
+func (t *Table) ownProgress() control.Epoch {
+	e, status := t.disk.epoch, t.member.Status()
+	e.Term, e.Index = status.Vote.Leader.Term, status.LastLog.Index
+	return e
+}
+
+// provesRollback reports whether a StaleDisk is about the current epoch. It may be a late answer to a Hello of the last process.
+func (t *Table) provesRollback(m control.StaleDisk) bool {
+	own := t.ownProgress()
+	wasTold := own.Number > 0 && own.Number == t.store.DurableEpoch()
+	return wasTold && rolledBack(m.Remembered, own)
+}
+
+// handleStaleDisk handles a peer's word that this disk is an older copy. The floor is set at once, since the next packet may ask
+// for a vote.
+func (t *Table) handleStaleDisk(p *peer, m control.StaleDisk) {
+	if !t.provesRollback(m) {
+		return
+	}
+	d, own := &t.disk, t.ownProgress()
+	isNew := d.resumeAt <= m.Remembered.Number
+	d.resumeAt = max(d.resumeAt, m.Remembered.Number+1)
+	d.reportedAgain = true
+	if d.health == diskCurrent {
+		t.endRollback()
+	} else {
+		d.health = diskRolledBack
+		t.updateFloor()
+	}
+	t.member.SendControl(p.id, control.RolledBack{Epoch: own, DivergedAt: p.conflict.divergedAt})
+	if isNew {
+		t.member.Notice(event.Notice{Kind: event.NodeWentBack, Peer: p.id, Last: own.Index, Index: m.Remembered.Index})
+	}
+}
+
+// checkOwnDisk makes the transitions that need no message.
+func (t *Table) checkOwnDisk() {
+	d, status := &t.disk, t.member.Status()
+	if d.epoch.Number == 0 {
+		t.beginEpoch(t.nextEpoch())
+		if t.core.BelowFloor() && !d.floor.IsZero() {
+			t.member.Notice(event.Notice{Kind: event.NodeWentBack, Last: status.LastLog.Index, Index: d.floor.Index})
+		}
+	}
+	wasRolledBack := d.health == diskRolledBack
+	if d.health != diskCurrent && t.caughtUp() {
+		d.health = diskCurrent
+	}
+	switch {
+	case d.health == diskRolledBack:
+		t.updateFloor()
+	case wasRolledBack:
+		t.endRollback()
+	case !d.floor.IsZero() && status.Flushed.Compare(d.floor) >= 0: // a crash can't take the entries away any more
+		t.storeFloor(codec.LogID{})
+	}
+}
+
+// caughtUp reports whether this log has every entry that the node can ever have acknowledged, or whether it is too late to ask.
+func (t *Table) caughtUp() bool {
+	status := t.member.Status()
+	if status.Role == consensus.Leader || t.soleVoter {
+		return true
+	}
+	return t.enoughReported() && status.LastLog.Compare(t.highestLogEnd()) >= 0
+}
+
+// highestLogEnd returns the greatest last entry that a peer has reported.
+func (t *Table) highestLogEnd() codec.LogID {
+	highest := t.disk.inherited
+	for _, p := range t.peers {
+		if p.hello.logEnd.Compare(highest) > 0 {
+			highest = p.hello.logEnd
+		}
+	}
+	return highest
+}
+
+// enoughReported reports whether this node's lost entries can't have committed anything after [Table.highestLogEnd]. That is so if
+// the leader has reported where its log ends, or so many voters have that the others are no quorum with this node.
+func (t *Table) enoughReported() bool {
+	reported := func(id codec.NodeID) bool { return t.find(id).hello.reportedEnd }
+	// The leader in a restored copy counts only once it is heard: others may have replaced it since.
+	hearsLeader := t.core.HearsLeader(max(t.member.Now(), t.startedAt.Add(t.cfg.ElectionTimeoutMin)))
+	if leader := t.member.Status().Leader; leader != 0 && hearsLeader && reported(leader) {
+		return true
+	}
+	m := t.core.Membership()
+	return m != nil && !consensus.CanCommit(m, func(id codec.NodeID) bool { return !reported(id) })
+}
+
+// updateFloor gives the core the floor of a rolled-back node. While that is unknown, the node votes for nobody.
+func (t *Table) updateFloor() {
+	d, floor := &t.disk, consensus.MoreThanAny
+	inheritedHolds := !d.inherited.IsZero() && !d.reportedAgain
+	if inheritedHolds || t.enoughReported() {
+		floor = t.highestLogEnd()
+	}
+	t.storeFloor(floor)
+	t.member.Step(consensus.Input{Kind: consensus.InputWentBack, Log: floor})
+}
+
+// endRollback lifts the floor of a node that has caught up, and begins an epoch that its peers accept.
+func (t *Table) endRollback() {
+	d := &t.disk
+	if !d.floor.IsZero() {
+		t.storeFloor(t.highestLogEnd()) // until those entries are durable
+	}
+	t.beginEpoch(control.Epoch{Number: max(d.resumeAt, d.epoch.Number+1), Nonce: t.nonce()})
+	d.resumeAt = 0
+	t.member.Step(consensus.Input{Kind: consensus.InputWentBack})
+}
+
+// storeFloor makes the floor outlast a restart.
+func (t *Table) storeFloor(floor codec.LogID) {
+	if floor != t.disk.floor {
+		t.disk.floor = floor
+		t.store.SaveFloor(floor)
+	}
+}

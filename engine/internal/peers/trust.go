@@ -1,0 +1,99 @@
+package peers
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/identity"
+)
+
+// Rules 1 and 2. Package identity binds each node ID to a data directory; the table caches its answer, since every packet needs it.
+
+// trustState says whether the packets of a peer count.
+type trustState struct {
+	// trusted says that the peer has the data directory that belongs to its ID, and that this is durable here.
+	trusted bool
+	// wasMember says that the peer has connected while it was a member.
+	wasMember bool
+}
+
+// RefreshTrust asks the store again whether the packets of a node may be processed. It reports whether they may only now.
+func (t *Table) RefreshTrust(id codec.NodeID) (newlyTrusted bool) {
+	t.forgetEvicted()
+	p := t.add(id)
+	trusted, _ := t.store.Trusts(id)
+	newlyTrusted = trusted && !p.trust.trusted
+	p.trust.trusted = trusted
+	if trusted && t.store.IsMember(id) {
+		p.trust.wasMember = true
+	}
+	if newlyTrusted {
+		p.hello.disconnected = true
+	}
+	return newlyTrusted
+}
+
+// refreshAll applies a new membership to all peers.
+func (t *Table) refreshAll() {
+	hasOtherVoters := func(c codec.VoterConfig) bool { return len(c.Voters) != 1 || c.Voters[0] != t.cfg.Node }
+	m := t.core.Membership()
+	// A node that has lost entries may go by a membership of the past, in which it was the only voter.
+	t.soleVoter = m != nil && !t.core.BelowFloor() && !slices.ContainsFunc(m.Configs, hasOtherVoters)
+	for _, id := range t.store.Nodes() {
+		t.RefreshTrust(id)
+		if !t.store.IsMember(id) {
+			t.add(id).cluster.verifiedFor = codec.LeaderID{}
+		}
+	}
+}
+
+// forgetEvicted drops the unknown nodes that the store has evicted, once there are many. The leader stays, since its log will tell
+// which nodes are members.
+func (t *Table) forgetEvicted() {
+	if len(t.peers) <= 2*identity.UnknownPeersMax {
+		return
+	}
+	known := t.store.Nodes()
+	t.peers = slices.DeleteFunc(slices.Clone(t.peers), func(p *peer) bool {
+		_, found := slices.BinarySearch(known, p.id)
+		return !found && p.id != t.member.Status().Leader && !t.store.IsMember(p.id)
+	})
+}
+
+// Untrusted returns the number of packets that rules 1 and 2 have dropped.
+func (t *Table) Untrusted() uint64 { return t.untrusted }
+
+// isOutsider reports whether a node can't belong to this cluster: this node is the only voter, and the other never was a member.
+func (t *Table) isOutsider(p *peer) bool { return t.soleVoter && !p.trust.wasMember }
+
+// handleOutsider handles a control message of an outsider. It has one use: it may prove that this disk is an old copy, from before
+// the outsider became a member. The other members go on without this node, which would be a second cluster, so it stops.
+func (t *Table) handleOutsider(p *peer, m control.Message) {
+	remembersMore := false
+	switch m := m.(type) {
+	case control.Digest:
+		p.digest.noteReported(m)
+		return
+	case control.Hello:
+		p.hello.noteLogEnd(m.LastLog)
+	case control.HelloAck:
+		t.handleHelloAck(p, m)
+	case control.StaleDisk:
+		remembersMore = t.provesRollback(m)
+	}
+	if remembersMore || t.continuesLog(p) {
+		t.member.Fail(fmt.Errorf("%w: %w: node %d became a member later", consensus.ErrLogState, ErrOutdated, p.id))
+	}
+}
+
+// continuesLog reports whether an outsider has this group's log, and later entries. Only a member gets those.
+func (t *Table) continuesLog(p *peer) bool {
+	end := p.hello.logEnd
+	ours, held := t.core.LogIDAt(end.Index)
+	purgedHere := !held && end.Index <= t.member.Status().Purged.Index
+	endsInThisLog := ours == end || purgedHere // as the log of a former member does
+	return !endsInThisLog && t.matchesUpTo(p, t.startLog) && t.startLog.Index > SharedEntries
+}

@@ -1,0 +1,50 @@
+package replica
+
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// SendControl queues a message that is no part of Raft.
+func (r *Replica) SendControl(to codec.NodeID, m control.Message) {
+	lane, p := control.Encode(r.cfg.Group, to, m)
+	r.streams.Send(lane, p, codec.FrameMeta{})
+}
+
+// receiveControl dispatches a control message. Those of newer versions are ignored.
+func (r *Replica) receiveControl(p *codec.Packet) {
+	switch m := control.Decode(p).(type) {
+	case nil:
+	case control.StateCheck:
+		r.compare.handleStateCheck(p.Node, m)
+	case control.AddressHint:
+		r.members.moves.handleAddressHint(p.Node, m)
+	case control.TraceContext:
+		r.forwarding.handleTraceContext(p.Node, m)
+	default:
+		r.table.HandleControl(p.Node, m)
+	}
+}
+
+// peering is the member as its table of peers sees it.
+type peering struct{ *Replica }
+
+func (r peering) Notice(n event.Notice) { r.notice(n) }
+
+func (r peering) Refused(id codec.NodeID, cause error) { r.requests.refused(id, cause) }
+
+func (r peering) Send(lane codec.Lane, p codec.Packet) { r.streams.Send(lane, p, codec.FrameMeta{}) }
+
+// AdmitSnapshot reports whether a leader's snapshot may continue this member's log, and rejects the leader if not.
+func (r *Replica) AdmitSnapshot(leader codec.NodeID, base *codec.LogBase) bool {
+	return r.table.AdmitSnapshot(leader, base)
+}
+
+// DigestAt returns the digest of this member's entry at an index, zero if unknown.
+func (r *Replica) DigestAt(index codec.Index) control.LogDigest { return r.table.DigestAt(index) }
+
+// SendSnapshotDigest sends a peer the digest of a snapshot that it is about to get.
+func (r *Replica) SendSnapshotDigest(to codec.NodeID, last codec.LogID, sum control.LogDigest) {
+	r.table.SendSnapshotDigest(to, last, sum)
+}
