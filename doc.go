@@ -1,5 +1,5 @@
 // Package millrace is the root of the module: a Raft engine for high write rates, to be embedded in a Go program, and
-// a benchmark suite. It contains only tests. Programs import [github.com/millrace/millrace/engine].
+// a benchmark suite. It contains no code. Programs import [github.com/millrace/millrace/engine].
 //
 //	cluster_benchmark/     measures clusters: workloads, histograms, comparisons, safety check
 //	        |
@@ -25,9 +25,8 @@
 //	profiles/              workload profiles, used only by cluster_benchmark
 //	examples/              programs that embed the engine
 //
-// Imports only go down. Tests in this folder check that and other rules: house_test.go lists the rules with their
-// exceptions, house_rules_test.go implements them, and house_self_test.go shows that each can fail. The doc.go of
-// each folder says what it is for, what it promises, and in which order to read its files.
+// Imports only go down. The tests in internal/lint check that and the other rules of the code. The
+// doc.go of each folder says what it is for, what it promises, and in which order to read its files.
 //
 // docs/compatibility.md says what stays compatible, and lists the versions of all formats.
 //

@@ -1,4 +1,4 @@
-package millrace
+package lint
 
 import (
 	"fmt"
@@ -112,7 +112,7 @@ func TestErrorMessagesAreExplained(t *testing.T) {
 	if !found {
 		t.Fatal("docs/operations.md has no section \"Log lines at level error\"")
 	}
-	report(t, checkErrorMessages(house(t), table, "codec", "internal", "pipeline", "wal", "netio", "engine"))
+	report(t, checkErrorMessages(module(t), table, "codec", "internal", "pipeline", "wal", "netio", "engine"))
 }
 
 // metricNames finds the names of metrics.

@@ -1,4 +1,4 @@
-package millrace
+package lint
 
 import (
 	"strings"
@@ -184,5 +184,6 @@ func TestSelfEnvironment(t *testing.T) {
 func TestSelfFileNames(t *testing.T) {
 	runSelfTests(t, checkFileNames,
 		one("there", "x/a.go", "// Start with a.go.\npackage x\n"),
+		selfTest{"relative", map[string]string{"x/a.go": "// See ../y/b.go.\npackage x\n", "y/b.go": "package y\n"}, nil},
 		one("gone", "x/doc.go", "// Start with gone.go.\npackage x\n", "x/doc.go:1: names gone.go"))
 }

@@ -1,4 +1,4 @@
-package millrace
+package lint
 
 import (
 	"fmt"
@@ -76,7 +76,7 @@ func (t *tree) code(visit func(s source, n ast.Node)) {
 	}
 }
 
-var fileNames = regexp.MustCompile(`[A-Za-z0-9_/]*[a-z0-9_]+\.go\b`)
+var fileNames = regexp.MustCompile(`(\.\./)*[A-Za-z0-9_/]*[a-z0-9_]+\.go\b`)
 
 // checkFileNames: comments name only existing files.
 func checkFileNames(t *tree) []string {

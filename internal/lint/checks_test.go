@@ -1,4 +1,4 @@
-package millrace
+package lint
 
 import (
 	"fmt"

@@ -1,9 +1,8 @@
-package millrace
+package lint
 
 import (
 	"bufio"
-	"os"
-	"path/filepath"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,13 +11,13 @@ import (
 
 // TestBenchmarksOfBaselinesExist: the benchmarks in saved baselines still exist.
 func TestBenchmarksOfBaselinesExist(t *testing.T) {
-	files, err := filepath.Glob("profiles/baselines/*/micro.txt")
+	files, err := fs.Glob(root, "profiles/baselines/*/micro.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d baselines, %v", len(files), err)
 	}
 	line := regexp.MustCompile(`^(Benchmark\w*)`)
 	for _, name := range files {
-		f, err := os.Open(name)
+		f, err := root.Open(name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +47,7 @@ func TestBenchmarksOfBaselinesExist(t *testing.T) {
 // TestBaselinesAreComparable: benchstat only compares results with the same "key: value" lines. So a baseline may
 // have only those that go test prints.
 func TestBaselinesAreComparable(t *testing.T) {
-	files, err := filepath.Glob("profiles/baselines/*/micro.txt")
+	files, err := fs.Glob(root, "profiles/baselines/*/micro.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d baselines, %v", len(files), err)
 	}
@@ -64,13 +63,13 @@ func TestBaselinesAreComparable(t *testing.T) {
 // testSources returns the text of a folder's tests.
 func testSources(t *testing.T, folder string) string {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(filepath.FromSlash(folder), "*_test.go"))
+	names, err := fs.Glob(root, folder+"/*_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var all strings.Builder
 	for _, name := range names {
-		text, err := os.ReadFile(name)
+		text, err := fs.ReadFile(root, name)
 		if err != nil {
 			t.Fatal(err)
 		}

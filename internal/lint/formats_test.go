@@ -1,4 +1,4 @@
-package millrace
+package lint
 
 import (
 	"go/ast"
@@ -47,7 +47,7 @@ var passing = []string{
 
 // TestTableOfFormats compares the table in docs/compatibility.md with the versions in the code.
 func TestTableOfFormats(t *testing.T) {
-	versions := versionConstants(house(t))
+	versions := versionConstants(module(t))
 	for _, name := range passing {
 		if versions[name] == "" {
 			t.Errorf("%s: there is no such constant; remove it from passing", name)

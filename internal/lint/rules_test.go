@@ -1,6 +1,7 @@
-package millrace
+package lint
 
 import (
+	"io/fs"
 	"os"
 	"sync"
 	"testing"
@@ -17,6 +18,7 @@ var mayImport = map[string][]string{
 	"internal/brief":              {},
 	"internal/datadir":            {},
 	"internal/logging":            {"codec"},
+	"internal/lint":               {},
 	"internal/leaks":              {},
 	"internal/loopback":           {},
 	"internal/loopdisk":           {"internal/loopdisk/disktest"}, // in its own tests
@@ -190,12 +192,24 @@ var quietErrors = map[string]string{
 	"wal/vfs/vfs.go: f.Close":           "closes a file that was only read",
 }
 
-// theHouse is parsed once for all rules, which don't modify it.
-var theHouse = sync.OnceValues(func() (*tree, error) { return loadTree(os.DirFS(".")) })
+// root is the module's root folder. All paths in this package are relative to it.
+var root = os.DirFS("../..")
 
-func house(t *testing.T) *tree {
+// parseModule parses the module once for all rules, which don't modify the result.
+var parseModule = sync.OnceValues(func() (*tree, error) { return loadTree(root) })
+
+func readText(t *testing.T, path string) string {
 	t.Helper()
-	h, err := theHouse()
+	data, err := fs.ReadFile(root, path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func module(t *testing.T) *tree {
+	t.Helper()
+	h, err := parseModule()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,25 +223,27 @@ func report(t *testing.T, problems []string) {
 	}
 }
 
-func TestImportGraph(t *testing.T) { report(t, checkImports(house(t), mayImport)) }
+func TestImportGraph(t *testing.T) { report(t, checkImports(module(t), mayImport)) }
 func TestReplicasArePure(t *testing.T) {
 	for folder := range pureStd {
-		report(t, checkPurity(house(t), folder))
+		report(t, checkPurity(module(t), folder))
 	}
 }
-func TestConsensusMapOrder(t *testing.T) { report(t, checkMapRange(house(t), "engine/consensus")) }
-func TestReplicaMapOrder(t *testing.T)   { report(t, checkMapRange(house(t), "engine/internal/replica")) }
-func TestReplicaAloneSteps(t *testing.T) {
-	report(t, checkSteps(house(t), "engine"))
+func TestConsensusMapOrder(t *testing.T) { report(t, checkMapRange(module(t), "engine/consensus")) }
+func TestReplicaMapOrder(t *testing.T) {
+	report(t, checkMapRange(module(t), "engine/internal/replica"))
 }
-func TestNamedFilesExist(t *testing.T)  { report(t, checkFileNames(house(t))) }
-func TestGoStatements(t *testing.T)     { report(t, checkGoStatements(house(t), goFiles)) }
-func TestNoSleepInTests(t *testing.T)   { report(t, checkSleeps(house(t), sleepFiles)) }
-func TestPanicsAreBugs(t *testing.T)    { report(t, checkPanics(house(t))) }
-func TestLogErrorsAreUsed(t *testing.T) { report(t, checkIgnoredErrors(house(t), "wal", quietErrors)) }
+func TestReplicaAloneSteps(t *testing.T) {
+	report(t, checkSteps(module(t), "engine"))
+}
+func TestNamedFilesExist(t *testing.T)  { report(t, checkFileNames(module(t))) }
+func TestGoStatements(t *testing.T)     { report(t, checkGoStatements(module(t), goFiles)) }
+func TestNoSleepInTests(t *testing.T)   { report(t, checkSleeps(module(t), sleepFiles)) }
+func TestPanicsAreBugs(t *testing.T)    { report(t, checkPanics(module(t))) }
+func TestLogErrorsAreUsed(t *testing.T) { report(t, checkIgnoredErrors(module(t), "wal", quietErrors)) }
 func TestNoEnvironment(t *testing.T) {
-	report(t, checkEnvironment(house(t), "codec", "pipeline", "wal", "netio", "engine"))
+	report(t, checkEnvironment(module(t), "codec", "pipeline", "wal", "netio", "engine"))
 }
 func TestLogKeys(t *testing.T) {
-	report(t, checkLogKeys(house(t), readText(t, "docs/logs.md"), "codec", "internal", "pipeline", "wal", "netio", "engine"))
+	report(t, checkLogKeys(module(t), readText(t, "docs/logs.md"), "codec", "internal", "pipeline", "wal", "netio", "engine"))
 }
