@@ -195,6 +195,7 @@ func (h *Host) awaitGroups(ctx context.Context, groups []*Raft) error {
 	var next atomic.Int64
 	var calls sync.WaitGroup
 	for range min(len(waits), readyCallsMax) {
+		// Goroutine: asks one group after another; awaited below.
 		calls.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(waits)); i = next.Add(1) - 1 {
 				errs[i] = waits[i].Ready(ctx)

@@ -386,6 +386,7 @@ func (h *Host) stopped() error {
 // fail stops the host because its log failed. It does not wait for the end, since goroutines call it that must end before.
 func (h *Host) fail(cause error) {
 	if h.failure.CompareAndSwap(nil, &cause) {
+		// Goroutine: closes the host; ends when Close returns.
 		go func() { _ = h.Close() }() // Err returns the cause
 	}
 }
@@ -412,6 +413,7 @@ func (h *Host) Close() error {
 		errs := make([]error, len(groups))
 		var closing sync.WaitGroup
 		for i, r := range groups {
+			// Goroutine: closes one group; awaited below.
 			closing.Go(func() {
 				if failure := h.Err(); failure != nil {
 					r.box.Post(func(m *node.Mail) { m.Failure = failure }) // before it is closed for another reason

@@ -147,6 +147,7 @@ func (h *Host) awaitClosedLeft(ctx context.Context, group GroupID) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	// Goroutine: ends the wait when the host closes; returns at once.
 	defer context.AfterFunc(h.running, func() { cancel(h.stopped()) })()
 	return cmp.Or(r.awaitLeft(ctx), r.Close())
 }
@@ -235,6 +236,7 @@ func (h *Host) SpreadLeaders(ctx context.Context) (moved int, err error) {
 	close(groups)
 	var transfers sync.WaitGroup
 	for range transfersAtOnce {
+		// Goroutine: transfers one leadership after another; awaited below.
 		transfers.Go(func() {
 			for r := range groups {
 				if ctx.Err() != nil {

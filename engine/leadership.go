@@ -160,6 +160,7 @@ func (r *Raft) OnLeader(start func(ctx context.Context, vote Vote), stop func(vo
 func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.Context, Vote), stop func(Vote)) {
 	ctx, cancel := context.WithCancel(quit)
 	over := make(chan struct{})
+	// Goroutine: cancels ctx; ends with the leadership or with quit, and is awaited below.
 	go func() {
 		now := r.standing.Load()
 		for now.Leads && now.Vote == vote && r.awaitNewer(quit, now) {
@@ -208,6 +209,7 @@ func (r *Raft) callBack(run func(quit context.Context)) (end func(), err error) 
 	}
 	quit, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
+	// Goroutine: runs one registered callback; ends with the registration, and is awaited by Close.
 	r.callbacks.Go(func() {
 		defer close(done)
 		defer cancel()

@@ -205,6 +205,7 @@ func (l *loop) Sleep() bool {
 }
 
 // End implements [host.Member]. Shutting down waits for the disk.
+// Goroutine: shuts down a member of a host; awaited by the member's Close.
 func (l *loop) End() { go l.shutdown() }
 
 // caller is a call that waits for an answer of the member. Only the first answer counts: one may be on its way from the applier

@@ -241,6 +241,7 @@ func (r *Raft) newLoop() (l *loop, start func()) {
 	} else {
 		l.time = clock.New(r.cfg.Clock)
 		own := node.NewRunner(l, func() time.Duration { return time.Duration(l.clock()) })
+		// Goroutine: the group's loop; ended and awaited by Close.
 		call, start = own.Call, func() { go own.Run() }
 	}
 	r.box = node.NewMailbox(call, r.cfg.ReceiveBytesMax, r.parts.Receive)

@@ -131,10 +131,13 @@ func (r *Raft) snapshots() snapshots.Config {
 func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 	return snapshots.Env{
 		Send: func(packets []codec.Packet) { l.transport.Send(codec.LaneSnapshot, packets) },
+		// Goroutine: writes, verifies or removes a snapshot; awaited by Close.
 		Run:  jobs.Go,
 		Post: l.box.RunInRound,
 		Drive: func(step func() (time.Duration, bool)) shipment.Running {
+			// Goroutine: sends a snapshot to one peer; ends with the transfer, or when it is stopped.
 			running := shipment.Go(step)
+			// Goroutine: waits for the sender; awaited by Close.
 			jobs.Go(running.Wait) // a sender ends once it has read its chunk; Close waits for it
 			return running
 		},

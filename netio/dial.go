@@ -237,6 +237,7 @@ func (s *stream) greet(ctx context.Context, c *net.TCPConn, address string, secu
 // is just happening.
 func closeOnEnd(ctx context.Context, c net.Conn) (release func()) {
 	closed := make(chan struct{})
+	// Goroutine: closes the connection when ctx ends; awaited by release.
 	stop := context.AfterFunc(ctx, func() {
 		defer close(closed)
 		_ = c.Close() // its user gets the error

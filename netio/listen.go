@@ -80,6 +80,7 @@ func (t *TCP) admit(ctx context.Context) {
 		if evicted != nil {
 			t.reportLimit(AcceptTooManyHandshakes, evicted.remote)
 		}
+		// Goroutine: one handshake, limited in time; awaited by Close.
 		t.running.Go(func() { t.serveAccepted(ctx, g) })
 	}
 }

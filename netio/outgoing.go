@@ -60,7 +60,9 @@ func (s *stream) open(to *peerConn, remote string) (*outConn, error) {
 	s.t.counters.countTLS(to, 1)
 	s.up(o)
 	ended := make(chan error, 1)
+	// Goroutine: reads from the connection; ends with it, at the latest by Close.
 	go func() { ended <- o.listen() }()
+	// Goroutine: writes to the connection; ends with it, at the latest by Close.
 	go o.run(ended)
 	return o, nil
 }

@@ -82,6 +82,7 @@ func race(ctx context.Context, to []*net.TCPAddr, dial func(context.Context, *ne
 			}
 			address := to[0]
 			to = to[1:]
+			// Goroutine: dials one address; awaited before this function returns.
 			dialing.Go(func() {
 				c, err := dial(ctx, address)
 				select {

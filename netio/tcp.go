@@ -142,10 +142,13 @@ func (t *TCP) Start(link codec.Link) error {
 		t.cfg.Logger.Warn("peers are neither authenticated nor encrypted: anyone who reaches this address can destroy the cluster", "listen", t.Addr())
 	}
 	for _, l := range t.listeners {
+		// Goroutine: the accept loop of one listener; ended and awaited by Close.
 		t.running.Go(func() { t.acceptLoop(t.ctx, l) })
 	}
+	// Goroutine: starts the handshakes; ended and awaited by Close.
 	t.running.Go(func() { t.admit(t.ctx) })
 	if t.trust != nil {
+		// Goroutine: reloads changed certificates; ended and awaited by Close.
 		t.running.Go(func() { t.trust.Watch(t.ctx) })
 	}
 	for _, p := range *t.peers.Load() {
@@ -263,6 +266,7 @@ func (t *TCP) startStreams(p *peer) {
 	for id := codec.LaneControl; id < codec.LaneEnd; id++ {
 		s := p.streams[id]
 		t.running.Add(1)
+		// Goroutine: dials one stream of the peer; ends with ctx, and is awaited by Close.
 		go func() {
 			defer t.running.Done()
 			s.run(ctx)

@@ -178,6 +178,7 @@ func (a *Applier) put(item applyItem) {
 	start := a.starts()
 	a.mu.Unlock()
 	if start {
+		// Goroutine: applies committed frames and answers their callers; ends at the latest by Close.
 		go a.run()
 	} else if first {
 		a.signal()

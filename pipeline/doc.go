@@ -1,4 +1,6 @@
-// Package pipeline holds the stages that a proposal passes on its way through a node, and the hand-offs between them.
+// Package pipeline is not for programs, apart from the interfaces that they implement and the types
+// and errors that those use. It holds the stages that a proposal passes on its way through a node,
+// and the hand-offs between them.
 //
 //	callers                       the group's loop (package engine)                      applier's goroutine
 //	   |  Propose                    |                                                        |

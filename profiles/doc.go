@@ -1,5 +1,5 @@
-// Package profiles holds the workload profiles that come with the suite, embedded, so that an installed binary finds
-// them away from the repository.
+// Package profiles is a part of the benchmark suite and not for programs: it embeds the suite's
+// workload profiles, so that an installed binary finds them away from the repository.
 //
 //	quick.yaml      what this machine does in under a minute, with the ceilings beside it
 //	minimized.yaml  openraft's published benchmark, to the letter

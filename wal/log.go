@@ -141,7 +141,9 @@ func open(cfg Config, on Simulation, openTidwall func(*Log, *scan) (appender, er
 	_ = l.writer.reserveOpening() // the first write tries again
 	l.fsys.Start(nil)
 	if !l.manual {
+		// Goroutine: the writer; ends when a write fails, or by Close.
 		go l.writeLoop()
+		// Goroutine: reads frames that are no longer in memory; ended by Close.
 		go l.reader.loop()
 		l.reader.signal()
 	}

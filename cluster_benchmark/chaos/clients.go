@@ -98,6 +98,7 @@ func (c *clients) client(group *group, patience time.Duration) *client {
 
 // repeat runs a client until end.
 func (c *clients) repeat(ctx context.Context, rest time.Duration, turn func(context.Context)) {
+	// Goroutine: one client; ended and awaited by end.
 	c.work.Go(func() {
 		ticker := time.NewTicker(rest)
 		defer ticker.Stop()

@@ -1,4 +1,6 @@
-// Package chaos injects faults into a cluster of the engine while clients use it, and checks at the end that no acknowledged write was lost.
+// Package chaos is a part of the benchmark suite and not for programs: it injects faults into a
+// cluster of the engine while clients use it, and checks at the end that no acknowledged write was
+// lost.
 //
 //	Options --> Run                                                what each part may know
 //	             |-- clients   by every way of the engine           only the answers that they get

@@ -161,6 +161,7 @@ func flapping(ctx context.Context, s *injection) (string, healer, error) {
 	links := testbed.BothWays(theLeader(s), s.numbers(s.leader))
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan int)
+	// Goroutine: cuts and restores the links in turn; ends when the fault is healed.
 	go func() {
 		hits := 0
 		for cut := true; ctx.Err() == nil; cut = !cut {

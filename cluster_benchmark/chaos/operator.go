@@ -94,6 +94,7 @@ const crashesMax = 12
 func exchangeAmidCrashes(ctx context.Context, s *injection) (string, healer, error) {
 	n := s.some(1, s.leader)[0]
 	old, ended := s.host(n).node(), make(chan error, 1)
+	// Goroutine: replaces the node while leaders crash; awaited below.
 	go func() { ended <- s.replace(ctx, n) }()
 	for s.hits = 1; ; {
 		hold(ctx, time.Duration(s.random.Int64N(int64(electionMin))))

@@ -26,6 +26,7 @@ func Watch(process *exec.Cmd, output *Output) (*Child, error) {
 		return nil, err
 	}
 	c := &Child{Cmd: process, ended: make(chan struct{})}
+	// Goroutine: waits for the process; ends when the process exits.
 	go func() {
 		c.err = process.Wait()
 		c.reason = output.reason()

@@ -1,4 +1,5 @@
-// Package cleanup removes what a run leaves behind, however it ends.
+// Package cleanup is a part of the benchmark suite and not for programs: it removes what a run
+// leaves behind, however it ends.
 //
 //	ctrl-C, SIGTERM, a closed terminal ---> [Context] ends: the run writes its results, ends its processes, removes its directories
 //	SIGKILL, a crash, a power failure  ---> the kernel ends its processes; the next run with the same --out finds an unlocked directory ([Sweep])

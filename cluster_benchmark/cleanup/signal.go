@@ -32,6 +32,7 @@ func Served(parent context.Context) (context.Context, context.CancelFunc) {
 	signalled, stop := Context(parent)
 	ctx, end := context.WithCancel(signalled)
 	done := make(chan struct{})
+	// Goroutine: polls whether the parent process is alive; ends when it is gone, or with ctx.
 	go func() {
 		defer close(done)
 		ticker := time.NewTicker(parentLook)

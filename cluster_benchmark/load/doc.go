@@ -1,4 +1,5 @@
-// Package load has the suite's clients, which drive every target and measure its latency.
+// Package load is a part of the benchmark suite and not for programs: it has the suite's clients,
+// which drive every target and measure its latency.
 //
 // In a closed loop, each client waits for its answer before it writes again:
 //

@@ -109,6 +109,7 @@ func start(cfg Config, source Source, newPauser func() pauser) *Run {
 	var ready, ended sync.WaitGroup
 	for _, c := range r.clients {
 		ready.Add(1)
+		// Goroutine: one client; ends with the run.
 		ended.Go(func() {
 			ready.Done()
 			<-begin
@@ -127,6 +128,7 @@ func start(cfg Config, source Source, newPauser func() pauser) *Run {
 	r.over, endOver = context.WithDeadline(r.running, r.base.Add(cfg.Warmup+cfg.Duration))
 	r.stop = func() { stop(); endWarm(); endOver() }
 	close(begin)
+	// Goroutine: cleans up after the clients; ends once they have.
 	go func() {
 		ended.Wait()
 		if r.schedule != nil {

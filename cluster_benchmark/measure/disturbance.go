@@ -19,6 +19,7 @@ func roundTrip() float64 {
 		return 0
 	}
 	there, back := make(chan struct{}), make(chan struct{})
+	// Goroutine: the far end of the round trip; ends when there is closed.
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()

@@ -1,6 +1,7 @@
-// Package measure makes one measurement: a target, a scenario, a round, in this process or another. The suite's command, the
-// processes it starts and the programs around other Raft libraries all use it, so that all are measured in the same way. Those programs
-// stand apart so that the engine's module carries none of their libraries.
+// Package measure is a part of the benchmark suite and not for programs: it makes one measurement:
+// a target, a scenario, a round, in this process or another. The suite's command, the processes it
+// starts and the programs around other Raft libraries all use it, so that all are measured in the
+// same way. Those programs stand apart so that the engine's module carries none of their libraries.
 //
 //	[Job.Run]:  open target -> warm up -> measure -> drain -> settle -> close -> check -> [result.Result]
 //	                             |-- load.Run, clients --|              |-- safety.Check --|

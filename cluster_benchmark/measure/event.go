@@ -21,6 +21,7 @@ func (j *Job) play(t target.Target) (end func(*result.Result)) {
 	var events []result.Event
 	var err error
 	done := make(chan struct{})
+	// Goroutine: plays the scenario's event; ends with the measured time.
 	go func() {
 		defer close(done)
 		events, err = t.(target.Eventful).Play(ctx, result.Seconds(j.Duration))

@@ -143,6 +143,7 @@ func supports(t target.Target, s setting.Scenario) error {
 
 // observe reads the counters before and after the measured time. If ctx ends, it stops the load.
 func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one *result.Result) error {
+	// Goroutine: stops the load if the run is interrupted; returns at once.
 	unhook := context.AfterFunc(ctx, begun.Stop)
 	defer unhook()
 	warmup, duration := result.Seconds(j.Warmup), result.Seconds(j.Duration)

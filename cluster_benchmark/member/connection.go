@@ -55,6 +55,7 @@ func Dial(ctx context.Context, address string, o Options) (*Client, error) {
 	}
 	c := &Conn{address: address, done: make(chan struct{}), calls: map[uint64]func(Message, error){}}
 	c.link.conn, c.link.ready, c.link.fill = conn, o.Ready, o.Fill
+	// Goroutine: aborts the greeting when ctx ends; returns at once.
 	unhook := context.AfterFunc(ctx, func() { c.link.end(context.Cause(ctx)) })
 	if err = greet(conn); !unhook() {
 		err = context.Cause(ctx)
@@ -62,8 +63,11 @@ func Dial(ctx context.Context, address string, o Options) (*Client, error) {
 	if err != nil {
 		return nil, &ConnectionError{address, c.link.end(err)}
 	}
+	// Goroutine: writes to the connection; ends with it.
 	c.work.Go(c.link.write)
+	// Goroutine: reads from the connection; ends with it.
 	c.work.Go(c.read)
+	// Goroutine: reports the end of the connection; ends after the reader and the writer.
 	go func() {
 		c.work.Wait()
 		if o.Ended != nil {

@@ -1,4 +1,5 @@
-// Package member runs a node in a process of its own: for fault injection, tests of upgrades and, through package node, measurements.
+// Package member is a part of the benchmark suite and not for programs: it runs a node in a process
+// of its own: for fault injection, tests of upgrades and, through package node, measurements.
 //
 //	Client   --- requests --->  [Node]  ---  engine.Raft  ---  machine: a list that only grows; or one of the program's
 //	Session      by a [Way]        |              |

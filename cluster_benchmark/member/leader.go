@@ -15,6 +15,7 @@ func AtOnce[T any](all []T, do func(i int, one T) error) []error {
 	errs := make([]error, len(all))
 	var running sync.WaitGroup
 	for i, one := range all {
+		// Goroutine: calls one node; awaited below.
 		running.Go(func() { errs[i] = do(i, one) })
 	}
 	running.Wait()

@@ -112,6 +112,7 @@ func (n *Node) join(id codec.GroupID) (err error) {
 	n.mu.Lock()
 	n.replicas[id] = m
 	n.mu.Unlock()
+	// Goroutine: ends the node if this member stops by itself; awaited by Close.
 	n.work.Go(func() {
 		<-m.raft.Done()
 		if !m.leaving.Load() {
@@ -151,6 +152,7 @@ func (n *Node) Take(from *Guest, m Message) error {
 		return err
 	}
 	number, kind := m.Number, m.Kind // the rest is the connection's
+	// Goroutine: runs one call; awaited by the server's Close.
 	from.Go(func(ctx context.Context) {
 		if r.Millis > 0 {
 			limited, cancel := context.WithTimeout(ctx, time.Duration(r.Millis)*time.Millisecond)

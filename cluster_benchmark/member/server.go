@@ -63,6 +63,7 @@ func (g *Guest) Remote() net.Addr { return g.under.RemoteAddr() }
 // Go runs a call on its own goroutine. Its context ends when nobody waits for the answer any more.
 func (g *Guest) Go(call func(context.Context)) {
 	g.room <- struct{}{}
+	// Goroutine: runs one call; awaited when the client's connection ends.
 	g.calls.Go(func() {
 		call(g.ctx)
 		<-g.room
@@ -87,6 +88,7 @@ func (s *Server) Serve() {
 	s.mu.Lock()
 	s.guests, s.places = map[*Guest]bool{}, cmp.Or(s.places, connectionsMax)
 	s.mu.Unlock()
+	// Goroutine: the accept loop; ended and awaited by Close.
 	s.work.Go(func() {
 		for {
 			conn, err := s.Listener.Accept()
@@ -115,6 +117,7 @@ func (s *Server) admit(conn *net.TCPConn) {
 		return
 	}
 	s.guests[g] = true
+	// Goroutine: serves one client; ends with its connection, or by Close.
 	s.work.Go(func() { s.serve(g) })
 }
 
@@ -162,6 +165,7 @@ func (s *Server) serve(g *Guest) {
 		return
 	}
 	var writing sync.WaitGroup
+	// Goroutine: writes the answers; awaited below.
 	writing.Go(g.write)
 	s.read(g)
 	if !s.closing.Load() {

@@ -1,5 +1,7 @@
-// Package node measures nodes outside of the clients' process: child processes of a run, or nodes that were started by hand on several machines. They are
-// those of package member, with requests for measurements. Clients use their own protocol and port; the port for peers accepts only peers.
+// Package node is a part of the benchmark suite and not for programs: it measures nodes outside of
+// the clients' process: child processes of a run, or nodes that were started by hand on several
+// machines. They are those of package member, with requests for measurements. Clients use their own
+// protocol and port; the port for peers accepts only peers.
 //
 //	the run's process                                              a node's process
 //	clients -> [pipeline.Intake] -> stream ---- frames of puts ---> requests -> engine.Raft -> [safety.Machine]

@@ -76,6 +76,7 @@ func Open(cfg Config, build result.Build) (*Node, error) {
 		return nil, err
 	}
 	if n.trust != nil {
+		// Goroutine: reloads changed certificates; ended and awaited by Close.
 		n.serving.Go(func() { n.trust.Watch(n.ctx) })
 	}
 	if n.web != nil {
@@ -84,6 +85,7 @@ func Open(cfg Config, build result.Build) (*Node, error) {
 			return nil, errors.Join(fmt.Errorf("http %s: %w", cfg.HTTP, err), n.Close())
 		}
 		n.web.Addr = listener.Addr().String()
+		// Goroutine: serves metrics; ended and awaited by Close.
 		n.serving.Go(func() { _ = n.web.Serve(listener) }) // it ends by Close alone
 	}
 	n.Serve()

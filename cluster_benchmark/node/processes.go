@@ -53,6 +53,7 @@ func Child(in io.Reader, out io.Writer, build result.Build) error {
 	}
 	ended := make(chan struct{})
 	if err := json.NewEncoder(out).Encode(ready{Clients: n.Addr(), Peers: n.raft.Addr()}); err == nil {
+		// Goroutine: waits for the end of the standard input; ends with it, or with the process.
 		go func() {
 			_, _ = io.Copy(io.Discard, lines) // however it ends, who started this process is gone or wants it to end
 			close(ended)
@@ -170,6 +171,7 @@ func startChild(ctx context.Context, cfg Config, command Command) (*child, error
 		return nil, fmt.Errorf("start the process of node %d: %w", cfg.Node, err)
 	}
 	c := &child{Child: started, node: cfg.Node, stdin: stdin}
+	// Goroutine: kills the process if ctx ends during its start; returns at once.
 	unhook := context.AfterFunc(ctx, func() { _ = c.Process.Kill() })
 	if _, err = stdin.Write(append(request, '\n')); err == nil {
 		err = json.NewDecoder(out).Decode(&c.ready)
@@ -190,6 +192,7 @@ const endTimeout = 20 * time.Second
 // stop ends the process and waits for it. The error says how it ended, if not as requested.
 func (c *child) stop() error {
 	_ = c.stdin.Close() // it fails where the process has ended
+	// Goroutine: kills a process that does not exit in time; returns at once.
 	killed := time.AfterFunc(endTimeout, func() { _ = c.Process.Kill() })
 	err := c.Err()
 	if late := !killed.Stop(); late {

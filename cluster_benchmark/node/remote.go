@@ -157,6 +157,7 @@ func (r *remote) begin(ctx context.Context, s setting.Scenario) error {
 		return fmt.Errorf("begin the run: %w", err)
 	}
 	r.begun = true
+	// Goroutine: keeps track of the leader; ended by Close.
 	r.looking.Go(r.look)
 	return nil
 }

@@ -37,6 +37,7 @@ func (n *Node) take(g *member.Guest, m member.Message) error {
 			return fmt.Errorf("%w: %w", codec.ErrCorrupt, err)
 		}
 		number := m.Number
+		// Goroutine: answers one request; awaited by Close.
 		g.Go(func(ctx context.Context) {
 			given, err := n.reply(ctx, g, &q)
 			g.Answer(number, given, err, 0)

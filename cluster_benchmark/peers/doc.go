@@ -1,4 +1,6 @@
-// Package peers has what the programs around Raft libraries in Go share. Its tests build the programs in Rust and ask each for measurements.
+// Package peers is a part of the benchmark suite and not for programs: it has what the programs
+// around Raft libraries in Go share. Its tests build the programs in Rust and ask each for
+// measurements.
 //
 //	openraft, raft-rs              in Rust, on the crate harness, in one Cargo workspace
 //	dragonboat, etcd, hashicorp    in Go, each a module of its own with its own tests, so that the engine's module carries none of them

@@ -38,6 +38,7 @@ type waiting[F any] struct {
 // no room yet. finish waits for the result.
 func NewFutures[F any](begin func(data []byte) (F, error), finish func(F) (pipeline.Result, error)) *Futures[F] {
 	f := &Futures[F]{begin: begin, finish: finish, room: make(chan struct{}), waiting: make(chan waiting[F], asyncMax)}
+	// Goroutine: answers asynchronous writes; ended by Close.
 	go func() { // in the order in which the library accepted them
 		for w := range f.waiting {
 			w.answer(f.await(w.future))

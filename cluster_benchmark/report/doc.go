@@ -1,4 +1,5 @@
-// Package report shows results to people: as tables on a terminal, side by side with verdicts, or as one HTML file.
+// Package report is a part of the benchmark suite and not for programs: it shows results to people:
+// as tables on a terminal, side by side with verdicts, or as one HTML file.
 //
 //	files, or the targets of one file ---> [Source] ---> [Share]: each scenario with the rounds of all sources that have it, a [Case]
 //	                                                        |

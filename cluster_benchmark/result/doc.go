@@ -1,5 +1,6 @@
-// Package result defines the suite's result format: one JSON object per line for each scenario, target and round, with
-// conditions, figures and the result of the safety check.
+// Package result is a part of the benchmark suite and not for programs: it defines the suite's
+// result format: one JSON object per line for each scenario, target and round, with conditions,
+// figures and the result of the safety check.
 //
 //	run, peers ----> [Result] ----> results/<time>-<profile>.jsonl   never overwritten
 //	                         \----> --json; for other tools --hgrm, --hlog, --benchfmt, --csv

@@ -1,5 +1,6 @@
-// Package safety checks that no acknowledged write was lost, repeated or altered on any replica: after each measurement, after fault injection, and in
-// tests of upgrades.
+// Package safety is a part of the benchmark suite and not for programs: it checks that no
+// acknowledged write was lost, repeated or altered on any replica: after each measurement, after
+// fault injection, and in tests of upgrades.
 //
 //	clients                               replicas
 //	[Book]: issued, acknowledged,         [Machine]: the state machine of the benchmark; its entries,

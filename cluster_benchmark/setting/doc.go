@@ -1,4 +1,5 @@
-// Package setting checks what people tell the suite in flags and files: settings, profiles that bundle them, scenarios to measure.
+// Package setting is a part of the benchmark suite and not for programs: it checks what people tell
+// the suite in flags and files: settings, profiles that bundle them, scenarios to measure.
 //
 //	profile (YAML) --ParseProfile--> Plan <--flags of "run"        the tags of Plan declare both, and a Rule checks them
 //	                                  |

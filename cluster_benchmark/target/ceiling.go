@@ -65,6 +65,7 @@ func newCeiling() (*ceiling, error) {
 
 // serve starts to take writes.
 func (c *ceiling) serve() *ceiling {
+	// Goroutine: takes and commits the writes; ended and awaited by Close.
 	c.running.Go(c.run)
 	return c
 }
@@ -147,6 +148,7 @@ func openNet() (*ceiling, error) {
 		return nil, err
 	}
 	var echoing sync.WaitGroup
+	// Goroutine: the far end of the connection; ended and awaited by Close.
 	echoing.Go(func() { echo(far) })
 	c.end = func() error {
 		err := near.Close()
@@ -262,6 +264,7 @@ func openDisk(files int, dir string) (*ceiling, error) {
 		if err = cmp.Or(err, f.Sync()); err != nil {
 			return nil, errors.Join(fmt.Errorf("preallocate %d bytes: %w", diskFileBytes, err), c.end())
 		}
+		// Goroutine: writes and syncs one file; ended and awaited by Close.
 		writing.Go(func() { k.write(f) })
 	}
 	return c.serve(), nil

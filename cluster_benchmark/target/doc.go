@@ -1,4 +1,6 @@
-// Package target has the targets of a measurement: a cluster of this engine, and the ceilings, which show what the machine allows without Raft.
+// Package target is a part of the benchmark suite and not for programs: it has the targets of a
+// measurement: a cluster of this engine, and the ceilings, which show what the machine allows
+// without Raft.
 //
 //	millrace          clients -> Intake -> leader's loop -> WALs and networks of all nodes -> quorum -> answers
 //	ceiling-handoff   clients -> Intake -> one goroutine ---------------------------------------------> answers

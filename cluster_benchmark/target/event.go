@@ -71,6 +71,7 @@ const afterTimeout = 20 * time.Second
 func Play(ctx context.Context, duration time.Duration, s setting.Scenario, cast Cast) ([]result.Event, error) {
 	after, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	// Goroutine: cancels after, afterTimeout later than ctx; both callbacks return at once.
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(afterTimeout, cancel) })()
 	p := &play{Cast: cast, nodes: s.Nodes, ctx: ctx, after: after, begun: time.Now(), duration: duration}
 	var events []result.Event
@@ -146,6 +147,7 @@ func (p *play) killLeader(e *result.Event) error {
 		return err
 	}
 	next := make(chan time.Time, 1)
+	// Goroutine: waits for the next leader; ends when there is one, or after the measured time.
 	go func() { next <- p.succeeded(leader) }()
 	killed, err := p.Kill(leader)
 	e.At, e.Node = killed.Sub(p.begun).Seconds(), uint64(leader)
@@ -215,6 +217,7 @@ func (p *play) snapshot(e *result.Event) error {
 	all, errs := make([]Standing, p.nodes), make([]error, p.nodes)
 	var taking sync.WaitGroup
 	for i := range all {
+		// Goroutine: takes a snapshot on one node; awaited below.
 		taking.Go(func() { all[i], errs[i] = p.Act(p.after, codec.NodeID(i+1), Act{Do: ActSnapshot}) })
 	}
 	taking.Wait()

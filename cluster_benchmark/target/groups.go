@@ -38,6 +38,7 @@ func (g Groups[T]) each(f func(int, T) error) error {
 	var calls errgroup.Group
 	calls.SetLimit(atOnce)
 	for i, c := range g {
+		// Goroutine: calls f for one group; awaited below.
 		calls.Go(func() error {
 			if err := f(i, c); err != nil {
 				return fmt.Errorf("group %d: %w", i+1, err)

@@ -27,6 +27,7 @@ type wake struct {
 
 func openWake() *wake {
 	w := &wake{ready: make(chan struct{}, 1), done: make(chan struct{})}
+	// Goroutine: the only consumer; ended by Close.
 	go w.run()
 	return w
 }

@@ -81,6 +81,7 @@ func (g *groups) status(w http.ResponseWriter, r *http.Request) {
 		all = make([]Status, len(open))
 		var asked sync.WaitGroup
 		for i, node := range open { // all at once: without their leaders, each takes a second
+			// Goroutine: asks one group; awaited below.
 			asked.Go(func() {
 				h := &handler{node, g.cfg}
 				if s, err := h.status(r); err == nil {

@@ -86,6 +86,7 @@ func (f *fresh) look() {
 	if f.looking == nil && time.Since(f.looked) >= lookInterval {
 		done := make(chan struct{})
 		f.looking = done
+		// Goroutine: reloads changed certificates, one at a time; ends when the disk answers.
 		go func() {
 			f.own.Look()
 			f.mu.Lock()

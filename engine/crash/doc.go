@@ -1,5 +1,6 @@
-// Package crash holds tests that cut the power of whole nodes' disks, and send nodes invalid input. It has no code
-// besides the tests. Fault injection of the suite (cluster_benchmark/chaos) kills nodes in processes of their own, and cuts the power of real disks.
+// Package crash contains only tests and is not for programs. They cut the power of whole nodes' disks,
+// and send nodes invalid input. The suite's fault injection (cluster_benchmark/chaos) kills nodes in
+// processes of their own, and cuts the power of real disks.
 //
 //	clients: closed loop, and many in flight          each put carries (client, serial)
 //	   |  asked, acked, refused, unknown

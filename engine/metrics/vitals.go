@@ -53,6 +53,7 @@ func (v *vitals) askFreeSpace() (free engine.FreeSpace, answered bool) {
 	}
 	if v.pending == nil {
 		answer, source := make(chan engine.FreeSpace, 1), v.source
+		// Goroutine: asks for the free space, one at a time; ends when the operating system answers.
 		go func() { answer <- source.FreeSpace() }() // ends when the system call returns, which nothing can hasten
 		v.pending = answer
 	}

@@ -271,6 +271,7 @@ func (c *cluster) askAll(ctx context.Context, addresses []string) []heard {
 	nodes := make([]heard, len(addresses))
 	var all sync.WaitGroup
 	for i, address := range addresses {
+		// Goroutine: asks one node; awaited below.
 		all.Go(func() {
 			nodes[i].address = address
 			nodes[i].groups, nodes[i].err = c.statuses(ctx, address)

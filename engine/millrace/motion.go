@@ -77,6 +77,7 @@ func (e stuckError) Error() string {
 func (c *cluster) attend(ctx context.Context, address string, moved *motion, tell func(*admin.Status) string) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
+	// Goroutine: checks that the node still answers; ended and awaited by end.
 	watching.Go(func() {
 		for pause(ctx, time.Second/2) == nil {
 			var s admin.Status

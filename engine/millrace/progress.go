@@ -28,6 +28,7 @@ func showing(w io.Writer, what string, far func() string) (end func()) {
 		pause, before, after = soon/2, "\r\x1b[K", ""
 	}
 	var showing sync.WaitGroup
+	// Goroutine: shows the progress; ended and awaited by the returned function.
 	showing.Go(func() {
 		timer := time.NewTimer(soon)
 		defer timer.Stop()

@@ -1,5 +1,5 @@
-// Package moving tests states that are larger than a node's memory, and measures how such a state moves to a new node
-// under load. It has no code besides the tests.
+// Package moving contains only tests and is not for programs. It tests states that are larger than a
+// node's memory, and measures how such a state moves to a new node under load.
 //
 //	test process                     child processes, one per node
 //	   |  commands, one per line --> leader: 3 voters' puts, 128 bytes, 256 clients x 16; its resident set

@@ -1,4 +1,5 @@
-// Package shipment sends a snapshot's file from a leader to a peer that lacks purged log entries.
+// Package shipment is a part of the engine and not for programs: it sends a snapshot's file from a
+// leader to a peer that lacks purged log entries.
 //
 //	leader                                                   follower
 //	[Sender], one per peer                                   round: is it the leader's vote?

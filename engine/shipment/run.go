@@ -16,6 +16,7 @@ type Clock func() time.Time
 // Go is a [Driver] that runs the steps on a goroutine.
 func Go(step func() (again time.Duration, over bool)) Running {
 	wake, done := make(chan struct{}, 1), make(chan struct{})
+	// Goroutine: runs the steps of one sender or receiver; ends when a step reports that it is over.
 	go func() {
 		defer close(done)
 		timer := time.NewTimer(time.Hour)

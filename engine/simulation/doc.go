@@ -1,7 +1,9 @@
-// Package simulation runs whole clusters in one goroutine, under faults drawn from a seed, and checks after every event
-// that Raft's guarantees hold. It runs the real code of engine/consensus, codec, pipeline, wal and the internal packages
-// of engine: every message is encoded and decoded, and logs and snapshots are files in memory. It replaces only time, the
-// network, the disk, and the goroutines of package engine.
+// Package simulation tests the engine and is not for programs, which use package storagetest. It
+// runs whole clusters in one goroutine, under faults drawn from a seed, and checks after every
+// event that Raft's guarantees hold. It runs the real code of engine/consensus, codec, pipeline,
+// wal and the internal packages of engine: every message is encoded and decoded, and logs and
+// snapshots are files in memory. It replaces only time, the network, the disk, and the goroutines
+// of package engine.
 //
 //	seed --> shape, faults, clients          heap of events by (virtual time, sequence)
 //	                                             |

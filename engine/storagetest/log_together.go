@@ -36,6 +36,7 @@ func (s *logRun) together(parts ...func(s *logRun)) {
 		sides[i] = &side{TB: s.TB}
 		own := *s
 		own.TB = sides[i]
+		// Goroutine: one part of the case; awaited below.
 		all.Go(func() { part(&own) })
 	}
 	all.Wait()

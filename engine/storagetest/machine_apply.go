@@ -98,6 +98,7 @@ func (s *machineRun) writing(source pipeline.SnapshotSource) (written func() []b
 	var state bytes.Buffer
 	var err error
 	begun := make(chan struct{})
+	// Goroutine: writes the captured state while more entries are applied; awaited by the case.
 	writing.Go(func() {
 		close(begun)
 		_, err = source.WriteTo(&state)

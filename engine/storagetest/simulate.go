@@ -121,6 +121,7 @@ func (c *clusters) search(first uint64, count int, tested simulation.Tested) (se
 	}
 	var running sync.WaitGroup
 	for range min(count, runtime.GOMAXPROCS(0)) {
+		// Goroutine: simulates one cluster after another; awaited below.
 		running.Go(work)
 	}
 	running.Wait()

@@ -195,6 +195,7 @@ func (c *client) ask(ctx context.Context, r request) (string, error) {
 				}
 				pending[at] = true
 				said[at] = cmp.Or(said[at], "no answer yet")
+				// Goroutine: sends the request to one node; ends with ctx.
 				senders.Go(func() { // ends with ctx
 					code, body, err := r.send(ctx, c.nodes[at])
 					replies <- reply{at, code, body, err}

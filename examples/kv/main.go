@@ -173,6 +173,7 @@ func answerClients(ctx context.Context, address *net.TCPAddr, s *server, protect
 	}
 	fmt.Printf("node %d: peers at %s, clients at %s://%s\n", s.node.NodeID(), s.node.Addr(), scheme, listener.Addr())
 	served := make(chan error, 1)
+	// Goroutine: serves HTTP requests; ends when the node does.
 	go func() { served <- serve(web, listener) }()
 	select {
 	case err = <-served:

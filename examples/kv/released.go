@@ -162,6 +162,7 @@ func (c *client) status(ctx context.Context, _ []string) (string, error) {
 	lines := make([]string, len(c.nodes))
 	var all sync.WaitGroup
 	for i, node := range c.nodes {
+		// Goroutine: asks one node; awaited below.
 		all.Go(func() { // concurrently, so that the waits for hanging nodes don't add up
 			line, err := c.statusOf(ctx, node)
 			if err != nil {

@@ -247,6 +247,7 @@ func (c *client) settle() {
 			continue
 		}
 		if here != nil {
+			// Goroutine: runs the commands for one group; awaited below.
 			asking.Go(here)
 		}
 		here = func() { c.asked[i].do(ctx, c.groups[i], c.resp3) }

@@ -138,6 +138,7 @@ func (n *node) form(members []engine.Node) error {
 	var forming sync.WaitGroup
 	errs := make([]error, len(n.groups))
 	for i, g := range n.groups {
+		// Goroutine: forms one group; awaited below.
 		forming.Go(func() {
 			if err := g.raft.Initialize(n.ctx, engine.NewMembership(members...)); !errors.Is(err, engine.ErrInitialized) {
 				errs[i] = err
@@ -151,8 +152,10 @@ func (n *node) form(members []engine.Node) error {
 // run serves clients until the node's context ends or the host stops by itself, and closes everything.
 func (n *node) run() error {
 	serving := make(chan error, 2)
+	// Goroutine: accepts clients; ended and awaited below.
 	go func() { serving <- n.serve() }()
 	operators := &http.Server{Handler: admin.NewHost(n.host, admin.Config{})}
+	// Goroutine: serves operators; ended and awaited below.
 	go func() { serving <- operators.Serve(n.admin) }()
 	n.tend()
 	n.stop()

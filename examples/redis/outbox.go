@@ -36,6 +36,7 @@ func (o *outbox) Write(answers []byte) (int, error) {
 	o.unsent = append(o.unsent, answers...)
 	if !o.sending {
 		o.sending = true
+		// Goroutine: sends the queued answers; ends when none is left, or with the connection.
 		go o.send()
 	}
 	return len(answers), nil

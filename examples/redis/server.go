@@ -33,6 +33,7 @@ func (n *node) serve() error {
 		}
 		n.connected.Add(1)
 		n.open.Add(1)
+		// Goroutine: interrupts the connection when the node stops; returns at once.
 		unregister := context.AfterFunc(n.ctx, func() {
 			_ = conn.NetConn().SetReadDeadline(time.Now())
 			_ = conn.NetConn().SetWriteDeadline(time.Now().Add(n.timeout + time.Second)) // for a client that doesn't read its last answers

@@ -162,8 +162,11 @@ func run(ctx context.Context, id engine.NodeID, port, web int, dir string, in io
 		} else if line == "busy" {
 			fmt.Fprint(out, s.busy())
 		} else if order, is := strings.CutPrefix(line, "load "); is {
+			// Goroutine: writes while further lines are read; ends when it is done, or with ctx.
 			go func() { fmt.Fprintln(out, s.load(ctx, order)) }()
 		} else if order, is := strings.CutPrefix(line, "move "); is {
+			// Goroutine: moves a shard while further lines are read; ends when it is done, or with
+			// ctx.
 			go func() { fmt.Fprintln(out, s.move(ctx, order)) }()
 		} else if value, err := s.get(ctx, line); err != nil {
 			fmt.Fprintln(out, err)

@@ -50,6 +50,7 @@ func (s *store) open(ctx context.Context) error {
 			}
 		}
 	}
+	// Goroutine: spreads leaders and deletes shards; ends with ctx.
 	go s.tend(ctx, left)
 	return nil
 }
@@ -156,6 +157,7 @@ func serve(address string, host *engine.Host, registry *prometheus.Registry) (*h
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	mux.Handle("/millrace/", admin.NewHost(host, admin.Config{}))
 	server := &http.Server{Handler: mux}
+	// Goroutine: serves metrics and operators; ends when the caller closes the server.
 	go func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			log.Print(err)

@@ -1,6 +1,7 @@
-// Package session implements client sessions: a command takes effect once, however often it is proposed (Raft thesis
-// 6.3). The session table is part of the replicated state: every node changes it by the same entries in the same
-// order, and snapshots contain it.
+// Package session is a part of the engine and not for programs, which use the sessions of package
+// engine. It makes a command take effect once, however often it is proposed (Raft thesis 6.3). The
+// session table is part of the replicated state: every node changes it by the same entries in the
+// same order, and snapshots contain it.
 //
 //	client: open ------> entry 17: register 7e5f
 //	        command 1 -> entry 20: 7e5f, serial 1, answered 0 -> new: to the state machine, its answer is kept

@@ -1,5 +1,6 @@
-// Package snapshot stores the snapshots of a Raft group. A snapshot is a file with the state of the state machine, the
-// client sessions and the membership at one log ID, verified by checksums.
+// Package snapshot is not for programs, apart from the types and errors that package engine passes
+// on. It stores the snapshots of a Raft group. A snapshot is a file with the state of the state
+// machine, the client sessions and the membership at one log ID, verified by checksums.
 //
 //	state machine --WriteTo--> Writer ---+             +--> Reader --> state machine
 //	                                     +--> Store ---+--> Raw -----> peer

@@ -1,4 +1,5 @@
-// Package testbed runs nodes, a process each on this machine, and injects faults into their networks, disks and processes.
+// Package testbed is a part of the benchmark suite and not for programs: it runs nodes, a process
+// each on this machine, and injects faults into their networks, disks and processes.
 //
 //	this process, the driver ---> proxy ---> node's process ---> directory, or ext4 on a loop device:
 //	                                ^                            full, frozen, failing, without power

@@ -113,13 +113,16 @@ func (n *network) accept(from, to int) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// Goroutine: closes the listener when the network closes; returns at once.
 	context.AfterFunc(n.ctx, func() { _ = l.Close() })
+	// Goroutine: the accept loop; ended and awaited by Close.
 	n.running.Go(func() {
 		for {
 			c, err := l.Accept()
 			if err != nil {
 				return
 			}
+			// Goroutine: serves one connection; ends with it, or by Close.
 			n.running.Go(func() { n.serve(c.(*net.TCPConn), from, to) })
 		}
 	})
@@ -128,6 +131,7 @@ func (n *network) accept(from, to int) (string, error) {
 
 // serve connects an end with another, until one of them has closed the connection.
 func (n *network) serve(here *net.TCPConn, from, to int) {
+	// Goroutine: closes this side when the network closes; returns at once.
 	defer context.AfterFunc(n.ctx, func() { _ = here.Close() })()
 	defer here.Close()
 	forth, back := &n.links[from][to], &n.links[to][from]
@@ -142,10 +146,13 @@ func (n *network) serve(here *net.TCPConn, from, to int) {
 		return
 	}
 	there := c.(*net.TCPConn)
+	// Goroutine: closes the other side when the network closes; returns at once.
 	defer context.AfterFunc(n.ctx, func() { _ = there.Close() })()
 	defer there.Close()
 	var both sync.WaitGroup
+	// Goroutine: carries the data forth; awaited below.
 	both.Go(func() { n.carry(there, here, forth) })
+	// Goroutine: carries the data back; awaited below.
 	both.Go(func() { n.carry(here, there, back) })
 	both.Wait()
 }
@@ -161,6 +168,7 @@ type piece struct {
 func (n *network) carry(to, from *net.TCPConn, l *link) {
 	under, gone := make(chan piece, 64), make(chan struct{})
 	var reading sync.WaitGroup
+	// Goroutine: reads ahead of the link's delay; ends with the connection.
 	reading.Go(func() {
 		defer close(under)
 		for {

@@ -73,6 +73,7 @@ func (c *cluster) start(s setting.Scenario, dir string) error {
 		}
 	}
 	for i, n := range c.Nodes {
+		// Goroutine: drives one node; ended and awaited by Close.
 		c.running.Go(func() { n.run(i == 0) })
 	}
 	return nil

@@ -56,7 +56,9 @@ func (c *cluster) connect(to *node) (*queue, error) {
 	}
 	link := newQueue()
 	c.links = append(c.links, &link)
+	// Goroutine: writes to the connection; ended and awaited by Close.
 	c.running.Go(func() { write(near, &link) })
+	// Goroutine: reads from the connection; ended and awaited by Close.
 	c.running.Go(func() { read(far, to) })
 	return &link, nil
 }

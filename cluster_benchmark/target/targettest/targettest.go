@@ -52,6 +52,7 @@ func CloseWithWritesInFlight(t *testing.T, c target.Target, isRefusal func(error
 	first := make(chan struct{})
 	var once sync.Once
 	for range 4 {
+		// Goroutine: proposes until the target is closed; awaited below.
 		wg.Go(func() {
 			for {
 				_, err := p.Propose(context.Background(), nil)
@@ -67,6 +68,7 @@ func CloseWithWritesInFlight(t *testing.T, c target.Target, isRefusal func(error
 		})
 	}
 	for _, use := range beside {
+		// Goroutine: uses the target while it is closed; awaited below.
 		wg.Go(use)
 	}
 	<-first

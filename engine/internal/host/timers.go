@@ -29,6 +29,7 @@ const never = time.Duration(math.MaxInt64)
 // NewTimers returns timers that use the given clock.
 func NewTimers(now func() time.Duration, grid time.Duration) *Timers {
 	ts := &Timers{now: now, grid: grid, next: never}
+	// Goroutine: wakes the members that are due; returns at once.
 	ts.timer = time.AfterFunc(time.Hour, ts.fire)
 	ts.timer.Stop()
 	return ts

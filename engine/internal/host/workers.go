@@ -67,6 +67,7 @@ func NewWorkers(n int, transport pipeline.Transport, timers *Timers) *Workers {
 	ws := &Workers{transport: transport, timers: timers}
 	for range n {
 		w := &worker{all: ws, out: NewOutbox(transport), wake: make(chan struct{}, 1)}
+		// Goroutine: one worker; ended and awaited by Close.
 		ws.running.Go(w.run)
 	}
 	return ws

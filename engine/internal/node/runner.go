@@ -23,6 +23,7 @@ const never = time.Duration(math.MaxInt64)
 // NewRunner returns the runner of a member that is being opened. Its first round follows [Runner.Run].
 func NewRunner(m host.Member, now func() time.Duration) *Runner {
 	r := &Runner{member: m, now: now, wake: make(chan struct{}, 1), armed: never}
+	// Goroutine: wakes the member at its deadline; returns at once.
 	r.timer = time.AfterFunc(time.Hour, func() {
 		r.fired.Store(true)
 		r.Call()

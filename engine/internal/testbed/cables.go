@@ -119,6 +119,7 @@ type batchOnItsWay struct {
 
 func newFar(t engine.Transport, delay time.Duration) *far {
 	f := &far{Transport: t, delay: delay, way: make(chan batchOnItsWay, 1<<16)}
+	// Goroutine: delays the node's packets; ended and awaited by Close.
 	f.ended.Go(func() {
 		for b := range f.way {
 			time.Sleep(time.Until(b.due))

@@ -1,3 +1,4 @@
-// Package hosts tests hosts with several groups, over TCP and on disk, through the exported API of package engine alone. cost_test.go
-// measures what a thousand groups at rest cost.
+// Package hosts is not for programs: it tests hosts with several groups, over TCP and on disk,
+// through the exported API of package engine alone. cost_test.go measures what a thousand groups at
+// rest cost.
 package hosts

@@ -1,2 +1,3 @@
-// Package membership tests changes of the membership and of the leader on real nodes, and which nodes belong to a cluster.
+// Package membership is not for programs: it tests changes of the membership and of the leader on
+// real nodes, and which nodes belong to a cluster.
 package membership

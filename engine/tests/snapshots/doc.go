@@ -1,2 +1,3 @@
-// Package snapshots tests snapshots, backup and recovery on real nodes, and that the data of released versions opens.
+// Package snapshots is not for programs: it tests snapshots, backup and recovery on real nodes, and
+// that the data of released versions opens.
 package snapshots

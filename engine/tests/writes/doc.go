@@ -1,2 +1,3 @@
-// Package writes tests writes, reads and sessions on real nodes, and the outcome of calls that fail.
+// Package writes is not for programs: it tests writes, reads and sessions on real nodes, and the
+// outcome of calls that fail.
 package writes

@@ -38,6 +38,7 @@ func run(args []string) error {
 		return fmt.Errorf("member: %w", err)
 	}
 	ctx, end := context.WithCancel(context.Background())
+	// Goroutine: ends the node; returns at the end of the standard input.
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin) // however it ends, nobody needs the node any more
 		end()

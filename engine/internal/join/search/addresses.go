@@ -70,6 +70,7 @@ func eachAddress(entries []entry, ask func(address string)) {
 	}
 	slices.Sort(all)
 	for _, address := range slices.Compact(all) {
+		// Goroutine: asks at one address; awaited below.
 		asked.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
@@ -86,6 +87,7 @@ func lookUp(ctx context.Context, entries []string) []entry {
 	all := make([]entry, len(entries))
 	var looked sync.WaitGroup
 	for i, name := range entries {
+		// Goroutine: resolves one name; awaited below.
 		looked.Go(func() {
 			all[i].name = name
 			host, port, _ := net.SplitHostPort(name) // checked by checkJoin

@@ -34,6 +34,7 @@ func (f *Finder) Start() {
 	if f != nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		f.cancel, f.done = cancel, make(chan struct{})
+		// Goroutine: looks for members that have moved while there is no leader; ended by Stop.
 		go f.run(ctx)
 	}
 }

@@ -114,6 +114,7 @@ func (j *Joiner) Start() {
 	if j != nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		j.cancel = cancel
+		// Goroutine: asks other nodes to admit this one; ends once it is admitted, or by Close.
 		go j.run(ctx)
 	}
 }
