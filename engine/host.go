@@ -114,8 +114,8 @@ type Host struct {
 	turns    *snapshots.Limits // to write, restore, send and receive snapshots
 	log      pipeline.Log
 	storage  storage
-	listed   *repair.GroupList // nil unless the host repairs itself
-	repaired *repaired         // nil unless it did at this start
+	listed   *repair.GroupList // nil without a data directory
+	repaired *repaired         // nil unless the host repaired itself at this start
 	network  *host.Network
 	registry *identity.Registry
 	finder   *search.Finder // nil without [Config].Join
@@ -187,9 +187,7 @@ func openHost(hc HostConfig, done *repaired) (*Host, error) {
 	}
 	h := &Host{cfg: c, log: log, network: host.NewNetwork(transport), registry: newRegistry(c.NodeID, log, transport),
 		groups: map[GroupID]*Raft{}, repaired: done, done: make(chan struct{})}
-	if hc.repairsItself() {
-		h.listed = full.listGroups(log)
-	}
+	h.listed = full.listGroups(log)
 	h.running, h.stop = context.WithCancel(context.Background())
 	h.bounds = full.bounds()
 	h.limits = host.NewLimits(h.bounds.IntakeBytesMax, h.bounds.ReceiveBytesMax, h.bounds.UnappliedBytesMax, h.bounds.ForwardBytesMax)

@@ -103,7 +103,7 @@ func open(cfg Config, sm StateMachine, on *hosted, again *Rejoined) (*Raft, erro
 	r := &Raft{cfg: cfg, group: theGroup, hosted: on, policyGiven: policyGiven, watch: watch.NewHub[Metrics](), over: make(chan struct{}), done: make(chan struct{})}
 	r.rejoined.Store(again)
 	if on == nil {
-		err = r.openOwn()
+		err = r.openOwn(sm)
 	} else {
 		if !on.idle {
 			on.host.listed.Opened(on.group, keepsOwnState(sm))
@@ -143,7 +143,7 @@ func (c *Config) checkMachine(sm StateMachine) error {
 }
 
 // openOwn opens the log and the transport of a node that shares neither.
-func (r *Raft) openOwn() (err error) {
+func (r *Raft) openOwn(sm StateMachine) (err error) {
 	cfg := &r.cfg
 	if r.log, r.transport, err = cfg.openParts(false); err != nil {
 		return err
@@ -156,6 +156,7 @@ func (r *Raft) openOwn() (err error) {
 	if err != nil {
 		return errors.Join(err, r.transport.Close(), r.log.Close())
 	}
+	cfg.keepGroupList(r.log, sm)
 	r.registry = newRegistry(cfg.NodeID, r.log, r.transport)
 	return nil
 }

@@ -47,6 +47,9 @@ func (done *repaired) eventFor(group GroupID) *Rejoined {
 // repairsItself reports whether the configuration lets a node replace itself.
 func (c *Config) repairsItself() bool { return c.NodeID == 0 && len(c.Join) > 0 }
 
+// hasLogFiles reports whether the engine keeps the log in the data directory.
+func (c *Config) hasLogFiles() bool { return c.Dir != "" && c.Log == nil }
+
 func keepsOwnState(sm StateMachine) bool {
 	_, onDisk := sm.(pipeline.OnDisk)
 	return onDisk
@@ -54,7 +57,7 @@ func keepsOwnState(sm StateMachine) bool {
 
 // openRepairing calls open, after a repair if one is needed and allowed.
 func openRepairing[T any](p repairer, open func(*repaired) (*T, error)) (*T, error) {
-	if p.cfg.Dir == "" || p.cfg.Log != nil {
+	if !p.cfg.hasLogFiles() {
 		return open(nil)
 	}
 	files := p.files()
@@ -182,10 +185,11 @@ func (p *repairer) begin(cfg *Config, files repair.Node, why repair.Reason) erro
 		}
 		why.Groups = []GroupID{theGroup}
 	}
-	if !why.LogLost { // otherwise no log is given up
+	err = data.CheckManual()
+	if err == nil && !why.LogLost { // otherwise no log is given up
 		err = files.CheckInterval(time.Now())
 		if err == nil && p.host {
-			err = data.CheckHost()
+			err = data.CheckListed()
 		}
 	}
 	if err == nil {
@@ -242,14 +246,25 @@ func (c *Config) awaitLeaders(groups []GroupID) error {
 	return search.AwaitLeaders(c.Join, questions, transport.(located).Ask, c.ElectionTimeoutMax)
 }
 
-// listGroups returns the list that tells a later repair which groups the host has.
+// listGroups returns the list that tells a later repair which groups the host has. Every host with
+// a data directory keeps one, since its next start may have another configuration.
 func (c *Config) listGroups(log pipeline.Log) *repair.GroupList {
+	if !c.hasLogFiles() {
+		return nil
+	}
 	logged, removed := host.Groups(log)
 	held := slices.DeleteFunc(logged, func(group GroupID) bool { return slices.Contains(removed, group) })
 	return repair.OpenGroupList(c.dataFS(), c.Dir, held, func(err error) {
 		c.logger(ComponentLog).Warn("the groups of this host could not be listed in its data directory; "+
 			"if its log is damaged at the next start, it will not repair itself", "dir", c.Dir, "error", err)
 	})
+}
+
+// keepGroupList updates the list in a directory that a host has used, and a single node opens now.
+func (c *Config) keepGroupList(log pipeline.Log, sm StateMachine) {
+	if c.hasLogFiles() && repair.HasGroupList(c.dataFS(), c.Dir) {
+		c.listGroups(log).Opened(theGroup, keepsOwnState(sm))
+	}
 }
 
 // checkSnapshotsBelong rejects a node with an empty log and snapshots that were taken with another log,

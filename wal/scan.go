@@ -44,7 +44,7 @@ func listSegments(fsys vfs.FS, folder string) (listing, error) {
 	}
 	for _, name := range names {
 		switch ext := filepath.Ext(name); {
-		case datadir.IsLogTemp(name):
+		case datadir.IsLogTemp(name), name == datadir.GroupsListed:
 			l.temps = append(l.temps, filepath.Join(folder, name))
 		case ext == brokenSuffix:
 			l.brokens[filepath.Join(folder, name)] = true

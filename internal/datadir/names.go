@@ -12,6 +12,10 @@ const (
 
 	// UnfinishedIdentity is the name of the identity until an import or a recovery is complete.
 	UnfinishedIdentity = "IDENTITY.unfinished"
+
+	// GroupsListed is an empty file in the [LogFolder]. It says that the GROUP files name all groups
+	// of the log. Every version deletes it when it opens the log, the released ones for its ending.
+	GroupsListed = "groups-listed.TEMP"
 )
 
 // RepairHeader begins the [Identity] while a repair moves the node's files. It has the magic of an
@@ -52,7 +56,7 @@ func IsLogTemp(name string) bool { return logTemp.MatchString(name) }
 
 // IsLogFile reports whether the log has written a file in the [LogFolder].
 func IsLogFile(name string) bool {
-	return IsSegment(name) || IsLogTemp(name) || tornWrite.MatchString(name)
+	return IsSegment(name) || IsLogTemp(name) || name == GroupsListed || tornWrite.MatchString(name)
 }
 
 // IsGroupFolder reports whether a folder among the snapshots is named like that of a group. The name

@@ -357,12 +357,14 @@ func TestInterval(t *testing.T) {
 // TestGroupList: a host may be repaired only while the list is complete, and has no state machine on disk.
 func TestGroupList(t *testing.T) {
 	disk := vfs.NewMem()
+	check(t, openLog(disk, oldNode))
 	put(t, disk, "/data", "GROUP-of-users")
 	expect := func(when string, allowed bool, groups ...codec.GroupID) {
 		t.Helper()
 		d, err := Node{FS: disk.Crash(vfs.LoseAll()), Dir: "/data"}.Read()
 		check(t, err)
-		if err := d.CheckHost(); (err == nil) != allowed || !slices.Equal(d.Groups(), groups) {
+		err = errors.Join(d.CheckManual(), d.CheckListed())
+		if (err == nil) != allowed || !slices.Equal(d.Groups(), groups) {
 			t.Errorf("%s: groups %v, %v; want %v, allowed: %t", when, d.Groups(), err, groups, allowed)
 		}
 	}
@@ -377,12 +379,14 @@ func TestGroupList(t *testing.T) {
 	expect("group 3 is on disk", false, 1, 2, 3)
 	list.Removed(3)
 	expect("group 3 was removed", true, 1, 2)
+	check(t, openLog(disk, oldNode))
+	expect("the log was opened without the list", false, 1, 2)
 	list = OpenGroupList(full, "/data", []codec.GroupID{2}, func(err error) { failure = err })
 	expect("group 1 has left the log", true, 2)
 	full.Inject(vfs.OpCreate, 1, vfs.Fail, syscall.ENOSPC)
 	list.Opened(4, false)
 	list.Opened(5, false)
-	expect("group 4 could not be listed", false)
+	expect("group 4 could not be listed", false, 2)
 	if !errors.Is(failure, syscall.ENOSPC) {
 		t.Errorf("reported %v, want the full disk", failure)
 	}

@@ -17,6 +17,9 @@ import (
 // A host may be repaired only if each of its groups can do without it, and a damaged log can't tell
 // which groups those are. So the data directory has an empty file for each: GROUP-7, or GROUP-7.manual
 // if the group's state machine keeps files of its own, or is not known yet.
+//
+// An older version creates groups without listing them. So the list counts as complete only beside
+// [datadir.GroupsListed], which each opening of the log deletes.
 const groupPrefix, manualSuffix = "GROUP-", ".manual"
 
 func groupFile(group codec.GroupID, manual bool) string {
@@ -46,15 +49,29 @@ func parseGroup(name string) codec.GroupID {
 	return codec.GroupID(group)
 }
 
-// CheckHost returns an error unless the groups of a host are known, and none keeps state of its own.
-func (d Data) CheckHost() error {
-	if !slices.ContainsFunc(d.node, isGroupFile) {
-		return errors.New("its groups are unknown, because it has not opened any with this version and Config.Join")
+// HasGroupList reports whether a data directory has a list, complete or not.
+func HasGroupList(fsys vfs.FS, dir string) bool {
+	names, _ := filesIn(fsys, dir, isGroupFile) // a list that is not kept counts as incomplete
+	return len(names) > 0
+}
+
+// CheckListed returns an error unless the list names all groups in the log of a host.
+func (d Data) CheckListed() error {
+	complete := slices.ContainsFunc(d.node, isGroupFile) && slices.Contains(d.log, datadir.GroupsListed)
+	if !complete {
+		return errors.New("its groups are unknown, because they were not listed when its log was last opened, " +
+			"for example by an older version")
 	}
+	return nil
+}
+
+// CheckManual returns an error if a group rules out every repair.
+func (d Data) CheckManual() error {
 	for _, name := range d.node {
-		if group, manual, _ := parseGroupFile(name); manual {
-			return fmt.Errorf("the state machine of group %d keeps its state on disk, or the group was not "+
-				"opened with this version", group)
+		group, manual, _ := parseGroupFile(name)
+		if manual {
+			return fmt.Errorf("according to %s, the state machine of group %d keeps its state on disk, or the "+
+				"group was not opened with this version", name, group)
 		}
 	}
 	return nil
@@ -62,8 +79,8 @@ func (d Data) CheckHost() error {
 
 // GroupList keeps the files that name the groups of an open host. A nil list does nothing.
 //
-// A host must open on a full disk. So if a change fails, the list deletes all of its files and ignores
-// further changes. The host then can't repair itself until it has been opened again.
+// A host must open on a full disk. So if a change fails, the list marks itself as incomplete and ignores
+// further changes. The host then can't repair a damaged log until it has been opened again.
 type GroupList struct {
 	fs     vfs.FS
 	dir    string
@@ -99,7 +116,27 @@ func OpenGroupList(fsys vfs.FS, dir string, logged []codec.GroupID, failed func(
 		}
 	}
 	l.change(added, stale)
+	if l.files == nil {
+		return l
+	}
+	err = l.markComplete()
+	if err != nil {
+		l.giveUp(err)
+	}
 	return l
+}
+
+func (l *GroupList) logDir() string { return filepath.Join(l.dir, datadir.LogFolder) }
+
+func (l *GroupList) markComplete() error {
+	err := l.fs.SyncDir(l.dir) // a process that was killed may have created some of the files
+	if err == nil {
+		err = touch(l.fs, filepath.Join(l.logDir(), datadir.GroupsListed))
+	}
+	if err != nil {
+		return err
+	}
+	return l.fs.SyncDir(l.logDir())
 }
 
 // Opened notes a group before it is opened. onDisk says that its state machine keeps files of its own.
@@ -151,9 +188,6 @@ func (l *GroupList) set(names []string, wanted bool, change func(vfs.FS, string)
 
 func (l *GroupList) giveUp(cause error) {
 	l.files = nil
-	names, err := filesIn(l.fs, l.dir, isGroupFile)
-	for _, name := range below(l.dir, names) {
-		err = errors.Join(err, remove(l.fs, name))
-	}
-	l.failed(errors.Join(cause, err, l.fs.SyncDir(l.dir)))
+	err := remove(l.fs, filepath.Join(l.logDir(), datadir.GroupsListed))
+	l.failed(errors.Join(cause, err, l.fs.SyncDir(l.logDir())))
 }
