@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -457,8 +458,8 @@ func (r *Raft) FreeSpace() FreeSpace { return r.storage.freeSpace() }
 func (h *Host) FreeSpace() FreeSpace { return h.storage.freeSpace() }
 
 func (s *storage) freeSpace() FreeSpace {
-	bytesAt := func(p place) int64 {
-		if free, known := p.freeBytes(); known {
+	bytesAt := func(p space.Place) int64 {
+		if free, known := p.FreeBytes(); known {
 			return free
 		}
 		return -1

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -68,7 +70,7 @@ func (h *Host) connectLog(c *Config, logBytesMax int64) {
 		logBytesMax = math.MaxInt64
 	}
 	if log, ok := h.log.(diskLog); ok {
-		log.OnFullDisk(func() bool { return newSpaceOrder(c, &h.storage, h.log, h.open()).ForLog() })
+		log.OnFullDisk(func() bool { return h.spaceOrder(c).ForLog() })
 		log.AskSnapshots(logBytesMax, func(id GroupID, urgent bool) bool {
 			keep := int64(c.SegmentBytes / keptOfFile)
 			if urgent {
@@ -105,20 +107,66 @@ func (r *Raft) spaceOrder() *space.Order {
 	if r.hosted == nil {
 		return newSpaceOrder(&r.cfg, &r.storage, r.log, []*Raft{r})
 	}
-	h := r.hosted.host
-	return newSpaceOrder(&r.cfg, &h.storage, h.log, h.open())
+	return r.hosted.host.spaceOrder(&r.cfg)
 }
+
+// spaceOrder returns what gives way on the host's disks, for all groups, whether they are open or not.
+func (h *Host) spaceOrder(c *Config) *space.Order {
+	o := newSpaceOrder(c, &h.storage, h.log, h.open())
+	o.Closed = &space.Closed{Cluster: c.ClusterID, Base: unknownBase, WhileClosed: h.whileClosed}
+	if log, ok := h.log.(fileLog); ok {
+		o.Closed.Base = log.Purged
+	}
+	return o
+}
+
+func unknownBase(GroupID) Index { return 0 }
+
+// whileClosed implements [space.Closed].WhileClosed. free deletes one file.
+func (h *Host) whileClosed(id GroupID, free func() bool) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	_, taken := h.groups[id]
+	return !taken && free()
+}
+
+// freeSpaceClosed frees one thing after a start or a repair has failed on a full disk, and returns
+// false if nothing is left. The directories must not be locked, by this process either.
+func (c *Config) freeSpaceClosed() bool {
+	s := c.places()
+	o := newSpaceOrder(c, &s, nil, nil)
+	for _, root := range o.Roots {
+		lock, err := root.FS.Lock(filepath.Join(root.Dir, datadir.Lock), 0o600)
+		if errors.Is(err, vfs.ErrLocked) {
+			return false
+		}
+		if err == nil { // a full disk may have no room for the file, and then nobody has locked it
+			defer lock.Close()
+		}
+	}
+	o.FreeSpares = o.DeleteLogTemp
+	o.Closed = &space.Closed{
+		Cluster: c.ClusterID, Base: unknownBase,
+		WhileClosed: func(_ GroupID, free func() bool) bool { return free() },
+	}
+	return o.ForOpen()
+}
+
+// batchSpace is the space that a batch of the log may need, besides that of a new segment.
+const batchSpace = 8 << 20
 
 func newSpaceOrder(c *Config, s *storage, log Log, members []*Raft) *space.Order {
 	slices.SortFunc(members, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
 	o := &space.Order{
-		Log: space.Place{FS: s.log.fs, Dir: s.log.dir}, Snapshots: space.Place{FS: s.snapshots.fs, Dir: s.snapshots.dir},
-		FreeSpares: func() bool { return false },
-		PurgeKept:  func() bool { return false },
-		Logger:     c.logger(ComponentSnapshots),
+		Log: s.log, Snapshots: s.snapshots,
+		LogWriteBytes: int64(cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault)) + batchSpace,
+		FreeSpares:    func() bool { return false },
+		PurgeKept:     func() bool { return false },
+		Logger:        c.logger(ComponentSnapshots),
 	}
 	if c.Dir != "" {
-		o.Roots = append(o.Roots, space.Place{FS: s.log.fs, Dir: c.Dir})
+		o.Data = space.Place{FS: s.log.FS, Dir: c.Dir}
+		o.Roots = append(o.Roots, o.Data)
 	}
 	if c.SnapshotDir != "" {
 		o.Roots = append(o.Roots, o.Snapshots)

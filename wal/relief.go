@@ -31,6 +31,16 @@ func (l *Log) OnFullDisk(giveWay func() bool) { l.giveWay.Store(&giveWay) }
 // FreeSpares deletes the files that the log keeps for reuse, and reports whether there were any.
 func (l *Log) FreeSpares() bool { return l.spares.free() }
 
+// Purged returns the last entry that a group has durably purged, or 0. The group need not be open.
+func (l *Log) Purged(id codec.GroupID) codec.Index {
+	l.catalog.mu.Lock()
+	defer l.catalog.mu.Unlock()
+	if g := l.catalog.groups[id]; g != nil {
+		return g.base.ID.Index
+	}
+	return 0
+}
+
 // reclaimPoll is how often AwaitReclaim looks. It is called only when a disk is full, so commits should pay nothing for it.
 const reclaimPoll = 5 * time.Millisecond
 

@@ -49,7 +49,7 @@ var mayImport = map[string][]string{
 	"engine/internal/replica":     {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event", "engine/internal/identity", "engine/internal/peers", "internal/blocks", "internal/share", "pipeline/...", "wal"},
 	"engine/internal/repair":      {"codec", "internal/datadir", "wal/..."},
 	"engine/internal/slots":       {},
-	"engine/internal/space":       {"engine/internal/repair", "internal/datadir", "wal/vfs"},
+	"engine/internal/space":       {"codec", "engine/internal/repair", "internal/datadir", "wal/..."},
 	"engine/internal/snapshots":   {"codec", "engine/consensus", "engine/internal/event", "engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment", "internal/datadir", "pipeline/...", "wal/..."},
 	"engine":                      {"codec", "engine/consensus", "engine/internal/...", "engine/shipment", "engine/storagetest", "internal/brief", "internal/datadir", "internal/leaks", "internal/logging", "internal/loopback", "internal/share", "internal/trust", "netio", "pipeline/...", "wal/..."},
 	"engine/internal/watch":       {"engine/consensus"},

@@ -193,10 +193,19 @@ func (s *Store) addFile(name string, taken []string) error {
 	if errors.Is(err, codec.ErrCorrupt) {
 		return s.renameDamaged(name, taken, err)
 	}
+	if errors.Is(err, fs.ErrNotExist) && s.gone(name) {
+		return nil
+	}
 	if err == nil {
 		s.files = append(s.files, &file{info: info})
 	}
 	return err
+}
+
+// gone reports whether a file has left the directory, as by [DeleteOlder]. A dangling link has not.
+func (s *Store) gone(name string) bool {
+	names, err := s.fs.ReadDir(s.cfg.Dir)
+	return err == nil && !slices.Contains(names, name)
 }
 
 func (s *Store) inspect(name string) (info Info, err error) {

@@ -216,6 +216,7 @@ func (g *Group) Start(sm pipeline.StateMachine, member *replica.Replica, b *Star
 		return applier, nil
 	}
 	g.newest, g.marked = b.info, g.sizes.total
+	g.publishNeeded() // the log may need space before the first round ends
 	for _, info := range g.store.List() {
 		if !info.Stateless {
 			g.full = info.Size

@@ -2,25 +2,29 @@ package space
 
 import (
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/internal/datadir"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // Order frees space for the log and the snapshots of a node or a host. Its fields don't change, and any goroutine may use it.
 type Order struct {
 	// Log is the folder of the log's segments, and Snapshots the folder that holds one for each group.
 	Log, Snapshots Place
+	// Data is the data directory, which has the log's small files.
+	Data Place
+	// LogWriteBytes is the most space that one write of the log needs.
+	LogWriteBytes int64
 	// Roots are the directories in which a repair sets data aside.
 	Roots []Place
 	// FreeSpares deletes the log's spare files, and reports whether there were any.
 	FreeSpares func() bool
 	// Groups are the open groups.
 	Groups []Group
+	// Closed describes all other groups. If it is nil, their files stay.
+	Closed *Closed
 	// PurgeKept purges all entries that snapshots contain, waits for their space, and reports whether there were any.
 	PurgeKept func() bool
 	Logger    *slog.Logger
@@ -40,15 +44,43 @@ type Group interface {
 	Folder() string
 }
 
-// ForLog frees space after a write of the log has failed, and returns false if nothing is left.
+// smallFileBytes is the free space below which a volume counts as full even for small files.
+const smallFileBytes = 1 << 20
+
+// ForLog frees space after a write of the log has failed, and returns false if nothing is left. The
+// log also writes small files in the data directory, which may be on another volume than its segments.
 func (o *Order) ForLog() bool {
-	snapshots := o.snapshotsWith(o.Log)
-	return o.freeUnneeded(o.Log, snapshots) || slices.ContainsFunc(snapshots, Group.GiveWay)
+	dataFull := o.Data.lacks(smallFileBytes) && !o.Data.sharesSpace(o.Log)
+	if !dataFull {
+		return o.freeAll(o.Log)
+	}
+	return o.freeAll(o.Data) || (o.Log.lacks(o.LogWriteBytes) && o.freeAll(o.Log))
+}
+
+// ForOpen frees space after a start or a repair has failed, and returns false if nothing is left.
+// Any write may have failed, also one of the state machine, so it touches only volumes that it
+// finds full.
+func (o *Order) ForOpen() bool {
+	return (o.Data.lacks(smallFileBytes) && o.freeAll(o.Data)) ||
+		(o.Snapshots.lacks(smallFileBytes) && o.freeAll(o.Snapshots)) ||
+		(o.Log.lacks(o.LogWriteBytes) && o.freeAll(o.Log))
 }
 
 // ForSnapshot frees space for a snapshot, and returns false if nothing is left. It may wait for the log.
 func (o *Order) ForSnapshot() bool {
-	return o.freeUnneeded(o.Snapshots, o.Groups) || (o.Log.sharesSpace(o.Snapshots) && o.PurgeKept())
+	return o.freeUnneeded(o.Snapshots, o.groups()) || (o.Log.sharesSpace(o.Snapshots) && o.PurgeKept())
+}
+
+// freeAll is [Order.freeUnneeded], and finally gives up unfinished snapshots.
+func (o *Order) freeAll(full Place) bool {
+	groups := o.snapshotsWith(full)
+	return o.freeUnneeded(full, groups) || slices.ContainsFunc(groups, Group.GiveWay)
+}
+
+// DeleteLogTemp implements FreeSpares for a log that is not open. It deletes one of the temporary
+// files that opening the log would.
+func (o *Order) DeleteLogTemp() bool {
+	return slices.ContainsFunc(o.Log.files(datadir.IsLogTemp), func(path string) bool { return o.Log.FS.Remove(path) == nil })
 }
 
 // freeUnneeded takes the first step that frees something on a full volume without a write. groups have their snapshots there.
@@ -66,7 +98,7 @@ func (o *Order) snapshotsWith(full Place) []Group {
 	if !o.Snapshots.sharesSpace(full) {
 		return nil
 	}
-	return o.Groups
+	return o.groups()
 }
 
 // deleteRepaired deletes the oldest folder that a repair has left on a full volume.
@@ -96,14 +128,8 @@ func (o *Order) deleteBroken(full Place, groups []Group) bool {
 }
 
 func (o *Order) deleteBrokenIn(p Place, isOurs func(name string) bool) bool {
-	if p.Dir == "" {
-		return false
-	}
-	names, _ := p.FS.ReadDir(p.Dir) // only the first snapshot creates its folder
-	return slices.ContainsFunc(names, func(name string) bool {
-		path := filepath.Join(p.Dir, name)
-		return isOurs(name) && strings.HasSuffix(name, ".broken") && o.deleted(path, p.FS.Remove(path))
-	})
+	isBroken := func(name string) bool { return isOurs(name) && strings.HasSuffix(name, ".broken") }
+	return slices.ContainsFunc(p.files(isBroken), func(path string) bool { return o.deleted(path, p.FS.Remove(path)) })
 }
 
 // deleted logs the deletion of data that was set aside, and reports whether it succeeded.
@@ -114,38 +140,4 @@ func (o *Order) deleted(path string, err error) bool {
 	}
 	o.Logger.Warn("disk is full, so damaged data that was set aside is deleted", "file", path)
 	return true
-}
-
-// Place is a directory on a file system. It is zero if that is unknown.
-type Place struct {
-	FS  vfs.FS
-	Dir string
-}
-
-// FreeBytes returns the free space on the volume of the directory, or false if that is unknown. It asks the operating system, so
-// a node's loop must not call it.
-func (p Place) FreeBytes() (free int64, known bool) {
-	if p.Dir == "" {
-		return 0, false
-	}
-	free, known = vfs.FreeBytes(p.FS, p.Dir)
-	if !known { // only the first snapshot creates the directory
-		return vfs.FreeBytes(p.FS, filepath.Dir(p.Dir))
-	}
-	return free, true
-}
-
-// sharedSlack is by how much the free space of two directories on one volume may differ, since others write meanwhile.
-const sharedSlack = 1 << 20
-
-// sharesSpace reports whether deleting files here may help a full volume. It compares the free space, because device numbers don't
-// tell: the datasets of ZFS and the subvolumes of btrfs have different ones, and share their space.
-func (p Place) sharesSpace(full Place) bool {
-	if p.Dir == full.Dir {
-		return true
-	}
-	before, fullKnown := full.FreeBytes()
-	here, known := p.FreeBytes()
-	after, _ := full.FreeBytes()
-	return !known || !fullKnown || here <= max(before, after)+sharedSlack
 }
