@@ -21,33 +21,37 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Exported is the state in a directory written by [Raft.Export]. Read returns it as the state machine wrote it; Info and
-// Cluster describe it.
+// Exported is the state in a directory written by [Raft.Export]. Read returns it as the state
+// machine wrote it; Info and Cluster describe it.
 type Exported = snapshot.Reader
 
-// Export writes the state, as of every entry that this node has applied, to a directory, and returns the log ID of the last
-// entry. The directory must be empty, or is created. If entries were applied since the newest snapshot, it first takes one; an
-// on-disk state machine then writes its whole state. The export is verified and durable when Export returns.
+// Export writes the state, as of every entry that this node has applied, to a directory, and
+// returns the log ID of the last entry. The directory must be empty; it is created if it does not
+// exist. If entries were applied since the newest snapshot, it first takes one; an on-disk state
+// machine then writes its whole state. The export is verified and durable when Export returns.
 //
-// It may be called on any node. On one that lags, the state is older: use [Raft.ExportLatest] to prevent that. A node that
-// hears no leader, for example because it was opened without the others, can't tell whether it lags, and logs a warning: its
-// log may hold answered proposals that it doesn't know to be committed. If the other nodes are lost for good, [Recover] creates
-// a cluster from all that the node has.
+// It may be called on any node. A lagging node exports an older state; use [Raft.ExportLatest] to
+// prevent that. A node that has no contact with a leader, for example because it was opened without
+// the others, can't tell whether it lags, and logs a warning: its log may hold acknowledged writes
+// that it doesn't know to be committed. If the other nodes are permanently lost, [Recover] creates
+// a cluster from all of the node's data.
 //
 // [Import] creates a new cluster from an export, and [OpenExport] reads it.
 //
-// Errors: an [ArgumentError] for an empty name, or a directory inside of the node's own ones; one that wraps [fs.ErrExist] for a
-// directory that is not empty; those of [Trigger.Snapshot]; one of the disk. A damaged snapshot is set aside, and another one
-// taken. After an error the directory has no complete export, but may have a part of one.
+// Errors: an [ArgumentError] for an empty name, or a directory inside one of the node's own
+// directories; one that wraps [fs.ErrExist] for a directory that is not empty; those of
+// [Trigger.Snapshot]; an I/O error. A damaged snapshot is set aside and a new one is taken. After
+// an error the directory may contain a partial export, but never a complete one.
 func (r *Raft) Export(ctx context.Context, dir string) (LogID, error) {
 	id, err := r.export(ctx, dir)
 	r.warnWithoutLeader("Export")
 	return id, r.logCall("Export", err, "snapshot", id, "dir", brief.Value(dir))
 }
 
-// ExportLatest is [Raft.Export] with every entry that was committed before the call, on any node. It asks the leader, as
-// [Raft.EnsureLinearizable] does, and waits until this node has applied those entries. So it needs a quorum, and a ctx that
-// ends. Errors are those of both calls. If it found no leader, or this node lags too far behind, nothing was written.
+// ExportLatest is [Raft.Export] with every entry that was committed before the call, on any node.
+// It asks the leader, as [Raft.EnsureLinearizable] does, and waits until this node has applied
+// those entries. It therefore needs a quorum; give ctx a deadline. It returns the errors of both
+// calls. If it found no leader, or this node lags too far behind, nothing was written.
 func (r *Raft) ExportLatest(ctx context.Context, dir string) (LogID, error) {
 	id, err := r.exportLatest(ctx, dir)
 	return id, r.logCall("ExportLatest", err, "snapshot", id, "dir", brief.Value(dir))
@@ -60,9 +64,11 @@ func (r *Raft) exportLatest(ctx context.Context, dir string) (codec.LogID, error
 	return r.export(ctx, dir)
 }
 
-// WriteExport is [Raft.ExportLatest] to a writer, for example a connection, and needs no room on this node's disk. It writes a tar archive with
-// the files of an export; extracted into a directory, that is one. The snapshot is verified meanwhile, so use the archive only if
-// WriteExport returns no error, and verify it by [OpenExport]. Errors are those of ExportLatest and of the writer.
+// WriteExport is [Raft.ExportLatest] to a writer, for example a connection, and needs no space on
+// this node's disk for the export. It writes a tar archive, which yields an export when it is
+// extracted into a directory. The snapshot is verified while it is written, so use the archive only
+// if WriteExport returns no error, and verify it with [OpenExport]. Errors are those of
+// ExportLatest and of the writer.
 func (r *Raft) WriteExport(ctx context.Context, to io.Writer) (LogID, error) {
 	id, err := r.writeExport(ctx, to)
 	return id, r.logCall("WriteExport", err, "snapshot", id)
@@ -95,7 +101,8 @@ func (r *Raft) export(ctx context.Context, dir string) (codec.LogID, error) {
 	})
 }
 
-// exportTo takes a snapshot and writes it. If that is damaged, it is set aside and, unless a part was written, another one is taken.
+// exportTo takes a snapshot and writes it. If that is damaged, it is set aside and, unless a part
+// was written, another one is taken.
 func (r *Raft) exportTo(ctx context.Context, write func(*snapshot.Store, snapshot.Info) (begun bool, err error)) (codec.LogID, error) {
 	for {
 		info, err := r.takeSnapshot(ctx, true)
@@ -182,32 +189,36 @@ func (e *endingWriter) Write(p []byte) (int, error) {
 	return e.Writer.Write(p)
 }
 
-// OpenExport opens a directory written by [Raft.Export], of any cluster, after verifying all of it. Errors: one that wraps
-// [fs.ErrNotExist] for a directory without an export; [codec.ErrCorrupt], [codec.ErrVersion]; one of the disk.
+// OpenExport opens a directory written by [Raft.Export], of any cluster, after verifying all of it.
+// Errors: one that wraps [fs.ErrNotExist] for a directory without an export; [codec.ErrCorrupt],
+// [codec.ErrVersion]; an I/O error.
 func OpenExport(dir string) (*Exported, error) { return snapshot.OpenExport(vfs.OS{}, dir) }
 
-// Import prepares the data directory of a node for a new cluster that begins with an exported state. cfg is the configuration
-// with which the node is opened afterwards, and m the first membership, as for [Raft.Initialize]; the new cluster needs no
-// Initialize. Call it for one voter or several, with the same export and membership. Members that were not prepared receive the
-// state from the leader. If root calls Import, the directory belongs to the owner of the one above it.
+// Import prepares the data directory of a node for a new cluster that begins with an exported
+// state. cfg is the configuration with which the node is opened afterwards, and m the first
+// membership, as for [Raft.Initialize]; the new cluster needs no Initialize. Call it for one voter
+// or several, with the same export and membership. Members that were not prepared receive the state
+// from the leader. If root calls Import, the directory gets the owner of its parent.
 //
-// The log of the new cluster begins with an entry 1 that stands for the state and the membership, and whose log ID is derived
-// from both. Sessions of the old cluster don't exist in the new one: their commands fail with a [SessionExpiredError]. The time of
-// entries goes on from that of the export; see [ImportWithoutTime].
+// The log of the new cluster begins with an entry at index 1 that represents the state and the
+// membership, and whose log ID is derived from both. Sessions of the old cluster don't exist in the
+// new one: their commands fail with a [SessionExpiredError]. The entry time continues from the time
+// of the export; see [ImportWithoutTime].
 //
-// If nodes got different exports, or some were initialized without one, the first leader's state wins. The others replace
-// theirs and log a warning.
+// If nodes got different exports, or some were initialized without one, the first leader's state
+// wins. The others replace theirs and log a warning.
 //
-// Errors: a [ConfigError]; an [ArgumentError] if a new directory is inside of the export, or around it; one that wraps
-// [ErrMembership]; those of [OpenExport]; one that wraps [fs.ErrExist] if the data directory or [Config].SnapshotDir is not empty;
-// [vfs.ErrLocked] if another call or a node uses it; one of the disk. After an error of the disk, remove the data
-// directory before trying again. After [fs.ErrExist] or [vfs.ErrLocked], leave it: this call did not write its files.
+// Errors: a [ConfigError]; an [ArgumentError] if a new directory is inside the export or contains
+// it; one that wraps [ErrMembership]; those of [OpenExport]; one that wraps [fs.ErrExist] if the
+// data directory or [Config].SnapshotDir is not empty; [vfs.ErrLocked] if another call or a node
+// uses it; an I/O error. After an I/O error, remove the data directory before trying again. After
+// [fs.ErrExist] or [vfs.ErrLocked], leave it: this call did not write its files.
 func Import(cfg Config, dir string, m Membership) error { return importExport(cfg, dir, m, false) }
 
 // ImportWithoutTime is [Import], except that the new cluster does not continue the time of the
-// export: its first leader sets the time from its clock. Use it if the time of entries is far in
-// the future. The state is unchanged, so deadlines in it that were computed from the wrong time
-// remain, and the state machine sees [Entry].Time go back once. Use the same function for all nodes.
+// export: its first leader sets the time from its clock. Use it if the entry time is far in the
+// future. The state is unchanged, so deadlines in it that were computed from the wrong time remain,
+// and the state machine sees [Entry].Time go back once. Use the same function for all nodes.
 func ImportWithoutTime(cfg Config, dir string, m Membership) error {
 	return importExport(cfg, dir, m, true)
 }
@@ -249,39 +260,50 @@ func importExport(cfg Config, dir string, m Membership, resetTime bool) error {
 	return nil
 }
 
-// isHostPort reports whether an address has the form of a listen address. Only the machine on which the node will run can check more.
+// isHostPort reports whether an address has the form of a listen address. Only the machine on which
+// the node will run can check more.
 func isHostPort(address string) bool {
 	_, _, err := net.SplitHostPort(address)
 	return err == nil
 }
 
-// restorePartBytes is how much of a state goes into one entry. It is small enough that other proposals wait only briefly.
+// restorePartBytes is how much of a state goes into one entry. It is small enough that other
+// proposals wait only briefly.
 const restorePartBytes = 512 << 10
 
-// Restore replaces the state machine's state on every node by the one that it reads from state, which a [SnapshotSource] wrote,
-// or [OpenExport] returned. It must be called on the leader. The membership, the sessions and the time of entries don't change. So a
-// state of another cluster may have later times, if that cluster's clocks were ahead.
+// Restore replaces the state machine's state on every node with the one that it reads from state:
+// the output of a [SnapshotSource], or the result of [OpenExport]. It must be called on the leader.
+// The membership, the sessions and the entry time don't change, so a state from another cluster may
+// contain later times if that cluster's clocks were ahead.
 //
-// The state goes through the log, so it is committed and durable like a proposal, and takes effect on every node at the same
-// entry. Restore returns the log ID of that entry once it is applied here. Reads, writes and sessions continue meanwhile;
-// writes before that entry apply to the old state, and their effect is lost with it. No snapshots are taken while a state is
-// being transferred. If the leader does not complete it, it has no effect. A second call ends the first.
+// The state goes through the log, so it is committed and durable like a proposal, and takes effect
+// on every node at the same entry. Restore returns the log ID of that entry once it is applied
+// here. Reads, writes and sessions continue meanwhile; writes before that entry apply to the old
+// state, and their effect is lost with it. No snapshots are taken while a state is being
+// transferred. If the leader does not complete it, it has no effect. A second call aborts the
+// first.
 //
-// The leader tries out the state before the others load it, so a state that its state machine can't read changes nothing. A
-// [StateChecker] is asked. Any other state machine in memory loads the new state, and then its own again, which is saved
-// before. Meanwhile the leader applies nothing, and reads there may see the new state, or a part of a refused one. If the state
-// machine can't load its own state again, or panics, the leader stops and the others continue. An on-disk state machine that is
-// not a StateChecker is not asked, since a crash would leave it with a state that doesn't match the log.
+// The leader validates the state before the others load it, so a state that its state machine can't
+// read changes nothing. If the state machine is a [StateChecker], the leader calls CheckState.
+// Otherwise, an in-memory state machine saves its current state, loads the new one, and then
+// reloads the saved one. Meanwhile the leader applies nothing, and reads there may see the new
+// state, or part of a rejected one. If the state machine can't reload the saved state, or panics,
+// the leader stops and the others continue. The leader skips validation for an on-disk state
+// machine that is not a StateChecker, since a crash would leave it with a state that doesn't match
+// the log.
 //
 // Errors after which nothing has changed:
 //
-//   - an [ArgumentError] for a nil reader; [NotLeaderError]; the context's; one that wraps [ErrStopped];
+//   - an [ArgumentError] for a nil reader; [NotLeaderError]; the context's error; one that wraps
+//     [ErrStopped];
 //   - one that wraps [ErrNotSnapshotter], or [ErrNotAdopter] for an on-disk state machine;
-//   - one that wraps [ErrRestoreGivenUp] and the cause, such as an error of state, the context's, a [LeadershipError], or a full disk.
+//   - one that wraps [ErrRestoreGivenUp] and the cause, such as a read error, the context's error,
+//     a [LeadershipError], or a full disk.
 //
-// After an [UnknownError] the state may have been replaced. A state that was not tried out, or that only some nodes can read,
-// stops the nodes that can't, as an entry does that they can't apply; [Recover] can leave that entry out. A node whose disk has
-// no room for the state stops when the state is complete, and can be opened again once there is room.
+// After an [UnknownError] the state may have been replaced. A state that was not validated, or that
+// only some nodes can read, stops the nodes that can't read it, just like an entry that they can't
+// apply; [Recover] can omit that entry. A node without enough disk space for the state stops when
+// the state is complete, and can be reopened once space is available.
 func (r *Raft) Restore(ctx context.Context, state io.Reader) (LogID, error) {
 	id, err := r.restore(ctx, state)
 	return id, r.logCall("Restore", err, "entry", id)
@@ -329,7 +351,7 @@ func (r *Raft) restore(ctx context.Context, state io.Reader) (codec.LogID, error
 // tryRestore returns the error of this node's state machine when it reads the transferred state.
 func (r *Raft) tryRestore(ctx context.Context, token snapshots.Token) error {
 	reply := make(chan error, 1)
-	refusal, err := await(ctx, r, "the state to be tried out", reply, func() bool {
+	refusal, err := await(ctx, r, "the state to be validated", reply, func() bool {
 		return r.box.RunInRound(func() { r.loop.snapshots.TryRestore(token, func(err error) { reply <- err }) })
 	})
 	if refused := (*StateMachineError)(nil); errors.As(refusal, &refused) {
@@ -338,8 +360,9 @@ func (r *Raft) tryRestore(ctx context.Context, token snapshots.Token) error {
 	return cmp.Or(asNotDone(err), refusal)
 }
 
-// fill reads until b is full or the source returns an error, which it returns unchanged. Unlike io.ReadFull, it keeps
-// io.ErrUnexpectedEOF, by which a source reports that it was cut off, apart from io.EOF.
+// fill reads until b is full or the source returns an error, which it returns unchanged. Unlike
+// io.ReadFull, it keeps io.ErrUnexpectedEOF, by which a source reports that it was cut off, apart
+// from io.EOF.
 func fill(from io.Reader, b []byte) (n int, err error) {
 	for empty := 0; n < len(b) && err == nil; {
 		var read int
@@ -355,10 +378,12 @@ func fill(from io.Reader, b []byte) (n int, err error) {
 	return n, err
 }
 
-// emptyReadsMax is the number of reads without a byte or an error after which a source is given up, as in package bufio.
+// emptyReadsMax is the number of reads without a byte or an error after which a source is given up,
+// as in package bufio.
 const emptyReadsMax = 100
 
-// restoreFailed returns the error of a restore whose last part was not proposed. The outcome of its other parts doesn't matter.
+// restoreFailed returns the error of a restore whose last part was not proposed. The outcome of its
+// other parts doesn't matter.
 func restoreFailed(at uint64, err error) error {
 	var unknown *UnknownError
 	if errors.As(err, &unknown) {

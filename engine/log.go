@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// fileLog and memoryLog adapt the logs of package wal to [pipeline.Log]: only the type of Group's result differs.
+// fileLog and memoryLog adapt the logs of package wal to [pipeline.Log]: only the type of Group's
+// result differs.
 type fileLog struct{ *wal.Log }
 
 func (l fileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
@@ -33,8 +34,9 @@ func (l memoryLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline
 	return group, state, nil
 }
 
-// MemoryLog returns a log for [Config].Log that keeps everything in memory and loses it when it is closed. Such a node has a
-// new incarnation at each start, so peers that knew an earlier one reject it.
+// MemoryLog returns a log for [Config].Log that keeps everything in memory and loses it when it is
+// closed. Such a node has a new incarnation at each start, so peers that knew an earlier one reject
+// it.
 func MemoryLog() Log { return memoryLog{wal.NewMemory()} }
 
 // openLog opens the log in files. manyGroups says that it is for a [Host].
@@ -50,20 +52,22 @@ func openLog(c *Config, manyGroups bool) (pipeline.Log, error) {
 	return fileLog{l}, nil
 }
 
-// ReadLog returns the committed entries from one index to another, both included, in order and of all kinds, as far as this
-// node's log holds them. If to is 0, or beyond the last committed entry, the iteration ends with the entry that was the last
-// committed one when it began. It may be used on any node except a witness, and more than once; each iteration begins anew.
+// ReadLog returns the committed entries of all kinds in the inclusive range of indexes, in order,
+// as far as this node's log holds them. If to is 0, or beyond the last committed entry, the
+// iteration ends with the entry that was the last committed one when it began. It may be used on
+// any node except a witness, and more than once; each iteration starts over.
 //
-// A node that hears no leader, for example because it was opened without the others, may not know that entries in its log are
-// committed. It then logs a warning.
+// A node that has no contact with a leader, for example because it was opened without the others,
+// may not know that entries in its log are committed. It then logs a warning.
 //
-// An error is the last pair of the iteration, with a zero Entry: a [PurgedError] if the log begins later than requested, or is
-// purged meanwhile; an error of the log; one that wraps [ErrHeaderOnly] on a witness; an [ArgumentError]; the context's; one
-// that wraps [ErrStopped].
+// An error ends the iteration, and is yielded with a zero Entry: a [PurgedError] if the log begins
+// later than requested, or is purged meanwhile; an error from the log; one that wraps
+// [ErrHeaderOnly] on a witness; an [ArgumentError]; the context's error; one that wraps
+// [ErrStopped].
 //
-// An entry's Data is shared and must not be changed. Entries are read in batches of up to 64 KiB, or one batch if that is
-// larger, as the caller consumes them, so a slow caller delays nothing. A caller that keeps an entry keeps the memory of its
-// batch.
+// An entry's Data is shared and must not be changed. Entries are read in batches of up to 64 KiB,
+// or one batch if that is larger, as the caller consumes them, so a slow caller delays nothing. A
+// caller that keeps an entry keeps the memory of its batch.
 func (r *Raft) ReadLog(ctx context.Context, from, to Index) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		fail := func(err error) { yield(Entry{}, fmt.Errorf("reading the log of node %d: %w", r.cfg.NodeID, err)) }
@@ -112,7 +116,8 @@ func (r *Raft) ReadLog(ctx context.Context, from, to Index) iter.Seq2[Entry, err
 // readLogBytes limits the frames read from the log at once, unless there is only one.
 const readLogBytes = 64 << 10
 
-// logRead holds the frame with a requested entry and some that follow it, or none if the entry is not committed.
+// logRead holds the frame with a requested entry and some that follow it, or none if the entry is
+// not committed.
 type logRead struct {
 	frames []codec.Frame
 	commit codec.Index
@@ -175,20 +180,23 @@ func (l *loop) readFrames(index codec.Index, reply chan<- logRead) {
 			reply <- logRead{frames: []codec.Frame{f}, commit: commit}
 			return
 		}
-		// Only the loop knows whether the log changed meanwhile. After its end there is no answer; the caller sees that by itself.
+		// Only the loop knows whether the log changed meanwhile. After its end there is no answer;
+		// the caller sees that by itself.
 		l.raft.afterRound(func(l *loop) {
 			reply <- logRead{err: err, again: l.member.Truncations() != before || index <= l.member.Status().Purged.Index}
 		})
 	})
 }
 
-// Purge removes entries up to an index from this node's log, including those that [Config].Keep would keep, and returns once
-// that is durable. It removes whole batches, so a few entries before the index may remain. It never removes entries that the
-// newest snapshot lacks, or that a peer needs after a snapshot that it is being sent. It may be called on any node. The disk
+// Purge removes entries up to an index from this node's log, including those that [Config].Keep
+// would keep, and returns once that is durable. It removes whole batches, so a few entries before
+// the index may remain. It never removes entries that the newest snapshot doesn't cover, or that a
+// peer will need after the snapshot that it is receiving. It may be called on any node. The disk
 // space is freed a little later, except for [Config].SpareBytes.
 //
-// Errors: one that wraps [ErrNothingToPurge] and says what may be removed and why no more; the context's, if it had ended
-// before the call; one that wraps [ErrStopped]; an [UnknownError], after which the entries may be removed now or later.
+// Errors: one that wraps [ErrNothingToPurge] and says how far the log may be purged and why; the
+// context's error, if the context ended before the call; one that wraps [ErrStopped]; an
+// [UnknownError], after which the entries may be removed now or later.
 func (t Trigger) Purge(ctx context.Context, upTo Index) error {
 	c := newCaller("the log to be purged")
 	return t.r.logCall("Trigger.Purge", t.r.askDurable(ctx, c, replica.Purge{Caller: c, Index: upTo}), "index", upTo)
@@ -226,7 +234,8 @@ func (w watchedLog) Progress() (flushed, others uint64) {
 	return w.l.box.Progress()
 }
 
-// Trim implements [replica.Log] for logs that free memory only at the next write, unless they are asked to.
+// Trim implements [replica.Log] for logs that free memory only at the next write, unless they are
+// asked to.
 func (w watchedLog) Trim() {
 	if log, ok := w.GroupLog.(interface{ Trim() }); ok {
 		log.Trim()

@@ -13,24 +13,27 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// ReadIndex returns an index such that a state machine that has applied it includes every entry committed before the call (Raft
-// thesis 6.4). A write quorum confirms this by answering the leader after the call began. It may be called on any member; a
-// follower asks the leader. All waiting calls share one round trip, so thousands of readers cost no more than one. If the leader
+// ReadIndex returns an index such that a state machine that has applied it includes every entry
+// committed before the call (Raft thesis 6.4). A write quorum confirms the index by responding to
+// the leader after the call began. It may be called on any member; a follower asks the leader. All
+// waiting calls share one round trip, so thousands of readers cost no more than one. If the leader
 // is lost, the call waits for the next one.
 //
-// Errors, all of which mean that ctx or the node ended: one that wraps the context's error and a [QuorumError], or a
-// [NotLeaderError] if no leader was known; one that wraps [ErrStopped].
+// Errors, all of which mean that ctx or the node ended: one that wraps the context's error and a
+// [QuorumError], or a [NotLeaderError] if no leader was known; one that wraps [ErrStopped].
 func (r *Raft) ReadIndex(ctx context.Context) (Index, error) {
 	round, err := r.read(ctx, false, false)
 	return round.index, err
 }
 
-// EnsureLinearizable returns once this node's state machine has applied every entry that was committed before the call. A read
-// of the state after it is linearizable. It returns the index of the last of those entries. It may be called on any member
-// except a witness, and costs as much as [Raft.ReadIndex].
+// EnsureLinearizable returns once this node's state machine has applied every entry that was
+// committed before the call. A read of the state after it is linearizable. It returns the index of
+// the last of those entries. It may be called on any member except a witness, and costs as much as
+// [Raft.ReadIndex].
 //
-// Errors, after which the state may be old: those of ReadIndex; one that wraps the context's error and a [LagError] if the
-// index is known but not applied yet; one that wraps [ErrNoState] on a witness.
+// Errors, after which the state may be stale: those of ReadIndex; one that wraps the context's
+// error and a [LagError] if the index is known but not applied yet; one that wraps [ErrNoState] on
+// a witness.
 func (r *Raft) EnsureLinearizable(ctx context.Context) (Index, error) {
 	if r.cfg.Witness {
 		return 0, r.noState()
@@ -39,16 +42,18 @@ func (r *Raft) EnsureLinearizable(ctx context.Context) (Index, error) {
 	return round.index, err
 }
 
-// LeaseRead calls read, which reads the state machine, and guarantees that the read is linearizable. On a leader with a valid
-// lease that takes no round trip: no other node can have been elected, provided that clocks keep to [Config].ClockDriftMax. It
-// requires [Config].LeaseReads.
+// LeaseRead calls read, which reads the state machine, and guarantees that the read is
+// linearizable. On a leader with a valid lease that takes no round trip: no other node can have
+// been elected, provided that clock drift stays within [Config].ClockDriftMax. It requires
+// [Config].LeaseReads.
 //
-// The lease is checked before read and again after it, since the process may have been suspended in between; as in
-// [Raft.ReadStale], Linux counts the time for which the machine was suspended. Without a valid lease, a quorum is asked as by
-// [Raft.EnsureLinearizable], and read is called afterwards. So read may be called twice, and the last call counts.
+// The lease is checked before read and again after it, since the process may have been suspended in
+// between; as in [Raft.ReadStale], Linux counts the time that the machine spent suspended. Without
+// a valid lease, LeaseRead confirms the read with a quorum, like [Raft.EnsureLinearizable], and
+// calls read afterwards. It may therefore call read twice; only the last call counts.
 //
-// Errors: those of read, unchanged; those of EnsureLinearizable; one that wraps [ErrLeaseReadsOff]. If the error is not from
-// read, discard what read returned.
+// Errors: those of read, unchanged; those of EnsureLinearizable; one that wraps [ErrLeaseReadsOff].
+// If the error is not from read, discard what read returned.
 func (r *Raft) LeaseRead(ctx context.Context, read func() error) error {
 	switch {
 	case r.cfg.Witness:
@@ -77,13 +82,14 @@ func (r *Raft) LeaseRead(ctx context.Context, read func() error) error {
 	return read()
 }
 
-// ReadStale returns once this node's state machine has applied every entry that was committed maxAge before the call, by this
-// node's clock. It returns the index of the last of those entries. If any read on this node was confirmed within maxAge, it
-// returns at once and sends nothing. So a node with many readers asks the leader once every maxAge. Errors are those of
+// ReadStale returns once this node's state machine has applied every entry that was committed
+// maxAge before the call, by this node's clock. It returns the index of the last of those entries.
+// If any read on this node was confirmed within maxAge, it returns immediately and sends nothing,
+// so a node with many readers contacts the leader once per maxAge. Errors: those of
 // [Raft.EnsureLinearizable], and an [ArgumentError] for a negative maxAge.
 //
-// On Linux, the time for which the machine was suspended counts. The time for which a virtual machine was paused or migrated
-// can't be seen from inside, and does not count.
+// On Linux, the age includes the time that the machine spent suspended. It does not include the
+// time that a virtual machine spent paused or migrating, which the guest can't observe.
 func (r *Raft) ReadStale(ctx context.Context, maxAge time.Duration) (Index, error) {
 	switch {
 	case maxAge < 0:
@@ -101,7 +107,8 @@ func (r *Raft) ReadStale(ctx context.Context, maxAge time.Duration) (Index, erro
 
 // readRound is one request for a read index, shared by all reads that arrived before it was sent.
 //
-// Owner: the loop, once it has taken the round. Others may read a field once the channel named with it is closed.
+// Owner: the loop, once it has taken the round. Others may read a field once the channel named with
+// it is closed.
 type readRound struct {
 	lease bool // the leader's lease is enough
 
@@ -115,7 +122,8 @@ type readRound struct {
 	behind  error // the node ended before it had applied the index; valid once applied is closed
 }
 
-// readGate collects reads until the loop takes them: one round for those that accept a lease, and one for the others.
+// readGate collects reads until the loop takes them: one round for those that accept a lease, and
+// one for the others.
 type readGate struct{ open [2]atomic.Pointer[readRound] }
 
 // join returns the round that the loop will take next, and whether it is new.

@@ -18,17 +18,19 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// StoppedNode names the directories of a node that is not running, or of a copy of its data. The fields are those of [Config].
+// StoppedNode names the directories of a node that is not running, or of a copy of its data. Dir
+// and SnapshotDir are as in [Config].
 type StoppedNode struct {
 	Dir         string
 	SnapshotDir string // "" for the directory "snapshot" in Dir
-	// UpTo is the last entry to use, 0 for all. Later ones are left out, committed or not, so that [Recover] can undo an entry that
-	// stops every state machine.
+	// UpTo is the last entry to use, 0 for all. Later entries are omitted, committed or not, so
+	// that [Recover] can undo an entry that stops every state machine.
 	UpTo Index
-	// Group is one of the groups of a [Host]. Default: 1, the group of a node that was opened by [Open] and the only one that [Recover]
-	// accepts; [RecoverHost] takes all.
+	// Group is one of the groups of a [Host]. Default: 1, the group of a node that was opened by
+	// [Open] and the only one that [Recover] accepts; [RecoverHost] takes all.
 	Group GroupID
-	// BytesRead, if not nil, is increased by the bytes that are read from the node's files, so that a program can show progress.
+	// BytesRead, if not nil, is increased by the bytes that are read from the node's files, so that
+	// a program can show progress.
 	BytesRead *atomic.Int64
 }
 
@@ -38,11 +40,13 @@ type NodeData struct {
 	NodeID      NodeID
 	Incarnation Incarnation
 
-	// First is the first index in its log, and Last the last entry in the log or the newest snapshot, committed or not. The node with
-	// the greatest Last, by its Compare method, has the most data.
+	// First is the first index in its log, and Last the last entry in the log or the newest
+	// snapshot, committed or not. The node with the greatest Last, according to its Compare method,
+	// has the most data.
 	First Index
 	Last  LogID
-	// Commit is the last index that the node knows to be committed. More entries may be, since a node learns of commits late.
+	// Commit is the last index that the node knows to be committed. Later entries may be committed
+	// too, since a node learns of commits late.
 	Commit Index
 	// Vote is the newest leadership that it has voted for or followed.
 	Vote Vote
@@ -52,13 +56,15 @@ type NodeData struct {
 	Snapshot LogID
 	// SnapshotInfo describes the file of that snapshot.
 	SnapshotInfo snapshot.Info
-	// Groups are those in its log: several on a [Host]. The other fields describe Group, the one in [StoppedNode].Group.
+	// Groups lists the groups in its log; a [Host] has several. The other fields describe Group,
+	// which is selected by [StoppedNode].Group.
 	Groups []GroupStatus
 	Group  GroupID
 	// Membership is the newest one in its log, zero if the node was never part of a cluster.
 	Membership EffectiveMembership
-	// Missing names the file with the end of the log, if that was durable once and is gone, and is nil otherwise. [Open]
-	// rejects such a node. The other fields describe the rest of the data, which [Recover] uses.
+	// Missing names the file that held the durable end of the log, if that file is gone. Otherwise
+	// it is nil. [Open] rejects such a node. The other fields describe the rest of the data, which
+	// [Recover] uses.
 	Missing error
 	// Lacks says why [Recover] can't create a cluster from the data, nil if it can.
 	Lacks error
@@ -73,12 +79,13 @@ type ProposedRange struct {
 // leadersShown is the greatest length of NodeData.Leaders.
 const leadersShown = 10
 
-// Examine reads and verifies the data of a stopped node, and changes nothing, so it also works on a read-only copy. Like
-// [Open], it ignores the remains of an interrupted last write. A log without its end is not an error; see [NodeData].Missing.
+// Examine reads and verifies the data of a stopped node, and changes nothing, so it also works on a
+// read-only copy. Like [Open], it ignores the remains of an interrupted last write. A log whose end
+// is missing is not an error; see [NodeData].Missing.
 //
-// Errors: one that wraps [vfs.ErrLocked] while the node runs, [fs.ErrNotExist] if there is no node, [codec.ErrCorrupt] for a
-// damaged log, [codec.ErrVersion]; an [ArgumentError], with the valid range, for an UpTo or a Group that can't be used; one of the
-// file system.
+// Errors: one that wraps [vfs.ErrLocked] while the node runs, [fs.ErrNotExist] if there is no node,
+// [codec.ErrCorrupt] for a damaged log, [codec.ErrVersion]; an [ArgumentError], with the valid
+// range, for an UpTo or a Group that can't be used; an I/O error.
 func (n StoppedNode) Examine() (NodeData, error) {
 	s, err := offline.OpenMember(vfs.OS{}, offline.Source(n))
 	if err != nil {
@@ -88,8 +95,8 @@ func (n StoppedNode) Examine() (NodeData, error) {
 	return data, s.Files.Close()
 }
 
-// ExamineGroups does what [StoppedNode.Examine] does for each group that a stopped [Host] has, in ascending order, and reads the log once for
-// all of them. UpTo applies to Group alone.
+// ExamineGroups does what [StoppedNode.Examine] does for each group that a stopped [Host] has, in
+// ascending order, and reads the log once for all of them. UpTo applies to Group alone.
 func (n StoppedNode) ExamineGroups() (all []NodeData, err error) {
 	f, err := offline.Open(vfs.OS{}, offline.Source(n))
 	if err == nil {
@@ -138,12 +145,15 @@ func describe(s *offline.Member) NodeData {
 	return d
 }
 
-// ReadLog returns the entries in the log of a stopped node from one index to another, both included, in order and of all kinds. If from
-// is 0, it begins with the first entry that the log has, and if to is 0 or beyond the last one, it ends with that. Entries after
-// [NodeData].Commit may or may not be committed. It verifies the data first and changes nothing, as [StoppedNode.Examine] does.
+// ReadLog returns the entries in the log of a stopped node in the inclusive range of indexes, in
+// order and of all kinds. If from is 0, it begins with the first entry that the log has, and if to
+// is 0 or beyond the last one, it ends with the last entry. Entries after [NodeData].Commit may or
+// may not be committed. It verifies the data first and changes nothing, as [StoppedNode.Examine]
+// does.
 //
-// An error is the last pair of the iteration, with a zero Entry: a [PurgedError] if the log begins later than requested; one that wraps
-// [ErrHeaderOnly] on a witness; an [ArgumentError] for a to below from; those of Examine. An entry's Data must not be changed.
+// An error ends the iteration, and is yielded with a zero Entry: a [PurgedError] if the log begins
+// later than requested; one that wraps [ErrHeaderOnly] on a witness; an [ArgumentError] if to is
+// less than from; those of Examine. An entry's Data must not be changed.
 func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		if err := offline.Source(n).ReadLog(from, to, func(e Entry) bool { return yield(e, nil) }); err != nil {
@@ -152,63 +162,74 @@ func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 	}
 }
 
-// Recover creates a new cluster from the data of one stopped node, after a cluster has lost its quorum for good. It doesn't
-// change that data. It prepares the data directory of cfg, which must be empty, for the only member of the new cluster. When
-// the node is then opened with cfg, it leads at once, has everything that the log and snapshots of the old node had, and
-// accepts further members by [Raft.ChangeMembership]. address is the one at which it is reached, as in the membership for
-// [Raft.Initialize]. If root calls Recover, the directory belongs to the owner of the one above it, or of the old one.
+// Recover creates a new cluster from the data of one stopped node, after a cluster has permanently
+// lost its quorum. It doesn't change that data. It prepares the data directory of cfg, which must
+// be empty, for the only member of the new cluster. When the node is then opened with cfg, it
+// becomes the leader immediately, has everything in the old node's log and snapshots, and accepts
+// further members through [Raft.ChangeMembership]. The address is where peers reach it, as in the
+// membership for [Raft.Initialize]. If root calls Recover, the directory gets the owner of its
+// parent, or of the old directory.
 //
 // # Steps
 //
-//  1. Make sure that the lost nodes stay away. If enough of them for a quorum could return, wait for them: that loses nothing.
+//  1. Make sure that the lost nodes stay down. If enough of them could return to form a quorum,
+//     wait for them: that loses nothing.
 //  2. Stop all remaining nodes, and call [StoppedNode.Examine] for each.
-//  3. Choose the one with the greatest Last: compare the leaders first, then the indexes. A longer log with an older leader may
-//     lack entries that a newer leader committed.
-//  4. Recover it under another ClusterID, into an empty directory. To keep the path of the old directory, rename that first.
+//  3. Choose the one with the greatest Last: compare the leaders first, then the indexes. A longer
+//     log with an older leader may lack entries that a newer leader committed.
+//  4. Recover it under a different ClusterID, into an empty directory. To keep the path of the old
+//     directory, rename that first.
 //  5. Open the node, and add the others as new nodes, with empty directories. They may keep their IDs.
 //  6. Remove the old data once the new cluster has its members and its state was checked.
 //
 // # An entry that stops every node
 //
-// If a state machine fails at an entry, every node stops there, now and at each later start: [Raft.Err] returns a
-// [StateMachineError] whose First and Last name the entries. Recover a node with [StoppedNode].UpTo set to the entry before
-// First. The new cluster has everything up to that entry, and nothing after it. The log must still have all entries since the
-// snapshot from which it starts; otherwise the error names the possible range.
+// If a state machine fails at an entry, every node stops there, now and at each later start:
+// [Raft.Err] returns a [StateMachineError] whose First and Last name the entries. Recover a node
+// with [StoppedNode].UpTo set to the entry before First. The new cluster has everything up to that
+// entry, and nothing after it. The log must still have all entries since the snapshot from which it
+// starts; otherwise the error names the possible range.
 //
 // # What may be lost, and what may come back
 //
-// Writes that only lost nodes had are lost, although they were answered: a quorum need not have included the remaining node. So
-// is the end of its log if the newest files are missing, for example from a copy that was made while the node ran.
-// [NodeData].Missing and a warning in the log name the file; put it back first if there is any copy. Otherwise, don't use an
+// Writes that only the lost nodes had are lost, even if they were acknowledged: a quorum need not
+// have included the remaining node. The end of that node's log is also lost if the newest files are
+// missing, for example from a copy that was made while the node ran. [NodeData].Missing and a
+// warning in the log name the file; put it back first if there is any copy. Otherwise, don't use an
 // [OnDisk] state machine that has applied more than the log has.
 //
-// All entries in its log belong to the new cluster, committed or not. So a write may take effect although its caller got an unknown
-// outcome, or none. Sessions continue: a repeated command still takes effect once.
+// All entries in its log belong to the new cluster, committed or not. A write may therefore take
+// effect even though its caller got an unknown outcome, or no response. Sessions continue: a
+// retried command still takes effect once.
 //
-// # How the old cluster is kept apart
+// # How the old cluster is fenced off
 //
-// Nodes of different clusters reject each other, whatever their addresses and IDs, and a directory of the old cluster can't be
-// opened under the new name. That is why the name must differ. If enough lost nodes return, they may elect a leader among
-// themselves, and serve clients that still connect to them. Log IDs continue with a term far above those of the old cluster, so
-// that a program that compares them prefers the new one.
+// Nodes of different clusters reject each other, whatever their addresses and IDs, and a directory
+// of the old cluster can't be opened under the new name. That is why the name must differ. If
+// enough lost nodes return, they may elect a leader among themselves, and serve clients that still
+// connect to them. Log IDs continue with a term far above those of the old cluster, so that a
+// program that compares them prefers the new one.
 //
 // # Recovering again
 //
-// A recovery can be repeated with better data. The second cluster has a greater term. A node of the first one that is added to
-// it replaces its state, and writes to the first one alone are lost. If the log of the second cluster no longer reaches back to
-// the recovery, such a node stops instead, and needs an empty directory.
+// A recovery can be repeated with better data. The second cluster has a greater term. A node of the
+// first one that is added to it replaces its state, and writes that only the first cluster had are
+// lost. If the log of the second cluster no longer reaches back to the recovery, such a node stops
+// instead, and needs an empty directory.
 //
 // # After a crash
 //
-// The last step, the renaming of one file, makes the directory that of a node. If Recover did not return nil, [Open] rejects
-// the directory, or treats it as empty. Remove it and the SnapshotDir of cfg, and start again, unless the error wraps [fs.ErrExist]
-// or [vfs.ErrLocked]: the files then belong to another call or node. Recover needs as much disk space
-// as the old log and snapshot. An [OnDisk] state machine keeps its own state, and is opened with it.
+// The last step renames one file, which turns the directory into a valid data directory. If Recover
+// did not return nil, [Open] rejects the directory, or treats it as empty. Remove it and the
+// SnapshotDir of cfg, and start again, unless the error wraps [fs.ErrExist] or [vfs.ErrLocked]: the
+// files then belong to another call or node. Recover needs as much disk space as the old log and
+// snapshot. An [OnDisk] state machine keeps its own state, and is opened with it.
 //
-// Errors: a [ConfigError]; an [ArgumentError] if a new directory is inside of an old one, or around it; one that wraps
-// [ErrMembership] for an address that can't be dialed, or a node that was never part of a cluster; [ErrWitnessLog] for a witness,
-// which has no entry data; [codec.ErrCorrupt] also if the log was purged and no intact snapshot exists; [fs.ErrExist] for a
-// directory that is not empty; those of [StoppedNode.Examine].
+// Errors: a [ConfigError]; an [ArgumentError] if a new directory is inside an old one or contains
+// it; one that wraps [ErrMembership] for an address that can't be dialed, or a node that was never
+// part of a cluster; [ErrWitnessLog] for a witness, which has no entry data; [codec.ErrCorrupt]
+// also if the log was purged and no intact snapshot exists; [fs.ErrExist] for a directory that is
+// not empty; those of [StoppedNode.Examine].
 func Recover(cfg Config, from StoppedNode, address string) error {
 	if from.Group > theGroup {
 		return fault.Argument("Recover", fmt.Sprintf("group %d of a host", from.Group), "group 1; RecoverHost recovers the groups of a host")
@@ -216,15 +237,18 @@ func Recover(cfg Config, from StoppedNode, address string) error {
 	return recoverGroups(cfg, from, address, []GroupID{theGroup})
 }
 
-// RecoverHost does what [Recover] does for a [Host]: from the data of one stopped host it creates a new cluster, in which every group has
-// that host as its only member. Open the host with cfg, open its groups, and add further hosts to each of them. The data may also be that of
-// a node that was opened by [Open].
+// RecoverHost does what [Recover] does for a [Host]: from the data of one stopped host it creates a
+// new cluster, in which every group has that host as its only member. Open the host with cfg, open
+// its groups, and add further hosts to each of them. The data may also be that of a node that was
+// opened by [Open].
 //
-// Without groups, it takes all that the log has. Name them if another remaining host has more of some groups, since it was a member of them for
-// longer, as [StoppedNode.ExamineGroups] shows: recover those from there, as a further host of the same new cluster. If from.UpTo is set, it
-// applies to from.Group alone.
+// Without groups, it recovers every group in the log. Name the groups if another surviving host has
+// more data for some of them, as [StoppedNode.ExamineGroups] shows. Recover those groups from that
+// host, as an additional host of the same new cluster. If from.UpTo is set, it applies to
+// from.Group alone.
 //
-// Errors are those of [Recover], with the group, and an [ArgumentError] for a group that is not in the log, or was given twice.
+// Errors are those of [Recover], with the group, and an [ArgumentError] for a group that is not in
+// the log, or was given twice.
 func RecoverHost(cfg HostConfig, from StoppedNode, address string, groups ...GroupID) error {
 	return recoverGroups(cfg.Config, from, address, groups)
 }

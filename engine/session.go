@@ -19,27 +19,32 @@ import (
 // SessionID identifies a session. It is unique across clusters.
 type SessionID = session.ID
 
-// Session is a sequence of commands that each take effect at most once, however often they are proposed and on whichever nodes
-// (Raft thesis 6.3). Each command has a serial number. A command whose outcome is unknown stays open: [Session.Retry] proposes
-// it again under its number, and returns the first answer if it had taken effect. Every node stores the sessions and their
-// answers with the state machine, and in snapshots.
+// Session is a sequence of commands that each take effect at most once, no matter how often or on
+// which nodes they are proposed (Raft thesis 6.3). Each command has a serial number. A command
+// whose outcome is unknown stays open: [Session.Retry] proposes it again under its number, and
+// returns the original result if it had already taken effect. Every node stores the sessions and
+// their results with the state machine, and in snapshots.
 //
-// A Session may be used by any number of goroutines. As with [Raft.Propose], simultaneous commands have no order among
-// themselves. Do not use the same session through two Sessions at the same time.
+// A Session may be used by any number of goroutines. As with [Raft.Propose], concurrent commands
+// are not ordered. Do not use the same session through two Session values at the same time.
 //
-// Simultaneous commands share the session's limits. At most 1024 may lie between the oldest open one and the newest; more get an
-// [ErrBusy]. Of their answers, [Config].SessionBytesMax are stored, 64 KiB by default. If a leader fails with more of them on the
-// way, the callers whose answers were dropped get an [AppliedError]: the command took effect, and what it returned is lost. So where
-// answers matter, use a session for one command at a time, with a limit that holds the largest answer.
+// Concurrent commands share the session's limits. At most 1024 may lie between the oldest open
+// command and the newest; further ones fail with [ErrBusy]. The session caches up to
+// [Config].SessionBytesMax of results, 64 KiB by default. If a leader fails with more than that in
+// flight, the callers whose results were evicted get an [AppliedError]: the command took effect,
+// but its result is lost. If results matter, use a session for one command at a time, and set a
+// limit that fits the largest result.
 //
-// [Config].SessionsMax limits the number of sessions: a new one may evict the one that was unused for the longest time.
-// Commands of an evicted session are refused and never executed again, and the outcome of its open commands remains unknown.
+// [Config].SessionsMax limits the number of sessions: a new one may evict the least recently used
+// one. Commands of an evicted session are rejected and never executed again, and the outcome of its
+// open commands remains unknown.
 type Session struct {
 	raft    *Raft
 	id      SessionID
 	forward bool
 
-	// mu guards the fields below. A mutex, because callers share them and must not wait for each other. It is held briefly.
+	// mu guards the fields below. A mutex, because callers share them and must not wait for each
+	// other. It is held briefly.
 	mu   sync.Mutex
 	next uint64 // serial of the next command
 	open []openCommand
@@ -52,7 +57,8 @@ type openCommand struct {
 	unknown bool // an attempt may have taken effect
 }
 
-// SessionState is what a client stores of its session, to continue it after a restart or at another node.
+// SessionState is the state that a client stores to resume its session after a restart or on
+// another node.
 type SessionState struct {
 	ID SessionID
 	// Next is the serial number of the next command.
@@ -64,13 +70,14 @@ type SessionState struct {
 // SessionOption is an option for [Raft.OpenSession] and [ResumeSession].
 type SessionOption func(*Session)
 
-// Forwarding makes a session usable at a node that doesn't lead: its commands, including its opening and closing, are forwarded
-// to the leader, as with [Proposal].Forward.
+// Forwarding makes a session usable on any node: its commands, and the requests that open and close
+// it, are forwarded to the leader, as with [Proposal].Forward.
 func Forwarding() SessionOption { return func(s *Session) { s.forward = true } }
 
-// OpenSession opens a session. It must be called on the leader, unless [Forwarding] is given. It repeats the attempt until the
-// outcome is known or ctx ends, and with Forwarding also while no leader is known, as [Session.Do] does. Errors are those of
-// [Raft.Propose]. After an [UnknownError], a session may exist that nobody uses; it will be evicted.
+// OpenSession opens a session. It must be called on the leader, unless [Forwarding] is given. It
+// retries until the outcome is known or ctx ends, and with Forwarding also while no leader is
+// known, as [Session.Do] does. It returns the same errors as [Raft.Propose]. After an
+// [UnknownError], an unused session may exist; it is eventually evicted.
 func (r *Raft) OpenSession(ctx context.Context, options ...SessionOption) (*Session, error) {
 	s := &Session{raft: r, next: 1}
 	for _, option := range options {
@@ -102,10 +109,11 @@ func registration(id SessionID, cfg *Config) []byte {
 	return replica.Registration(id, uint64(cfg.SessionsMax), uint64(cfg.SessionBytesMax))
 }
 
-// ResumeSession continues the session that state describes, at node r, which may differ from the one where it was opened. Its
-// open commands can be retried or given up. state must be the newest one: otherwise a new command under a serial number that
-// was already used counts as a retry of the old one. The first command shows whether the session still exists. It returns an
-// [ArgumentError] for a state that no session can have.
+// ResumeSession continues the session that state describes, on node r, which need not be the node
+// where it was opened. Its open commands can be retried or abandoned. The state must be the latest
+// one: otherwise a new command under a serial number that was already used counts as a retry of the
+// old one. The first command shows whether the session still exists. It returns an [ArgumentError]
+// for an invalid state.
 func ResumeSession(r *Raft, state SessionState, options ...SessionOption) (*Session, error) {
 	s := &Session{raft: r, id: state.ID, next: state.Next}
 	for _, option := range options {
@@ -143,27 +151,29 @@ func (s *Session) State() SessionState {
 	return state
 }
 
-// Propose proposes data once, as the session's next command, and returns the state machine's answer. Errors in addition to
-// those of [Raft.Propose]: a [SessionExpiredError], and one that wraps [ErrBusy] if too many commands are open. An
-// [UnknownError] comes within an [OpenCommandError], which has the serial number. The command then stays open for
-// [Session.Retry].
+// Propose proposes data once, as the session's next command, and returns the state machine's
+// result. Errors in addition to those of [Raft.Propose]: a [SessionExpiredError], and one that
+// wraps [ErrBusy] if too many commands are open. An [UnknownError] is wrapped in an
+// [OpenCommandError], which has the serial number. The command then stays open for [Session.Retry].
 func (s *Session) Propose(ctx context.Context, data []byte) (Result, error) {
 	return s.raft.Submit(ctx, Proposal{Data: data, Session: s})
 }
 
-// Retry proposes an open command again: one whose outcome is unknown, or whose serial number was reserved. data must be the
-// same each time. It returns the answer and log ID of the attempt that took effect.
+// Retry proposes an open command again: one whose outcome is unknown, or whose serial number was
+// reserved. The data must be the same each time. Retry returns the result and log ID of the attempt
+// that took effect.
 //
-// Errors in addition to those of [Session.Propose]: an [AppliedError] if the answer is no longer stored; [ErrInFlight] while
-// another call waits for it; a [SessionAnsweredError] if the command is not open. After an error that means that this attempt
-// had no effect, the command remains open.
+// Errors in addition to those of [Session.Propose]: an [AppliedError] if the result is no longer
+// cached; [ErrInFlight] while another call waits for it; a [SessionAnsweredError] if the command is
+// not open. If this attempt fails without effect, the command remains open.
 func (s *Session) Retry(ctx context.Context, serial uint64, data []byte) (Result, error) {
 	return s.raft.Submit(ctx, Proposal{Data: data, Session: s, Serial: serial})
 }
 
-// Do proposes data as a command, and repeats that under the same serial number until the outcome is known or ctx ends. Without
-// a deadline in ctx and without a quorum it never returns. Errors are those of [Session.Propose], with an [OpenCommandError] if
-// ctx ended or this node no longer leads. With [Forwarding] it continues at the next leader, and while no leader is known.
+// Do proposes data as a command, and retries it under the same serial number until the outcome is
+// known or ctx ends. Without a deadline in ctx and without a quorum it never returns. Errors are
+// those of [Session.Propose], with an [OpenCommandError] if ctx ended or this node no longer leads.
+// With [Forwarding] it keeps retrying across leader changes, and while no leader is known.
 func (s *Session) Do(ctx context.Context, data []byte) (Result, error) {
 	serial, err := s.Reserve()
 	if err != nil {
@@ -178,7 +188,8 @@ func (s *Session) retryUntilAnswered(ctx context.Context, serial uint64, data []
 	return result, s.release(serial, err)
 }
 
-// retryUntilFinal repeats an attempt until its outcome is final, another one would fail too, or ctx ends.
+// retryUntilFinal repeats an attempt until its outcome is final, another one would fail too, or ctx
+// ends.
 func (s *Session) retryUntilFinal(ctx context.Context, attempt func() (Result, error)) (Result, error) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
@@ -198,20 +209,23 @@ func (s *Session) retryUntilFinal(ctx context.Context, attempt func() (Result, e
 	}
 }
 
-// ProposeOnce proposes a command of a session on behalf of a client outside this program, such as an HTTP client. The client keeps
-// the session's ID and numbers its commands, beginning with 1. If it gets no answer, it sends the same number and data again. The
-// server stores nothing about its clients.
+// ProposeOnce proposes a command of a session on behalf of a client outside this program, such as
+// an HTTP client. The client keeps the session's ID and numbers its commands, beginning with 1. If
+// it gets no response, it sends the same number and data again. The server stores nothing about its
+// clients.
 //
-// ProposeOnce may be called on any node, also on several at once and while an earlier call hangs elsewhere: the command takes
-// effect once, and every call returns the same answer. A client sends one command at a time: by sending a number, it confirms
-// that it has received all earlier answers.
+// ProposeOnce may be called on any node, even on several at once or while an earlier call hangs
+// elsewhere: the command takes effect once, and every call returns the same result. A client sends
+// one command at a time: by sending a number, it confirms that it has received all earlier results.
 //
-// The command is forwarded to the leader and repeated until its outcome is known or ctx ends, as by [Session.Do]. Open the
-// session with [Raft.OpenSession], on any node. It ends when it is evicted, or by [Session.Close] after [ResumeSession].
+// The command is forwarded to the leader and retried until its outcome is known or ctx ends, as in
+// [Session.Do]. Open the session with [Raft.OpenSession], on any node. It ends when it is evicted,
+// or by [Session.Close] after [ResumeSession].
 //
-// Errors: a [SessionExpiredError], a [SessionAnsweredError] or an [AppliedError] is final. After any other, the client may ask
-// again: an [OpenCommandError] means that ctx ended with an unknown outcome, any other that nothing happened. An
-// [ArgumentError] is returned for the ID or number 0.
+// Errors: a [SessionExpiredError], a [SessionAnsweredError] or an [AppliedError] is final. After
+// any other error the client may retry: an [OpenCommandError] means that ctx ended and the outcome
+// is unknown, and the rest mean that nothing happened. An [ArgumentError] is returned for the ID or
+// number 0.
 func (r *Raft) ProposeOnce(ctx context.Context, id SessionID, serial uint64, data []byte) (Result, error) {
 	if id == 0 || serial == 0 || serial == math.MaxUint64 {
 		return Result{}, fault.Argument("ProposeOnce", fmt.Sprintf("session %d and serial %d", id, serial), "the ID of a session, and a serial of 1 or more")
@@ -223,7 +237,8 @@ func (r *Raft) ProposeOnce(ctx context.Context, id SessionID, serial uint64, dat
 	return s.retryUntilAnswered(ctx, serial, data)
 }
 
-// withLastError adds the error of the last attempt to that of one which did not begin because the context had ended.
+// withLastError adds the error of the last attempt to that of one which did not begin because the
+// context had ended.
 func withLastError(err, last error) error {
 	if last == nil {
 		return err
@@ -248,8 +263,8 @@ func (s *Session) isRetryable(err error) bool {
 	return errors.As(err, new(*UnknownError)) && !errors.Is(err, ErrStopped) || errors.Is(err, ErrBusy)
 }
 
-// Reserve returns the next serial number and opens its command. To survive a crash of its own, a client stores the number and
-// the data, then calls [Session.Retry]. Errors wrap [ErrBusy].
+// Reserve returns the next serial number and opens its command. To survive its own crash, a client
+// stores the number and the data, then calls [Session.Retry]. Errors wrap [ErrBusy].
 func (s *Session) Reserve() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -276,8 +291,9 @@ func (s *Session) answered() uint64 {
 	return s.next - 1
 }
 
-// GiveUp closes an open command without an answer. If it has not taken effect yet, it still may, until the session applies a
-// command that was proposed when neither this one nor a lower number was open. Errors: [ErrInFlight], [SessionAnsweredError].
+// GiveUp abandons an open command without learning its outcome. If it has not taken effect yet, it
+// still may, until the session applies a command that was proposed when neither this one nor a
+// lower number was open. Errors: [ErrInFlight], [SessionAnsweredError].
 func (s *Session) GiveUp(serial uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -288,8 +304,9 @@ func (s *Session) GiveUp(serial uint64) error {
 	return err
 }
 
-// Close ends the session and deletes its answers on every node. No call of the session may be in progress. Errors are those of
-// [Raft.Propose]; it may then be called again. Closing a session that no longer exists is not an error.
+// Close ends the session and deletes its cached results on every node. No other call on the session
+// may be in progress. It returns the same errors as [Raft.Propose], and may be retried. Closing a
+// session that no longer exists is not an error.
 func (s *Session) Close(ctx context.Context) error {
 	e := session.Entry{Op: session.OpClose, Session: s.id}
 	_, err := s.raft.submit(ctx, &Proposal{Data: session.AppendEntry(nil, &e), Forward: s.forward}, codec.EntrySession)
@@ -351,8 +368,9 @@ func (s *Session) locate(serial uint64) (int, bool) {
 	return slices.BinarySearchFunc(s.open, serial, func(c openCommand, serial uint64) int { return cmp.Compare(c.serial, serial) })
 }
 
-// end records the outcome of an attempt, and returns the error for the caller. own means that the call chose the serial number
-// itself: nobody else knows it, so it need not stay open after an attempt that had no effect.
+// end records the outcome of an attempt, and returns the error for the caller. own means that the
+// call chose the serial number itself: nobody else knows it, so it need not stay open after an
+// attempt that had no effect.
 func (s *Session) end(serial uint64, own bool, err error) error {
 	over, harmless := isFinal(err), isNotDone(err)
 	s.mu.Lock()

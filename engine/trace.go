@@ -12,22 +12,25 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Observer has functions that receive a node's times. Each may be nil. The first ones are called in addition to the fields of [Config] with
-// the same names.
+// Observer has callbacks that receive a node's timings. Each may be nil. Stages, SyncTime and
+// ApplyTime are called in addition to the [Config] fields of the same names.
 type Observer struct {
 	Stages              func(StageTime) // called only if Config.Stages is set
 	SyncTime, ApplyTime func(time.Duration)
-	// Trace is called at the start of each call that proposes entries, with its context, on the caller's goroutine. It returns the functions
-	// that follow this call, or nil, which costs nothing more. [Raft.ProposeAsync] has no context, and [Raft.Restore] too many entries.
+	// Trace is called at the start of each call that proposes entries, with its context, on the
+	// caller's goroutine. It returns the callbacks that trace this call, or nil to skip the call at
+	// no further cost. It is not called for [Raft.ProposeAsync], which has no context, or for
+	// [Raft.Restore], which proposes too many entries.
 	//
-	// The leader also calls it for proposals that another node has forwarded with a [TraceParent], on its own goroutine and with an empty
-	// context. It must not block.
+	// The leader also calls it for proposals that another node has forwarded with a [TraceParent],
+	// on its own goroutine and with an empty context. It must not block.
 	//
-	// Package engine/tracing makes OpenTelemetry spans of them.
+	// Package engine/tracing turns traced calls into OpenTelemetry spans.
 	Trace func(context.Context, TracedCall) *CallTrace
 }
 
-// askObservers adds the functions of Observers to the configuration, and returns the one that traces calls.
+// askObservers adds the functions of Observers to the configuration, and returns the one that
+// traces calls.
 func (c *Config) askObservers() (trace tracer) {
 	for _, wanted := range c.Observers {
 		if wanted == nil {
@@ -61,36 +64,45 @@ func both[T any](one, other func(T)) func(T) {
 type TracedCall struct {
 	Group   GroupID
 	Entries int // 1, except for [Raft.ProposeBatch]
-	Bytes   int // of their data; for a command of a [Session] up to 32 more
-	// Parent is what [CallTrace].Parent returned on the node that has forwarded the proposal to this one; zero for a call on this node.
+	Bytes   int // total size of their data, plus up to 32 for a [Session] command
+	// Parent is what [CallTrace].Parent returned on the node that has forwarded the proposal to
+	// this one; zero for a call on this node.
 	Parent TraceParent
-	// State is the tracestate that came with Parent: what the tracing systems on the way have added, as in the header of that name.
+	// State is the value of the W3C tracestate header that came with Parent.
 	State string
 }
 
-// TraceParent identifies a span as W3C Trace Context does: 16 bytes for the ID of the trace, 8 for that of the span, and one for the flags.
+// TraceParent identifies a span as W3C Trace Context does: 16 bytes for the ID of the trace, 8 for
+// that of the span, and one for the flags.
 type TraceParent = replica.TraceParent
 
-// CallTrace has the functions that follow one call, for [Observer].Trace. Each may be nil. They must not block.
+// CallTrace has the callbacks that trace one call, for [Observer].Trace. Each may be nil. They must
+// not block.
 type CallTrace struct {
-	// Stage receives the time that the proposal spent in each [Stage] on this node, when that stage has ended. For ProposeBatch it is the time
-	// of the last entry. Several goroutines may call it at once, and also after End: for disks and peers that the quorum didn't need, or if
-	// the caller's context ended first.
+	// Stage receives the time that the proposal spent in each [Stage] on this node, when that stage
+	// has ended. For ProposeBatch it is the time of the last entry. Several goroutines may call it
+	// at once, and also after End: for disks and peers that the quorum didn't need, or if the
+	// caller's context ended first.
 	Stage func(StageTime)
-	// Forward is called when this node is about to forward the proposal, with the leader that it knows, or 0 if it has to wait for one.
+	// Forward is called when this node is about to forward the proposal, with the leader that it
+	// knows, or 0 if it has to wait for one.
 	Forward func(leader NodeID)
-	// Parent is called after Forward. The leader's [Observer].Trace receives what it returns, unless that is zero, and reports the stages there.
+	// Parent is called after Forward. The leader's [Observer].Trace receives what it returns,
+	// unless that is zero, and reports the stages there.
 	Parent func() TraceParent
-	// State returns the tracestate that belongs to Parent. It is called after that. Nodes that don't know it yet get only Parent.
+	// State returns the tracestate that belongs to Parent. It is called after Parent. Older nodes
+	// that don't support it receive only Parent.
 	State func() string
-	// End is called once, before the caller gets the answer, with the log ID of the first entry or an error.
+	// End is called once, before the caller gets its result, with the log ID of the first entry or
+	// an error.
 	End func(LogID, error)
 }
 
 // tracer is [Observer].Trace.
 type tracer = func(context.Context, TracedCall) *CallTrace
 
-// trace returns the functions that follow a call, nil for most. Without a tracer that costs one comparison, since the compiler inlines it.
+// trace returns the functions that follow a call, nil for most. Without a tracer that costs one
+// comparison, since the compiler inlines it.
 func (r *Raft) trace(ctx context.Context, entries, bytes int) *CallTrace {
 	if r.tracer == nil {
 		return nil
@@ -132,8 +144,8 @@ func (t *CallTrace) end(at LogID, err error) {
 	}
 }
 
-// proposeTraced is [Raft.Propose] for a traced call. It copies the data: if it passed on the caller's, the compiler would move the data of all
-// calls of Propose to the heap.
+// proposeTraced is [Raft.Propose] for a traced call. It copies the data: if it passed on the
+// caller's, the compiler would move the data of all calls of Propose to the heap.
 func (r *Raft) proposeTraced(ctx context.Context, data []byte, t *CallTrace) (result Result, err error) {
 	if r.standing.Load().Leads {
 		result, err = r.intake.Submit(ctx, &pipeline.Proposal{Data: bytes.Clone(data), Observe: t.Stage})
@@ -210,7 +222,8 @@ func bothTraces(one, other tracer) tracer {
 
 // Types for [Config].Stages.
 type (
-	// Stage is a part of a write's latency. Its String method returns a name for metrics. See [pipeline.Stage].
+	// Stage is a part of a write's latency. Its String method returns a name for metrics. See
+	// [pipeline.Stage].
 	Stage = pipeline.Stage
 	// StageTime is the time that one write spent in one stage.
 	//
@@ -231,25 +244,29 @@ type (
 //	            |-- wal_write --|-- wal_sync --|                    |
 //	            |-- network, to each peer and back, with its log ---|
 //
-// A write's latency is the sum of intake, quorum, apply and answer. The stages within quorum are shorter than that, unless the
-// quorum did not wait for them, as for the slowest peer.
+// A write's latency is the sum of intake, quorum, apply and answer. The stages within quorum are
+// shorter than that, unless the quorum did not wait for them, as for the slowest peer.
 const (
-	// StageIntake begins with the call, before it waits for room, and ends when the write's batch has its place in the log.
+	// StageIntake begins with the call, before it waits for space in the queue, and ends when the
+	// write's batch is assigned its log IDs.
 	StageIntake = pipeline.StageIntake
-	// StageWALWrite begins there and ends when this node's log has written the batch, before the sync. It includes the wait for
-	// the sync in progress. A [Log] that doesn't measure ([codec.LogWrite].Timed), such as [MemoryLog], reports neither it nor
-	// StageWALSync.
+	// StageWALWrite begins where StageIntake ends, and ends when this node's log has written the
+	// batch, before the sync. It includes the wait for the sync in progress. A [Log] that doesn't
+	// measure ([codec.LogWrite].Timed), such as [MemoryLog], reports neither it nor StageWALSync.
 	StageWALWrite = pipeline.StageWALWrite
-	// StageWALSync begins there and ends when the batch is durable.
+	// StageWALSync begins where StageWALWrite ends, and ends when the batch is durable.
 	StageWALSync = pipeline.StageWALSync
-	// StageNetwork begins when the batch is sent to one peer, and ends when the peer has confirmed that it is durable there. It is
-	// reported for each peer to which the batch was sent before it was committed, unless the connection broke.
+	// StageNetwork begins when the batch is sent to one peer, and ends when the peer has confirmed
+	// that it is durable there. It is reported for each peer to which the batch was sent before it
+	// was committed, unless the connection broke.
 	StageNetwork = pipeline.StageNetwork
 	// StageQuorum begins where StageIntake ends, and ends when the write is committed.
 	StageQuorum = pipeline.StageQuorum
-	// StageApply begins there and ends when the call of the state machine's Apply that includes the write has returned.
+	// StageApply begins where StageQuorum ends, and ends when the call of the state machine's Apply
+	// that includes the write has returned.
 	StageApply = pipeline.StageApply
-	// StageAnswer begins there and ends when the caller's goroutine runs again, or its function is called.
+	// StageAnswer begins where StageApply ends, and ends when the caller's goroutine resumes or its
+	// callback is called.
 	StageAnswer = pipeline.StageAnswer
 	// StageEnd is one more than the last stage.
 	StageEnd = pipeline.StageEnd
@@ -257,8 +274,9 @@ const (
 
 const stageIntervalDefault = 500 * time.Microsecond
 
-// timed returns the function for the log to call once a write is durable, nil for most writes. [Config].SyncTime receives one
-// write at a time, so no group commit counts twice, and about every second one counts under load.
+// timed returns the function for the log to call once a write is durable, nil for most writes.
+// [Config].SyncTime receives one write at a time, so no group commit counts twice, and about every
+// second one counts under load.
 func (l *loop) timed(w *codec.LogWrite) func(written, durable time.Time) {
 	if w.Frame.IsZero() {
 		return nil

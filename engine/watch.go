@@ -14,13 +14,15 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Watch returns the values of a function of the node's metrics: the current one, then each that differs from the previous one,
-// until ctx or the node ends. The node's last value is included. A slow caller misses values in between, but never the newest.
-// value runs on the caller's goroutine and must not change the metrics.
+// Watch returns the values of a function of the node's metrics: the current one, then each that
+// differs from the previous one, until ctx or the node ends. The node's last value is included. A
+// slow caller misses intermediate values, but never the newest. The function runs on the caller's
+// goroutine and must not change the metrics.
 //
 //	for leader := range engine.Watch(ctx, r, func(m engine.Metrics) engine.NodeID { return m.Leader }) { ... }
 //
-// The value is computed after each activity of the node, so a change by time alone, such as of an age, is noticed later.
+// The value is recomputed whenever the node does some work, so a change that is caused only by time
+// passing, such as an age, is noticed late.
 func Watch[T comparable](ctx context.Context, r *Raft, value func(Metrics) T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		var last T
@@ -36,8 +38,9 @@ func Watch[T comparable](ctx context.Context, r *Raft, value func(Metrics) T) it
 	}
 }
 
-// follow calls see with the current metrics and then with newer ones, until see returns false, or ctx or the node ends. see also gets the
-// node's last metrics. follow returns why it ended, nil if see ended it.
+// follow calls see with the current metrics and then with newer ones, until see returns false, or
+// ctx or the node ends. see also gets the node's last metrics. follow returns why it ended, nil if
+// see ended it.
 func (r *Raft) follow(ctx context.Context, see func(Metrics) (more bool)) error {
 	now, err := r.currentMetrics(ctx)
 	if err != nil {
@@ -87,17 +90,18 @@ func (l *loop) watched() Metrics {
 type Condition struct {
 	// What completes the sentence "waiting for ..." in errors.
 	What string
-	// Holds reports whether the condition is true of a node's metrics, which it must not change. It runs on the goroutine of
-	// the caller of Wait.
+	// Holds reports whether the condition is true of a node's metrics, which it must not change. It
+	// runs on the goroutine of the caller of Wait.
 	Holds func(Metrics) bool
 }
 
-// Wait returns as soon as the condition is true on this node, with the metrics for which it is. It checks the condition after
-// each activity of the node, so one on a value that only time changes may be noticed late; see [Watch].
+// Wait returns as soon as the condition is true on this node, with the metrics that satisfied it.
+// It checks the condition whenever the node does some work, so a condition that depends only on
+// time passing may be noticed late; see [Watch].
 //
-// Errors: the context's; one that wraps [ErrStopped] if the node has ended and the condition is false for its last metrics.
-// Both name the condition, and come with the newest metrics that were checked. It returns an [ArgumentError] for a condition
-// without a function.
+// Errors: the context's error; one that wraps [ErrStopped] if the node has ended and the condition
+// is false for its last metrics. Both name the condition, and come with the newest metrics that
+// were checked. It returns an [ArgumentError] for a condition without a function.
 func (r *Raft) Wait(ctx context.Context, c Condition) (Metrics, error) {
 	var seen Metrics
 	if c.Holds == nil {
@@ -114,7 +118,7 @@ func (r *Raft) Wait(ctx context.Context, c Condition) (Metrics, error) {
 	return seen, fmt.Errorf("waiting for %s: %w", c.What, err)
 }
 
-// When returns a condition with a function of the caller.
+// When returns a condition that is defined by a function.
 func When(what string, holds func(Metrics) bool) Condition { return Condition{what, holds} }
 
 // All is true if all conditions are.
@@ -153,7 +157,7 @@ func HasLeader() Condition {
 	return Condition{"a leader", func(m Metrics) bool { return m.Leader != 0 }}
 }
 
-// LeaderIs is true on a node that knows this node as the leader.
+// LeaderIs is true on a node whose known leader is the given node.
 func LeaderIs(id NodeID) Condition {
 	return Condition{fmt.Sprintf("node %d to lead", id), func(m Metrics) bool { return m.Leader == id }}
 }
@@ -168,15 +172,16 @@ func TermAtLeast(term Term) Condition {
 	return Condition{fmt.Sprintf("term %d", term), func(m Metrics) bool { return m.Term >= term }}
 }
 
-// Established is true on a leader whose first entry is committed: it knows every entry committed before, and a write quorum has
-// answered it.
+// Established is true on a leader whose first entry is committed: it knows every entry committed
+// before, and a write quorum has responded to it.
 func Established() Condition {
 	return Condition{"this node to lead with an entry of its own committed", func(m Metrics) bool { return m.Established }}
 }
 
-// QuorumWithin is true on a leader if a write quorum has answered a message that it sent at most this long ago.
+// QuorumWithin is true on a leader if a write quorum has acknowledged a message that it sent at
+// most this long ago.
 func QuorumWithin(age time.Duration) Condition {
-	return Condition{fmt.Sprintf("an answer of a write quorum within %v", age), func(m Metrics) bool {
+	return Condition{fmt.Sprintf("a response from a write quorum within %v", age), func(m Metrics) bool {
 		return m.Established && m.QuorumAge <= age
 	}}
 }

@@ -13,12 +13,14 @@ import (
 	"github.com/millrace/millrace/pipeline/session"
 )
 
-// Propose appends data to the replicated log, and returns the state machine's answer once the entry is committed and applied on
-// this node. It copies data. It must be called on the leader. During a transfer of leadership, proposals wait.
+// Propose appends data to the replicated log, and returns the state machine's result once the entry
+// is committed and applied on this node. It copies data. It must be called on the leader. During a
+// leadership transfer, proposals wait.
 //
-// Errors after which the proposal certainly had no effect: [NotLeaderError]; [ErrTooLarge]; an error that wraps [ErrStopped]
-// but is not an [UnknownError]; the context's error, perhaps in a [ContextError], if it ended while there was no room. After an
-// [UnknownError] the outcome is unknown. [FateOf] tells them apart.
+// Errors after which the proposal certainly had no effect: [NotLeaderError]; [ErrTooLarge]; an
+// error that wraps [ErrStopped] but is not an [UnknownError]; the context's error, perhaps in a
+// [ContextError], if the context ended while the queue was full. After an [UnknownError] the
+// outcome is unknown. [FateOf] tells them apart.
 //
 // If ctx has no deadline, Propose waits for as long as the leader keeps its leadership.
 func (r *Raft) Propose(ctx context.Context, data []byte) (Result, error) {
@@ -31,9 +33,9 @@ func (r *Raft) Propose(ctx context.Context, data []byte) (Result, error) {
 	return r.intake.Propose(ctx, data)
 }
 
-// ProposeBatch proposes several entries, in order, and returns their results together. Errors are those of [Raft.Propose];
-// after an [UnknownError], some of the entries may have taken effect. If they have more bytes together than
-// [Config].IntakeBytesMax, the error wraps [ErrTooLarge].
+// ProposeBatch proposes several entries, in order, and returns their results together. It returns
+// the same errors as [Raft.Propose]; after an [UnknownError], some of the entries may have taken
+// effect. If their total size exceeds [Config].IntakeBytesMax, the error wraps [ErrTooLarge].
 func (r *Raft) ProposeBatch(ctx context.Context, datas [][]byte) ([]Result, error) {
 	if r.tracer != nil {
 		bytes := 0
@@ -50,11 +52,13 @@ func (r *Raft) ProposeBatch(ctx context.Context, datas [][]byte) ([]Result, erro
 	return r.intake.ProposeBatch(ctx, datas)
 }
 
-// ProposeAsync proposes data and returns at once. It later calls fn with the values that [Raft.Propose] would have returned. fn
-// runs on the goroutine that answers all callers: it must not block, but may propose again.
+// ProposeAsync proposes data and returns immediately. It later calls fn with the values that
+// [Raft.Propose] would have returned. The callback runs on the goroutine that completes all
+// proposals, so it must not block. It may propose again.
 //
-// After an error fn is never called. Errors are those of Propose that mean that nothing happened; a [BusyError] where Propose
-// would have waited for room; and an [ArgumentError] if fn is nil.
+// If ProposeAsync returns an error, fn is never called. Errors: those errors of Propose after which
+// nothing happened; a [BusyError] where Propose would have waited for space in the queue; and an
+// [ArgumentError] if fn is nil.
 func (r *Raft) ProposeAsync(data []byte, fn func(Result, error)) error {
 	if fn == nil {
 		return fault.Argument("ProposeAsync", "a nil fn", "a function")
@@ -65,8 +69,9 @@ func (r *Raft) ProposeAsync(data []byte, fn func(Result, error)) error {
 	return r.intake.ProposeAsync(data, fn)
 }
 
-// ProposeAsyncContext is [Raft.ProposeAsync] with a context, which [Observer].Trace receives. If ctx has ended, it proposes nothing and
-// returns the context's error. When ctx ends later, that has no effect.
+// ProposeAsyncContext is [Raft.ProposeAsync] with a context, which [Observer].Trace receives. If
+// ctx has ended, it proposes nothing and returns the context's error. Canceling ctx later has no
+// effect.
 func (r *Raft) ProposeAsyncContext(ctx context.Context, data []byte, fn func(Result, error)) error {
 	if fn == nil {
 		return fault.Argument("ProposeAsyncContext", "a nil fn", "a function")
@@ -84,27 +89,32 @@ func (r *Raft) ProposeAsyncContext(ctx context.Context, data []byte, fn func(Res
 type Proposal struct {
 	// Data is the entry's data. Submit copies it.
 	Data []byte
-	// IfLeader, if not zero, is a condition: the entry is appended only by that leadership, as named by a [Result] or
-	// [Metrics]. Use it if the program keeps state outside the log while it leads, so that it never acts on a lost leadership.
+	// IfLeader, if not zero, makes the proposal conditional: the entry is appended only under that
+	// leadership, taken from a [Result] or [Metrics]. Use it if the program keeps state outside the
+	// log while it leads, so that it never acts on a leadership that it has lost.
 	IfLeader LeaderID
 	// Session makes the entry a command of this session, which takes effect at most once.
 	Session *Session
 	// Serial is the command's number, as returned by [Session.Reserve]. 0 takes the next one.
 	Serial uint64
-	// Forward sends the proposal to the leader if this node doesn't lead. During a transfer of leadership it waits for the next
-	// leader, up to [Config].ElectionTimeoutMin. It is sent again only if it was not accepted; if the answer is lost, the
-	// outcome is unknown. A result means that the leader has applied the entry. This node's state machine follows;
-	// [Raft.EnsureLinearizable] waits for it.
+	// Forward sends the proposal to the leader if this node is not the leader. During a leadership
+	// transfer it waits for the next leader, up to [Config].ElectionTimeoutMin. It is resent only
+	// if it was not accepted; if the response is lost, the outcome is unknown. A result means that
+	// the leader has applied the entry. This node may apply it later; [Raft.EnsureLinearizable]
+	// waits for it.
 	Forward bool
-	// Committed, if not nil, is called once the entry is committed, before it is applied: the entry can't be lost any more, but
-	// its result is not known yet. The node's loop calls it, so it must not block. It has been called when Submit returns a
-	// result. When Submit returns an error, it may not have been, or may be later.
+	// Committed, if not nil, is called once the entry is committed, before it is applied: the entry
+	// can no longer be lost, but its result is not known yet. The node's loop calls it, so it must
+	// not block. If Submit returns a result, Committed has been called. If Submit returns an error,
+	// Committed may have been called, may be called later, or may never be called.
 	Committed func(LogID)
 }
 
-// Submit proposes an entry as [Raft.Propose] does, with the options in p. Errors in addition to those of Propose:
+// Submit proposes an entry as [Raft.Propose] does, with the options in p. Errors in addition to
+// those of Propose:
 //
-//   - A [LeadershipError] if IfLeader is not this node's leadership when the entry would be appended. Nothing happened.
+//   - A [LeadershipError] if IfLeader is not this node's leadership when the entry would be
+//     appended. Nothing happened.
 //   - An [ArgumentError] for options that contradict each other.
 //   - With a session, those of [Session.Propose].
 //   - For a forwarded proposal, those of the leader, a [BusyError] of either node, and a [ForwardError].
@@ -147,9 +157,9 @@ func (r *Raft) submitTraced(ctx context.Context, p *Proposal, kind codec.EntryKi
 	return result, err
 }
 
-// ProposeIf proposes data on condition that this node still leads under the given leadership when the entry is appended. Errors
-// in addition to those of [Raft.Propose]: a [LeadershipError] if it doesn't, after which nothing happened, and an
-// [ArgumentError] for the zero leadership.
+// ProposeIf proposes data on the condition that this node still leads under the given leadership
+// when the entry is appended. Errors in addition to those of [Raft.Propose]: a [LeadershipError] if
+// it doesn't, after which nothing happened, and an [ArgumentError] for the zero leadership.
 func (r *Raft) ProposeIf(ctx context.Context, leader LeaderID, data []byte) (Result, error) {
 	if leader.IsZero() {
 		return Result{}, fault.Argument("ProposeIf", "the zero leadership", "one that a Result or Metrics names")
@@ -165,9 +175,9 @@ func isNotDone(err error) bool {
 	return !errors.As(err, new(*UnknownError)) && !isFinal(err)
 }
 
-// isFinal reports whether the outcome of a session's command is final, so that proposing it again is useless. It checks only
-// the outermost error: an [UnknownError] may wrap the cause of the caller's context, and that may be the answer to another
-// command.
+// isFinal reports whether the outcome of a session's command is final, so that proposing it again
+// is useless. It checks only the outermost error: an [UnknownError] may wrap the cause of the
+// caller's context, and that may be the answer to another command.
 func isFinal(err error) bool {
 	switch err.(type) {
 	case nil, *session.ExpiredError, *session.AppliedError, *session.AnsweredError:
@@ -176,11 +186,13 @@ func isFinal(err error) bool {
 	return false
 }
 
-// Barrier appends an empty entry to the log and returns its log ID once it is committed and applied on this node, and with it
-// every entry before. It must be called on the leader, and waits during a transfer of leadership.
+// Barrier appends an empty entry to the log and returns its log ID once it is committed and applied
+// on this node, and with it every entry before. It must be called on the leader, and waits during a
+// leadership transfer.
 //
-// Errors: [NotLeaderError]; one that wraps [ErrLeaderLeaves]; the context's, if nothing was appended; one that wraps
-// [ErrStopped]; an [UnknownError] if the outcome is unknown. It is always safe to try again.
+// Errors: [NotLeaderError]; one that wraps [ErrLeaderLeaves]; the context's error, if nothing was
+// appended; one that wraps [ErrStopped]; an [UnknownError] if the outcome is unknown. It is always
+// safe to try again.
 func (r *Raft) Barrier(ctx context.Context) (LogID, error) {
 	c := newCaller("the barrier to be applied")
 	return r.ask(ctx, c, replica.Barrier{Caller: c})
@@ -194,7 +206,7 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 	}
 	switch {
 	case p.Committed != nil:
-		return Result{}, fault.Argument("Submit", "Committed and Forward", "only one of them on a node that doesn't lead: it is not notified of commits")
+		return Result{}, fault.Argument("Submit", "Committed and Forward", "only one of them, since only the leader is notified of commits")
 	case len(p.Data) > limit:
 		r.refused.tooLarge.Add(1)
 		return Result{}, fmt.Errorf("proposal of %d bytes, limit %d: %w", len(p.Data), limit, ErrTooLarge)
@@ -214,7 +226,8 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 	return r.awaitForward(ctx, c, f, sent)
 }
 
-// sending says whether a forwarded proposal may have reached a leader. The caller and the loop both decide about it.
+// sending says whether a forwarded proposal may have reached a leader. The caller and the loop both
+// decide about it.
 type sending struct{ state atomic.Int32 }
 
 const (

@@ -180,7 +180,7 @@ func TestWaitSaysWhatItWaitedFor(t *testing.T) {
 	<-looked
 	cancel(enough)
 	err := <-ended
-	want := "waiting for node 7 to lead or nodes [7] to be members and nodes [7] to be the voters or an answer of a write quorum within -1ns or a look: context canceled: enough"
+	want := "waiting for node 7 to lead or nodes [7] to be members and nodes [7] to be the voters or a response from a write quorum within -1ns or a look: context canceled: enough"
 	if !errors.Is(err, enough) || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
