@@ -3,13 +3,12 @@ package lint
 import (
 	"fmt"
 	"go/ast"
-	"go/build"
-	"go/importer"
+	"go/doc"
 	"go/token"
 	"go/types"
 	"maps"
-	"os/exec"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,18 +42,26 @@ func matches(pattern, folder string) bool {
 	return folder == pattern
 }
 
+// narrower reports whether pattern a covers less than b, if both cover the same folder.
+func narrower(a, b string) bool {
+	if !strings.HasSuffix(a, "/...") {
+		return true
+	}
+	return b == "" || (strings.HasSuffix(b, "/...") && len(a) > len(b))
+}
+
 // checkImports: imports only go down, also in tests, so that each package can be understood with those below it.
 func checkImports(t *tree, allowed map[string][]string) []string {
 	var problems []string
 	for _, s := range t.files {
 		rule := ""
 		for pattern := range allowed {
-			if matches(pattern, s.folder()) && len(pattern) > len(rule) {
+			if matches(pattern, s.folder()) && narrower(pattern, rule) {
 				rule = pattern
 			}
 		}
 		if rule == "" {
-			problems = append(problems, fmt.Sprintf("%s: mayImport has no entry for folder %s; add one, or move the file", s.path, s.folder()))
+			problems = append(problems, fmt.Sprintf("%s: folder %s is in no subtree of mayImport; add one, or move the file", s.path, s.folder()))
 			continue
 		}
 		for _, p := range imports(s.file) {
@@ -96,26 +103,31 @@ func selector(f *ast.File, n ast.Node) (importPath, name string, ok bool) {
 	return "", "", false
 }
 
-// checkPurity: the code in folder is a function of its inputs, without clock, goroutine, channel, lock, I/O, log or
-// global randomness. pureStd and pureNames list what it may use.
-func checkPurity(t *tree, folder string) []string {
+// checkPurity: the code is a function of its inputs, without clock, goroutine, channel, lock, I/O,
+// log or global randomness. pureImports and pureNames list what it may use.
+func checkPurity(t *tree, s source) []string {
 	var problems []string
 	problem := func(n ast.Node, format string, args ...any) {
-		problems = append(problems, fmt.Sprintf("%s: %s; pass it in as an argument, or leave it to the caller", t.at(n), fmt.Sprintf(format, args...)))
+		problems = append(problems, fmt.Sprintf("%s: %s, but is in pureLayer; pass it in as an argument, or leave it to the caller",
+			t.at(n), fmt.Sprintf(format, args...)))
 	}
-	t.code(func(s source, n ast.Node) {
-		if s.folder() != folder {
-			return
+	var allowed []string
+	for pattern, packages := range pureImports {
+		if matches(pattern, s.folder()) {
+			allowed = append(allowed, packages...)
 		}
-		if importPath, name, ok := selector(s.file, n); ok {
-			if names, limited := pureNames[importPath]; limited && !slices.Contains(names, name) {
-				problem(n, "uses %s.%s", importPath, name)
-			}
+	}
+	for n := range ast.Preorder(s.file) {
+		importPath, name, _ := selector(s.file, n)
+		names, limited := pureNames[importPath]
+		if limited && !slices.Contains(names, name) {
+			problem(n, "uses %s.%s", importPath, name)
 		}
 		switch n := n.(type) {
 		case *ast.ImportSpec:
 			p, _ := strconv.Unquote(n.Path.Value)
-			if _, ours := inside(p); !ours && !slices.Contains(pureStd[folder], p) { // checkImports covers this module's packages
+			_, ours := inside(p) // checkImports covers this module's packages
+			if !ours && !slices.Contains(allowed, p) {
 				problem(n, "imports %s", p)
 			}
 			if n.Name != nil && (n.Name.Name == "." || n.Name.Name == "_") {
@@ -126,120 +138,114 @@ func checkPurity(t *tree, folder string) []string {
 		case *ast.SelectStmt, *ast.SendStmt, *ast.ChanType:
 			problem(n, "uses a channel")
 		case *ast.CallExpr:
-			if id, ok := n.Fun.(*ast.Ident); ok && (id.Name == "print" || id.Name == "println") {
+			id, ok := n.Fun.(*ast.Ident)
+			if ok && (id.Name == "print" || id.Name == "println") {
 				problem(n, "prints")
 			}
 		}
-	})
+	}
 	return problems
 }
 
-// checkSteps: only replicas call the core's Step, which has three arguments. An exception is engine/internal/offline/stopped.go, which
-// reads the files of a stopped node.
-func checkSteps(t *tree, folders ...string) []string {
+// checkSteps: the code does not call the core's Step, the only Step with three arguments.
+func checkSteps(t *tree, s source) []string {
 	var problems []string
-	t.code(func(s source, n ast.Node) {
-		if call, ok := n.(*ast.CallExpr); ok && slices.Contains(folders, s.folder()) && s.path != "engine/internal/offline/stopped.go" && len(call.Args) == 3 {
-			if f, ok := call.Fun.(*ast.SelectorExpr); ok && f.Sel.Name == "Step" {
-				problems = append(problems, fmt.Sprintf("%s: calls the core's Step; leave that to the replica, and send it a message", t.at(n)))
-			}
+	for n := range ast.Preorder(s.file) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok || len(call.Args) != 3 {
+			continue
 		}
-	})
-	return problems
-}
-
-// checkMapRange: folder never loops over a map, because Go randomizes the order. The check needs types: it uses the
-// sources of this module, the compiler's export data for the standard library, and empty packages for other imports.
-func checkMapRange(t *tree, folder string) []string {
-	var problems []string
-	if build.Default.GOROOT == "" { // unknown in a test built with -trimpath
-		if root, err := exec.Command("go", "env", "GOROOT").Output(); err == nil {
-			build.Default.GOROOT = strings.TrimSpace(string(root))
+		method, ok := call.Fun.(*ast.SelectorExpr)
+		if ok && method.Sel.Name == "Step" {
+			problems = append(problems, fmt.Sprintf("%s: calls the core's Step; leave that to the replica, and send it a message", t.at(n)))
 		}
 	}
-	m := &moduleImporter{tree: t, std: importer.Default(), done: map[string]*types.Package{}}
-	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
-	m.check(folder, info)
-	t.code(func(s source, n ast.Node) {
-		loop, ok := n.(*ast.RangeStmt)
-		if !ok || s.folder() != folder {
-			return
+	return problems
+}
+
+// checkMapOrder: the code does not depend on the order of a map, which Go randomizes. It never
+// ranges over a map, and it sorts the iterators of package maps at once.
+func checkMapOrder(t *tree, s source) []string {
+	var problems []string
+	sorted := map[ast.Node]bool{}
+	for n := range ast.Preorder(s.file) {
+		if isCall(s.file, n, "slices", "Sorted", "SortedFunc") {
+			sorted[n.(*ast.CallExpr).Args[0]] = true
 		}
-		typ := info.Types[loop.X].Type
+		if isCall(s.file, n, "maps", "All", "Keys", "Values") && !sorted[n] {
+			problems = append(problems, fmt.Sprintf("%s: iterates over a map, whose order differs from run to run; pass the iterator to slices.Sorted", t.at(n)))
+		}
+		loop, ok := n.(*ast.RangeStmt)
+		if !ok {
+			continue
+		}
+		typ := t.typeOf(s, loop.X)
 		if typ == nil || typ == types.Typ[types.Invalid] {
 			problems = append(problems, fmt.Sprintf("%s: the type of the loop's operand is unknown; write it so that this check can determine it", t.at(n)))
+			continue
+		}
+		_, isMap := typ.Underlying().(*types.Map)
+		if isMap {
+			problems = append(problems, fmt.Sprintf("%s: loops over a map, whose order differs from run to run; keep a sorted slice", t.at(n)))
+		}
+	}
+	return problems
+}
+
+// goroutineComment is the form of the comment above a statement that starts a goroutine.
+var goroutineComment = regexp.MustCompile(`(?ms)^Goroutine: \S.*;\s+\S`)
+
+// startsGoroutine reports whether n is a go statement, a call of a method named Go, as wait groups
+// have, or a call of AfterFunc.
+func startsGoroutine(f *ast.File, n ast.Node) bool {
+	switch n := n.(type) {
+	case *ast.GoStmt:
+		return true
+	case *ast.CallExpr:
+		method, ok := n.Fun.(*ast.SelectorExpr)
+		callsGo := ok && method.Sel.Name == "Go" && len(n.Args) == 1
+		return callsGo || isCall(f, n, "time", "AfterFunc") || isCall(f, n, "context", "AfterFunc")
+	}
+	return false
+}
+
+// checkGoStatements: a comment directly above each start of a goroutine says what it is for and
+// what ends it.
+func checkGoStatements(t *tree) []string {
+	var problems []string
+	line := func(p token.Pos) int { return t.fset.Position(p).Line }
+	t.code(func(s source, n ast.Node) {
+		if !startsGoroutine(s.file, n) {
 			return
 		}
-		if _, isMap := typ.Underlying().(*types.Map); isMap {
-			problems = append(problems, fmt.Sprintf("%s: loops over a map, whose order differs from run to run; keep a sorted slice", t.at(n)))
+		explained := slices.ContainsFunc(s.file.Comments, func(c *ast.CommentGroup) bool {
+			return line(c.End()) == line(n.Pos())-1 && goroutineComment.MatchString(c.Text())
+		})
+		if !explained {
+			problems = append(problems, fmt.Sprintf(`%s: starts a goroutine; write "// Goroutine: <purpose>; <what ends it>." directly above`, t.at(n)))
 		}
 	})
 	return problems
 }
 
-// moduleImporter provides packages to the type checker.
-type moduleImporter struct {
-	tree *tree
-	std  types.Importer
-	done map[string]*types.Package
-}
-
-func (m *moduleImporter) Import(p string) (*types.Package, error) {
-	if folder, ok := inside(p); ok {
-		return m.check(folder, nil), nil
-	}
-	if pkg := m.done[p]; pkg != nil {
-		return pkg, nil
-	}
-	if !strings.Contains(strings.Split(p, "/")[0], ".") {
-		return m.std.Import(p)
-	}
-	pkg := types.NewPackage(p, path.Base(p))
-	pkg.MarkComplete()
-	m.done[p] = pkg
-	return pkg, nil
-}
-
-// check type-checks a folder. It ignores errors, which come from the empty packages.
-func (m *moduleImporter) check(folder string, info *types.Info) *types.Package {
-	if pkg := m.done[folder]; pkg != nil && info == nil {
-		return pkg
-	}
-	var files []*ast.File
-	for _, s := range m.tree.files {
-		if s.folder() == folder && !s.test() {
-			files = append(files, s.file)
+// checkAudience: a package that programs can import is either meant for them, or says in the first
+// sentence of its documentation that it is not.
+func checkAudience(t *tree, forPrograms []string) []string {
+	warns := map[string]bool{} // by folder
+	for _, s := range t.files {
+		importable := !s.test() && s.file.Name.Name != "main" && !slices.Contains(strings.Split(s.folder(), "/"), "internal")
+		if importable && !slices.Contains(forPrograms, s.folder()) {
+			first := new(doc.Package).Synopsis(s.file.Doc.Text())
+			warns[s.folder()] = warns[s.folder()] || strings.Contains(first, "not for programs")
 		}
 	}
-	config := types.Config{Importer: m, Error: func(error) {}}
-	pkg, _ := config.Check(modulePath+"/"+folder, m.tree.fset, files, info)
-	m.done[folder] = pkg
-	return pkg
-}
-
-// checkGoStatements: only the listed files start goroutines, including by methods named Go, as in wait groups, and by
-// AfterFunc of time and context.
-func checkGoStatements(t *tree, allowed map[string]string) []string {
 	var problems []string
-	used := map[string]bool{}
-	t.code(func(s source, n ast.Node) {
-		starts := false
-		switch n := n.(type) {
-		case *ast.GoStmt:
-			starts = true
-		case *ast.CallExpr:
-			sel, ok := n.Fun.(*ast.SelectorExpr)
-			starts = ok && (sel.Sel.Name == "Go" && len(n.Args) == 1 || isCall(s.file, n, "time", "AfterFunc") || isCall(s.file, n, "context", "AfterFunc"))
+	for _, folder := range slices.Sorted(maps.Keys(warns)) {
+		if !warns[folder] {
+			problems = append(problems, fmt.Sprintf(`%s: programs can import it; move it below internal, add it to forPrograms, or write "not for programs" in its first sentence`, folder))
 		}
-		if !starts {
-			return
-		}
-		used[s.path] = true
-		if allowed[s.path] == "" {
-			problems = append(problems, fmt.Sprintf("%s: starts a goroutine; use an existing one, or add the file to goFiles with the purpose and the end of the goroutine", t.at(n)))
-		}
-	})
-	return append(problems, unused(allowed, used, "goFiles", "starts no goroutine")...)
+	}
+	return problems
 }
 
 // unused reports unnecessary entries in a list of exceptions.

@@ -8,7 +8,8 @@
 // # Reading order
 //
 //   - rules_test.go lists the rules with their exceptions.
-//   - checks_test.go implements them, on the syntax trees from tree_test.go.
+//   - checks_test.go implements them, on the syntax trees from tree_test.go and the types from
+//     types_test.go. layer_test.go applies a rule to subtrees.
 //   - self_test.go shows that each rule can fail.
 //   - logkeys_test.go, logerrors_test.go and formats_test.go compare the code with the documentation,
 //     and baselines_test.go compares it with the saved benchmark results.

@@ -88,7 +88,7 @@ func checkErrorMessages(t *tree, page string, folders ...string) []string {
 	}
 	t.code(func(s source, n ast.Node) {
 		f, ok := n.(*ast.FuncDecl)
-		if top, _, _ := strings.Cut(s.folder(), "/"); !ok || !slices.Contains(folders, top) || s.folder() == "engine/storagetest" {
+		if !ok || !s.below(folders...) || s.below("engine/storagetest") {
 			return
 		}
 		for _, message := range errorMessages(f) {

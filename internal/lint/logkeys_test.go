@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/token"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -62,7 +61,7 @@ func checkLogKeys(t *tree, page string, folders ...string) []string {
 		}
 	}
 	t.code(func(s source, n ast.Node) {
-		if top, _, _ := strings.Cut(s.folder(), "/"); !slices.Contains(folders, top) || s.folder() == "engine/storagetest" {
+		if !s.below(folders...) || s.below("engine/storagetest") {
 			return
 		}
 		for _, key := range loggedKeys(n) {

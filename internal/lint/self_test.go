@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -62,7 +63,28 @@ func TestSelfImports(t *testing.T) {
 		one("simulator imported", "engine/a.go", file("engine/simulation"), "imports engine/simulation"),
 		one("profiles for the suite alone", "engine/a.go", file("profiles"), "imports profiles"),
 		one("example imports suite", "examples/kv/a.go", file("cluster_benchmark/load"), "imports cluster_benchmark/load"),
-		one("stray folder", "util/a.go", "package util\n", "no entry for folder util"))
+		one("new package in a subtree", "wal/index/a.go", file("codec")),
+		one("new package goes up", "engine/internal/fresh/a.go", file("engine"), "imports engine"),
+		one("engine imports suite", "engine/fresh/a_test.go", file("cluster_benchmark/member"), "imports cluster_benchmark/member"),
+		one("engine's tests import suite", "engine/tests/x/a_test.go", file("cluster_benchmark/safety"), "imports cluster_benchmark/safety"),
+		one("stray folder", "util/a.go", "package util\n", "folder util is in no subtree"))
+}
+
+// inLayer applies a rule as the real layer does. It ignores unnecessary exceptions, since the trees
+// of these tests lack most packages.
+func inLayer(l layer, rule func(*tree, source) []string) func(*tree) []string {
+	return func(h *tree) []string {
+		return slices.DeleteFunc(l.check(h, rule), func(p string) bool { return strings.Contains(p, l.name+".except") })
+	}
+}
+
+func TestSelfLayer(t *testing.T) {
+	const steps = "package x\nfunc f() { c.Step(now, &in, &out) }\n"
+	l := layer{name: "l", subtrees: []string{"x"}, except: map[string]string{"x/free": "why"}}
+	runSelfTests(t, func(h *tree) []string { return l.check(h, checkSteps) },
+		one("below an exception", "x/free/y/a.go", steps),
+		one("similar name", "x/freer/a.go", steps, "x/freer/a.go:2", "x/free: follows the rules"),
+		one("not needed", "x/free/a.go", "package x\n", "remove it from l.except"))
 }
 
 func TestSelfPurity(t *testing.T) {
@@ -70,7 +92,10 @@ func TestSelfPurity(t *testing.T) {
 		return one(imported+body, "engine/consensus/a.go", "package consensus\nimport "+imported+"\nfunc f() {\n"+body+"\n}\n")
 	}
 	bad := func(s selfTest, want ...string) selfTest { s.want = want; return s }
-	runSelfTests(t, func(h *tree) []string { return checkPurity(h, "engine/consensus") },
+	runSelfTests(t, inLayer(pureLayer, checkPurity),
+		one("control", "engine/internal/control/a.go", "package control\nimport \"sync\"\n", "imports sync"),
+		one("peers", "engine/internal/peers/a.go", "package peers\nimport \"os\"\n", "imports os"),
+		one("new package", "engine/internal/fresh/a.go", "package fresh\nimport \"net\"\n", "imports net"),
 		file(`"time"`, `_ = 3 * time.Second; var d time.Duration; _ = d`),
 		file(`"math/rand/v2"`, `_ = rand.New(rand.NewPCG(1, 2)).IntN(3)`),
 		one("tests are free", "engine/consensus/a_test.go", "package consensus\nimport \"os\"\nvar _ = os.Args\n"),
@@ -83,7 +108,6 @@ func TestSelfPurity(t *testing.T) {
 		bad(file(`"sync"`, `var m sync.Mutex; m.Lock()`), "imports sync"),
 		bad(file(`"os"`, ``), "imports os"),
 		bad(file(`"log/slog"`, ``), "imports log/slog"),
-		bad(file(`"maps"`, ``), "imports maps"),
 		bad(file(`"fmt"`, `go f()`), "starts a goroutine"),
 		bad(file(`"fmt"`, `var c chan int; c <- 1`), "uses a channel", "uses a channel"),
 		bad(file(`"fmt"`, `select {}`), "uses a channel"),
@@ -91,20 +115,25 @@ func TestSelfPurity(t *testing.T) {
 }
 
 func TestSelfSteps(t *testing.T) {
-	runSelfTests(t, func(h *tree) []string { return checkSteps(h, "engine") },
+	runSelfTests(t, inLayer(aboveCore, checkSteps),
+		one("node", "engine/internal/node/a.go", "package node\nfunc f() { core.Step(now, &in, &out) }\n", "calls the core's Step"),
+		one("beside the excepted file", "engine/internal/offline/a.go", "package offline\nfunc f() { c.Step(0, &in, &out) }\n", "calls the core's Step"),
 		one("core", "engine/a.go", "package engine\nfunc f() { l.core.Step(now, &in, &out) }\n", "calls the core's Step"),
 		one("replica", "engine/a.go", "package engine\nfunc f() { l.member.Step(in) }\n"),
-		one("elsewhere", "engine/consensus/a.go", "package consensus\nfunc f() { c.Step(now, &in, &out) }\n"))
+		one("owner", "engine/internal/replica/a.go", "package replica\nfunc f() { c.Step(now, &in, &out) }\n"))
 }
 
-func TestSelfMapRange(t *testing.T) {
+func TestSelfMapOrder(t *testing.T) {
 	types := "package codec\nimport \"example.org/other\"\ntype Set map[int]bool\ntype T struct{ M Set; S []int; O other.X }\n"
 	file := func(name, body string, want ...string) selfTest {
-		text := "package consensus\nimport (\"slices\"; \"" + modulePath + "/codec\")\n" +
+		text := "package peers\nimport (\"maps\"; \"slices\"; \"" + modulePath + "/codec\")\n" +
 			"func f(t codec.T, s []int) {\n_ = slices.Max(s)\nfor range " + body + " {}\n}\n"
-		return selfTest{name, map[string]string{"codec/a.go": types, "engine/consensus/a.go": text}, want}
+		return selfTest{name, map[string]string{"codec/a.go": types, "engine/internal/peers/a.go": text}, want}
 	}
-	runSelfTests(t, func(h *tree) []string { return checkMapRange(h, "engine/consensus") },
+	runSelfTests(t, inLayer(pureLayer, checkMapOrder),
+		file("sorted keys", "slices.Sorted(maps.Keys(t.M))"),
+		file("keys", "maps.Keys(t.M)", "iterates over a map"),
+		file("collected values", "slices.Collect(maps.Values(t.M))", "iterates over a map"),
 		file("slice", "t.S"),
 		file("result of a standard function", "slices.Clone(s)"),
 		file("number", "3"),
@@ -114,16 +143,32 @@ func TestSelfMapRange(t *testing.T) {
 }
 
 func TestSelfGoStatements(t *testing.T) {
-	runSelfTests(t, func(h *tree) []string { return checkGoStatements(h, nil) },
+	runSelfTests(t, checkGoStatements,
 		one("none", "x/a.go", "package x\nfunc f() {}\n"),
 		one("tests are free", "x/a_test.go", "package x\nfunc f() { go f() }\n"),
 		one("go", "x/a.go", "package x\nfunc f() { go f() }\n", "x/a.go:2: starts a goroutine"),
 		one("wait group", "x/a.go", "package x\nfunc f() { wg.Go(f) }\n", "starts a goroutine"),
 		one("end of a context", "x/a.go", "package x\nimport \"context\"\nfunc f() { context.AfterFunc(ctx, f) }\n", "starts a goroutine"),
 		one("timer", "x/a.go", "package x\nimport \"time\"\nfunc f() { time.AfterFunc(1, f) }\n", "starts a goroutine"))
-	runSelfTests(t, func(h *tree) []string { return checkGoStatements(h, map[string]string{"x/a.go": "why"}) },
-		one("allowed", "x/a.go", "package x\nfunc f() { go f() }\n"),
-		one("not needed", "x/a.go", "package x\n", "remove it from goFiles"))
+	file := func(name, body string, want ...string) selfTest {
+		return one(name, "x/a.go", "package x\nfunc f() {\n"+body+"\n}\n", want...)
+	}
+	runSelfTests(t, checkGoStatements,
+		file("explained", "// Goroutine: reads; ended by Close.\ngo f()"),
+		file("in a longer comment", "// Reading blocks.\n// Goroutine: reads;\n// ended by Close.\ngo f()"),
+		file("without its end", "// Goroutine: reads.\ngo f()", "starts a goroutine"),
+		file("another comment", "// It reads; that blocks.\ngo f()", "starts a goroutine"),
+		file("one comment for two", "// Goroutine: reads; ended by Close.\ngo f()\ngo f()", "x/a.go:5: starts a goroutine"))
+}
+
+func TestSelfAudience(t *testing.T) {
+	runSelfTests(t, func(h *tree) []string { return checkAudience(h, []string{"engine"}) },
+		one("for programs", "engine/a.go", "package engine\n"),
+		one("internal", "engine/internal/x/a.go", "package x\n"),
+		one("command", "engine/x/a.go", "package main\n"),
+		one("says so", "engine/x/a.go", "// Package x is not for\n// programs. It sends.\npackage x\n"),
+		one("too late", "engine/x/a.go", "// Package x sends. It is not for programs.\npackage x\n", "engine/x: programs can import it"),
+		one("no documentation", "engine/x/a.go", "package x\n", "engine/x: programs can import it"))
 }
 
 func TestSelfSleeps(t *testing.T) {

@@ -29,8 +29,9 @@ func (s source) below(folders ...string) bool {
 
 // tree holds all parsed Go files of the module.
 type tree struct {
-	fset  *token.FileSet
-	files []source
+	fset     *token.FileSet
+	files    []source
+	importer *moduleImporter // made by the first call of typeOf
 }
 
 // loadTree parses all Go files of fsys. Like the Go tool, it skips testdata and folders that begin with a dot or

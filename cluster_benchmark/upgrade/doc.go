@@ -1,6 +1,7 @@
-// Package upgrade tests rolling upgrades from older versions. It has no code besides the tests and a program for the nodes.
+// Package upgrade is not for programs: it tests rolling upgrades from older versions. It has no code
+// besides the tests and a program for the nodes.
 //
-//	go test ./engine/upgrade -upgrade.from released -v
+//	go test ./cluster_benchmark/upgrade -upgrade.from released -v
 //
 // builds the program with the present engine and with that of each commit in .ci/released. The flag
 // also takes commits of this checkout, separated by commas. For each commit, a cluster of three old

@@ -11,7 +11,7 @@ import (
 )
 
 // nodeFolder is the node's program. It and what it needs of the suite are copied to an older checkout.
-const nodeFolder = "engine/upgrade/member"
+const nodeFolder = "cluster_benchmark/upgrade/member"
 
 var copied = []string{nodeFolder, "cluster_benchmark/member"}
 
