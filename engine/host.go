@@ -199,6 +199,7 @@ func openHost(hc HostConfig, done *repaired) (*Host, error) {
 		err = h.shareSnapshots(&full, hc.LogBytesMax)
 	}
 	if err == nil {
+		full.claimForHost(log)
 		err = h.finishRemovals()
 	}
 	h.finder = full.newFinder(transport, func() bool { return slices.ContainsFunc(h.open(), (*Raft).lacksLeader) })

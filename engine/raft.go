@@ -77,6 +77,7 @@ type Raft struct {
 //   - a [WitnessError], or one that wraps [ErrWitnessLog], if the log belongs to another kind of node;
 //   - an [IncarnationError] if the log is empty, but its directory has snapshots that were taken with another log, as when the
 //     log's volume is not mounted;
+//   - the same if another log has used [Config].SnapshotDir since, unless the node repairs itself;
 //   - one that wraps [wal.ErrNoLog] if that log had another node ID, or if the folder "wal" has none of its files;
 //   - one that wraps [codec.ErrCorrupt] for a damaged log, unless the node repairs itself; see [Config].Join;
 //   - an error of the log or the transport, which names the directory or the address.
@@ -223,6 +224,9 @@ func (r *Raft) start(sm StateMachine) error {
 		l.snapshots.Stop(ErrStopped)
 		l.jobs.Wait()
 		return errors.Join(err, l.snapshots.Close())
+	}
+	if r.hosted == nil && l.snapshots.Store() != nil {
+		r.cfg.claimSnapshots(r.log.Incarnation())
 	}
 	l.logOpen()
 	run()

@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
-	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -60,16 +58,20 @@ func openRepairing[T any](p repairer, open func(*repaired) (*T, error)) (*T, err
 	if !p.cfg.hasLogFiles() {
 		return open(nil)
 	}
-	files := p.files()
+	files := p.cfg.nodeFiles()
 	allowed := p.cfg.repairsItself() && !keepsOwnState(p.sm) && !files.BeingMade()
 	var damage error
 	switch {
 	case files.Begun(): // it was decided under an earlier configuration
 	case allowed && lostLog(files) != nil:
 	default:
-		opened, err := open(nil)
+		var opened *T
+		err := p.checkClaim(files)
+		if err == nil {
+			opened, err = open(nil)
+		}
 		halfMoved := errors.Is(err, wal.ErrNoLog) && files.LogMovedEarlier()
-		damaged := errors.Is(err, codec.ErrCorrupt) || halfMoved
+		damaged := errors.Is(err, codec.ErrCorrupt) || halfMoved || errors.Is(err, errOtherLog)
 		if !allowed || !damaged {
 			return opened, err
 		}
@@ -86,8 +88,8 @@ func openRepairing[T any](p repairer, open func(*repaired) (*T, error)) (*T, err
 	return opened, err
 }
 
-func (p *repairer) files() repair.Node {
-	n := repair.Node{FS: p.cfg.dataFS(), Dir: p.cfg.Dir, SnapshotFS: p.cfg.SnapshotFS, SnapshotDir: p.cfg.SnapshotDir}
+func (c *Config) nodeFiles() repair.Node {
+	n := repair.Node{FS: c.dataFS(), Dir: c.Dir, SnapshotFS: c.SnapshotFS, SnapshotDir: c.SnapshotDir}
 	if n.SnapshotFS == nil {
 		n.SnapshotFS = vfs.NewOwned(n.SnapshotDir, nil)
 	}
@@ -193,7 +195,7 @@ func (p *repairer) begin(cfg *Config, files repair.Node, why repair.Reason) erro
 		}
 	}
 	if err == nil {
-		err = cfg.checkSnapshotsOurs(data.SnapshotGroups())
+		_, err = cfg.newestSnapshots(data.SnapshotGroups())
 	}
 	if err == nil {
 		err = cfg.awaitLeaders(why.Groups)
@@ -202,25 +204,6 @@ func (p *repairer) begin(cfg *Config, files repair.Node, why repair.Reason) erro
 		return err
 	}
 	return files.Begin(time.Now(), why)
-}
-
-// checkSnapshotsOurs returns an error for snapshots of another cluster or a newer version, as when
-// SnapshotDir names the wrong directory.
-func (c *Config) checkSnapshotsOurs(groups []GroupID) error {
-	fsys, dir := c.snapshotPlace()
-	for _, group := range groups {
-		store, err := snapshot.Open(snapshot.Config{
-			FS: fsys, Dir: filepath.Join(dir, fmt.Sprint(group)), Cluster: c.ClusterID, Group: group,
-			SettledLater: true, // so that it deletes no snapshot
-		})
-		if err == nil {
-			err = store.Close()
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // awaitLeaders returns nil once all groups have shown that they have a quorum without this node.
@@ -265,36 +248,4 @@ func (c *Config) keepGroupList(log pipeline.Log, sm StateMachine) {
 	if c.hasLogFiles() && repair.HasGroupList(c.dataFS(), c.Dir) {
 		c.listGroups(log).Opened(theGroup, keepsOwnState(sm))
 	}
-}
-
-// checkSnapshotsBelong rejects a node with an empty log and snapshots that were taken with another log,
-// under any node ID, as when a volume is not mounted. As the only voter it would lead at once, without
-// the acknowledged writes since the snapshot. Under a new ID it would take itself for removed. It could
-// also bring the state of an old cluster into a new one with the same name.
-//
-// The snapshot of an [Import], which no leader has proposed, does come with an empty log. A log of the
-// program's own, such as one in memory, may begin anew each time.
-func (l *loop) checkSnapshotsBelong(state *codec.LogState) error {
-	id, own := l.cfg.NodeID, l.raft.log.Incarnation()
-	base := &state.Snapshot
-	m := &base.Membership.Membership
-	member, isMember := m.Node(id)
-	emptyLog := l.cfg.Dir != "" && state.Vote.IsZero() && state.Base.ID.IsZero() && !holdsFrames(state)
-	proposed := base.ID.Leader.Term != 0
-	mayBeOwn := isMember && (member.Incarnation.IsZero() || member.Incarnation == own)
-	if !emptyLog || !proposed || mayBeOwn {
-		return nil
-	}
-	var cause error = &IncarnationError{Node: id, Seen: member.Incarnation, Got: own}
-	if !isMember {
-		cause = wal.ErrNoLog
-	}
-	if !onlyVoter(m, id) {
-		return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log: mount the "+
-			"volume of that log, or put its files back; if it is lost for good, or the cluster was created again, "+
-			"remove the snapshots too, and add the node under a new ID: %w", id, base.ID, cause)
-	}
-	return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log, which had the "+
-		"later entries: mount the volume of that log, or put its files back; if it is lost for good, create a new "+
-		"cluster from the snapshot by Recover, or from an export by Import: %w", id, base.ID, cause)
 }

@@ -36,6 +36,7 @@ var (
 	segment      = whole(number)
 	tornWrite    = whole(torn)
 	logTemp      = whole(`(` + number + `(\.START|\.END)?|` + torn + `|spare-\d+|reserve|opening)\.TEMP`)
+	claim        = whole(ClaimPrefix + `[0-9a-f]{32}`)
 	groupFolder  = whole(group)
 	snapshotFile = whole(snapshot + `(\.\d+\.broken)?|` + transfer)
 	snapshotTemp = whole(`(` + number + `|own|restore)\.TEMP`)
@@ -69,6 +70,13 @@ func IsSnapshot(name string) bool { return snapshotFile.MatchString(name) }
 
 // IsSnapshotFile reports whether the node has written a file in a group's folder.
 func IsSnapshotFile(name string) bool { return IsSnapshot(name) || snapshotTemp.MatchString(name) }
+
+// ClaimPrefix and the incarnation of a log are the name of an empty file in a separate directory for
+// snapshots. It says that the snapshots belong to that log.
+const ClaimPrefix = "LOG-"
+
+// IsClaim reports whether a file has such a name.
+func IsClaim(name string) bool { return claim.MatchString(name) }
 
 // PastSuffix follows the name of a group's folder in the name of the file, beside that folder, that
 // holds the log digests of its snapshots.

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -106,10 +107,25 @@ func claim(fsys vfs.FS, dir string) (release func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := MustBeEmpty(fsys, dir); err != nil { // somebody else had the lock
+	err = MustBeEmpty(fsys, dir) // somebody else may have had the lock
+	if err == nil {
+		err = removeClaims(fsys, dir)
+	}
+	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	return lock.Close, nil
+}
+
+// removeClaims durably deletes the claim of an earlier log to a directory without snapshots.
+func removeClaims(fsys vfs.FS, dir string) error {
+	names, err := fsys.ReadDir(dir)
+	for _, name := range names {
+		if datadir.IsClaim(name) {
+			err = errors.Join(err, fsys.Remove(filepath.Join(dir, name)), fsys.SyncDir(dir))
+		}
+	}
+	return err
 }
 
 // LockFile is in the data directory of each node, and in a directory of its own for snapshots. SnapshotFolder is the one in the data directory.
@@ -118,10 +134,11 @@ const (
 	SnapshotFolder = "snapshot"
 )
 
-// MustBeEmpty returns an error for a directory with files, unless that is only its lock. A missing directory counts as empty.
+// MustBeEmpty returns an error for a directory with files, other than its lock and the claim of a log.
+// A missing directory counts as empty.
 func MustBeEmpty(fsys vfs.FS, dir string) error {
 	names, err := fsys.ReadDir(dir)
-	names = slices.DeleteFunc(names, func(name string) bool { return name == LockFile })
+	names = slices.DeleteFunc(names, func(name string) bool { return name == LockFile || datadir.IsClaim(name) })
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil

@@ -21,5 +21,6 @@
 //
 // node.go inspects a node's directories. begin.go, marker.go and finish.go are the steps above.
 // folders.go lists and deletes the folders with old data, last.go keeps the time of the last repair,
-// and groups.go the groups of a host. files.go has helpers.
+// groups.go the groups of a host, and claim.go the log to which the snapshots belong. files.go has
+// helpers.
 package repair

@@ -161,8 +161,8 @@ func TestFilesOfGroups(t *testing.T) {
 	h, open := soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir, SnapshotDir: elsewhere}})
 	files := func(want int) {
 		t.Helper()
-		if names, err := os.ReadDir(elsewhere); err != nil || len(names) != 1+want {
-			t.Errorf("%v, %v; want %d besides LOCK", names, err, want)
+		if names, err := os.ReadDir(elsewhere); err != nil || len(names) != 2+want {
+			t.Errorf("%v, %v; want %d besides LOCK and the claim of the log", names, err, want)
 		}
 	}
 	r := open(7, &testbed.Blob{})
