@@ -144,13 +144,19 @@ func (h *Host) Alive(ctx context.Context) error {
 // Like Raft.Ready, it does not wait for a leader: it returns at once if too many groups have none, so call it again until it returns nil.
 // It asks the leaders of the others once, and needs a ctx that ends.
 //
-// The error says how many groups are not ready, and wraps the error of one. It wraps [ErrStopped] once [Host.Close] has been called.
+// The host is not ready either while its log has a damaged entry of a group that is closed or takes no snapshots: the log can't
+// free any space then, and would not open again. That error says what to do.
+//
+// Otherwise the error says how many groups are not ready, and wraps the error of one. It wraps [ErrStopped] once [Host.Close] has been called.
 func (h *Host) Ready(ctx context.Context) error {
 	h.mu.Lock()
 	closed, groups := h.closed, h.openLocked()
 	h.mu.Unlock()
 	if closed {
 		return h.stopped()
+	}
+	if err := h.checkDamage(); err != nil {
+		return err
 	}
 	slices.SortFunc(groups, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
 	waiting := notReady{of: len(groups)}

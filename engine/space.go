@@ -52,6 +52,10 @@ var (
 // connectLog lets a node's own log ask its snapshots for help when the disk is full or damaged. A host does that for its groups.
 // r.loop must have its snapshots.
 func (r *Raft) connectLog() {
+	if r.hosted != nil {
+		r.healKnown()
+		return
+	}
 	if log, ok := r.log.(diskLog); ok {
 		log.OnFullDisk(r.spaceOrder().ForLog)
 		log.AskSnapshots(math.MaxInt64, func(_ GroupID, urgent bool) bool { // only while the disk is nearly full
@@ -80,20 +84,8 @@ func (h *Host) connectLog(c *Config, logBytesMax int64) {
 		})
 	}
 	if log, ok := h.log.(reclaimingLog); ok {
-		log.OnDamage(func(id GroupID, upTo Index, cause error) {
-			h.mu.Lock()
-			r := h.groups[id]
-			h.mu.Unlock()
-			if r != nil { // the log asks again with its next segment
-				r.heal(upTo, cause)
-			}
-		})
+		log.OnDamage(h.damageHandler(c))
 	}
-}
-
-// heal makes the group purge an entry that its log can't read.
-func (r *Raft) heal(upTo Index, cause error) {
-	r.box.RunInRound(func() { r.loop.snapshots.Heal(upTo, cause) })
 }
 
 // forSnapshot frees space when a snapshot finds too little.

@@ -49,7 +49,8 @@
 //   - File descriptors: if the process has none left, the log waits for one, and writes wait with it. Open does not wait.
 //   - Integrity: Open verifies every byte, and each read from disk verifies the record again. Truncated entries are never
 //     returned. Damage that a read finds does not end the log: once the groups have purged the damaged frames ([Log.OnDamage]),
-//     the log moves what is live out of the file and deletes it.
+//     the log moves what is live out of the file and deletes it. A missing file is damage too. Segments are deleted in order, so
+//     until then no later one is freed ([Log.Damage]).
 //   - Groups can be closed, opened again and removed while the log stays open. Of a removed group the log keeps only its vote
 //     and the number of removals, so that the node keeps its promises if it joins the group again.
 //   - Space: the log takes up at most about twice the size of its live data plus a few segments, however far one group lags

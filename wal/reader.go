@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"sync"
 
 	"github.com/millrace/millrace/codec"
@@ -168,6 +167,15 @@ func (r *reader) read(id codec.GroupID, i, end codec.Index) ([]codec.Frame, erro
 	if len(r.refs) == 0 {
 		return nil, fmt.Errorf("wal: group %d: index %d was purged during the read: %w", id, i, ErrStale)
 	}
+	frames, err := r.readRefs(in, end)
+	if ref := &r.refs[0]; isDamage(err) {
+		r.log.reclaimer.noteLost(lostFrame{id, ref.meta.Last(), ref.at.seq, err})
+	}
+	return frames, err
+}
+
+// readRefs reads the frames of the current read from their segment.
+func (r *reader) readRefs(in segment, end codec.Index) ([]codec.Frame, error) {
 	s, err := r.segment(in)
 	if err != nil {
 		return nil, err
@@ -176,9 +184,6 @@ func (r *reader) read(id codec.GroupID, i, end codec.Index) ([]codec.Frame, erro
 	r.log.counters.coldReads.Add(int64(len(frames)))
 	if err != nil {
 		r.forget(s)
-	}
-	if ref := &r.refs[0]; isDamage(err) {
-		r.log.reclaimer.noteLost(lostFrame{id, ref.meta.Last(), ref.at.seq}, err)
 	}
 	return frames, err
 }
@@ -191,9 +196,9 @@ func (r *reader) segment(seg segment) (*openSegment, error) {
 			return s, nil
 		}
 	}
-	f, err := r.log.fsys.OpenFile(seg.name, os.O_RDONLY, 0)
+	f, err := r.log.openSegmentFile(seg)
 	if err != nil {
-		return nil, fmt.Errorf("wal: %w", err)
+		return nil, err
 	}
 	s := &openSegment{segment: seg, file: f}
 	if len(r.open) == openSegmentsMax {

@@ -2,9 +2,10 @@ package wal
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io/fs"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -166,7 +167,7 @@ func (l *Log) remove(gone []*segmentInfo) (kept []spare, err error) {
 		} else if err == nil {
 			err = l.fsys.Remove(s.name)
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a segment without live records may be missing
 			return nil, fmt.Errorf("delete segment: %w", err)
 		}
 	}
@@ -176,7 +177,7 @@ func (l *Log) remove(gone []*segmentInfo) (kept []spare, err error) {
 // collect sends the next live records of the oldest segment to the writer. bytes is the size of that segment.
 func (r *reclaimer) collect(oldest segment, bytes int64) (worked bool, err error) {
 	if r.walker == nil {
-		f, err := r.log.fsys.OpenFile(oldest.name, os.O_RDONLY, 0)
+		f, err := r.log.openSegmentFile(oldest)
 		if err != nil {
 			return r.endWalk(oldest, err), nil
 		}

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 // OnDamage sets a function that the log calls when it finds that a group's frame, which ends with entry upTo, can't be read.
@@ -21,12 +23,32 @@ func (l *Log) OnDamage(purge func(id codec.GroupID, upTo codec.Index, cause erro
 	l.reclaimer.salvage.purge.Store(&purge)
 }
 
+// Damage is a frame that the log can't read, and that its group has not purged yet.
+type Damage struct {
+	Group codec.GroupID
+	Last  codec.Index // last entry of the frame
+	Cause error
+}
+
+// Damage returns the damaged frames that the log has found and still needs; see [Log.OnDamage].
+func (l *Log) Damage() (all []Damage) {
+	s, c := &l.reclaimer.salvage, l.catalog
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, f := range s.lost {
+		if !c.dropped(f) {
+			all = append(all, Damage{Group: f.group, Last: f.last, Cause: f.cause})
+		}
+	}
+	return all
+}
+
 // salvage gets rid of segments that were found damaged while the log was open, since Open would refuse them. The catalog knows
 // the value of every live record except for frames, so nothing is lost if the groups can purge the damaged frames:
 //
 //	damaged frames are purged --> a damaged tail is ended --> all live records up to the damaged segment are moved --> it is deleted
 //
-// Owner: the reader goroutine, like the [reclaimer], except for the atomic fields.
+// Owner: the reader goroutine, like the [reclaimer], except for the atomic fields. The catalog's lock guards lost.
 type salvage struct {
 	purge atomic.Pointer[func(codec.GroupID, codec.Index, error)]
 	// newest is the first record of the newest damaged segment, 0 for none. The writer ends its segment if it is that one.
@@ -43,6 +65,7 @@ type lostFrame struct {
 	group codec.GroupID
 	last  codec.Index
 	seq   uint64
+	cause error
 }
 
 // liveRecord is a live record as the catalog describes it.
@@ -54,6 +77,18 @@ type liveRecord struct {
 
 // isDamage reports whether a read has failed because of the bytes on the disk.
 func isDamage(err error) bool { return errors.Is(err, codec.ErrCorrupt) || errors.Is(err, syscall.EIO) }
+
+// openSegmentFile opens a segment for reading. A missing one is damage, since the log still has it.
+func (l *Log) openSegmentFile(seg segment) (vfs.File, error) {
+	f, err := l.fsys.OpenFile(seg.name, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, damaged(seg.name, 0, fmt.Errorf("file is missing: %w", codec.ErrCorrupt))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("wal: %w", err)
+	}
+	return f, nil
+}
 
 // noteDamage marks the segment that holds a record as damaged.
 func (r *reclaimer) noteDamage(seq uint64, cause error) {
@@ -72,27 +107,32 @@ func (r *reclaimer) noteDamage(seq uint64, cause error) {
 }
 
 // noteLost asks a group to purge a frame that can't be read. It returns false if there is nobody to ask.
-func (r *reclaimer) noteLost(f lostFrame, cause error) bool {
-	s := &r.salvage
-	r.noteDamage(f.seq, cause)
-	if !slices.Contains(s.lost, f) {
+func (r *reclaimer) noteLost(f lostFrame) bool {
+	s, c := &r.salvage, r.log.catalog
+	r.noteDamage(f.seq, f.cause)
+	c.mu.Lock()
+	if !slices.ContainsFunc(s.lost, func(known lostFrame) bool { return known.seq == f.seq && known.last == f.last }) {
 		s.lost = append(s.lost, f)
 	}
+	c.mu.Unlock()
 	purge := s.purge.Load()
 	if purge != nil {
-		(*purge)(f.group, f.last, cause)
+		(*purge)(f.group, f.last, f.cause)
 	}
 	return purge != nil
 }
 
 // waits reports whether a frame that could not be read is still live. The catalog must be locked.
 func (s *salvage) waits(c *catalog) bool {
-	s.lost = slices.DeleteFunc(s.lost, func(f lostFrame) bool {
-		x := &c.groups[f.group].index
-		position := x.find(f.last)
-		return position < 0 || x.frames.At(position).at.seq != f.seq
-	})
+	s.lost = slices.DeleteFunc(s.lost, c.dropped)
 	return len(s.lost) > 0
+}
+
+// dropped reports whether a frame that could not be read is no longer live.
+func (c *catalog) dropped(f lostFrame) bool {
+	x := &c.groups[f.group].index
+	position := x.find(f.last)
+	return position < 0 || x.frames.At(position).at.seq != f.seq
 }
 
 // due reports whether the live records of the oldest segment must be moved, however many they are, to get rid of a damaged one.
@@ -123,7 +163,7 @@ func (r *reclaimer) collectLive(oldest *segmentInfo) (worked bool, err error) {
 		case !counts:
 		case err == nil:
 			moves = append(moves, m)
-		case !r.noteLost(lostFrame{live.move.group, live.last, live.at.seq}, err) && errors.Is(err, codec.ErrCorrupt):
+		case !r.noteLost(lostFrame{live.move.group, live.last, live.at.seq, err}) && errors.Is(err, codec.ErrCorrupt):
 			return false, err
 		}
 	}
@@ -154,9 +194,9 @@ func (r *reclaimer) readLive(seg segment, live *liveRecord) (move, error) {
 	if m.kind != kindMovedFrame {
 		return m, nil
 	}
-	f, err := r.log.fsys.OpenFile(seg.name, os.O_RDONLY, 0)
+	f, err := r.log.openSegmentFile(seg)
 	if err != nil {
-		return m, fmt.Errorf("wal: %w", err)
+		return m, err
 	}
 	defer f.Close()
 	b, offset := make([]byte, live.at.bytes), int64(live.at.offset)

@@ -178,3 +178,45 @@ func TestDamagedTailIsEnded(t *testing.T) {
 		mustClose(t, l)
 	}
 }
+
+// A segment that somebody has deleted is damage too, whether a read or the reclaimer misses it.
+func TestMissingSegmentIsSalvaged(t *testing.T) {
+	t.Parallel()
+	for _, read := range []bool{false, true} {
+		w := crowdWithEveryKind(t)
+		settle, first := purgesDamage(w), w.log.catalog.segments[0]
+		if err := w.mem.Remove(first.name); err != nil {
+			t.Fatal(err)
+		}
+		if read {
+			_, err := w.log.reader.read(2, 1, 1)
+			if lost := w.log.Damage(); !errors.Is(err, codec.ErrCorrupt) || len(lost) != 1 || lost[0].Group != 2 {
+				t.Fatalf("the read: %v; the damage: %v", err, lost)
+			}
+		}
+		settle()
+		if lost := w.log.Damage(); w.log.catalog.segments[0] == first || len(lost) > 0 {
+			t.Fatalf("read %v: the log still needs the segment, for %v", read, lost)
+		}
+		if err := errors.Join(w.close(), w.survives(w.mem)); err != nil {
+			t.Fatalf("read %v: %v", read, err)
+		}
+	}
+}
+
+// A missing segment without live records is no loss, although it can't be recycled.
+func TestMissingDeadSegment(t *testing.T) {
+	t.Parallel()
+	w := crowd(t)
+	first := w.log.catalog.segments[0]
+	w.fault.Before(func(o vfs.Op, name string) {
+		if name == first.name && (o == vfs.OpRename || o == vfs.OpRemove) {
+			_ = w.mem.Remove(name)
+		}
+	})
+	for w.log.Pump() {
+	}
+	if err := errors.Join(w.close(), w.survives(w.mem)); err != nil || w.log.catalog.segments[0] == first {
+		t.Errorf("%v, with %+v", err, w.log.Stats())
+	}
+}

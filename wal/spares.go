@@ -178,9 +178,12 @@ func (s *spares) keep(seg *segmentInfo) (kept spare, ok bool, err error) {
 	if held := s.bytes + seg.bytes; !s.fits(held, 0) || held > s.keepBytes && !vfs.Roomy(s.fsys, s.folder, held) {
 		return spare{}, false, nil
 	}
-	s.bytes += seg.bytes
 	kept = spare{s.nextName(), seg.bytes}
-	return kept, true, s.fsys.Rename(seg.name, kept.name)
+	if err := s.fsys.Rename(seg.name, kept.name); err != nil {
+		return spare{}, false, err
+	}
+	s.bytes += seg.bytes
+	return kept, true, nil
 }
 
 // add makes kept files available, after the directory was synced.

@@ -8,7 +8,7 @@ import (
 // Heal implements [replica.Snapshots]. A log with a damaged record can't be opened again, so the group purges the entries up to
 // there as soon as a snapshot contains them, whatever its policies say. The log then deletes the file. Heal is called in a round.
 func (g *Group) Heal(upTo codec.Index, cause error) bool {
-	canPurge := g.store != nil || g.cfg.Witness
+	canPurge := g.CanPurge()
 	if upTo <= max(g.damaged, g.member.Status().Purged.Index) {
 		return canPurge
 	}
@@ -22,6 +22,9 @@ func (g *Group) Heal(upTo codec.Index, cause error) bool {
 	}
 	return canPurge
 }
+
+// CanPurge reports whether the group can ever purge entries. It may be called from any goroutine.
+func (g *Group) CanPurge() bool { return g.store != nil || g.cfg.Witness }
 
 // healWants reports whether a damaged entry needs a snapshot that does not exist yet.
 func (g *Group) healWants() bool {

@@ -21,18 +21,24 @@ const (
 // foreign are files of an operator, whose names resemble those of a node.
 var foreign = []string{"data/damaged-for-support.tar.gz", "data/wal/notes.broken", "snapshots/1/copy.broken"}
 
+// volumes has the free space of each directory. Those with the same share a volume.
+type volumes struct{ data, log, snapshots int64 }
+
 // disk has one of each thing that can give way, and records in which order they do.
 type disk struct {
 	vfs.FS
-	snapshotsFree int64 // "data" is full
-	freed         []string
+	free  volumes
+	freed []string
 }
 
 func (d *disk) FreeBytes(dir string) (int64, error) {
-	if strings.HasPrefix(dir, "snapshots") {
-		return d.snapshotsFree, nil
+	switch {
+	case strings.HasPrefix(dir, "snapshots"):
+		return d.free.snapshots, nil
+	case strings.HasPrefix(dir, "data/wal"):
+		return d.free.log, nil
 	}
-	return 0, nil
+	return d.free.data, nil
 }
 
 func (d *disk) Remove(name string) error {
@@ -56,9 +62,9 @@ func (d *disk) DeleteOlder() bool       { return d.once("older") }
 func (d *disk) GiveWay() bool           { return d.once("unfinished") }
 func (d *disk) Folder() string          { return "snapshots/1" }
 
-func newDisk(t *testing.T, snapshotsFree int64) (*disk, *Order) {
+func newDisk(t *testing.T, free volumes) (*disk, *Order) {
 	t.Helper()
-	d := &disk{FS: vfs.NewMem(), snapshotsFree: snapshotsFree}
+	d := &disk{FS: vfs.NewMem(), free: free}
 	for _, name := range append([]string{asideFile, tornFile, badFile}, foreign...) {
 		if err := vfs.MkdirAll(d, path.Dir(name), fs.ModePerm); err != nil {
 			t.Fatal(err)
@@ -69,6 +75,7 @@ func newDisk(t *testing.T, snapshotsFree int64) (*disk, *Order) {
 	}
 	return d, &Order{
 		Log: Place{d, "data/wal"}, Snapshots: Place{d, "snapshots"}, Roots: []Place{{d, "data"}, {d, "snapshots"}},
+		Data: Place{d, "data"}, LogWriteBytes: 8 << 20,
 		Groups:     []Group{d},
 		FreeSpares: func() bool { return d.once("spares") },
 		PurgeKept:  func() bool { return d.once("kept log") },
@@ -80,15 +87,26 @@ func TestOrder(t *testing.T) {
 	t.Parallel()
 	unneeded := []string{"spares", "deleted", "unreachable", asideFile, tornFile, badFile, "older"}
 	for name, x := range map[string]struct {
-		free          func(*Order) bool
-		snapshotsFree int64
-		want          []string
+		free    func(*Order) bool
+		volumes volumes
+		want    []string
 	}{
-		"for the log":    {(*Order).ForLog, 0, slices.Concat(unneeded, []string{"unfinished"})},
-		"for a snapshot": {(*Order).ForSnapshot, 0, slices.Concat(unneeded, []string{"kept log"})},
-		"for the log, with snapshots on another volume": {(*Order).ForLog, 1 << 30, []string{"spares", asideFile, tornFile}},
+		"for the log":    {(*Order).ForLog, volumes{}, slices.Concat(unneeded, []string{"unfinished"})},
+		"for a snapshot": {(*Order).ForSnapshot, volumes{}, slices.Concat(unneeded, []string{"kept log"})},
+		"for a start":    {(*Order).ForOpen, volumes{}, slices.Concat(unneeded, []string{"unfinished"})},
+
+		"for the log, with snapshots on another volume": {
+			(*Order).ForLog, volumes{snapshots: 1 << 30}, []string{"spares", asideFile, tornFile}},
+		"for a snapshot, with the log on a smaller volume": {
+			(*Order).ForSnapshot, volumes{10 << 20, 10 << 20, 20 << 20},
+			[]string{"deleted", "unreachable", badFile, "older"}},
+		"for the log's small files, with its segments on another volume": {
+			(*Order).ForLog, volumes{0, 1 << 30, 2 << 30}, []string{asideFile}},
+		"for the log, with both of its volumes full": {
+			(*Order).ForLog, volumes{0, 4 << 20, 2 << 30}, []string{asideFile, "spares", tornFile}},
+		"for a start that has failed on some other volume": {(*Order).ForOpen, volumes{1 << 30, 1 << 30, 1 << 30}, nil},
 	} {
-		d, o := newDisk(t, x.snapshotsFree)
+		d, o := newDisk(t, x.volumes)
 		for calls := 1; x.free(o); calls++ {
 			if len(d.freed) != calls {
 				t.Fatalf("%s: %d calls have freed %v, want one thing each", name, calls, d.freed)
