@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/internal/logging"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -125,8 +126,10 @@ func (h *Host) whileClosed(id GroupID, free func() bool) bool {
 // freeSpaceClosed frees one thing after a start or a repair has failed on a full disk, and returns
 // false if nothing is left. The directories must not be locked, by this process either.
 func (c *Config) freeSpaceClosed() bool {
-	s := c.places()
-	o := newSpaceOrder(c, &s, nil, nil)
+	cfg := *c // it need not have its defaults
+	cfg.Logger = logging.Plain(cfg.Logger)
+	s := cfg.places()
+	o := newSpaceOrder(&cfg, &s, nil, nil)
 	for _, root := range o.Roots {
 		lock, err := root.FS.Lock(filepath.Join(root.Dir, datadir.Lock), 0o600)
 		if errors.Is(err, vfs.ErrLocked) {
