@@ -70,7 +70,7 @@ type HelloAck struct {
 type StaleDisk struct {
 	// Remembered is the newest epoch of the receiver that the sender knows.
 	Remembered Epoch
-	// Committed is the sender's last committed entry. Only commit 9ff6075 reads it.
+	// Committed is the sender's last committed entry.
 	Committed codec.LogID
 }
 

@@ -34,7 +34,8 @@ type helloState struct {
 	// attempts is how many Hellos are still to be sent, the next one at sendAt.
 	attempts int
 	sendAt   consensus.Instant
-	// logEnd is the greatest last entry that the peer has reported to this process, if reportedEnd is set.
+	// logEnd is the greatest last entry that the peer has reported to this process. It is only a lower bound until
+	// reportedEnd is set.
 	logEnd      codec.LogID
 	reportedEnd bool
 }
@@ -44,6 +45,10 @@ func (h *helloState) schedule() { h.attempts, h.sendAt = helloAttempts, 0 }
 
 func (h *helloState) noteLogEnd(last codec.LogID) {
 	h.reportedEnd = true
+	h.raiseLogEnd(last)
+}
+
+func (h *helloState) raiseLogEnd(last codec.LogID) {
 	if last.Compare(h.logEnd) > 0 {
 		h.logEnd = last
 	}

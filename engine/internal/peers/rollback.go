@@ -100,6 +100,7 @@ func (t *Table) handleStaleDisk(p *peer, m control.StaleDisk) {
 	isNew := d.resumeAt <= m.Remembered.Number
 	d.resumeAt = max(d.resumeAt, m.Remembered.Number+1)
 	d.reportedAgain = true
+	p.hello.raiseLogEnd(m.Committed) // the peer's HelloAck may come later, or never
 	if d.health == diskCurrent {
 		t.endRollback()
 	} else {
@@ -141,7 +142,8 @@ func (t *Table) caughtUp() bool {
 	if status.Role == consensus.Leader || t.soleVoter {
 		return true
 	}
-	return t.enoughReported() && status.LastLog.Compare(t.highestLogEnd()) >= 0
+	// Reports of other peers are not enough, since those may have been restored as well.
+	return t.hearsLeader() && t.enoughReported() && status.LastLog.Compare(t.highestLogEnd()) >= 0
 }
 
 // highestLogEnd returns the greatest last entry that a peer has reported.
@@ -159,13 +161,17 @@ func (t *Table) highestLogEnd() codec.LogID {
 // the leader has reported where its log ends, or so many voters have that the others are no quorum with this node.
 func (t *Table) enoughReported() bool {
 	reported := func(id codec.NodeID) bool { return t.find(id).hello.reportedEnd }
-	// The leader in a restored copy counts only once it is heard: others may have replaced it since.
-	hearsLeader := t.core.HearsLeader(max(t.member.Now(), t.startedAt.Add(t.cfg.ElectionTimeoutMin)))
-	if leader := t.member.Status().Leader; leader != 0 && hearsLeader && reported(leader) {
+	if t.hearsLeader() && reported(t.member.Status().Leader) {
 		return true
 	}
 	m := t.core.Membership()
 	return m != nil && !consensus.CanCommit(m, func(id codec.NodeID) bool { return !reported(id) })
+}
+
+// hearsLeader reports whether this process has recently heard a leader. The one in a restored copy does not count before that,
+// since others may have replaced it.
+func (t *Table) hearsLeader() bool {
+	return t.member.Status().Leader != 0 && t.core.HearsLeader(max(t.member.Now(), t.startedAt.Add(t.cfg.ElectionTimeoutMin)))
 }
 
 // updateFloor gives the core the floor of a rolled-back node. While that is unknown, the node votes for nobody.

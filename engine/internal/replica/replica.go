@@ -211,7 +211,6 @@ func (r *Replica) read(m *Mail) {
 		if r.table.NoteDisconnected(id) {
 			r.notice(event.Notice{Kind: event.PeerFailed, Peer: id})
 		}
-		r.table.RecordProgress()
 		r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: id})
 	}
 	for _, id := range m.Broken {
@@ -227,6 +226,9 @@ func (r *Replica) read(m *Mail) {
 	}
 	for _, id := range m.Downs { // after the packets, which may contain the answer
 		r.forwarding.lose(ErrLaneBroke, func(f *Forward) bool { return f.to == id })
+	}
+	if len(m.Downs) > 0 { // after the packets, which may commit what such a peer has acknowledged
+		r.table.RecordProgress()
 	}
 	for _, cold := range m.Cold {
 		if err := r.streams.Loaded(cold); err != nil {
