@@ -10,6 +10,10 @@ import (
 // MembershipVersion is the format version of an encoded [Membership].
 const MembershipVersion = 1
 
+// MembershipVersion2 adds the protocol level. It is written only for levels above [Level1], so nodes of that level refuse exactly
+// the logs, snapshots and appends that they must not use.
+const MembershipVersion2 = 2
+
 // Limits of a membership.
 const (
 	// MembershipNodesMax is the maximum number of nodes, voters and learners together.
@@ -50,7 +54,13 @@ type Membership struct {
 	Transient bool
 	Configs   []VoterConfig
 	Nodes     []Node // all voters and learners, sorted by ID
+	// Level is the protocol level that every member must have; 0 means [Level1]. The leader raises it when a feature needs that
+	// and all members are ready. It never decreases, and changes of the membership keep it.
+	Level Level
 }
+
+// RequiredLevel returns the protocol level that every member must have.
+func (m *Membership) RequiredLevel() Level { return max(m.Level, Level1) }
 
 // NewMembership returns a membership in which each of the given nodes has one vote, and a majority decides.
 func NewMembership(mode VoteMode, nodes ...Node) Membership {
@@ -97,6 +107,9 @@ func (m *Membership) Validate() error {
 	if m.Mode != SeveralLeadersPerTerm && m.Mode != OneLeaderPerTerm {
 		return fmt.Errorf("membership: vote mode %d, want %d (%v) or %d (%v)", uint8(m.Mode),
 			uint8(SeveralLeadersPerTerm), SeveralLeadersPerTerm, uint8(OneLeaderPerTerm), OneLeaderPerTerm)
+	}
+	if m.Level >= LevelEnd {
+		return fmt.Errorf("membership: protocol level %d, want at most %d", m.Level, LevelEnd-1)
 	}
 	if len(m.Nodes) > MembershipNodesMax {
 		return fmt.Errorf("membership: %d nodes, limit %d", len(m.Nodes), MembershipNodesMax)
@@ -205,11 +218,16 @@ func bit(on bool, mask byte) byte {
 	return 0
 }
 
-// AppendMembership appends the encoding of a valid membership: version, mode, flags, configs (voters, quorum system), nodes
+// AppendMembership appends the encoding of a valid membership: version, level (in version 2), mode, flags, configs (voters, quorum system), nodes
 // (ID, priority, flags, incarnation if set, address). Counts, IDs and thresholds are uvarints. It has no checksum, because
 // it is part of a frame.
 func AppendMembership(dst []byte, m *Membership) []byte {
-	dst = append(dst, MembershipVersion, byte(m.Mode), bit(m.Transient, flagTransient))
+	if m.Level > Level1 {
+		dst = append(dst, MembershipVersion2, byte(m.Level))
+	} else {
+		dst = append(dst, MembershipVersion)
+	}
+	dst = append(dst, byte(m.Mode), bit(m.Transient, flagTransient))
 	dst = binary.AppendUvarint(dst, uint64(len(m.Configs)))
 	for i := range m.Configs {
 		dst = appendIDs(dst, m.Configs[i].Voters)
@@ -232,12 +250,12 @@ func AppendMembership(dst []byte, m *Membership) []byte {
 // ReadMembership decodes the membership that src starts with, and returns its size. The result is valid and does not alias
 // src. Errors wrap [ErrVersion] or [ErrCorrupt].
 func ReadMembership(src []byte) (Membership, int, error) {
-	if len(src) > 0 && src[0] != MembershipVersion {
-		return Membership{}, 0, fmt.Errorf("membership version %d, want %d: %w", src[0], MembershipVersion, ErrVersion)
-	}
 	r := reader{src: src}
-	r.byte()
-	m := Membership{Mode: VoteMode(r.byte())}
+	level, err := readMembershipLevel(&r)
+	if err != nil {
+		return Membership{}, 0, err
+	}
+	m := Membership{Mode: VoteMode(r.byte()), Level: level}
 	m.Transient = r.flags(flagTransient) != 0
 	for range r.count(MembershipConfigsMax) {
 		m.Configs = append(m.Configs, VoterConfig{Voters: readIDs(&r), Quorum: readQuorum(&r)})
@@ -262,4 +280,22 @@ func ReadMembership(src []byte) (Membership, int, error) {
 		return Membership{}, 0, fmt.Errorf("%w: %w", err, ErrCorrupt)
 	}
 	return m, r.pos, nil
+}
+
+// readMembershipLevel reads the version of a membership and its level, which is 0 in version 1.
+func readMembershipLevel(r *reader) (Level, error) {
+	version := r.byte()
+	if r.failed || version == MembershipVersion {
+		return 0, nil
+	}
+	if version != MembershipVersion2 {
+		return 0, fmt.Errorf("membership version %d, want %d or %d: %w", version, MembershipVersion, MembershipVersion2, ErrVersion)
+	}
+	level := Level(r.byte())
+	if level >= LevelEnd {
+		return 0, fmt.Errorf("the cluster needs protocol level %d, and this version has level %d; use a newer one: %w",
+			level, LevelEnd-1, ErrVersion)
+	}
+	r.failed = r.failed || level <= Level1
+	return level, nil
 }

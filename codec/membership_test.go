@@ -130,7 +130,8 @@ func TestReadMembershipRefuses(t *testing.T) {
 		b    []byte
 		want error
 	}{
-		{"unknown version", []byte{2, 1}, ErrVersion},
+		{"unknown version", []byte{3, 1}, ErrVersion},
+		{"unknown level", []byte{2, byte(LevelEnd), 1}, ErrVersion},
 		{"unknown flag", edited(2, 2), ErrCorrupt},
 		{"2^63 configs", append([]byte{1, 1, 0}, bytes.Repeat([]byte{0xff}, 9)...), ErrCorrupt},
 		{"2^35 voters", []byte{1, 1, 0, 1, 0xff, 0xff, 0xff, 0xff, 0x7f}, ErrCorrupt},
@@ -167,5 +168,25 @@ func TestStays(t *testing.T) {
 		if got := m.Stays(id); got != want {
 			t.Errorf("node %d stays: %v, want %v", id, got, want)
 		}
+	}
+}
+
+// TestMembershipLevel: level 1 has the bytes that released versions read, and a higher level has a version that they refuse.
+func TestMembershipLevel(t *testing.T) {
+	m := NewMembership(SeveralLeadersPerTerm, Node{ID: 1, Address: "a"})
+	released := AppendMembership(nil, &m)
+	m.Level = Level1
+	if got := AppendMembership(nil, &m); string(got) != string(released) || got[0] != 1 {
+		t.Errorf("level 1 is encoded as %x, want %x", got, released)
+	}
+	m.Level = Level2
+	raised := AppendMembership(nil, &m)
+	got, n, err := ReadMembership(raised)
+	if want := append([]byte{2, 2}, released[1:]...); string(raised) != string(want) || err != nil || n != len(raised) || got.Level != Level2 {
+		t.Errorf("level 2 is encoded as %x, want %x, and read as level %d, %v", raised, want, got.Level, err)
+	}
+	raised[1] = byte(Level1)
+	if _, _, err := ReadMembership(raised); err == nil {
+		t.Error("level 1 is accepted in version 2, and so has two encodings")
 	}
 }

@@ -35,6 +35,11 @@ const (
 	// MessageForward contains a proposal that a node sends to the leader.
 	MessageForward
 	MessageForwardReply
+	// MessageLease tells a follower for how long the leader relies on it to elect no other. It needs [Level2], as do the next two.
+	MessageLease
+	MessageLeaseReply
+	// MessageCommitted names the sender's last committed entry. It has no reply.
+	MessageCommitted
 
 	// MessageKindEnd is one past the last kind.
 	MessageKindEnd
@@ -43,7 +48,8 @@ const (
 // String returns the name of the kind.
 func (k MessageKind) String() string {
 	names := [...]string{"", "vote", "vote-reply", "append", "append-reply", "heartbeat", "heartbeat-reply",
-		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply"}
+		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply",
+		"lease", "lease-reply", "committed"}
 	if k == 0 || k >= MessageKindEnd {
 		return fmt.Sprintf("MessageKind(%d)", uint8(k))
 	}
@@ -122,6 +128,9 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	   reply    leader's        -                            read index  echoed  echoed
 //	forward     sender's        -                            -           token   sent
 //	   reply    receiver's      first entry's ID             -           echoed  echoed
+//	lease       leader's        -                            -           token   duration
+//	   reply    echoed          -                            -           echoed  -
+//	committed   -               last committed entry         -           -       -
 //
 //	-           unused
 //	origin      hash of the cluster's first membership, 0 if unknown
@@ -233,9 +242,10 @@ func (m *Message) valid() bool {
 		return false
 	}
 	switch m.Kind {
-	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward:
+	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward,
+		MessageLease, MessageCommitted:
 		return m.Status == StatusNone
-	case MessageVoteReply, MessageSnapshotReply, MessageReadReply, MessageForwardReply:
+	case MessageVoteReply, MessageSnapshotReply, MessageReadReply, MessageForwardReply, MessageLeaseReply:
 		return m.Status == StatusOK || m.Status == StatusRefused
 	case MessageTransferReply: // a target that agrees sends vote requests instead
 		return m.Status == StatusRefused

@@ -243,6 +243,9 @@ var statusesByKind = map[MessageKind]string{
 	MessageAppend:         "none",
 	MessageAppendReply:    "ok conflict refused",
 	MessageHeartbeat:      "none",
+	MessageLease:          "none",
+	MessageLeaseReply:     "ok refused",
+	MessageCommitted:      "none",
 	MessageHeartbeatReply: "ok conflict refused",
 	MessageTransfer:       "none",
 	MessageTransferReply:  "refused",
@@ -336,6 +339,7 @@ func TestLaneByKind(t *testing.T) {
 		MessageTransfer: LaneControl, MessageTransferReply: LaneControl, MessageRead: LaneControl, MessageReadReply: LaneControl,
 		MessageAppend: LaneAppend, MessageAppendReply: LaneAppend, MessageForward: LaneAppend, MessageForwardReply: LaneAppend,
 		MessageSnapshot: LaneSnapshot, MessageSnapshotReply: LaneSnapshot,
+		MessageLease: LaneControl, MessageLeaseReply: LaneControl, MessageCommitted: LaneControl,
 	}
 	for kind := MessageVote; kind < MessageKindEnd; kind++ {
 		if kind.Lane() != want[kind] {
@@ -353,7 +357,7 @@ func TestMessageNames(t *testing.T) {
 		MessageAppendReply: "append-reply", MessageHeartbeat: "heartbeat", MessageHeartbeatReply: "heartbeat-reply",
 		MessageTransfer: "transfer", MessageTransferReply: "transfer-reply", MessageSnapshot: "snapshot",
 		MessageSnapshotReply: "snapshot-reply", MessageRead: "read", MessageReadReply: "read-reply",
-		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageKindEnd: "MessageKind(15)",
+		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageLease: "lease", MessageCommitted: "committed", MessageKindEnd: "MessageKind(18)",
 	} {
 		if kind.String() != want {
 			t.Errorf("kind %d prints as %q, want %q", uint8(kind), kind, want)

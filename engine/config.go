@@ -170,9 +170,11 @@ type Config struct {
 
 	// LeaseReads lets a leader answer [Raft.LeaseRead] without asking others. That is correct only if clocks run at the same
 	// rate, within ClockDriftMax, and count the time for which a machine was suspended. Linux does; other systems may not. No
-	// system counts the time for which a virtual machine was paused or migrated, so don't resume a node after that. Set it on
-	// all members or none, with the same ElectionTimeoutMin everywhere. [Raft.ForgetLeader] is not available with it. Default:
-	// false.
+	// system counts the time for which a virtual machine was paused or migrated, so don't resume a node after that.
+	//
+	// Nodes may differ in this setting. A lease counts only followers that have agreed to keep it: those of protocol level 2 whose
+	// ElectionTimeoutMin is at least the leader's. Without a quorum of them, LeaseRead asks the others as EnsureLinearizable does.
+	// Followers of a leader with a lease wait for their timeout, so [Raft.ForgetLeader] is not available. Default: false.
 	LeaseReads bool
 	// ClockDriftMax is the greatest difference in rate between the clocks of two members, in parts per million, 1 to 499,999.
 	// It shortens the lease by that part, and requires LeaseReads. Default: 200,000, since NTP clients correct a clock by changing
@@ -184,12 +186,21 @@ type Config struct {
 	// system's clock. Default: nil.
 	Clock func() time.Duration
 
+	// ProtocolLevel restricts the node to a protocol level, 1 or 2. Set it to 1 during an upgrade to keep the way back open for as
+	// long as you like: the cluster's level stays 1 while any member has it. The node then uses no leases and holds no early
+	// elections, and a log without a time gets none. [Open] returns a [LevelError] if the cluster's level is higher already.
+	// Default: the level of this version, 2.
+	ProtocolLevel Level
+
 	// EntryTime gives each [Entry] a Time, and is the interval at which a [Ticker] is told the time.
 	// A tick costs as much as a small write. Set it on all nodes, to [time.Millisecond] or more; a
 	// second suits most programs. While clients write, the log grows by 76 bytes in each millisecond
 	// at most, and syncs no more often. Required if the state machine is a Ticker. Default: 0, entries
 	// have no time. Once the log has a time, every leader writes it; one without EntryTime ticks once
 	// a second.
+	//
+	// The first time waits until every member has announced protocol level 2, except for members of a
+	// new cluster that are out of reach. From then on, older versions are refused.
 	//
 	// The time is that of the leader's clock, so after a change of leaders, a deadline may come early
 	// or late by the difference between two clocks. Keep clocks synchronized, as by NTP. A wrong clock
@@ -437,7 +448,7 @@ func (c *Config) replica(group codec.GroupID, sm StateMachine) replica.Config {
 	}
 	return replica.Config{
 		Config: c.consensus(group), ClusterID: c.ClusterID, Witness: c.Witness, OnDisk: onDisk, NoTransferOnClose: c.NoTransferOnClose,
-		Compare:     c.Compare,
+		Compare: c.Compare, Level: c.ProtocolLevel,
 		Compression: c.Compression, UnappliedBytesMax: c.UnappliedBytesMax, ForwardBytesMax: c.ForwardBytesMax,
 		ProposalBytesMax: c.ProposalBytesMax, FrameBytesMax: c.FrameBytesMax,
 		SessionsMax: uint64(c.SessionsMax), SessionBytesMax: uint64(c.SessionBytesMax),
@@ -497,6 +508,8 @@ func (c *Config) validate() error {
 		return fault.Config("ClockDriftMax", c.ClockDriftMax, "1 to 499999 millionths")
 	case c.EntryTime > 0 && c.EntryTime < time.Millisecond:
 		return fault.Config("EntryTime", c.EntryTime, "1ms or more, or 0 for no time")
+	case c.ProtocolLevel >= codec.LevelEnd:
+		return fault.Config("ProtocolLevel", c.ProtocolLevel, fmt.Sprintf("1 to %d, or 0 for the highest", codec.LevelEnd-1))
 	case c.ForwardTimeout < 0:
 		return fault.Config("ForwardTimeout", c.ForwardTimeout, "a duration above 0")
 	case c.CloseTimeout < 0:

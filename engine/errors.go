@@ -143,11 +143,11 @@ func (e *LagError) Unwrap() error { return e.Cause }
 // machine waits for a snapshot. Ask another node.
 var ErrNoState = errors.New("no state to read")
 
-// ErrLeaseReadsOff is wrapped by errors of [Raft.LeaseRead] on a node without [Config].LeaseReads. Set it on all nodes, or call
+// ErrLeaseReadsOff is wrapped by errors of [Raft.LeaseRead] on a node without [Config].LeaseReads. Set it there, or call
 // [Raft.EnsureLinearizable].
 var ErrLeaseReadsOff = errors.New("lease reads are off")
 
-// ErrLeaseReads is returned by [Raft.ForgetLeader] on a node with [Config].LeaseReads: the leader may be answering reads by the
+// ErrLeaseReads is returned by [Raft.ForgetLeader] if the node or its leader has [Config].LeaseReads: the leader may be answering reads by the
 // lease that would be forgotten.
 var ErrLeaseReads = consensus.ErrLeaseReads
 
@@ -415,7 +415,7 @@ func ownMeaning(err error) (m meaning, known bool) {
 		return meaning{ClassRefused, FateNotDone}, true
 	case *RemovedError:
 		return meaning{ClassStopped, FateNotDone}, true
-	case *WitnessError, *IncarnationError, *OtherClusterError, *StateMachineError, *DivergedError:
+	case *WitnessError, *LevelError, *IncarnationError, *OtherClusterError, *StateMachineError, *DivergedError:
 		return meaning{ClassBroken, FateNotDone}, true
 	}
 	return meaning{ClassBroken, FateUnknown}, err == wal.ErrPoisoned

@@ -11,7 +11,7 @@ package engine
 //   - An entry is committed: consensus/commit.go on the leader. internal/replica/apply.go gives it to the [pipeline.Applier], which calls the
 //     state machine and then answers the caller.
 //   - An entry gets its time: entryTimes in internal/replica/entrytime.go decides when a leader writes the time to the log, timekeeper in
-//     entrytime_clock.go decides which, and [pipeline.Applier] gives it to the entries behind it.
+//     internal/replica/entrytime_clock.go decides which, and [pipeline.Applier] gives it to the entries behind it.
 //   - A read is confirmed: read.go collects reads, internal/replica/reads.go asks for many at once, and consensus/read.go asks the quorum.
 //   - A leader is elected: consensus/election.go. It transfers its leadership: consensus/transfer.go.
 //   - A membership changes: membership.go has the edits, internal/replica/change.go waits for new voters, and consensus/change.go proposes it.
@@ -30,6 +30,7 @@ package engine
 //     only the group's part of the log and the transport. [Host.Close] in host.go closes all groups and then what they share, and
 //     [Host.Remove] in host_groups.go also deletes a group's data.
 //   - An event or a log line is written: logging.go, from what the member notices in internal/event/notice.go.
+//   - A cluster gets a higher protocol level: internal/replica/level.go, once internal/peers/level.go knows that of each member.
 //   - A peer's packet is refused: internal/peers/admit.go.
 //   - A peer is looked for: netio/addresses.go has the sources of its address, in their order. [Config].PeerAddress is asked in network.go,
 //     and [Config].Join in internal/join/search/finder.go. Where a peer was last reached is kept in internal/identity/locations.go, from which

@@ -301,6 +301,12 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 	case event.TimeLeapt:
 		return slog.LevelWarn, "time of entries leaps to the clock of this node: " +
 			"check the clock, unless the cluster was stopped or idle for that long", nil
+	case event.LevelRaised:
+		return slog.LevelInfo, "protocol level of the cluster is raised for the time in entries: older versions are refused from now on", nil
+	case event.LevelAwaited:
+		return slog.LevelWarn, "entries have no time until all members have the protocol level for it: upgrade them, start them or remove them", nil
+	case event.PeerTooOld:
+		return slog.LevelError, "peer has a lower protocol level than the cluster, and receives nothing: upgrade it", PeerRefused{n.Peer, n.Err}
 	case event.PeerHeard:
 		return slog.LevelDebug, "peer is heard", PeerConnected{n.Peer}
 	case event.PeerFailed:

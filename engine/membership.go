@@ -104,7 +104,8 @@ func (r *Raft) Membership() EffectiveMembership {
 //   - a [ChangedError] if [IfMembership] was given;
 //   - the context's error, with a [BehindError] if the call was waiting for a new voter;
 //   - about a node that is added: an [IncarnationError] if it has another disk than the one known by its ID, an
-//     [OtherClusterError] if it belongs to another cluster, a [WitnessError] if it was opened as another kind of node.
+//     [OtherClusterError] if it belongs to another cluster, a [WitnessError] if it was opened as another kind of node,
+//     a [LevelError] if its version is too old.
 //
 // After an [UnknownError], the change is in the leader's log and may or may not take effect.
 func (r *Raft) ChangeMembership(ctx context.Context, changes ...Change) (LogID, error) {
@@ -125,7 +126,7 @@ func (r *Raft) change(c *caller, changes []Change) replica.Change {
 
 // WaitCaughtUp returns once each of the members has caught up with this leader: every entry was sent to it, and those that it
 // has not acknowledged are in flight. Errors: [NotLeaderError], also if the leadership ends meanwhile; one that wraps
-// [ErrNotMember] or [ErrStopped]; an [IncarnationError], [OtherClusterError] or [WitnessError] as soon as it is certain that a
+// [ErrNotMember] or [ErrStopped]; an [IncarnationError], [OtherClusterError], [WitnessError] or [LevelError] as soon as it is certain that a
 // node never will; the context's, with a [BehindError].
 func (r *Raft) WaitCaughtUp(ctx context.Context, ids ...NodeID) error {
 	c := newCaller(fmt.Sprintf("nodes %v to catch up", ids))

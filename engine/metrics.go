@@ -31,6 +31,9 @@ type Metrics struct {
 	// Bounds are the limits of Queues, from the node's [Config].
 	Bounds Bounds
 
+	// Levels are the protocol levels of the node and of its cluster.
+	Levels Levels
+
 	// Membership is the effective membership, as returned by [Raft.Membership].
 	Membership EffectiveMembership
 	// Absent has the silent voters without which there is no quorum; nil if there is one, or a leader is heard.
@@ -159,6 +162,7 @@ type PeerMetrics struct {
 	Lost          bool          // the peer lost entries that it had acknowledged, and receives nothing from this leader
 	Snapshot      bool          // the peer needs purged entries, and is sent a snapshot
 	Silent        time.Duration // time since the newest message that it answered was sent, or since this leader has had the peer
+	Level         Level         // last known protocol level of the peer, 0 for none
 }
 
 // refusedCounts counts proposals that are rejected before they reach the Intake or the member.
@@ -217,6 +221,10 @@ func (l *loop) collect() Metrics {
 	if m.LeaderHeard = m.Leader != 0 && core.HearsLeader(now); !m.LeaderHeard {
 		m.Absent = l.member.Absent()
 	}
+	m.Levels.Node = l.member.Level(l.cfg.NodeID)
+	if members := core.Membership(); members != nil {
+		m.Levels.Cluster = members.RequiredLevel()
+	}
 	m.Lags = Lags{
 		UnflushedEntries: uint64(s.LastLog.Index - s.Flushed.Index), UnappliedEntries: uint64(s.Commit - min(m.Applied, s.Commit)),
 		DiskWaits: l.member.DiskWaits(now), ApplyWaits: g.ApplyWaits,
@@ -245,7 +253,7 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 		peers = append(peers, PeerMetrics{
 			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next, Streaming: p.Streaming, CaughtUp: p.CaughtUp,
 			InflightBytes: p.InflightBytes, WindowBytes: p.WindowBytes, Lost: p.Lost, Snapshot: p.Snapshot,
-			Silent: p.Silent(now),
+			Silent: p.Silent(now), Level: l.member.Level(p.Node),
 		})
 	}
 	return peers

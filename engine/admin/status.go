@@ -34,6 +34,9 @@ type Status struct {
 	// TakingBytes is how much is written of a snapshot that the node is taking.
 	TakingBytes int64  `json:"taking_bytes,omitempty"`
 	Version     string `json:"version,omitempty"` // of the engine, see [engine.Version]
+	// Level is the node's protocol level, and ClusterLevel the one that every member needs. Versions of level 1 send neither.
+	Level        engine.Level `json:"level,omitempty"`
+	ClusterLevel engine.Level `json:"cluster_level,omitempty"`
 	// Quorum describes the voters, with several values during a change. Members lists them and the learners.
 	Quorum  []string `json:"quorum,omitempty"`
 	Members []Member `json:"members,omitempty"`
@@ -120,6 +123,7 @@ func (h *handler) status(r *http.Request) (Status, error) {
 		Cluster: h.node.ClusterID(), Group: h.node.Group(), Node: h.node.NodeID(), Address: h.node.Addr(), Role: m.Role.String(), Leader: m.Leader, Term: m.Term,
 		First: m.Purged.Index + 1, Last: m.Last.Index, Committed: m.Commit, Applied: m.Applied, Snapshot: m.LogPointers.Snapshot.Index,
 		TakingBytes: m.Snapshots.TakingBytes, Version: engine.Version(), Members: h.members(r, &m),
+		Level: m.Levels.Node, ClusterLevel: m.Levels.Cluster,
 	}
 	for _, c := range m.Membership.Configs {
 		s.Quorum = append(s.Quorum, c.String())

@@ -64,6 +64,7 @@ func (c *Core) proposeMembership(want *codec.Membership) error {
 		return err
 	}
 	next := want.Clone()
+	next.Level = max(next.Level, have.Level)
 	if err := c.moveLost(&next); err != nil {
 		return err
 	}

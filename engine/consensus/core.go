@@ -93,7 +93,9 @@ type Core struct {
 	verified codec.Index
 
 	election election
-	lead     leadership
+	// committedElsewhere is an entry that another node knows to be committed, zero for none; see [InputCommitted].
+	committedElsewhere codec.LogID
+	lead               leadership
 	// reads wait for a quorum to confirm this leadership. Invariant: empty in other roles, ascending in after.
 	reads           ring[waitingRead]
 	asked           askedReads

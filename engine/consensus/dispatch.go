@@ -28,6 +28,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputRead:           (*Core).askRead,
 		InputBarrier:        (*Core).refuseNotLeader,
 		InputWentBack:       (*Core).wentBack,
+		InputCommitted:      (*Core).noteCommitted,
 		InputApply:          (*Core).noteApply,
 		InputPeerEnded:      (*Core).peerEnded,
 	},
@@ -49,6 +50,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputRead:           (*Core).askRead,
 		InputBarrier:        (*Core).refuseNotLeader,
 		InputWentBack:       (*Core).wentBack,
+		InputCommitted:      (*Core).noteCommitted,
 		InputApply:          (*Core).noteApply,
 		InputPeerEnded:      (*Core).peerEnded,
 	},
@@ -70,6 +72,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputRead:           (*Core).askRead,
 		InputBarrier:        (*Core).refuseNotLeader,
 		InputWentBack:       (*Core).wentBack,
+		InputCommitted:      (*Core).noteCommitted,
 		InputApply:          (*Core).noteApply,
 	},
 	Leader: {
@@ -92,7 +95,9 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputBarrier:        (*Core).barrier,
 		InputSnapshotLost:   (*Core).snapshotLost,
 		InputUnreadable:     (*Core).noteUnreadable,
+		InputLeaseKeeper:    (*Core).noteLeaseKeeper,
 		InputWentBack:       (*Core).wentBack,
+		InputCommitted:      (*Core).noteCommitted,
 		InputApply:          (*Core).noteApply,
 	},
 }
@@ -101,7 +106,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 func (k InputKind) asks() bool {
 	switch k {
 	case InputTick, InputMessage, InputFlushed, InputPeerDown, InputSwitch, InputSnapshot, InputSnapshotLost, InputWentBack, InputApply, InputPeerEnded,
-		InputUnreadable:
+		InputUnreadable, InputLeaseKeeper, InputCommitted:
 		return false
 	}
 	return true

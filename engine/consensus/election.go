@@ -352,6 +352,8 @@ func (c *Core) grants(candidate codec.NodeID, m *codec.Message) bool {
 		return false
 	case !c.covers(m.Vote), m.Log.Compare(c.floor) < 0:
 		return false
+	case m.Log.Compare(c.committedElsewhere) < 0:
+		return false
 	}
 	return newer >= 0 // Raft 5.4.1
 }

@@ -45,6 +45,10 @@ func (c *Core) wentBack(in *Input) {
 	}
 }
 
+// noteCommitted sets an entry that candidates must have. Among sound disks, no candidate without it could win anyway. So unlike a
+// floor, it may be set without proof that this node has lost anything.
+func (c *Core) noteCommitted(in *Input) { c.committedElsewhere = in.Log }
+
 // Held says how many committed entries a peer has acknowledged to a leader. If the peer ever has fewer, it has lost entries.
 type Held struct {
 	Node  codec.NodeID

@@ -131,6 +131,7 @@ func TestDispatchTables(t *testing.T) {
 		{Learner, uint8(InputSnapshotLost)}: true, {Follower, uint8(InputSnapshotLost)}: true,
 		{Candidate, uint8(InputSnapshotLost)}: true,
 		{Candidate, uint8(InputPeerEnded)}:    true, {Leader, uint8(InputPeerEnded)}: true,
+		{Learner, uint8(InputLeaseKeeper)}: true, {Follower, uint8(InputLeaseKeeper)}: true, {Candidate, uint8(InputLeaseKeeper)}: true,
 		{Learner, uint8(InputUnreadable)}: true, {Follower, uint8(InputUnreadable)}: true, {Candidate, uint8(InputUnreadable)}: true,
 	}
 	emptyMessages := map[cell]bool{
@@ -146,6 +147,7 @@ func TestDispatchTables(t *testing.T) {
 	for role := range roleEnd { // handled by the engine; a complete snapshot arrives as an input
 		for _, kind := range []codec.MessageKind{
 			codec.MessageSnapshot, codec.MessageSnapshotReply, codec.MessageForward, codec.MessageForwardReply,
+			codec.MessageLease, codec.MessageLeaseReply, codec.MessageCommitted,
 		} {
 			emptyMessages[cell{role, uint8(kind)}] = true
 		}

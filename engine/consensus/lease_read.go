@@ -14,7 +14,8 @@ import "time"
 //	the stamp that a write quorum has answered + ElectionTimeoutMin - ElectionTimeoutMin x d
 //
 // and during it every election quorum contains a voter that refuses other candidates. This requires that every member
-// has at least this node's ElectionTimeoutMin, that none forgets its leader (a node with LeaseReads refuses to), that
+// has at least this node's ElectionTimeoutMin, that none forgets its leader (a node with LeaseReads refuses to; with
+// [Config.LeaseKeepers], only members that have promised both count), that
 // clocks advance while a machine sleeps, and that the instant of a step is never before the arrival of its input.
 // Two clocks whose rates are off by a fraction e in opposite directions differ by d = 1 - (1-e)/(1+e), just below 2e.
 //
@@ -34,7 +35,7 @@ func (c *Core) leaseUntil() Instant {
 	if c.role != Leader || !c.cfg.LeaseReads || c.commit < l.first || c.leaseWaived() {
 		return 0
 	}
-	heard := c.quorumHeard()
+	heard := c.keepersHeard()
 	switch {
 	case heard == Never:
 		return Never
@@ -42,6 +43,25 @@ func (c *Core) leaseUntil() Instant {
 		return 0
 	}
 	return heard.Add(leaseLength(&c.cfg))
+}
+
+// keepersHeard is [Core.quorumHeard] for the peers that keep the lease.
+func (c *Core) keepersHeard() Instant {
+	l := &c.lead
+	for i := range l.peers {
+		p := &l.peers[i]
+		l.answered[i] = 0
+		if !c.cfg.LeaseKeepers || (p.keepsLease && p.answered > p.keepsSince) {
+			l.answered[i] = p.answered
+		}
+	}
+	return c.quorumInstant()
+}
+
+func (c *Core) noteLeaseKeeper(in *Input) {
+	if p := c.peer(in.Peer); p != nil && p.keepsLease != in.Lease {
+		p.keepsLease, p.keepsSince = in.Lease, c.now
+	}
 }
 
 // ClockDriftDefault is a [Config.ClockDriftMax] that holds while the clocks of two Linux machines are corrected in opposite

@@ -59,6 +59,9 @@ type progress struct {
 	mayRevert  bool
 	sentCommit codec.Index
 	snapshot   snapshotProgress
+	// keepsLease says that the peer has promised to keep this leader's lease. The promise covers messages sent after keepsSince.
+	keepsLease bool
+	keepsSince Instant
 	// heartbeatAnswered is when the newest answered heartbeat was sent.
 	heartbeatAnswered Instant
 	// campaignRequest is the last log index named in a request to campaign that the peer may still obey, 0 for none.

@@ -74,9 +74,11 @@ type Config struct {
 	// AllowLogReversion lets a leader refill a peer that lost entries it had acknowledged. Those entries may have been
 	// committed with that peer's copy, so enable it only where data may be lost.
 	AllowLogReversion bool
-	// LeaseReads allows reads under the leader's lease, which depends on clocks; see lease_read.go. Set it on all
-	// members or on none, with the same ElectionTimeoutMin.
+	// LeaseReads allows reads under the leader's lease, which depends on clocks; see lease_read.go. Without LeaseKeepers, set it
+	// on all members or on none, with the same ElectionTimeoutMin.
 	LeaseReads bool
+	// LeaseKeepers makes a lease count only the peers that [InputLeaseKeeper] has named.
+	LeaseKeepers bool
 	// ClockDriftMax is the maximum difference in clock rate between two members, in parts per million. With LeaseReads
 	// it must be above 0 and below 500,000. [ClockDriftDefault] suits Linux.
 	ClockDriftMax int
@@ -172,6 +174,12 @@ const (
 	// InputUnreadable: the log can't return the frame that ends at Index, which is committed. Peers that lack it get a snapshot
 	// instead, until the leadership ends. An Index of 0 makes the leader try the log again. Other roles ignore it.
 	InputUnreadable
+	// InputLeaseKeeper: Peer has promised to keep this leader's lease if Lease is set, and else may no longer do so. It holds until
+	// the leadership ends. Other roles ignore it.
+	InputLeaseKeeper
+	// InputCommitted: another node knows entry Log to be committed, so no candidate without it gets this node's vote. It replaces
+	// the last such entry; zero means none. See floor.go.
+	InputCommitted
 
 	inputKindEnd
 )
@@ -190,11 +198,11 @@ type Input struct {
 	Ready    bool           // for InputTransfer
 	Any      bool           // for InputTransfer
 	Switches Switches       // for InputSwitch
-	Log      codec.LogID    // for InputSnapshot, InputWentBack
+	Log      codec.LogID    // for InputSnapshot, InputWentBack, InputCommitted
 	Index    codec.Index    // for InputPurge, InputUnreadable
 	Base     *codec.LogBase // for InputInstall
 	Token    uint64         // for InputRead: unique within this life of the node
-	Lease    bool           // for InputRead
+	Lease    bool           // for InputRead, InputLeaseKeeper
 	Apply    ApplyState     // for InputApply
 	// MetadataOnly says that the snapshot of an InputInstall has no state, as sent to witnesses.
 	MetadataOnly bool

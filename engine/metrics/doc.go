@@ -35,6 +35,7 @@
 // # What to watch
 //
 //   - count by (version) (millrace_build_info): which versions of the engine run, for example during an upgrade.
+//     millrace_node_protocol_level: what each node can do. millrace_cluster_protocol_level: what every member needs.
 //   - millrace_node_leader_heard is 0: the node can't serve clients. On all nodes: there is no quorum.
 //   - rate(millrace_events_total{event="leader-changed"}): 0 in a healthy cluster.
 //   - millrace_disk_free_bytes: a node stops when the volume of its log is full.

@@ -58,6 +58,8 @@ func nodeSeries() []series[engine.Metrics] {
 	return []series[m]{
 		gauge("node_term", "Highest term in which the node has voted or followed a leader.", func(m *m) float64 { return float64(m.Term) }),
 		gauge("node_leader_heard", "Whether the node leads or has recently heard from its leader.", func(m *m) float64 { return truth(m.LeaderHeard) }),
+		gauge("node_protocol_level", "Protocol level that the node announces.", func(m *m) float64 { return float64(m.Levels.Node) }),
+		gauge("cluster_protocol_level", "Protocol level that every member needs, 0 without a membership.", func(m *m) float64 { return float64(m.Levels.Cluster) }),
 		gauge("node_voter", "Whether the node is a voter of the effective membership.", func(m *m) float64 { return truth(m.Voter) }),
 		gauge("leader_quorum_age_seconds", "Age of the newest message from this leader that a write quorum has answered; 0 on other nodes.",
 			func(m *m) float64 { return m.QuorumAge.Seconds() }),
@@ -159,6 +161,7 @@ func peerSeries() []series[peer] {
 		gauge("peer_window_bytes", "Limit of millrace_peer_inflight_bytes, adapted to the peer.", func(p *peer) float64 { return float64(p.WindowBytes) }),
 		gauge("peer_silent_seconds", "Time since the newest message that the peer has answered was sent.", func(p *peer) float64 { return p.Silent.Seconds() }),
 		gauge("peer_snapshot", "Whether the peer is so far behind that it needs a snapshot.", func(p *peer) float64 { return truth(p.Snapshot) }),
+		gauge("peer_protocol_level", "Last known protocol level of the peer, 0 for none.", func(p *peer) float64 { return float64(p.Level) }),
 		gauge("peer_lost", "Whether the peer has lost entries that it had acknowledged, and is sent nothing more.", func(p *peer) float64 { return truth(p.Lost) }),
 	}
 }

@@ -65,6 +65,8 @@ If the program has several groups, each gets a line. --group shows the members o
 
 // report is the state of a cluster. Its JSON form is part of the interface of this program.
 type report struct {
+	// Level is the protocol level that every member needs.
+	Level      engine.Level    `json:"level,omitempty"`
 	Cluster    string          `json:"cluster"`
 	Group      engine.GroupID  `json:"group"`
 	Leader     engine.NodeID   `json:"leader,omitempty"` // 0 if none answers
@@ -80,10 +82,11 @@ type report struct {
 
 type reportMember struct {
 	admin.Member
-	State    string `json:"state,omitempty"` // role at the moment: leader, follower, candidate or learner; "" if it doesn't answer
-	Ready    bool   `json:"ready"`
-	NotReady string `json:"not_ready,omitempty"`
-	Version  string `json:"version,omitempty"`
+	State    string       `json:"state,omitempty"` // role at the moment: leader, follower, candidate or learner; "" if it doesn't answer
+	Ready    bool         `json:"ready"`
+	NotReady string       `json:"not_ready,omitempty"`
+	Version  string       `json:"version,omitempty"`
+	Level    engine.Level `json:"level,omitempty"` // its protocol level
 	// First to Last are the entries in its log, Snapshot is the last one in its newest snapshot.
 	First     engine.Index `json:"first,omitempty"`
 	Last      engine.Index `json:"last,omitempty"`
@@ -178,6 +181,7 @@ func (s *survey) report(members []admin.Member, others bool) *report {
 			m.NotReady = strings.TrimSpace("no answer at "+v.address) + ": " + v.err.Error()
 		default:
 			m.Admin, m.State, m.NotReady, m.Version = v.address, v.status.Role, v.status.NotReady, v.status.Version
+			m.Level, r.Level = max(v.status.Level, 1), max(r.Level, v.status.ClusterLevel, 1)
 			m.First, m.Last, m.Committed, m.Applied, m.Snapshot = v.status.First, v.status.Last, v.status.Committed, v.status.Applied, v.status.Snapshot
 		}
 		if m.NotReady == "" { // a node that hung for long may not know yet what it missed
@@ -232,6 +236,30 @@ func (r *report) write(w io.Writer, named bool) {
 		taken = max(taken, len(v.status.Address))
 	}
 	writeTable(w, t, taken+34, table.ColumnConfig{Name: "behind", Align: text.AlignRight})
+	writeVersions(w, r)
+}
+
+// writeVersions prints the version and protocol level of the members that have answered, with one line for all that are alike.
+func writeVersions(w io.Writer, reports ...*report) {
+	var kinds []string
+	nodes, needed := map[string][]engine.NodeID{}, engine.Level(0)
+	for _, r := range reports {
+		needed = max(needed, r.Level)
+		for i := range r.Members {
+			m := &r.Members[i]
+			kind := fmt.Sprintf("version %s, protocol level %d", oneLine(cmp.Or(m.Version, "unknown")), m.Level)
+			if m.Level == 0 || slices.Contains(nodes[kind], m.ID) {
+				continue
+			}
+			if nodes[kind] == nil {
+				kinds = append(kinds, kind)
+			}
+			nodes[kind] = append(nodes[kind], m.ID)
+		}
+	}
+	for _, kind := range kinds {
+		fmt.Fprintf(w, "%s (the cluster needs %d): %s\n", kind, needed, strings.Trim(fmt.Sprint(nodes[kind]), "[]"))
+	}
 }
 
 // outlook says how much a group that has a leader can bear.
@@ -284,6 +312,7 @@ func writeGroups(w io.Writer, reports []*report) {
 	}
 	fmt.Fprintf(w, "cluster %s, %d groups; %s\n", oneLine(reports[0].Cluster), len(reports), outlook)
 	writeTable(w, t, taken+24, table.ColumnConfig{Name: "leader", Align: text.AlignRight})
+	writeVersions(w, reports...)
 }
 
 func newTable(columns ...any) table.Writer {

@@ -120,11 +120,11 @@ func (k *checker) message(n *node, have *seen) {
 	case ordered && (m.Kind == codec.MessageAppend || m.Kind == codec.MessageHeartbeat) && m.Vote == st.Vote:
 		have.leaseEnd, have.learnerMayCampaign = n.now.Add(k.s.shape.timeout), false
 	case n.in.Kind == consensus.InputForgetLeader && !n.out.Refused:
-		if k.s.shape.leaseReads {
+		if n.leaseReads {
 			k.s.violate("node %d forgets its leader, whose lease may confirm reads", n.id)
 		}
 		have.leaseEnd = n.now
-	case n.in.Kind == consensus.InputPeerEnded && n.in.Peer == have.vote.Leader.Node && !k.s.shape.leaseReads:
+	case n.in.Kind == consensus.InputPeerEnded && n.in.Peer == have.vote.Leader.Node && !n.leaseReads:
 		have.leaseEnd = n.now
 	}
 	if moved && !st.Vote.Committed {

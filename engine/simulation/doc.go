@@ -83,6 +83,7 @@
 //	life.go, node.go, apply.go   a member of a group on such a host, its rounds, its state machine
 //	snapshots.go, tasks.go    snapshot files, and work that runs beside a member's rounds
 //	entrytime.go              wall clocks, their faults, and the checks for the time of entries
+//	levels.go                 nodes of several protocol levels, and with different settings for leases
 //	tested.go                 a user's state machine beside that
 //	workload.go, sessions.go, reads.go   clients, and the known outcome of their entries and reads
 //	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores

@@ -94,12 +94,13 @@ func (s *run) recover() {
 	s.restartWithSlowState()
 }
 
-// endFaults ends all faults of a node. One with a damaged disk is restarted, so that it detects the damage.
+// endFaults ends all faults of a node. One with a damaged disk is restarted, so that it detects the damage, and one of level 1
+// to upgrade it.
 func (n *node) endFaults() {
 	d := n.disk
 	n.paused, d.until, d.full, d.eio, d.short, d.badRead, d.lose, d.stray = 0, 0, 0, false, false, false, false, false
 	n.load = load{}
-	if n.up && d.damaged {
+	if n.up && (d.damaged || n.level == codec.Level1) {
 		n.stop()
 	}
 	n.start()

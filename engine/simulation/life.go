@@ -317,6 +317,7 @@ func (n *node) end(how closing) {
 func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 	var err error
 	h := &n.s.shape
+	n.level, n.leaseReads = n.drawLevel(), n.drawLeaseReads()
 	if n.parts = (shared.Parts{}); n.queueLimits != nil {
 		n.parts = n.queueLimits.Group()
 	}
@@ -325,13 +326,13 @@ func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 		cfg := replica.Config{
 			ClusterID: "simulation", Witness: n.witness, Compression: h.compression, UnappliedBytesMax: unappliedBytesMax, ForwardBytesMax: forwardBytesMax,
 			Compare: h.compare, ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(), SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes,
-			Shared: n.parts.Shared, EntryTime: n.beginTime(), TickInterval: h.tick,
+			Shared: n.parts.Shared, EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick,
 		}
 		cfg.Config = consensus.Config{
 			Node: n.id, Group: n.s.id, Witness: n.witness,
 			ElectionTimeoutMin: h.timeout, ElectionTimeoutMax: 2 * h.timeout, HeartbeatInterval: h.heartbeat,
 			WindowBytesMax: h.windowBytes, WindowFramesMax: h.windowFrames, DiskStallTimeout: h.diskStall,
-			LeaseReads: h.leaseReads, ClockDriftMax: consensus.ClockDriftDefault,
+			LeaseReads: n.leaseReads, ClockDriftMax: consensus.ClockDriftDefault,
 			RestoreLeader: n.restoreLeader, AllowLogReversion: n.s.reverts() && h.reverts,
 			Switches: n.switches, Seed: n.rng.Uint64(), Life: n.rng.Uint64(),
 		}
@@ -343,6 +344,9 @@ func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 		n.core = n.member.Core()
 		n.in, n.out = n.member.Newest()
 		n.applier, err = n.snaps.Start(n.stateMachine(), n.member, from, &st, true, pipeline.ApplierEvents{Room: n.wake, Failed: n.applierFailed})
+	}
+	if n.refusedForLevel(err) {
+		return n.wire(st, from)
 	}
 	if err != nil && n.fromEarlierCluster {
 		n.s.tracef("node %d, which has files of an earlier cluster, does not start: %v", n.id, err)

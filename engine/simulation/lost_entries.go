@@ -7,11 +7,11 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// A healthy cluster loses entries with restored disks, in the two ways that rules 7 and 8 of package peers promise to survive. The
+// A healthy cluster loses entries with restored disks, in the ways that rules 7 and 8 of package peers promise to survive. The
 // restored nodes break their earlier promises, so the usual checks stop. Only one thing counts: every later leader has the entry
 // that was acknowledged.
 
-// loseAcknowledged runs one of the two cases at the end of a run.
+// loseAcknowledged runs one of three cases at the end of a run.
 func (s *run) loseAcknowledged() {
 	if s.lenient || s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
 		return
@@ -33,11 +33,38 @@ func (s *run) loseAcknowledged() {
 			others = append(others, n)
 		}
 	}
-	if s.faults.rolls[ClassSetBack].IntN(2) == 0 {
+	switch s.faults.rolls[ClassSetBack].IntN(3) {
+	case 0:
 		s.restoreAllFollowers(l, others)
-	} else {
+	case 1:
 		s.restartAfterToldOfLoss(l, others, m)
+	default:
+		s.restoreAllButOne(l, others, m)
 	}
+}
+
+// restoreAllButOne restores the leader and all followers but one from copies that were made while they ran. Nobody can prove that,
+// but the one that is left knows the entry to be committed.
+func (s *run) restoreAllButOne(l *node, followers []*node, m *codec.Membership) {
+	intact, restored := followers[0], append(followers[1:], l)
+	if isWitness(m, intact.id) {
+		return
+	}
+	entry, ok := s.writeAfterImages(l, restored)
+	s.within(s.shape.timeout, func() bool { return !ok || intact.status.Commit >= entry.Index })
+	if !ok || intact.status.Commit < entry.Index {
+		return
+	}
+	r := s.faults.rolls[ClassSetBack]
+	for _, n := range restored {
+		n.crash(r, false)
+		n.restoreImage()
+	}
+	s.within(4*s.shape.timeout, func() bool { return false })
+	for _, n := range restored {
+		n.start()
+	}
+	s.keeps(entry, "all nodes but one, which knew it to be committed, were restored from copies that lack it")
 }
 
 // restoreAllFollowers restores every follower from a copy that was made while it ran. The leader runs on, but has stepped down by

@@ -40,8 +40,11 @@ type node struct {
 	leftBy         codec.LogID    // newest committed membership then, of which it was no member
 	wiped          bool           // returned with an empty disk, and must be refused
 	wentBack       bool           // was restored from an older copy of its disk
-	informed       bool           // was told so by a peer
-	refused        bool           // a peer reported that its log diverged
+	// level and leaseReads are the settings of this life. wasNew says that some life had level 2, and upgraded that all later ones do.
+	level                        codec.Level
+	leaseReads, wasNew, upgraded bool
+	informed                     bool // was told so by a peer
+	refused                      bool // a peer reported that its log diverged
 
 	restoreLeader   bool
 	switches        consensus.Switches
@@ -256,8 +259,10 @@ func (n *node) Stepped(*consensus.Input, *consensus.Output) {
 	for i := range n.out.Now {
 		n.s.check.sends(n, &n.out.Now[i])
 	}
+	members := n.s.check.seen[n.id].member
 	n.s.check.step(n)
 	if n.status.Role == consensus.Leader && n.out.Write.Frame.Kind == codec.EntryMembership {
+		n.s.check.checkRaise(n, members, n.core.Membership())
 		n.s.faults.killAfterChange(n)
 	}
 	if before.Role != consensus.Leader && n.status.Role == consensus.Leader {
@@ -294,6 +299,7 @@ func (n *node) fail(err error) {
 		n.refused = n.refused || errors.Is(err, consensus.ErrCommittedConflict)
 		n.leave()
 		return
+	case n.refusedForLevel(err):
 	case !errors.Is(err, wal.ErrPoisoned) && !diskFault(err) && !(n.snapshotDamaged && errors.Is(err, codec.ErrCorrupt)):
 		n.s.violate("node %d stops: %v", n.id, err)
 		return

@@ -67,6 +67,8 @@ type Result struct {
 	// Outlasted are acknowledged entries that restored disks of a quorum lost. Healed are damaged logs that a leader repaired
 	// while it ran.
 	Outlasted, Healed int
+	// OldLives are lives of nodes with protocol level 1. Raises are memberships that raised the level of a cluster.
+	OldLives, Raises int
 	// Crowded are packets dropped by a node without room for them.
 	Crowded int
 	// Cuts are truncations of logs. Moved are records rewritten to release an old file, Reclaimed the released files.
@@ -123,6 +125,7 @@ type run struct {
 	trial    *trial // nil without a tested state machine
 
 	transfers, meanwhile, removals, restores, rises, refusals, earlierNodes int
+	oldLives, raises                                                        int
 	outlasted, healedLogs                                                   int
 	replaced, informed, foreign, outrun                                     int
 	snapshots, purges, jumps, installs                                      int
@@ -197,7 +200,7 @@ func (s *run) result() *Result {
 		Leaders:  len(s.check.leaders), Entries: len(s.check.committed), Acked: s.workload.acked, Retried: s.workload.retried, Twice: s.workload.twice(),
 		Changes: len(s.check.memberships), Transfers: s.transfers, Meanwhile: s.meanwhile, Restores: s.restores, Rises: s.rises, Refusals: s.refusals,
 		Strangers: s.earlierNodes, Replaced: s.replaced, ToldBack: s.informed, Foreign: s.foreign, Outrun: s.outrun, Snapshots: s.snapshots, Purges: s.purges, Jumps: s.jumps,
-		Outlasted: s.outlasted, Healed: s.healedLogs, Cuts: s.cuts, Crowded: s.crowded, Moved: s.moved, Reclaimed: s.reclaimed,
+		OldLives: s.oldLives, Raises: s.raises, Outlasted: s.outlasted, Healed: s.healedLogs, Cuts: s.cuts, Crowded: s.crowded, Moved: s.moved, Reclaimed: s.reclaimed,
 		Shipped: s.transfersBegun, Pieces: s.pieces, Installs: s.installs,
 		Forwards: s.workload.forwards, Requests: s.admin.requests, Removals: s.removals,
 		Sessions: s.workload.sessions, Repeats: s.workload.repeats, Expired: s.workload.expired,
@@ -237,6 +240,8 @@ func (r *Result) add(o *Result) {
 	r.Foreign += o.Foreign
 	r.Outrun += o.Outrun
 	r.Outlasted += o.Outlasted
+	r.OldLives += o.OldLives
+	r.Raises += o.Raises
 	r.Healed += o.Healed
 	r.Crowded += o.Crowded
 	r.Cuts += o.Cuts

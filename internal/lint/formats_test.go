@@ -19,7 +19,7 @@ var formats = map[string][]string{
 	"durable hint of the log":   {"wal/durable.go: hintVersion"},
 	"log record":                {"wal/record.go: recordVersion"},
 	"frame":                     {"codec/frame.go: FrameVersion"},
-	"membership":                {"codec/membership.go: MembershipVersion"},
+	"membership":                {"codec/membership.go: MembershipVersion", "codec/membership.go: MembershipVersion2"},
 	"beginning of a log":        {"codec/base.go: LogBaseVersion"},
 	"session entry":             {"pipeline/session/entry.go: EntryVersion"},
 	"restore entry":             {"engine/internal/snapshots/entry.go: entryVersion"},
@@ -35,7 +35,7 @@ var formats = map[string][]string{
 }
 
 // severalWritten lists the formats of which each version is still written, the newest one only if its content needs it.
-var severalWritten = []string{"low-water mark of the log", "question of a new node"}
+var severalWritten = []string{"membership", "low-water mark of the log", "question of a new node"}
 
 // passing lists the versions of formats that exist only during a run of the suite, whose processes are all of the
 // same build.

@@ -17,13 +17,21 @@
 //	StateCheck     see StateStep               six steps, every few timeouts          compares its state machine with the others'
 //	AddressHint    a member, the leader        while it reaches a member elsewhere    dials that address, too
 //	TraceContext   a member, the leader        before a traced, forwarded proposal    continues the trace
+//	Announce       any node, a peer            after a start or a broken connection   notes the sender's protocol level
 //
-// With the six steps of StateCheck, those are 18 messages. [VoteInfo] is not one of its own: it is part of vote requests and replies.
+// Only for peers that have announced level 2:
 //
-// Package peers has the rules for the first seven, and package replica handles the rest.
+//	LeaseTerms     the leader, each member     after an election or a broken          keeps the lease, or learns that it may
+//	                                           connection                             hold an early election
+//	LeaseAck       a member, the leader        after LeaseTerms                       counts the member towards its lease
+//	Committed      any node, a member          after its Announce                     votes for no candidate without that entry
+//
+// [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica handles StateCheck, AddressHint,
+// TraceContext and the three about removals, and package peers the rest.
 //
 // # Reading order
 //
 //   - messages.go: a struct for each message
 //   - v1.go: their encoding in protocol v1, which borrows the fields of Raft's messages; no other file knows how
+//   - v2.go: the encoding of messages that have a kind of their own
 package control

@@ -1,6 +1,10 @@
 package control
 
-import "github.com/millrace/millrace/codec"
+import (
+	"time"
+
+	"github.com/millrace/millrace/codec"
+)
 
 // Message is one of the structs in this file.
 type Message interface {
@@ -208,3 +212,31 @@ type TraceContext struct {
 	// State is the tracestate, at most [TraceStateMax] bytes. Nodes that don't know it ignore a message that has one.
 	State string
 }
+
+// Announce tells a peer the sender's protocol level. A peer that never sends one has level 1.
+type Announce struct {
+	Level codec.Level
+	// WantsReply says that the sender does not know the receiver's level.
+	WantsReply bool
+}
+
+// LeaseTerms tells a follower whether its leader answers reads under a lease. It needs level 2, as do the messages below.
+type LeaseTerms struct {
+	Leader codec.LeaderID
+	// Duration is for how long after each of the leader's messages the follower must not help to elect another. 0 means that the
+	// leader has no lease.
+	Duration time.Duration
+	// Token is random, so that the answer of an earlier process can't be taken for the current one's.
+	Token uint64
+}
+
+// LeaseAck answers [LeaseTerms], and repeats its Leader and Token.
+type LeaseAck struct {
+	Leader codec.LeaderID
+	Token  uint64
+	// Kept is false if the follower's election timeout is too short.
+	Kept bool
+}
+
+// Committed tells a peer that has just started or reconnected the sender's last committed entry.
+type Committed struct{ Entry codec.LogID }

@@ -18,6 +18,9 @@ import (
 //	StateCheck    append or heartbeat   vote               step, comparison, upTo  after   value                  -
 //	AddressHint   forward               -                  -                       -       node                   -
 //	TraceContext  forward               -                  -                       -       proposal               -
+//	Announce      heartbeat             -                  -                       -       level                  1: wants a reply
+//
+// Announce is the last message of this sort, since it must reach nodes of any level. Newer ones are in v2.go.
 //
 // The others look like ordinary messages of their group. A RemovalQuery is a forwarded proposal for a leadership that can't exist,
 // and its answers are refusals. A ClusterProbe is a pre-vote request. VoteInfo uses Stream and Commit, which votes leave unused.
@@ -33,6 +36,7 @@ const (
 	topicState
 	topicAddress
 	topicTrace
+	topicLevel
 )
 
 // The subtypes of topicEpoch.
@@ -54,12 +58,17 @@ const (
 func GroupOf(m *codec.Message) codec.GroupID { return m.Group &^ controlBit }
 
 // Is reports whether a message is one for [Decode], and no part of Raft.
-func Is(m *codec.Message) bool { return m.Group&controlBit != 0 }
+func Is(m *codec.Message) bool { return m.Group&controlBit != 0 || m.Kind.Level() > codec.Level1 }
 
 // Decode returns the message in a packet for which [Is] holds. It returns nil for one that it doesn't know, or that is malformed.
 func Decode(p *codec.Packet) Message {
 	m := &p.Message
+	if m.Kind.Level() > codec.Level1 {
+		return decodeV2(p)
+	}
 	switch topic(m.Stamp) {
+	case topicLevel:
+		return Announce{Level: codec.Level(min(m.Stream, math.MaxUint8)), WantsReply: m.Stamp>>8&1 != 0}
 	case topicDigest:
 		sum := LogDigest{Origin: uint64(m.Commit), Digest: m.Stream}
 		return Digest{Entry: m.Log, Sum: sum, WithAppends: m.Kind == codec.MessageAppend}
@@ -168,6 +177,14 @@ func (s StateCheck) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 		Commit: s.After,
 		Stream: s.Value,
 	})
+}
+
+func (a Announce) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	m := codec.Message{Stream: uint64(a.Level)}
+	if a.WantsReply {
+		m.Stamp = 1
+	}
+	return withTopic(group, topicLevel, false, m)
 }
 
 func (a AddressHint) encode(group codec.GroupID) (codec.Lane, codec.Packet) {

@@ -85,3 +85,23 @@ func TestUnknownMessagesAreIgnored(t *testing.T) {
 		}
 	}
 }
+
+// TestMessagesOfLevel2 checks their meaning, and that only Announce can reach a node of level 1.
+func TestMessagesOfLevel2(t *testing.T) {
+	t.Parallel()
+	leader := codec.LeaderID{Term: 7, Node: 3}
+	for m, level := range map[Message]codec.Level{
+		Announce{Level: 2}: codec.Level1, Announce{Level: 200, WantsReply: true}: codec.Level1,
+		LeaseTerms{Leader: leader, Duration: 1e9, Token: 5}: codec.Level2, Committed{Entry: codec.LogID{Leader: leader, Index: 9}}: codec.Level2,
+		LeaseAck{Leader: leader, Token: 5, Kept: true}: codec.Level2, LeaseAck{Leader: leader, Token: 6}: codec.Level2,
+	} {
+		lane, sent := Encode(4, 9, m)
+		p, _, err := codec.ReadMessage(bytesOf(&sent), 1<<10)
+		if err != nil || !Is(&p.Message) || GroupOf(&p.Message) != 4 || Decode(&p) != m {
+			t.Errorf("%+v arrives as %+v, %v", m, Decode(&p), err)
+		}
+		if kind := p.Message.Kind; kind.Level() != level || kind.Lane() != lane {
+			t.Errorf("%+v is a %v of level %d on the %v stream", m, kind, kind.Level(), lane)
+		}
+	}
+}

@@ -45,6 +45,8 @@ const (
 	ClockAhead                       // Waited: how far it is ahead of that time, which does not follow it
 	TimeFarAhead                     // as ClockBehind, but too far for the clock to catch up
 	TimeLeapt                        // Waited: by how much this leader has advanced the time on its clock alone
+	LevelRaised                      // Entry: the membership with the new protocol level
+	LevelAwaited                     // Err: names the members that keep entries from getting a time
 
 	PeerHeard        // Peer
 	PeerFailed       // Peer
@@ -54,6 +56,7 @@ const (
 	PeerWrongDisk    // Peer
 	PeerOtherCluster // Peer, Err
 	PeerWrongKind    // Peer, Err: it is a witness here and not there, or the reverse
+	PeerTooOld       // Peer, Err: its protocol level is below that of the cluster
 	PeerUnreadable   // Peer, What, Err
 
 	SnapshotStarted     // Index: the first entry that it may end at

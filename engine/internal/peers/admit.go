@@ -39,11 +39,14 @@ func (t *Table) Admit(in *codec.Packet, frame *codec.FrameMeta) (forMember bool)
 		return false
 	case v.refusedBy != ruleNone:
 		return t.refuse(p, in, v)
-	case in.Message.Group != t.cfg.Group:
+	case !t.isRaft(&in.Message):
 		return true
 	}
 	return t.accept(p, in, frame)
 }
+
+// isRaft is false for a control message, and for one of another group, which the member drops.
+func (t *Table) isRaft(m *codec.Message) bool { return m.Group == t.cfg.Group && !control.Is(m) }
 
 // judge applies the rules to a packet. It changes nothing.
 func (t *Table) judge(p *peer, in *codec.Packet, frame *codec.FrameMeta) verdict {
@@ -52,7 +55,7 @@ func (t *Table) judge(p *peer, in *codec.Packet, frame *codec.FrameMeta) verdict
 		_, saving := t.store.Trusts(p.id)
 		return verdict{refusedBy: ruleDisk, later: saving}
 	}
-	if m.Group != t.cfg.Group { // a control message, or one that the member drops
+	if !t.isRaft(m) {
 		return verdict{}
 	}
 	// Only votes carry a fingerprint. For other messages, the last vote decides.
@@ -125,6 +128,9 @@ func (t *Table) accept(p *peer, in *codec.Packet, frame *codec.FrameMeta) (forCo
 	if p.conflict.kind != NoConflict {
 		p.conflict.clear()
 	}
+	if p.level.phase != levelAnnounced {
+		t.noteUnannounced(p, m.Kind)
+	}
 	if control.IsVote(m) {
 		p.cluster.noteVote(m, t.member.Now())
 	}
@@ -146,8 +152,7 @@ func (t *Table) accept(p *peer, in *codec.Packet, frame *codec.FrameMeta) (forCo
 	return true
 }
 
-// HandleControl handles a control message that [Table.Admit] has let pass: a Digest, Hello, HelloAck, StaleDisk, RolledBack or
-// Diverged.
+// HandleControl handles a control message that [Table.Admit] has let pass.
 func (t *Table) HandleControl(from codec.NodeID, m control.Message) {
 	p := t.add(from)
 	if t.isOutsider(p) {
@@ -167,6 +172,14 @@ func (t *Table) HandleControl(from codec.NodeID, m control.Message) {
 		t.handleStaleDisk(p, m)
 	case control.RolledBack:
 		t.handleRolledBack(p, m)
+	case control.Committed:
+		t.handleCommitted(p, m)
+	case control.Announce:
+		t.handleAnnounce(p, m)
+	case control.LeaseTerms:
+		t.handleLeaseTerms(p, m)
+	case control.LeaseAck:
+		t.handleLeaseAck(p, m)
 	}
 }
 

@@ -22,6 +22,7 @@
 //	fingerprint   a hash of how its cluster began                 with each vote request and reply
 //	digest        a checksum of its log up to an entry            before each stream of entries, and after a mismatch
 //	epoch         the number of its boot, and how far it has got  in a Hello, after a start, a broken connection or a replaced log
+//	level         the messages and formats that it understands    in an Announce, after a start or a broken connection
 //
 // # Rules
 //
@@ -45,7 +46,8 @@
 //     remembers the epochs of its peers, which exposes a copy from before the node's last start. A copy from after that start has
 //     the right epoch, and only lacks entries. Only the leader knows how many a member has acknowledged. It stores that number when a
 //     connection ends, when its leadership ends, and every ten seconds. So such a copy goes unnoticed if the leader crashes in
-//     between.
+//     between. A copy of the leader itself is never noticed, but a running node that has its committed entries tells the others,
+//     and they vote for no candidate without those (rollback.go).
 //  8. A node that lost entries has a floor (rollback.go): the last entry that it may once have acknowledged. Until its log reaches
 //     the floor, it can't lead, and it votes only for candidates whose logs do. While a node that it has not heard may have later
 //     entries, it votes for nobody. The floor is stored, so a restart changes nothing. engine/consensus/floor.go enforces it.
@@ -53,6 +55,10 @@
 //     different copies, the nodes of the first recovery take the state of the second.
 //  10. A node is told that it was removed only by a peer that knows it as a former member, or whose log has just proved to be the
 //     same (removal.go). It also concludes that if so many hosts have left the group that the others can't elect a leader.
+//  11. A message goes only to peers that have announced its protocol level (level.go). A leader sends nothing to a member whose
+//     level is below that of the membership.
+//  12. A lease counts only followers that have agreed to keep it, and a follower holds an early election only if its leader has
+//     said that it has no lease (lease.go).
 //
 // # Situations
 //

@@ -49,3 +49,16 @@ func (e *OtherClusterError) Error() string {
 	return fmt.Sprintf("node %d belongs to another cluster named %q, because it was initialized separately or with a different membership; "+
 		"keep one of the two clusters, and open the nodes of the other with empty directories and new IDs, without initializing them", e.Node, e.ClusterID)
 }
+
+// LevelError says that a node has a lower protocol level than its cluster (rule 11).
+type LevelError struct {
+	Node codec.NodeID
+	// Level is that of the node, and Required that of the cluster.
+	Level, Required codec.Level
+}
+
+// Error names both levels and what to do.
+func (e *LevelError) Error() string {
+	return fmt.Sprintf("node %d has protocol level %d, want %d, which the cluster needs since its entries have a time; "+
+		"run a newer version of the engine there, without Config.ProtocolLevel", e.Node, e.Level, e.Required)
+}

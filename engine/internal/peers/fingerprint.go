@@ -57,9 +57,10 @@ func ImportLogID(m *codec.Membership, state uint64) codec.LogID {
 	return codec.LogID{Index: 1, Leader: codec.LeaderID{Node: codec.NodeID(members>>32<<32 | uint64(low))}}
 }
 
-// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities and incarnations.
+// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities, incarnations and level.
 func FingerprintOf(m *codec.Membership) uint64 {
 	voters := m.Clone()
+	voters.Level = 0
 	for i := range voters.Nodes {
 		voters.Nodes[i].Address, voters.Nodes[i].Priority, voters.Nodes[i].Incarnation = "", 0, codec.Incarnation{}
 	}

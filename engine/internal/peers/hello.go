@@ -38,6 +38,8 @@ type helloState struct {
 	// reportedEnd is set.
 	logEnd      codec.LogID
 	reportedEnd bool
+	// committed is the last entry that the peer has reported as committed, zero for none.
+	committed codec.LogID
 }
 
 // schedule sends Hellos from the end of this round on.
@@ -63,6 +65,8 @@ func (t *Table) NoteDisconnected(id codec.NodeID) (wasReachable bool) {
 	wasReachable = !p.hello.disconnected
 	p.hello.disconnected = true
 	p.cluster.answeredAt = t.member.Now() + 1
+	p.level.noteDisconnected()
+	t.withdrawLeaseTerms(p)
 	return wasReachable
 }
 
@@ -73,6 +77,7 @@ func (t *Table) sendHellos() {
 		if p.hello.attempts == 0 || now < p.hello.sendAt || t.store.DurableEpoch() != t.disk.epoch.Number {
 			continue
 		}
+		t.askLevel(p)
 		if t.isOutsider(p) { // its answer shows whether it continues this log
 			t.SendDigest(p.id, t.startLog)
 		}

@@ -43,6 +43,8 @@ type diskState struct {
 	// reportedAgain says that a peer has reported a rollback to this process. It may be a second one, after which the inherited
 	// floor is too low.
 	reportedAgain bool
+	// committedElsewhere is the entry that the core was last given by [Table.updateCommitted].
+	committedElsewhere codec.LogID
 	// recordAt is when a leader next stores the progress of its peers.
 	recordAt consensus.Instant
 }
@@ -134,6 +136,9 @@ func (t *Table) checkOwnDisk() {
 	case !d.floor.IsZero() && status.Flushed.Compare(d.floor) >= 0: // a crash can't take the entries away any more
 		t.storeFloor(codec.LogID{})
 	}
+	if !d.committedElsewhere.IsZero() {
+		t.updateCommitted()
+	}
 }
 
 // caughtUp reports whether this log has every entry that the node can ever have acknowledged, or whether it is too late to ask.
@@ -201,5 +206,42 @@ func (t *Table) storeFloor(floor codec.LogID) {
 	if floor != t.disk.floor {
 		t.disk.floor = floor
 		t.store.SaveFloor(floor)
+	}
+}
+
+// Only a leader knows what its members have acknowledged, and nobody knows what is durable on the leader. So if the leader itself
+// returns from a copy that was made while it ran, no peer can prove that. Its peers report their last committed entry instead, and
+// until a node has caught up, it votes for no candidate without that entry. That is not stored, since there is no proof of a loss.
+
+// sendCommitted tells a member that has just started or reconnected the last committed entry.
+func (t *Table) sendCommitted(p *peer) {
+	entry, _ := t.core.LogIDAt(t.member.Status().Commit)
+	if entry.Index > SharedEntries && p.level.understands(codec.Level2) && t.store.IsMember(p.id) {
+		t.member.SendControl(p.id, control.Committed{Entry: entry})
+	}
+}
+
+func (t *Table) handleCommitted(p *peer, m control.Committed) {
+	if t.level > codec.Level1 && t.disk.health != diskCurrent {
+		p.hello.committed = m.Entry
+		t.updateCommitted() // at once, since the next packet may ask for a vote
+	}
+}
+
+// updateCommitted gives the core the last entry that a member has reported as committed, if this log lacks it.
+func (t *Table) updateCommitted() {
+	var required codec.LogID
+	for _, p := range t.peers {
+		counts := t.disk.health != diskCurrent && p.conflict.kind == NoConflict
+		if counts && p.hello.committed.Compare(required) > 0 && t.store.IsMember(p.id) {
+			required = p.hello.committed
+		}
+	}
+	if required.Compare(t.member.Status().LastLog) <= 0 {
+		required = codec.LogID{}
+	}
+	if required != t.disk.committedElsewhere {
+		t.disk.committedElsewhere = required
+		t.member.Step(consensus.Input{Kind: consensus.InputCommitted, Log: required})
 	}
 }

@@ -32,6 +32,9 @@ type Table struct {
 	history history
 	// disk says whether this member's disk was rolled back (rules 7 and 8).
 	disk diskState
+	// level is this node's protocol level (rule 11), and tokens counts the lease terms that it has offered (rule 12).
+	level  codec.Level
+	tokens uint64
 
 	// held are packets that may be admitted later, and heldBytes the size of their bodies.
 	held      []codec.Packet
@@ -48,6 +51,8 @@ type peer struct {
 	cluster  clusterState  // rules 3 and 4
 	digest   digestState   // rule 5
 	hello    helloState    // rule 7
+	level    levelState    // rule 11
+	lease    leaseState    // rule 12
 }
 
 // Member is the member that the table belongs to.
@@ -88,6 +93,7 @@ type Store interface {
 type Config struct {
 	consensus.Config
 	ClusterID string
+	Level     codec.Level
 	// Since is the number of the first epoch after the group was last removed from this host, 0 if it never was.
 	Since uint32
 }
@@ -95,7 +101,7 @@ type Config struct {
 // NewTable returns the table of a member whose core has just been made from a log with this state.
 func NewTable(cfg Config, store Store, member Member, core *consensus.Core, state *codec.LogState) *Table {
 	t := &Table{
-		cfg: cfg.Config, clusterID: cfg.ClusterID, store: store, member: member, core: core,
+		cfg: cfg.Config, clusterID: cfg.ClusterID, store: store, member: member, core: core, level: cfg.Level,
 		startLog: core.Status().LastLog, startedAt: member.Now(),
 		fingerprint: store.Fingerprint(),
 		history:     newHistory(core, cfg.Witness, state),
@@ -166,9 +172,12 @@ func (t *Table) Outgoing(s *consensus.Send) bool {
 	t.AddVoteInfo(s.To, &s.Message)
 	p, kind := t.add(s.To), s.Message.Kind
 	fromLeader := kind == codec.MessageAppend || kind == codec.MessageHeartbeat || kind == codec.MessageTransfer
-	if fromLeader && t.needsProbe(p) {
+	if fromLeader && (t.needsProbe(p) || t.refusesLevel(p)) {
 		t.Probe(p.id)
 		return false
+	}
+	if kind == codec.MessageHeartbeat {
+		t.sendLeaseTerms(p)
 	}
 	t.sendDigestBefore(p, s)
 	return true

@@ -45,7 +45,8 @@ func (t *Table) refreshAll() {
 	for _, id := range t.store.Nodes() {
 		t.RefreshTrust(id)
 		if !t.store.IsMember(id) {
-			t.add(id).cluster.verifiedFor = codec.LeaderID{}
+			p := t.add(id) // it starts anew if it is added again
+			p.cluster.verifiedFor, p.lease.offered = codec.LeaderID{}, codec.LeaderID{}
 		}
 	}
 }
@@ -76,6 +77,9 @@ func (t *Table) handleOutsider(p *peer, m control.Message) {
 	switch m := m.(type) {
 	case control.Digest:
 		p.digest.noteReported(m)
+		return
+	case control.Announce:
+		t.handleAnnounce(p, m) // it may be about to become a member
 		return
 	case control.Hello:
 		p.hello.noteLogEnd(m.LastLog)

@@ -25,8 +25,11 @@ type Config struct {
 	UnappliedBytesMax, ForwardBytesMax, ProposalBytesMax, FrameBytesMax int
 	Shared                                                              Shared
 
-	// EntryTime makes this leader write the time even to a log that has none yet. TickInterval is how
-	// often it writes a tick while it writes the time; 0 means never.
+	// Level restricts the member to a protocol level; 0 means that of this version.
+	Level codec.Level
+
+	// EntryTime makes this leader write the time even to a log that has none yet, once the cluster's
+	// level allows it. TickInterval is how often it writes a tick while it writes the time; 0 means never.
 	EntryTime    bool
 	TickInterval time.Duration
 

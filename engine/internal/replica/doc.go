@@ -21,6 +21,6 @@
 //   - forwarding.go, refusal.go: proposals sent to the leader
 //   - members.go, moves.go, removal.go, bootstrap.go: membership and addresses; package peers decides which nodes belong to it
 //   - watch.go, applywatch.go: stalled disks, peers and state machines
-//   - extension.go, compare.go: what peers tell each other besides Raft's messages, comparing states with them
+//   - control.go, level.go, compare.go: what peers tell each other besides Raft's messages, comparing states with them
 //   - write.go: what a step writes to the log
 package replica

@@ -16,7 +16,8 @@ import (
 //
 //	10:00:00.000, tick | set x | set y | 10:00:00.120 | set z | ... | 10:00:01.000, tick
 //
-// A leader writes it if [Config.EntryTime] is set or the log has a time already:
+// A leader writes it if the log has a time already, or if [Config.EntryTime] is set and the cluster's
+// protocol level allows it:
 //
 //   - after its election, and when a peer has returned, so that followers can check their clocks;
 //   - before proposals;
@@ -120,7 +121,10 @@ func (t *entryTimes) waits() bool {
 // writes reports whether this member leads a group whose entries have a time.
 func (t *entryTimes) writes() bool {
 	r := t.r
-	return r.status.Role == consensus.Leader && r.failure == nil && (r.cfg.EntryTime || r.applier.Time() != 0)
+	if r.status.Role != consensus.Leader || r.failure != nil {
+		return false
+	}
+	return r.applier.Time() != 0 || (r.cfg.EntryTime && r.levels.reached(timeLevel))
 }
 
 func (t *entryTimes) mayWrite() bool { return !t.r.status.Blocked && !t.waits() && t.writes() }

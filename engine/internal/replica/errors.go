@@ -18,6 +18,8 @@ type (
 	WitnessError = peers.WitnessError
 	// OtherClusterError says that a node belongs to another cluster, or has a diverged log.
 	OtherClusterError = peers.OtherClusterError
+	// LevelError: a node has a lower protocol level than its cluster.
+	LevelError = peers.LevelError
 )
 
 // Name returns a node's name for errors, with the group if that is not 0: it is, unless the node is in several groups.

@@ -33,6 +33,7 @@ type member struct {
 	log        *wal.Memory
 	comparison pipeline.Comparison
 	witness    bool
+	adjust     func(*Config) // may be nil
 	g          *group
 	id         codec.NodeID
 	mail       Mail
@@ -163,8 +164,12 @@ func (m *member) start(change func(*codec.LogState)) {
 	cfg.Node, cfg.Group, cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax, cfg.HeartbeatInterval = m.id, 1, timeout, 2*timeout, timeout/10
 	cfg.Compare, cfg.Witness, cfg.Config.Witness = m.comparison, m.witness, m.witness
 	cfg.WindowBytesMax, cfg.WindowFramesMax, cfg.Seed = 1<<20, 100, uint64(m.id)
+	if m.adjust != nil {
+		m.adjust(&cfg)
+	}
 	m.Replica, err = New(cfg, state, m.g.now, Parts{Log: m, Transport: lanes{m: m}, Intake: m.proposed, Peers: book, Snapshots: noSnapshots{},
-		Post: func(change func(*Mail)) bool { change(&m.mail); return true }})
+		WallClock: func() int64 { return 1_800_000_000_000 + int64(m.g.now)/1e6 },
+		Post:      func(change func(*Mail)) bool { change(&m.mail); return true }})
 	if err != nil {
 		t.Fatal(err)
 	}

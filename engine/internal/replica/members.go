@@ -28,6 +28,9 @@ func (m *members) changed() {
 		r.requests.noteFinal(now, r.status.MemberAt)
 	}
 	m.witnessErr = r.CheckWitness()
+	if err := checkLevel(&r.cfg, now); err != nil {
+		r.Fail(err)
+	}
 	m.setPeers(now)
 	m.moves.hurry()
 }

@@ -95,7 +95,7 @@ func (p *proposals) gated() bool {
 		return true
 	case r.status.Role != consensus.Leader:
 		return false
-	case r.times.waits():
+	case r.times.waits(), r.levels.imminent():
 		return true
 	case r.commits.UnflushedBytes() > cmp.Or(r.cfg.Shared.UnflushedBytesMax, r.cfg.UnappliedBytesMax):
 		return true

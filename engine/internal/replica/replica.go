@@ -53,6 +53,7 @@ type Replica struct {
 	members    members
 	removal    removal
 	compare    comparing
+	levels     levels
 	unreadable unreadable
 	disk       diskWatch
 	silence    silenceWatch
@@ -70,11 +71,15 @@ type Replica struct {
 }
 
 // New makes a member from the state of its log and snapshots. It takes no step before the first round, and applies
-// nothing before [Replica.Start]. Errors are those of [consensus.New].
+// nothing before [Replica.Start]. Errors are those of [consensus.New], and a [LevelError].
 func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Replica, error) {
 	floor := p.Peers.Floor(&state)
 	cfg.Former, cfg.Floor = floor.Removed, floor.RolledBack
+	cfg.LeaseKeepers = true
 	core, err := consensus.New(cfg.Config, state, now)
+	if err == nil {
+		err = checkLevel(&cfg, core.Membership())
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -94,9 +99,13 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 	r.requests = requests{r: r}
 	r.forwarding = newForwarding(r)
 	r.members = members{r: r, moves: moves{r: r}}
-	r.table = peers.NewTable(peers.Config{Config: cfg.Config, ClusterID: cfg.ClusterID, Since: floor.Since}, p.Peers, peering{r}, core, &state)
+	r.table = peers.NewTable(peers.Config{Config: cfg.Config, ClusterID: cfg.ClusterID, Level: cfg.level(), Since: floor.Since}, p.Peers, peering{r}, core, &state)
 	r.removal = removal{r: r}
 	r.compare = newComparing(r)
+	r.levels = levels{r: r}
+	for f := range state.All() {
+		r.levels.noteFrame(f)
+	}
 	r.unreadable = unreadable{r: r}
 	r.disk = diskWatch{r: r}
 	r.silence = silenceWatch{r: r, stored: state.Vote}
@@ -121,6 +130,7 @@ func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.proposals.endTransfer()
 	r.forwarding.round()
 	r.removal.round()
+	r.levels.round()
 	r.proposals.take()
 	r.times.round()
 	r.reads.take()
@@ -184,7 +194,7 @@ func (r *Replica) nextRound() consensus.Instant {
 		return r.now
 	}
 	at := min(max(r.deadline, r.tickNotBefore), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(), r.shutdown.deadline(), r.requests.deadline(),
-		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline())
+		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline(), r.levels.deadline())
 	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.unreadable.retryAt} {
 		if until != 0 {
 			at = min(at, until)
@@ -222,7 +232,9 @@ func (r *Replica) read(m *Mail) {
 		}
 	}
 	for _, id := range m.Ended { // after the packets, the last ones of that process among them
-		r.Step(consensus.Input{Kind: consensus.InputPeerEnded, Peer: id})
+		if r.table.LeaderHasNoLease() {
+			r.Step(consensus.Input{Kind: consensus.InputPeerEnded, Peer: id})
+		}
 	}
 	for _, id := range m.Downs { // after the packets, which may contain the answer
 		r.forwarding.lose(ErrLaneBroke, func(f *Forward) bool { return f.to == id })

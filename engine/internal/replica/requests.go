@@ -135,6 +135,10 @@ func (c Cancel) begin(r *Replica) {
 }
 
 func (c Command) begin(r *Replica) {
+	if c.Input.Kind == consensus.InputForgetLeader && r.table.LeaderMayCountOnLease() {
+		r.answerFailed(c.Caller, consensus.ErrLeaseReads)
+		return
+	}
 	r.Step(c.Input)
 	switch {
 	case r.failure != nil:

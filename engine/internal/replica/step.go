@@ -80,6 +80,7 @@ func (r *Replica) write(w *consensus.Write, came codec.Frame) bool {
 		r.proposals.loseAbove(0)
 	}
 	r.disk.submits(w.Seq)
+	r.levels.noteFrame(&w.Frame)
 	r.table.BeforeWrite(w)
 	r.commits.Submit(lw)
 	r.streams.Wrote(lw.Frame)

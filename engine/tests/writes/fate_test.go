@@ -70,6 +70,7 @@ var each = map[string]struct {
 	"ErrHeaderOnly":         {engine.ErrHeaderOnly, engine.FateNotDone},
 	"StagedError":           {&engine.StagedError{Cause: engine.ErrStopped}, engine.FateNotDone},
 	"TransferError":         {&engine.TransferError{Cause: context.Canceled}, engine.FateUnknown},
+	"LevelError":            {&engine.LevelError{}, engine.FateNotDone},
 	"WitnessError":          {&engine.WitnessError{}, engine.FateNotDone},
 	"ContextError":          {&engine.ContextError{Err: context.Canceled, Cause: &engine.AppliedError{}}, engine.FateNotDone},
 	"UnknownError":          {&engine.UnknownError{Cause: context.Canceled}, engine.FateUnknown},
@@ -170,7 +171,7 @@ var foreignErrors = map[string]error{
 	"netio.ErrClosed":             netio.ErrClosed, "netio.ErrConfig": netio.ErrConfig, "netio.ErrInsecure": netio.ErrInsecure,
 	"netio.ErrStarted":   netio.ErrStarted,
 	"snapshot.ErrClosed": snapshot.ErrClosed, "snapshot.ErrForeign": snapshot.ErrForeign, "vfs.ErrLocked": vfs.ErrLocked,
-	"wal.ErrIdentity": wal.ErrIdentity, "wal.ErrPoisoned": wal.ErrPoisoned,
+	"wal.ErrIdentity": wal.ErrIdentity, "wal.ErrNoLog": wal.ErrNoLog, "wal.ErrPoisoned": wal.ErrPoisoned,
 }
 
 // innerErrors are errors of internal packages that no call returns, with the reason.
@@ -344,6 +345,7 @@ func errorType(d *ast.FuncDecl) string {
 var elsewhereProven = map[string]string{
 	"WitnessQuorumError":          "tests/membership/witness_test.go TestWitnessIsAddedAndRemoved",
 	"IncarnationError":            "tests/membership/comeback_test.go TestNodeWithAnEmptyDiskIsRefused",
+	"LevelError":                  "tests/membership/level_test.go TestLevelOfACluster",
 	"RemovedError":                "tests/membership/removal_test.go TestRemovedNodeIsTold",
 	"OtherClusterError":           "tests/membership/founding_test.go TestNodeOfAClusterOfItsOwnIsNotAdded",
 	"ContextError":                "tests/writes/session_fate_test.go TestCauseOfAContextSettlesNothing",
@@ -354,6 +356,7 @@ var elsewhereProven = map[string]string{
 	"ErrRestoreMismatch":          "snapshot_test.go TestRestoreEntriesThatDoNotFit",
 	"fs.ErrPermission":            "tests/membership/ownership_test.go TestForeignDirectory",
 	"codec.ErrVersion":            "crash/directory_test.go TestDirectoryOfSomebodyElse",
+	"wal.ErrNoLog":                "tests/membership/repair_test.go TestSnapshotsOfALostLog",
 	"wal.ErrPoisoned":             "crash/fulldisk_test.go TestDiskFullOfANode",
 	"consensus.ErrTermsExhausted": "consensus/election_test.go TestTermsRunOut",
 }

@@ -1,0 +1,25 @@
+package codec
+
+// Level is a protocol level: a set of messages and log formats that a node understands. Each level includes those before it.
+type Level uint8
+
+// The levels.
+const (
+	// Level1 is what nodes understand that don't announce a level: all versions up to commit 60f17182. Some of those mishandle
+	// the time in entries.
+	Level1 Level = 1
+	// Level2 adds [MessageLease], [MessageLeaseReply], [MessageCommitted] and [Membership].Level. Its nodes all handle the time
+	// in entries.
+	Level2 Level = 2
+
+	// LevelEnd is one past the level of this version.
+	LevelEnd Level = 3
+)
+
+// Level returns the protocol level that a peer must have for a message of this kind. A node of a lower level closes the connection.
+func (k MessageKind) Level() Level {
+	if k >= MessageLease {
+		return Level2
+	}
+	return Level1
+}

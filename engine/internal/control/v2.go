@@ -1,0 +1,40 @@
+package control
+
+import (
+	"time"
+
+	"github.com/millrace/millrace/codec"
+)
+
+// From level 2 on, each message has a kind of its own in package codec, and is sent only to peers that have announced that level.
+// [codec.Message] documents their fields.
+
+func decodeV2(p *codec.Packet) Message {
+	m := &p.Message
+	switch m.Kind {
+	case codec.MessageLease:
+		return LeaseTerms{Leader: m.Vote.Leader, Duration: time.Duration(m.Stamp), Token: m.Stream}
+	case codec.MessageLeaseReply:
+		return LeaseAck{Leader: m.Vote.Leader, Token: m.Stream, Kept: m.Status == codec.StatusOK}
+	case codec.MessageCommitted:
+		return Committed{Entry: m.Log}
+	}
+	return nil
+}
+
+func (t LeaseTerms) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	m := codec.Message{Kind: codec.MessageLease, Group: group, Vote: codec.Vote{Leader: t.Leader}, Stream: t.Token, Stamp: int64(t.Duration)}
+	return codec.LaneControl, codec.Packet{Message: m}
+}
+
+func (a LeaseAck) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	m := codec.Message{Kind: codec.MessageLeaseReply, Status: codec.StatusOK, Group: group, Vote: codec.Vote{Leader: a.Leader}, Stream: a.Token}
+	if !a.Kept {
+		m.Status = codec.StatusRefused
+	}
+	return codec.LaneControl, codec.Packet{Message: m}
+}
+
+func (c Committed) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	return codec.LaneControl, codec.Packet{Message: codec.Message{Kind: codec.MessageCommitted, Group: group, Log: c.Entry}}
+}

@@ -1,0 +1,115 @@
+package peers
+
+import (
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+)
+
+// Rule 12. A leader's lease is safe only if its followers wait for their election timeout. So each side assumes the worst of the
+// other until it is told otherwise:
+//
+//	leader                                         follower
+//	  |-- LeaseTerms: I rely on you for so long -->  elects no other before that; with 0, it may when the leader's process ends
+//	  |<-- LeaseAck: kept -------------------------  only now does the lease count this follower
+//
+// A follower that restarts has forgotten the terms, and so keeps the lease.
+
+// termsAttempts is after how many unanswered terms a leader asks for the level of the peer again.
+const termsAttempts = 8
+
+// leaseState is the agreement on a lease between this node and a peer.
+type leaseState struct {
+	// offered is the leadership of this node for which terms with this token were sent. agreed says that they were answered.
+	offered codec.LeaderID
+	token   uint64
+	agreed  bool
+	// attempts counts how often they were sent.
+	attempts int
+
+	// told is the leadership of the peer for which it has sent terms, and duration the longest in any of them. A leader that
+	// resumes after a restart may have another setting.
+	told     codec.LeaderID
+	duration time.Duration
+}
+
+// sendLeaseTerms sends a member this leader's terms, unless it has answered them.
+func (t *Table) sendLeaseTerms(p *peer) {
+	l, leadership := &p.lease, t.core.Vote().Leader
+	if (l.agreed && l.offered == leadership) || !p.level.understands(codec.Level2) {
+		return
+	}
+	if l.offered != leadership {
+		t.tokens++
+		l.offered, l.token, l.agreed, l.attempts = leadership, mix(t.cfg.Life+t.tokens), false, 0
+	}
+	l.attempts++
+	if l.attempts%termsAttempts == 0 { // the peer's level may be that of its last process, and each attempt then closes the connection
+		p.level.noteDisconnected()
+		return
+	}
+	terms := control.LeaseTerms{Leader: leadership, Token: l.token}
+	if t.cfg.LeaseReads {
+		terms.Duration = t.cfg.ElectionTimeoutMin
+	}
+	t.member.SendControl(p.id, terms)
+}
+
+func (t *Table) handleLeaseTerms(p *peer, m control.LeaseTerms) {
+	l := &p.lease
+	switch order := m.Leader.Compare(l.told); {
+	case t.level == codec.Level1 || order < 0:
+		return
+	case order > 0:
+		l.told, l.duration = m.Leader, 0
+	}
+	l.duration = max(l.duration, m.Duration)
+	t.member.SendControl(p.id, control.LeaseAck{Leader: m.Leader, Token: m.Token, Kept: m.Duration <= t.cfg.ElectionTimeoutMin})
+}
+
+func (t *Table) handleLeaseAck(p *peer, m control.LeaseAck) {
+	l := &p.lease
+	if m.Leader != t.core.Vote().Leader || m.Leader != l.offered || m.Token != l.token {
+		return
+	}
+	l.agreed = true
+	if t.cfg.LeaseReads {
+		t.member.Step(consensus.Input{Kind: consensus.InputLeaseKeeper, Peer: p.id, Lease: m.Kept})
+	}
+}
+
+// withdrawLeaseTerms stops counting on a peer whose connection broke. It may come back as another version, or with other timeouts.
+func (t *Table) withdrawLeaseTerms(p *peer) {
+	counted := p.lease.agreed && t.cfg.LeaseReads
+	p.lease.offered, p.lease.agreed = codec.LeaderID{}, false
+	if counted {
+		t.member.Step(consensus.Input{Kind: consensus.InputLeaseKeeper, Peer: p.id})
+	}
+}
+
+// leaderTerms returns the duration in the terms of the leader that this node follows, or false if it has sent none.
+func (t *Table) leaderTerms() (duration time.Duration, known bool) {
+	leadership := t.core.Vote().Leader
+	l := &t.find(leadership.Node).lease
+	return l.duration, l.told == leadership
+}
+
+// LeaderHasNoLease reports whether the leader has said that it answers no reads under a lease. Only then may the end of its
+// process start an election before the timeout: a firewall that rejects connections looks the same.
+func (t *Table) LeaderHasNoLease() bool {
+	duration, known := t.leaderTerms()
+	return known && duration == 0
+}
+
+// LeaderMayCountOnLease reports whether the leader's lease may count on this node right now. If its terms are unknown, it may have
+// agreed them with this node's last process. A leader or follower of level 1 has no such agreements.
+func (t *Table) LeaderMayCountOnLease() bool {
+	duration, known := t.leaderTerms()
+	if !known {
+		duration = t.cfg.ElectionTimeoutMin
+	}
+	agreements := known || (t.level > codec.Level1 && t.Level(t.core.Vote().Leader.Node) != codec.Level1)
+	return agreements && duration > 0 && !t.core.Leads() && t.core.HearsLeader(t.member.Now())
+}

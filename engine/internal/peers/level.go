@@ -1,0 +1,155 @@
+package peers
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// Rule 11. Nodes announce their protocol level to each other. Nodes of level 1 drop that message, so silence means level 1.
+//
+//	levelUnknown --the peer is heard--> levelAsked --Announce--> levelAnnounced --broken connection--> levelUnknown
+//	                                        '--no answer--> levelSilent --Announce--^
+//
+// Announcements can be stale, so no log depends on them. The level of a cluster is in its membership, in a format that nodes of
+// lower levels can't read.
+
+// levelPhase says how sure this node is of a peer's level.
+type levelPhase uint8
+
+const (
+	// levelUnknown: the peer was not heard since the start or a broken connection. It may run another version by now.
+	levelUnknown levelPhase = iota
+	// levelAsked: the peer is heard, and its answer is due.
+	levelAsked
+	// levelAnnounced: the peer has told its level.
+	levelAnnounced
+	// levelSilent: the peer answers other messages, but not that question. It has level 1.
+	levelSilent
+)
+
+// levelAsksMin is how many questions a peer must leave unanswered, over an election timeout at least, to count as silent.
+const levelAsksMin = 5
+
+// levelState is what this node knows about a peer's protocol level.
+type levelState struct {
+	phase levelPhase
+	// last is the level that the peer had when it was last known, 0 if it never was.
+	last codec.Level
+	// asks counts the questions since firstAsked. The next one is due at askAt.
+	asks              int
+	firstAsked, askAt consensus.Instant
+	// reported says that the operator was told that this level is too low.
+	reported bool
+}
+
+func (l *levelState) noteDisconnected() {
+	if l.phase != levelSilent {
+		l.phase = levelUnknown
+	}
+	l.asks, l.askAt = 0, 0
+}
+
+// understands reports whether messages of a level may be sent to the peer.
+func (l *levelState) understands(level codec.Level) bool {
+	return l.phase == levelAnnounced && l.last >= level
+}
+
+// Level returns the last known protocol level of a peer, 0 for none.
+func (t *Table) Level(id codec.NodeID) codec.Level { return t.find(id).level.last }
+
+// Readiness says whether the members of a group have a protocol level.
+type Readiness struct {
+	// Lower are known to have a lower level, Asked are about to answer, and Unheard are out of reach.
+	Lower, Asked, Unheard []codec.NodeID
+}
+
+// ReadyFor sorts the other members that are not known to have a level.
+func (t *Table) ReadyFor(level codec.Level) (r Readiness) {
+	for _, n := range t.core.Membership().Nodes {
+		switch l := &t.find(n.ID).level; {
+		case n.ID == t.cfg.Node || l.understands(level):
+		case l.phase == levelAsked:
+			r.Asked = append(r.Asked, n.ID)
+		case l.phase == levelUnknown:
+			r.Unheard = append(r.Unheard, n.ID)
+		default:
+			r.Lower = append(r.Lower, n.ID)
+		}
+	}
+	return r
+}
+
+// Missing returns all members that are not known to have the level, in ascending order.
+func (r *Readiness) Missing() []codec.NodeID {
+	missing := slices.Concat(r.Lower, r.Asked, r.Unheard)
+	slices.Sort(missing)
+	return missing
+}
+
+// askLevel announces this node's level and asks for a peer's, if that is due. It comes before any other message of the round, so
+// the peer knows this node's level when it reads those. A silent peer is asked, too, in case its answers were lost.
+func (t *Table) askLevel(p *peer) {
+	l, now := &p.level, t.member.Now()
+	if t.level == codec.Level1 || l.phase == levelAnnounced || now < l.askAt {
+		return
+	}
+	l.askAt = now.Add(t.cfg.HeartbeatInterval)
+	if l.phase == levelSilent {
+		l.askAt = now.Add(t.cfg.ElectionTimeoutMax)
+	}
+	t.member.SendControl(p.id, control.Announce{Level: t.level, WantsReply: true})
+}
+
+// noteUnannounced is called for each of Raft's messages from a peer that has not announced its level.
+func (t *Table) noteUnannounced(p *peer, kind codec.MessageKind) {
+	l, now := &p.level, t.member.Now()
+	if l.phase == levelUnknown {
+		l.phase, l.firstAsked = levelAsked, now
+	}
+	if now < l.askAt {
+		return
+	}
+	if kind != codec.MessageVote { // a candidate may be unable to hear this node
+		l.asks++
+	}
+	if l.asks > levelAsksMin && now >= l.firstAsked.Add(t.cfg.ElectionTimeoutMin) {
+		l.phase, l.last = levelSilent, codec.Level1
+	}
+	t.askLevel(p)
+}
+
+// handleAnnounce notes a peer's level. A peer that asks has just started or reconnected, and gets what it may have missed.
+func (t *Table) handleAnnounce(p *peer, m control.Announce) {
+	if t.level == codec.Level1 {
+		return
+	}
+	p.level = levelState{phase: levelAnnounced, last: m.Level}
+	if m.WantsReply {
+		t.sendCommitted(p)
+		t.member.SendControl(p.id, control.Announce{Level: t.level})
+	}
+	if t.core.Leads() && t.store.IsMember(p.id) && !t.needsProbe(p) {
+		t.sendLeaseTerms(p)
+	}
+}
+
+// refusesLevel reports whether a member is known to have a lower level than its cluster, and if so tells the callers that wait for
+// it and the operator. Such a member can't read the membership, so a leader sends it nothing.
+func (t *Table) refusesLevel(p *peer) bool {
+	known := p.level.phase == levelSilent || p.level.phase == levelAnnounced
+	required := t.core.Membership().RequiredLevel()
+	if !known || p.level.last >= required {
+		return false
+	}
+	err := &LevelError{Node: p.id, Level: p.level.last, Required: required}
+	t.member.Refused(p.id, err)
+	if !p.level.reported {
+		p.level.reported = true
+		t.member.Notice(event.Notice{Kind: event.PeerTooOld, Peer: p.id, Err: err})
+	}
+	return true
+}

@@ -1,0 +1,122 @@
+package replica
+
+import (
+	"fmt"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/peers"
+)
+
+// timeLevel is the protocol level that the time in entries needs. Some nodes of level 1 take its record for a client's session and
+// evict it, after which their states differ.
+const timeLevel = codec.Level2
+
+// levels raises the protocol level of the cluster when a feature needs that. Without such a feature the level stays as it is, so
+// that nodes can go back to an older version.
+//
+// The level is part of the membership, so it takes effect in the order of the log, is in every snapshot, and is lost only together
+// with the entries after it.
+type levels struct {
+	r *Replica
+	// hasCommands says that the log may hold commands, or did. Until then the cluster is new.
+	hasCommands bool
+	// reportedIn is the leadership in which the operator was told which members hold the level back.
+	reportedIn codec.Vote
+}
+
+// level returns the protocol level that the member announces.
+func (c *Config) level() codec.Level {
+	if c.Level == 0 {
+		return codec.LevelEnd - 1
+	}
+	return c.Level
+}
+
+// Level returns the protocol level of this member, or the last known one of a peer; 0 if unknown.
+func (r *Replica) Level(id codec.NodeID) codec.Level {
+	if id == r.cfg.Node {
+		return r.cfg.level()
+	}
+	return r.table.Level(id)
+}
+
+// checkLevel returns an error if a member is restricted to a lower level than its membership has.
+func checkLevel(cfg *Config, m *codec.Membership) error {
+	if m != nil && m.RequiredLevel() > cfg.level() {
+		return &peers.LevelError{Node: cfg.Node, Level: cfg.level(), Required: m.RequiredLevel()}
+	}
+	return nil
+}
+
+func (l *levels) noteFrame(f *codec.FrameMeta) { l.hasCommands = l.hasCommands || f.Kind.Commands() }
+
+// reached reports whether the cluster has a level. This member must have a membership.
+func (l *levels) reached(level codec.Level) bool {
+	return l.r.core.Membership().RequiredLevel() >= level
+}
+
+// wanted reports whether this member leads a cluster whose level is too low for its features.
+func (l *levels) wanted() bool {
+	r := l.r
+	return r.status.Role == consensus.Leader && (r.cfg.EntryTime || r.applier.Time() != 0) && !l.reached(timeLevel)
+}
+
+// obstacles returns the members that hold the level back. A new cluster does not wait for members that it has never reached: its
+// program expects a time from the first entry on, and a member that turns out to be too old has nothing to lose.
+func (l *levels) obstacles() peers.Readiness {
+	r := l.r
+	ready := r.table.ReadyFor(timeLevel)
+	if isNew := !l.hasCommands && r.status.Purged.Index <= 1; isNew {
+		ready.Unheard = nil
+	}
+	if r.cfg.level() < timeLevel {
+		ready.Lower = append(ready.Lower, r.cfg.Node)
+	}
+	return ready
+}
+
+// waitEnd returns until when a new leader lets proposals wait for the level.
+func (l *levels) waitEnd() consensus.Instant {
+	return l.r.core.LeadsSince().Add(l.r.cfg.ElectionTimeoutMin)
+}
+
+// imminent reports whether proposals should wait for the level, so that they get a time.
+func (l *levels) imminent() bool {
+	if !l.wanted() || l.r.applier.Time() != 0 || l.r.now >= l.waitEnd() {
+		return false
+	}
+	o := l.obstacles()
+	return len(o.Lower) == 0 && len(o.Unheard) == 0
+}
+
+// round raises the level once that is wanted and possible. It precedes the proposals of a round.
+func (l *levels) round() {
+	r := l.r
+	if !l.wanted() {
+		return
+	}
+	o, now := l.obstacles(), r.core.Membership()
+	missing := o.Missing()
+	switch {
+	case len(missing) == 0 && r.status.Established && r.members.mayChange(now):
+		next := now.Clone()
+		next.Level = timeLevel
+		if r.changeTo(&next, nil) {
+			r.members.ownChange = r.status.MemberAt
+			r.notice(event.Notice{Kind: event.LevelRaised, Entry: r.status.MemberAt})
+		}
+	case len(missing) > 0 && r.now >= l.waitEnd() && r.applier.Time() == 0 && l.reportedIn != r.status.Vote:
+		l.reportedIn = r.status.Vote
+		err := fmt.Errorf("nodes %v are not known to have protocol level %d", missing, timeLevel)
+		r.notice(event.Notice{Kind: event.LevelAwaited, Err: err})
+	}
+}
+
+func (l *levels) deadline() consensus.Instant {
+	if l.imminent() {
+		return l.waitEnd()
+	}
+	return consensus.Never
+}

@@ -1,0 +1,147 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// restartWith restarts a member with other settings, and tells the others that its connections broke.
+func (m *member) restartWith(adjust func(*Config)) {
+	m.adjust = adjust
+	m.restart(func(*codec.LogState) {})
+	for _, o := range m.g.members {
+		if o != m {
+			o.mail.Downs = append(o.mail.Downs, m.id)
+		}
+	}
+}
+
+// ledWith returns three members with their settings, of which the first leads.
+func ledWith(t *testing.T, settings ...func(*Config)) (g *group, leader *member) {
+	t.Helper()
+	g = newGroup(t, 3)
+	for i, adjust := range settings {
+		g.members[codec.NodeID(i+1)].restartWith(adjust)
+	}
+	_, leader, _ = g.lead()
+	if leader.id != 1 {
+		t.Fatalf("node %d leads", leader.id)
+	}
+	return g, leader
+}
+
+func withTime(c *Config)   { c.EntryTime = true }
+func ofLevel1(c *Config)   { c.Level = codec.Level1 }
+func withLeases(c *Config) { c.LeaseReads, c.ClockDriftMax = true, consensus.ClockDriftDefault }
+
+// TestLevelStaysWithoutNeed: nodes can go back as long as no feature needs more.
+func TestLevelStaysWithoutNeed(t *testing.T) {
+	t.Parallel()
+	g, leader := ledWith(t)
+	g.pass(5 * timeout)
+	if cluster, peer := leader.Core().Membership().RequiredLevel(), leader.Level(2); cluster != codec.Level1 || peer != codec.Level2 {
+		t.Errorf("the cluster has level %d and a peer %d, want 1 and 2", cluster, peer)
+	}
+}
+
+// TestTimeWaitsForAllMembers: an old member gets only what it knows, and holds the time back until it is upgraded.
+func TestTimeWaitsForAllMembers(t *testing.T) {
+	t.Parallel()
+	g, leader := ledWith(t, withTime, nil, ofLevel1)
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		if p.Node == 3 && p.Message.Kind.Level() > codec.Level1 {
+			t.Errorf("a node of level 1 is sent a %v", p.Message.Kind)
+		}
+		return false
+	}
+	g.pass(5 * timeout)
+	if leader.machine.Time() != 0 || leader.Level(3) != codec.Level1 || len(noticesOf(leader, event.LevelAwaited)) != 1 {
+		t.Fatalf("time %d, level of the old node %d, notices %+v", leader.machine.Time(), leader.Level(3), leader.notices)
+	}
+	g.lost = nil
+	g.members[3].restartWith(nil)
+	g.until("the log has a time", func() bool { return g.members[3].machine.Time() != 0 })
+	if level := g.members[3].Core().Membership().Level; level != codec.Level2 {
+		t.Errorf("the cluster has level %d", level)
+	}
+}
+
+// TestOldMemberIsRefused: a new cluster has raised its level without a member, which then turns out to be old.
+func TestOldMemberIsRefused(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	leader, old := g.members[1], g.members[3]
+	leader.restartWith(withTime)
+	old.restartWith(ofLevel1)
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 || p.Node == 3 }
+	first := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3})
+	leader.mail.Asks = []Ask{Initialize{&answers{}, &first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.until("the log has a time", func() bool { return leader.machine.Time() != 0 })
+
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Node == 3 && !p.Frame.IsZero() } // as a released version drops them
+	waiting := &answers{}
+	leader.mail.Asks = []Ask{CaughtUp{waiting, []codec.NodeID{3}}}
+	g.until("the caller is answered", func() bool { return len(waiting.errs) > 0 })
+	var refused *LevelError
+	if !errors.As(waiting.errs[0], &refused) || refused.Node != 3 || len(noticesOf(leader, event.PeerTooOld)) != 1 {
+		t.Fatalf("the caller gets %v, and the operator %d notices", waiting.errs[0], len(noticesOf(leader, event.PeerTooOld)))
+	}
+	g.lost = nil
+	old.restartWith(nil)
+	g.until("the upgraded member has caught up", func() bool { return old.machine.Time() != 0 })
+}
+
+// TestLeaseCountsOnlyKeepers: whatever their own setting, followers of level 2 keep a lease if their timeout is long enough.
+func TestLeaseCountsOnlyKeepers(t *testing.T) {
+	t.Parallel()
+	hasty := func(c *Config) { c.ElectionTimeoutMin = timeout / 2 }
+	g, leader := ledWith(t, withLeases, ofLevel1, hasty)
+	hasLease := func() bool { return leader.Status().LeaseUntil > g.now }
+	g.pass(3 * timeout)
+	if hasLease() {
+		t.Fatal("there is a lease that no follower keeps")
+	}
+	keeper := g.members[2]
+	keeper.restartWith(nil)
+	g.until("there is a lease", hasLease)
+
+	forget := &answers{}
+	keeper.mail.Ended = []codec.NodeID{leader.id}
+	keeper.mail.Asks = []Ask{Command{forget, consensus.Input{Kind: consensus.InputForgetLeader}}}
+	keeper.mail.Packets = nil
+	keeper.round()
+	if !errors.Is(forget.errs[0], consensus.ErrLeaseReads) || !keeper.Core().HearsLeader(g.now) {
+		t.Errorf("the follower gives the lease up: ForgetLeader returns %v", forget.errs[0])
+	}
+
+	keeper.restartWith(ofLevel1)
+	leader.round()
+	if hasLease() {
+		t.Error("the lease counts on a follower whose connection broke")
+	}
+}
+
+// TestEarlyElectionNeedsTheLeadersWord: an old leader can't say that it has no lease.
+func TestEarlyElectionNeedsTheLeadersWord(t *testing.T) {
+	t.Parallel()
+	for name, x := range map[string]struct {
+		leader func(*Config)
+		early  bool
+	}{"no lease": {nil, true}, "a lease": {withLeases, false}, "level 1": {ofLevel1, false}} {
+		g, leader := ledWith(t, x.leader)
+		g.pass(3 * timeout)
+		g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
+		g.pass(timeout / 50)
+		for _, id := range []codec.NodeID{2, 3} {
+			g.members[id].mail.Downs, g.members[id].mail.Ended = []codec.NodeID{1}, []codec.NodeID{1}
+		}
+		g.pass(timeout / 2)
+		if early := g.members[2].Status().Leader > 1; early != x.early {
+			t.Errorf("%s: another leader before the timeout: %v, want %v", name, early, x.early)
+		}
+	}
+}

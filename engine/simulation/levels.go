@@ -1,0 +1,69 @@
+package simulation
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/replica"
+)
+
+// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have protocol level 1, so nodes also go
+// back. A node that is refused for its level is upgraded for good, and all are once the faults have ended. In another third,
+// each life decides for itself about lease reads.
+
+// drawLevel returns the protocol level of a node's next life.
+func (n *node) drawLevel() codec.Level {
+	s := n.s
+	mixed := s.trial == nil && mix(s.seed, 0x1e7e1)%3 == 0
+	if mixed && !s.healing && !n.upgraded && n.lot(4)%3 == 0 {
+		s.oldLives++
+		return codec.Level1
+	}
+	n.wasNew = true
+	return codec.Level2
+}
+
+// drawLeaseReads returns whether a node's next life reads under a lease while it leads.
+func (n *node) drawLeaseReads() bool {
+	mixed := n.s.trial == nil && mix(n.s.seed, 0x1e7e1)%3 == 1
+	return n.s.shape.leaseReads && (!mixed || n.lot(5)%2 == 0)
+}
+
+// refusedForLevel upgrades a node that has stopped, or did not start, because of its level. It reports whether that was why.
+func (n *node) refusedForLevel(err error) bool {
+	if !errors.As(err, new(*replica.LevelError)) {
+		return false
+	}
+	if n.level != codec.Level1 {
+		n.s.violate("node %d has level %d, and is refused: %v", n.id, n.level, err)
+	}
+	n.s.tracef("node %d is upgraded: %v", n.id, err)
+	n.upgraded = true
+	return true
+}
+
+// checkRaise checks a membership that a leader has just written. The level never falls. It rises only if every member has had the new
+// one at some time, unless the cluster is new.
+func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
+	if before == nil || next.RequiredLevel() == before.RequiredLevel() {
+		return
+	}
+	if next.RequiredLevel() < before.RequiredLevel() {
+		k.s.violate("node %d lowers the level to %d", n.id, next.RequiredLevel())
+	}
+	k.s.raises++
+	hasCommands := slices.ContainsFunc(n.ghost.mem.entries, func(e ghostEntry) bool { return e.kind.Commands() })
+	for _, member := range next.Nodes {
+		if hasCommands && !k.s.node(member.ID).wasNew {
+			k.s.violate("node %d raises the level, although node %d has never had it", n.id, member.ID)
+		}
+	}
+}
+
+// checkTimeLevel checks that a leader writes a time only to a log whose level keeps older nodes out.
+func (k *checker) checkTimeLevel(n *node) {
+	if level := n.core.Membership().RequiredLevel(); level < codec.Level2 {
+		k.s.violate("node %d writes the time at level %d", n.id, level)
+	}
+}

@@ -1,0 +1,47 @@
+package membership
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+// TestLevelOfACluster: one node with ProtocolLevel 1 keeps the cluster at that level. Once it is lifted, the time in entries raises
+// the level, which outlasts a change of the membership and a restart, and keeps such a node out.
+func TestLevelOfACluster(t *testing.T) {
+	t.Parallel()
+	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
+		cfg.EntryTime = time.Second
+		if cfg.NodeID == 3 {
+			cfg.ProtocolLevel = 1
+		}
+	}})
+	c.Propose("without a time")
+	if got, want := c.Nodes[3].Metrics().Levels, (engine.Levels{Node: 1, Cluster: 1}); got != want {
+		t.Fatalf("the levels are %+v, want %+v", got, want)
+	}
+
+	restricted := c.Configs[3]
+	lifted := restricted
+	lifted.ProtocolLevel = 0
+	c.Close(3)
+	c.Configs[3] = lifted
+	c.Open(3)
+	c.AwaitMembership(3, "level 2", func(m engine.EffectiveMembership) bool { return m.Committed && m.Level == 2 })
+	preferred := c.Node(1)
+	preferred.Priority = 1
+	c.Change(engine.SetNode(preferred))
+	c.Propose("with a time")
+	c.Agree(2)
+	c.Purge(3)
+	c.Close(3)
+
+	_, err := engine.Open(restricted, &testbed.KeptRegister{})
+	var refused *engine.LevelError
+	if !errors.As(err, &refused) || *refused != (engine.LevelError{Node: 3, Level: 1, Required: 2}) {
+		t.Errorf("a node of level 1 opens with %v", err)
+	}
+}
