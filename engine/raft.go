@@ -71,6 +71,8 @@ type Raft struct {
 // Open starts a node: it opens the log, loads the state into the state machine, and begins to listen. A node with an empty log
 // waits to be initialized, or to be added by a leader. For a witness, which has no state machine, sm must be nil.
 //
+// If a disk is too full for the start, Open frees space in the order of [Trigger.FreeSpace], and tries again.
+//
 // Errors:
 //
 //   - a [ConfigError];
@@ -173,7 +175,7 @@ func (c *Config) openParts(manyGroups bool) (log pipeline.Log, transport pipelin
 	c.warnOfKey()
 	if log = c.Log; log == nil {
 		if log, err = openLog(c, manyGroups); err != nil {
-			return nil, nil, err
+			return nil, nil, logNotOpened{err}
 		}
 	}
 	if transport = c.Transport; transport == nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -65,11 +66,13 @@ func openRepairing[T any](p repairer, open func(*repaired) (*T, error)) (*T, err
 	case files.Begun(): // it was decided under an earlier configuration
 	case allowed && lostLog(files) != nil:
 	default:
-		var opened *T
-		err := p.checkClaim(files)
-		if err == nil {
-			opened, err = open(nil)
-		}
+		opened, err := withSpace(&p, func() (*T, error) {
+			err := p.checkClaim(files)
+			if err != nil {
+				return nil, err
+			}
+			return open(nil)
+		})
 		halfMoved := errors.Is(err, wal.ErrNoLog) && files.LogMovedEarlier()
 		damaged := errors.Is(err, codec.ErrCorrupt) || halfMoved || errors.Is(err, errOtherLog)
 		if !allowed || !damaged {
@@ -77,16 +80,45 @@ func openRepairing[T any](p repairer, open func(*repaired) (*T, error)) (*T, err
 		}
 		damage = err
 	}
-	done, err := p.run(files, damage)
+	done, err := withSpace(&p, func() (*repaired, error) { return p.run(files, damage) })
 	if err != nil {
 		return nil, err
 	}
-	opened, err := open(done)
+	opened, err := withSpace(&p, func() (*T, error) { return open(done) })
 	if err != nil && done != nil {
 		err = fmt.Errorf("after a repair, which has set the old data aside in %s: %w", done.event.Dir, err)
 	}
 	return opened, err
 }
+
+// withSpace calls attempt, and again for as long as it fails on a full disk where something can give
+// way. A failed attempt must have released the locks of the directories.
+func withSpace[T any](p *repairer, attempt func() (T, error)) (T, error) {
+	for {
+		result, err := attempt()
+		if !p.cfg.spaceMayHelp(err) {
+			return result, err
+		}
+		cfg, invalid := p.checkedConfig()
+		if invalid != nil || !cfg.freeSpaceClosed() {
+			return result, err
+		}
+	}
+}
+
+// spaceMayHelp reports whether a start has failed on a full disk, and may be repeated. A state machine
+// that has failed is not used again, nor is a transport of the program that has been closed.
+func (c *Config) spaceMayHelp(err error) bool {
+	diskFull := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	machineFailed := errors.As(err, new(*StateMachineError))
+	transportClosed := c.Transport != nil && !errors.As(err, new(logNotOpened))
+	return diskFull && !machineFailed && !transportClosed
+}
+
+// logNotOpened is an error from opening the log, which comes before any use of the transport.
+type logNotOpened struct{ error }
+
+func (e logNotOpened) Unwrap() error { return e.error }
 
 func (c *Config) nodeFiles() repair.Node {
 	n := repair.Node{FS: c.dataFS(), Dir: c.Dir, SnapshotFS: c.SnapshotFS, SnapshotDir: c.SnapshotDir}

@@ -55,6 +55,9 @@ func (n Node) Begin(now time.Time, why Reason) error {
 	}
 	err = n.prepare(m, d)
 	if err == nil {
+		err = n.pin(m)
+	}
+	if err == nil {
 		err = n.writeMarker(m)
 	}
 	if err != nil {
@@ -83,7 +86,7 @@ func (n Node) makeRoom(d Data) error {
 		for _, f := range folders {
 			c, err := readContents(root.fs, f.Path)
 			if err == nil && d.supersedes(f, &c) {
-				err = Delete(root.fs, f)
+				err = errors.Join(unpin(root.fs, f.Path), Delete(root.fs, f))
 			}
 			if err != nil {
 				return err
@@ -126,10 +129,35 @@ func (n Node) taken(folder string) bool {
 	return false
 }
 
-// removeUnused deletes the folders of a repair that have received no file.
+// pinName is an empty file that keeps [Delete] from removing a folder of an unfinished repair. The data
+// in the folder may give way on a full disk, but the folder proves that its volume is mounted.
+const pinName = "REPAIRING"
+
+func (n Node) pin(m *marker) error {
+	for _, mv := range n.apart(m) {
+		err := touch(mv.fs, filepath.Join(mv.to, pinName))
+		if err == nil {
+			err = mv.fs.SyncDir(mv.to)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func unpin(fsys vfs.FS, folder string) error {
+	err := fsys.Remove(filepath.Join(folder, pinName))
+	if notOurs(err) {
+		return nil
+	}
+	return err
+}
+
+// removeUnused deletes the pins of a repair that has ended, and its folders that have received no file.
 func (n Node) removeUnused(m *marker) (err error) {
 	for _, p := range n.places(m.folder()) {
-		err = errors.Join(err, removeEmptyFolders(p.fs, p.dir))
+		err = errors.Join(err, unpin(p.fs, p.dir), removeEmptyFolders(p.fs, p.dir))
 	}
 	return err
 }

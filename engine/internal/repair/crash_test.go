@@ -307,6 +307,35 @@ func TestVolumeIsMissingAfterACrash(t *testing.T) {
 	}
 }
 
+// TestFinishOnAFullDisk: no data can be written, and the old data gives way before the repair has ended.
+func TestFinishOnAFullDisk(t *testing.T) {
+	eachLayout(t, func(t *testing.T, s *scene) {
+		full := vfs.NewFault(s.disk)
+		n := s.node(full)
+		check(t, n.Begin(now, Reason{}))
+		full.InjectIf(vfs.OpWrite, func() bool { return true }, vfs.Fail, syscall.ENOSPC)
+		m, err := n.readMarker()
+		check(t, err)
+		check(t, n.moveFiles(m))
+		for _, root := range n.roots() {
+			folders, err := List(s.disk, root.dir)
+			check(t, err)
+			for _, f := range folders {
+				check(t, Delete(s.disk, f))
+			}
+		}
+		_, err = n.Finish()
+		check(t, err)
+		for _, name := range tree(t, s.disk, "/") {
+			if filepath.Base(name) == pinName {
+				t.Errorf("%s is left", name)
+			}
+		}
+		check(t, s.start(s.disk))
+		s.checkRepaired(t, "at the end", s.disk, false)
+	})
+}
+
 // TestFilesThatCantBeMoved: the folder of one group is a volume, so the repair must not begin.
 func TestFilesThatCantBeMoved(t *testing.T) {
 	s := newScene(t, layout{mounts: []string{"/data/snapshot/7"}})

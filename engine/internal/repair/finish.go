@@ -69,6 +69,17 @@ func (n Node) Finish() (Result, error) {
 	return done, nil
 }
 
+// apart returns the moves whose files stay outside of the folder in the data directory.
+func (n Node) apart(m *marker) (moves []move) {
+	if m.Log == onVolume {
+		moves = append(moves, n.logMove(m, m.Log))
+	}
+	if m.Snapshots == onVolume {
+		moves = append(moves, n.snapshotMove(m, m.Snapshots))
+	}
+	return moves
+}
+
 // checkVolumes returns an error if a volume with old files is not there, as after a reboot. Its files
 // would turn up beside those of the new node later.
 func (n Node) checkVolumes(m *marker) error {
@@ -76,14 +87,7 @@ func (n Node) checkVolumes(m *marker) error {
 		return fmt.Errorf("SnapshotDir is %q, want %q until the repair is finished: %w",
 			n.SnapshotDir, m.SnapshotDir, wal.ErrIdentity)
 	}
-	var apart []move
-	if m.Log == onVolume {
-		apart = append(apart, n.logMove(m, m.Log))
-	}
-	if m.Snapshots == onVolume {
-		apart = append(apart, n.snapshotMove(m, m.Snapshots))
-	}
-	for _, mv := range apart {
+	for _, mv := range n.apart(m) {
 		if !exists(mv.fs, mv.to) {
 			return fmt.Errorf("%s is missing; mount the volume of %s, or create that folder if the volume is lost "+
 				"for good: %w", mv.to, mv.from, wal.ErrNoLog)
@@ -105,18 +109,29 @@ func (n Node) moveFiles(m *marker) error {
 	}
 	top := move{n.FS, n.Dir, filepath.Join(n.Dir, m.folder())}
 	err = vfs.MkdirAll(n.FS, top.to, folderPerm)
-	if err == nil && m.Identity != nil {
-		err = writeFile(n.FS, filepath.Join(top.to, datadir.Identity), m.Identity)
-	}
 	if err != nil {
 		return err
 	}
+	n.saveIdentity(m, top.to)
 	names := slices.DeleteFunc(d.node, func(name string) bool { return name == datadir.Identity })
 	err = top.files(names)
 	if err != nil {
 		return err
 	}
 	return top.sync(".")
+}
+
+// saveIdentity puts the old identity beside the old log if it can. It is the only step that writes
+// data, and a full disk must not keep a node from joining for the sake of a damaged log.
+func (n Node) saveIdentity(m *marker, folder string) {
+	if m.Identity == nil {
+		return
+	}
+	name := filepath.Join(folder, datadir.Identity)
+	err := writeFile(n.FS, name, m.Identity)
+	if err != nil {
+		_ = remove(n.FS, name) // it may be torn
+	}
 }
 
 // run moves files durably. It syncs all folders, also those that it finds empty: a process that was
