@@ -22,328 +22,386 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Config configures a node. [Open] copies and validates it. ClusterID, Dir and Listen are required, and NodeID unless Join is
-// set. Every other field has a default, which its zero value selects.
+// Config configures a node. [Open] copies and validates it. ClusterID, Dir and Listen are required,
+// and NodeID unless Join is set. Every other field has a default, which its zero value selects.
 //
-// Apart from its state machine, a node needs at most about this much memory, and usually a small part of it:
+// Apart from its state machine, a node needs at most about this much memory, and usually a small
+// part of it:
 //
 //   - UnappliedBytesMax + 2*IntakeBytesMax + RecentBytesMax + 2*ForwardBytesMax + ReceiveBytesMax,
-//   - SessionsMax*SessionBytesMax, and 100 bytes for each command of a session whose answer its client has not acknowledged, at
-//     most 1024 a session,
+//   - SessionsMax*SessionBytesMax, and 100 bytes for each command of a session whose result its
+//     client has not acknowledged, at most 1024 per session,
 //   - WindowBytesMax + SnapshotWindowBytes for each peer,
-//   - 16 MiB, or two frames if these are larger, in which the log's writer joins records, and 20 bytes for each frame in the log.
+//   - 16 MiB, or two frames if these are larger, for the log's write buffer, and 20 bytes for each
+//     frame in the log.
 //
-// While a snapshot is written, sessions that change are in memory twice; while a node starts from a snapshot or installs one,
-// all of them are. Go's garbage collector lets a process grow to about twice its live memory, unless GOMEMLIMIT is set.
+// While a snapshot is written, sessions that change are held in memory twice; while a node starts
+// from a snapshot or installs one, all of them are. Go's garbage collector lets a process grow to
+// about twice its live memory, unless GOMEMLIMIT is set.
 //
-// These limits never block a single large item: whatever the limit of a queue or window, it accepts one proposal or batch while it
-// is empty, and received packets may exceed theirs by one.
+// These limits never block a single large item: whatever the limit of a queue or window, it accepts
+// one proposal or batch while it is empty, and received packets may exceed theirs by one.
 type Config struct {
-	// NodeID is the ID of this node in its cluster, above 0. Each ID is bound to one data directory; never use it for another
-	// one. Required, unless Join is set: the node then draws an ID for an empty directory and keeps it there, and
-	// [Raft.NodeID] returns it.
+	// NodeID is the ID of this node in its cluster, above 0. Each ID is bound to one data
+	// directory; never reuse it with another. Required, unless Join is set: the node then generates
+	// a random ID for an empty directory and stores it there, and [Raft.NodeID] returns it.
 	NodeID NodeID
-	// ClusterID is the name of the cluster, 1 to 64 bytes. Nodes of different clusters reject each other. Required.
+	// ClusterID is the name of the cluster, 1 to 64 bytes. Nodes of different clusters reject each
+	// other. Required.
 	ClusterID string
 
-	// Dir is the data directory, created if it does not exist. Required unless Log is set. It must belong to the user of this
-	// process, or to root. The path may contain symbolic links; inside the directory none are followed.
+	// Dir is the data directory, created if it does not exist. Required unless Log is set. It must
+	// belong to the user of this process, or to root. The path may contain symbolic links; inside
+	// the directory none are followed.
 	Dir string
-	// Listen is the host:port on which the node listens for peers: for a name such as localhost, on all its addresses. Port 0
-	// selects a free port; [Raft.Addr] returns it. Required unless Transport is set. A host other than loopback requires TLS or
-	// Insecure.
+	// Listen is the host:port on which the node listens for peers: for a name such as localhost, on
+	// all its addresses. Port 0 selects a free port; [Raft.Addr] returns it. Required unless
+	// Transport is set. A host other than loopback requires TLS or Insecure.
 	Listen string
-	// Advertise is the host:port at which other nodes reach this one, if that differs from Listen: behind a proxy or port
-	// forwarding, or if Listen covers all addresses of a machine that has several, as ":7001" does. Port 0 stands for the port
-	// on which the node listens. Peers are told this address, and [Raft.Addr] returns it for use in a membership. It must be
-	// empty if Transport is set. Default: the address in Listen; if that covers all addresses, the one from which the node is
-	// connected to its peers, or the machine's only one.
+	// Advertise is the host:port at which other nodes reach this one, if that differs from Listen:
+	// behind a proxy or port forwarding, or if Listen covers all addresses of a machine that has
+	// several, as ":7001" does. Port 0 stands for the port on which the node listens. Peers are
+	// told this address, and [Raft.Addr] returns it for use in a membership. It must be empty if
+	// Transport is set. Default: the address in Listen; if that covers all addresses, the one from
+	// which the node is connected to its peers, or the machine's only one.
 	Advertise string
-	// TLS authenticates and encrypts connections between nodes. README.md in folder netio tells how to create certificates, and
-	// how to introduce them in a running cluster. It must be nil if Transport is set, and requires EventLoops 0. Default: nil,
-	// plain connections.
+	// TLS authenticates and encrypts connections between nodes. netio/README.md explains how to
+	// create certificates, and how to enable TLS in a running cluster. It must be nil if Transport
+	// is set, and requires EventLoops 0. Default: nil, plain connections.
 	TLS *TLS
-	// Insecure permits plain, unauthenticated connections beyond loopback. Anyone who reaches the port can then destroy the
-	// cluster. Default: false.
+	// Insecure permits plain, unauthenticated connections beyond loopback. Anyone who reaches the
+	// port can then destroy the cluster. Default: false.
 	Insecure bool
 
-	// PeerAddress, if not nil, returns the current address of a peer, or "" if it does not know. It is needed only if all nodes
-	// move to new addresses at once, as into a new network, and can't find each other, not even by Join. Nodes that move one after
-	// the other are found without it: each node remembers where it last reached its peers, and the leader corrects the membership
-	// (see [Raft.ChangeMembership]).
+	// PeerAddress, if not nil, returns the current address of a peer, or "" if it does not know. It
+	// is needed only if all nodes move to new addresses at once, for example into a new network,
+	// and can't find each other even through Join. Nodes that move one at a time are found without
+	// it: each node remembers where it last reached its peers, and the leader corrects the
+	// membership (see [Raft.ChangeMembership]).
 	//
 	//  1. Open the nodes with a PeerAddress that knows all new addresses, or at least that of one voter.
-	//  2. Once there is a leader, wait until the membership has the new addresses, or call [Raft.ChangeMembership] with a
-	//     [SetNode] for each.
-	//  3. PeerAddress is not needed any more.
+	//  2. Once there is a leader, wait until the membership has the new addresses, or call
+	//     [Raft.ChangeMembership] with a [SetNode] for each.
+	//  3. PeerAddress is no longer needed.
 	//
-	// The node calls it before each attempt to connect, and then tries the address in the membership if the function returned
-	// nothing or another address at which the peer does not answer. It does the same, and logs it, if the function panics,
-	// returns no host:port, or has not returned when its context ends, after 2 s or when the node closes. Calls come from
-	// several goroutines, one at a time for each peer; a call that never returns keeps its goroutine.
+	// The node calls it before each connection attempt, and falls back to the address in the
+	// membership if the function returns nothing, or an address at which the peer does not respond.
+	// The node also falls back, and logs a warning, if the function panics, returns something other
+	// than host:port, or has not returned when its context ends (after 2 s, or when the node
+	// closes). Calls come from several goroutines, one at a time for each peer; a call that never
+	// returns keeps its goroutine.
 	//
-	// All traffic to the peer, including forwarded proposals and snapshots, uses the address at which it was found.
-	// [Raft.Leader] and [NotLeaderError] still return the address in the membership. It must be nil if Transport is set.
-	// Default: nil.
+	// All traffic to the peer, including forwarded proposals and snapshots, uses the address at
+	// which it was found. [Raft.Leader] and [NotLeaderError] still return the address in the
+	// membership. It must be nil if Transport is set. Default: nil.
 	PeerAddress func(ctx context.Context, peer NodeID) string
 
-	// Join lets nodes find their cluster by themselves, with the same configuration on every machine and at every start. It names the
-	// nodes, each by a host:port of its own. A node with an empty directory asks them for a place in the cluster, and the leader adds it, as a
-	// voter once it has caught up. If a member at the same address no longer answers, as after a lost disk, the new node replaces it in the
-	// same change, also if it has moved by then. So each machine needs one address that never passes to another one: for a pod, or a machine
-	// with several addresses, set Advertise to its DNS name.
+	// Join lets nodes discover their cluster automatically, with the same configuration on every
+	// machine and at every start. It lists one host:port for each node. A node with an empty
+	// directory contacts those addresses and asks to join. The leader adds it, and makes it a voter
+	// once it has caught up. If a member at the same address no longer responds, for example after
+	// losing its disk, the new node replaces that member in the same change, even if the new node
+	// has moved by then. Each machine therefore needs one address that is never reassigned to
+	// another machine: for a pod, or a machine with several addresses, set Advertise to its DNS
+	// name.
 	//
-	// If the log of a node or [Host] without a NodeID is damaged, and all of its groups go on without it, it does the same by
-	// itself, once in 24 hours: it moves its data into a folder "damaged-" with the time, and joins again. It also does so with
-	// the snapshots of a log that is gone. It reports that with a log line at level error, and [Rejoined]. The exception is a
-	// state machine that is [pipeline.OnDisk], whose own files may be elsewhere.
+	// If the log of a node or [Host] without a NodeID is damaged, and all of its groups are still
+	// running without it, the node repairs itself, at most once in 24 hours: it moves its data into
+	// a directory named "damaged-" plus the time, and rejoins. It does the same with snapshots
+	// whose log is gone. It logs an error and emits [Rejoined]. The exception is a state machine
+	// that is [pipeline.OnDisk], whose own files may be elsewhere.
 	//
-	// All members need Join. Such a program calls neither [Raft.Initialize] nor [Raft.ChangeMembership], only [Raft.WaitLeader].
-	// Addresses are looked up at each attempt. A member uses them too while it has no leader, since all others may have moved.
-	// On a [Host], each group that it opens finds its members in this way. Join requires Dir. Default: none.
+	// All members need Join. Such a program calls neither [Raft.Initialize] nor
+	// [Raft.ChangeMembership], only [Raft.WaitLeader]. Addresses are looked up at each attempt. A
+	// member uses them too while it has no leader, since all others may have moved. On a [Host],
+	// each group that it opens finds its members in this way. Join requires Dir. Default: none.
 	Join []string
-	// JoinExpect lets new nodes begin the first cluster, and is how many there must be at least, 1 to 64. Use the same value on all nodes, and
-	// keep it afterwards: the number of machines that you begin with. Default: 0, the node only joins a cluster that exists.
+	// JoinExpect allows new nodes to bootstrap the cluster, and is the minimum number of nodes for
+	// that, 1 to 64. Set it to the initial number of machines on all nodes, and leave it unchanged
+	// afterwards. Default: 0, the node only joins an existing cluster.
 	//
-	// New nodes begin a cluster once each entry of Join has led to a different one of them. An entry without an answer may be a member
-	// that is down, so they wait for it; if a member answers, they join its cluster. So there is never a second cluster while one machine in
-	// Join has its data, whether it runs or not. Add further machines to Join when the cluster grows.
+	// New nodes form a cluster once a different new node has responded at each entry of Join. An
+	// entry that doesn't respond may be a member that is down, so they wait for it; if a member
+	// responds, they join its cluster. A second cluster can therefore never form while any machine
+	// in Join has its data, whether or not that machine is running. Add further machines to Join
+	// when the cluster grows.
 	//
-	// Join must therefore have at least JoinExpect entries, and two. A DNS name with the addresses of several nodes is not enough, since it
-	// may lack those that are down, nor is a single node, which may have lost its disk. With such a Join, nodes find a cluster that exists, and
-	// a new one begins when you call [Raft.Initialize] on one node.
+	// Join must therefore have at least JoinExpect entries, and at least two. A DNS name that
+	// resolves to several nodes is not enough, since it may omit those that are down. Nor is a
+	// single node, which may have lost its disk. With such a Join, nodes find an existing cluster,
+	// but a new one is created only when you call [Raft.Initialize] on one node.
 	JoinExpect int
 
-	// Log replaces the write-ahead log in Dir. The node closes it. Package engine/storagetest tests an implementation.
+	// Log replaces the write-ahead log in Dir. The node closes it. Package engine/storagetest tests
+	// an implementation.
 	Log Log
-	// Transport replaces TCP. The node starts and closes it. To peers it must present the incarnation of the Log, which it gets
-	// from [codec.Link] when it starts.
+	// Transport replaces TCP. The node starts and closes it. To peers it must present the
+	// incarnation of the Log, which it gets from [codec.Link] when it starts.
 	Transport Transport
 
-	// ElectionTimeoutMin and ElectionTimeoutMax bound the random time without a leader after which a node starts an election.
-	// Lower values replace a failed leader sooner, but a pause of a loaded disk or machine then causes an election. For the
-	// minimum, followers of a live leader also reject other candidates. Defaults: 1 s, and twice the minimum. A new cluster elects its
-	// first leader within the minimum. Without LeaseReads, followers don't wait if the leader's process has ended: its machine has closed
-	// the connection, and refuses another.
+	// ElectionTimeoutMin and ElectionTimeoutMax bound the random time without a leader after which
+	// a node starts an election. Lower values replace a failed leader sooner, but a pause of a
+	// loaded disk or machine then causes an election. A follower also rejects other candidates for
+	// ElectionTimeoutMin after it last heard from its leader. Defaults: 1 s, and twice the minimum.
+	// A new cluster elects its first leader within the minimum. Without LeaseReads, followers don't
+	// wait if the leader's process has ended: its machine has closed the connection and refuses new
+	// ones.
 	ElectionTimeoutMin, ElectionTimeoutMax time.Duration
-	// HeartbeatInterval is the time between heartbeats of an idle leader, at most half of ElectionTimeoutMin. Default: 50 ms.
+	// HeartbeatInterval is the time between heartbeats of an idle leader, at most half of
+	// ElectionTimeoutMin. Default: 50 ms.
 	HeartbeatInterval time.Duration
-	// DiskStallTimeout is how long a leader may wait for its disk to flush anything, or for its state machine to apply
-	// anything, before it gives way to a node that can. A disk that is slow but makes progress does not count. Default: 5 s, since a
-	// healthy disk can pause for a second or two under load while the others commit without it, and a longer wait fills the
-	// memory. Below 0: no limit.
+	// DiskStallTimeout is how long a leader may wait for its disk to flush anything, or for its
+	// state machine to apply anything, before it gives up its leadership. A disk that is slow but
+	// makes progress does not count. Default: 5 s, since a healthy disk can pause for a second or
+	// two under load while the others commit without it, and a longer wait fills the memory. Below
+	// 0: no limit.
 	DiskStallTimeout time.Duration
-	// Switches are the parts of the protocol that are off at start; [Raft.SetSwitches] changes them. Default: none.
+	// Switches are the parts of the protocol that are off at start; [Raft.SetSwitches] changes
+	// them. Default: none.
 	Switches Switches
-	// NoTransferOnClose makes a closed leader keep its leadership, and resume it if it is opened again soon. If it isn't, the
-	// others elect a leader after an election timeout, and not at once as when another leader's process ends. Set it on all nodes, for quick
-	// restarts. Default: false, [Raft.Close] first transfers the leadership if the others can elect one of them.
+	// NoTransferOnClose makes a closed leader keep its leadership, and resume it if it is reopened
+	// soon. Otherwise the others elect a leader after a full election timeout; fast failover is
+	// disabled. Set it on all nodes, for quick restarts. Default: false, [Raft.Close] first
+	// transfers the leadership if the others can elect one of them.
 	NoTransferOnClose bool
-	// NoLeaderRestore makes a leader that was closed without a transfer stand for election when it is opened again. Default:
-	// false, it resumes its leadership in the same term. That is safe, since the sealed log proves that everything it ever sent
-	// is on its disk, and a quorum must confirm that this is the newest copy of that disk.
+	// NoLeaderRestore makes a leader that was closed without a transfer stand for election when it
+	// is reopened. Default: false, it resumes its leadership in the same term. That is safe, since
+	// the sealed log proves that everything it ever sent is on its disk, and a quorum must confirm
+	// that this is the newest copy of that disk.
 	NoLeaderRestore bool
-	// AllowLogReversion lets a leader replicate again to any peer whose log lost acknowledged entries; [Trigger.AllowReversion]
-	// allows it once for one peer. Committed entries may be lost that way, so set it only for data that may be lost. Default:
-	// false, such a peer receives nothing more and its metrics show Lost, until it reports that it knows what it lost. Early versions never
-	// do.
+	// AllowLogReversion lets a leader resume replication to any peer whose log lost acknowledged
+	// entries; [Trigger.AllowReversion] allows it once for one peer. Committed entries may be lost
+	// that way, so set it only for data that you can afford to lose. Default: false, such a peer
+	// receives nothing more and its metrics show Lost, until it acknowledges the loss. Early
+	// versions never do.
 	AllowLogReversion bool
-	// Witness opens this node as a witness: it stores frame headers instead of entries, votes and counts for commits, never
-	// leads, and has no state machine. It must agree with the node's entry in the membership; see [WitnessError]. Default:
-	// false.
+	// Witness opens this node as a witness: it stores frame headers instead of entries, votes and
+	// counts for commits, never leads, and has no state machine. It must agree with the node's
+	// entry in the membership; see [WitnessError]. Default: false.
 	Witness bool
 
-	// Compare makes nodes check that their state machines agree, by their results for the same entries, or by the digests of a
-	// [Digester]. A difference means that a node runs another version of the program, or that the state machine is not
-	// deterministic. The leader starts a comparison every four times ElectionTimeoutMax, by default 8 s, even without writes,
-	// and so soon after a restart, a [Raft.Restore] or an installed snapshot.
+	// Compare makes nodes check that their state machines agree, by their results for the same
+	// entries, or by the digests of a [Digester]. A difference means that a node runs another
+	// version of the program, or that the state machine is not deterministic. The leader starts a
+	// comparison every four times ElectionTimeoutMax, by default 8 s, even without writes, and so
+	// soon after a restart, a [Raft.Restore] or an installed snapshot.
 	//
-	// A node that differs from all others stops with a [DivergedError], if the others that agree are more than half of the
-	// nodes that answer. In any other case, such as two nodes that differ, it is unknown which node is right: every node logs
-	// an error, emits [EventStatesDiverged] and continues.
+	// A node that differs from all others stops with a [DivergedError], if more than half of the
+	// responding nodes agree with each other. In any other case, such as two nodes that differ, it
+	// is unknown which node is right: every node logs an error, emits [EventStatesDiverged] and
+	// continues.
 	//
-	// Use the same value on all nodes. A node with another value, or with a version that lacks this field, is not compared, and
-	// makes no comparisons while it leads. Before a rolling upgrade to a version that changes results or digests, set
-	// CompareOff, or the first upgraded node stops. A witness has no state and is not compared. Default: [CompareOff], since
-	// existing state machines may answer differently on each node.
+	// Use the same value on all nodes. A node with another value, or with a version that lacks this
+	// field, is not compared, and makes no comparisons while it leads. Before a rolling upgrade to
+	// a version that changes results or digests, set CompareOff, or the first upgraded node stops.
+	// A witness has no state and is not compared. Default: [CompareOff], since existing state
+	// machines may return different results on each node.
 	Compare Comparison
 
-	// LeaseReads lets a leader answer [Raft.LeaseRead] without asking others. That is correct only if clocks run at the same
-	// rate, within ClockDriftMax, and count the time for which a machine was suspended. Linux does; other systems may not. No
-	// system counts the time for which a virtual machine was paused or migrated, so don't resume a node after that.
+	// LeaseReads lets a leader answer [Raft.LeaseRead] without asking others. That is correct only
+	// if clocks run at the same rate, within ClockDriftMax, and count the time that a machine
+	// spends suspended. Linux does; other systems may not. No system counts the time that a virtual
+	// machine spends paused or migrating, so don't resume a node after that.
 	//
-	// Nodes may differ in this setting. A lease counts only followers that have agreed to keep it: those of protocol level 2 whose
-	// ElectionTimeoutMin is at least the leader's. Without a quorum of them, LeaseRead asks the others as EnsureLinearizable does.
-	// Followers of a leader with a lease wait for their timeout, so [Raft.ForgetLeader] is not available. Default: false.
+	// Nodes may differ in this setting. A lease counts only followers that have agreed to honor it:
+	// those at protocol level 2 whose ElectionTimeoutMin is at least the leader's. Without a quorum
+	// of them, LeaseRead falls back to a round trip, like EnsureLinearizable. Followers of a leader
+	// with a lease wait for their timeout, so [Raft.ForgetLeader] is not available. Default: false.
 	LeaseReads bool
-	// ClockDriftMax is the greatest difference in rate between the clocks of two members, in parts per million, 1 to 499,999.
-	// It shortens the lease by that part, and requires LeaseReads. Default: 200,000, since NTP clients correct a clock by changing
-	// its rate: chrony by up to 8.3 %, and Linux allows 10 %, possibly in opposite directions on two nodes. Set less only if all
-	// nodes limit that, such as by chrony's maxslewrate; for a limit of 500 ppm, 1100 leaves room for the error of the quartz.
+	// ClockDriftMax is the greatest difference in rate between the clocks of two members, in parts
+	// per million, 1 to 499,999. It shortens the lease by that fraction, and requires LeaseReads.
+	// Default: 200,000, since NTP clients correct a clock by changing its rate: chrony by up to 8.3
+	// %, and Linux allows 10 %, possibly in opposite directions on two nodes. Lower it only if all
+	// nodes limit that rate, for example with chrony's maxslewrate; for a limit of 500 ppm, 1100
+	// leaves room for oscillator drift.
 	ClockDriftMax int
-	// Clock, if not nil, replaces the system's clock, for tests such as of leases under clock drift. It returns the time since
-	// an arbitrary moment, must never go back, and is called from any goroutine. EntryTime follows it, too. Timers still use the
-	// system's clock. Default: nil.
+	// Clock, if not nil, replaces the system's clock, for example to test leases under clock drift.
+	// It returns the time since an arbitrary moment, must never decrease, and is called from any
+	// goroutine. EntryTime follows it, too. Timers still use the system's clock. Default: nil.
 	Clock func() time.Duration
 
-	// ProtocolLevel restricts the node to a protocol level, 1 or 2. Set it to 1 during an upgrade to keep the way back open for as
-	// long as you like: the cluster's level stays 1 while any member has it. The node then uses no leases and holds no early
-	// elections, and a log without a time gets none. [Open] returns a [LevelError] if the cluster's level is higher already.
-	// Default: the level of this version, 2.
+	// ProtocolLevel restricts the node to a protocol level, 1 or 2. Set it to 1 during an upgrade
+	// to keep a downgrade possible: the cluster stays at level 1 while any member has this setting.
+	// The node then uses neither leases nor fast failover, and a log without a time gets none.
+	// [Open] returns a [LevelError] if the cluster's level is already higher. Default: the level of
+	// this version, 2.
 	ProtocolLevel Level
 
-	// EntryTime gives each [Entry] a Time, and is the interval at which a [Ticker] is told the time.
-	// A tick costs as much as a small write. Set it on all nodes, to [time.Millisecond] or more; a
-	// second suits most programs. While clients write, the log grows by 76 bytes in each millisecond
-	// at most, and syncs no more often. Required if the state machine is a Ticker. Default: 0, entries
-	// have no time. Once the log has a time, every leader writes it; one without EntryTime ticks once
-	// a second.
+	// EntryTime gives each [Entry] a Time, and is the interval at which a [Ticker] receives the
+	// time. A tick costs as much as a small write. Set it on all nodes, to [time.Millisecond] or
+	// more; a second suits most programs. While clients write, it adds at most 76 bytes per
+	// millisecond to the log, and no extra syncs. Required if the state machine is a Ticker.
+	// Default: 0, entries have no time. Once the log has a time, every leader writes it; one
+	// without EntryTime ticks once a second.
 	//
-	// The first time waits until every member has announced protocol level 2, except for members of a
-	// new cluster that are out of reach. From then on, older versions are refused.
+	// Entries get a time only once every member has announced protocol level 2; a new cluster does
+	// not wait for unreachable members. From then on, older versions are rejected.
 	//
-	// The time is that of the leader's clock, so after a change of leaders, a deadline may come early
-	// or late by the difference between two clocks. Keep clocks synchronized, as by NTP. A wrong clock
-	// causes a warning, and its effect is limited:
+	// The time comes from the leader's clock, so after a leader change a deadline may come early or
+	// late by the difference between two clocks. Keep clocks synchronized, for example with NTP. A
+	// wrong clock causes a warning, and its effect is limited:
 	//
-	//   - The time never goes back. If the leader's clock is behind, time passes at half its rate until
-	//     the clock has caught up, or at its full rate if the clock is more than a day behind.
-	//   - If the leader's clock is more than 10 s ahead, time goes on from the log at its normal rate.
-	//     [Raft.TrustClock] overrides that.
-	//   - A leader that has not seen a current time in the log since it was opened, as after a stop of
-	//     all nodes, or that is the only voter, follows a clock that is up to 180 days ahead. The first
-	//     time in a log is not checked at all. [ImportWithoutTime] is the way back from a wrong leap.
+	//   - The time never decreases. If the leader's clock is behind, time passes at half its rate
+	//     until the clock has caught up, or at its full rate if the clock is more than a day
+	//     behind.
+	//   - If the leader's clock is more than 10 s ahead, the time continues from the log at its
+	//     normal rate. [Raft.TrustClock] overrides that.
+	//   - A leader follows a clock that is up to 180 days ahead if it is the only voter, or if it
+	//     has not seen a current time in the log since it was opened, as happens after all nodes
+	//     were stopped. The first time in a log is not checked at all. [ImportWithoutTime] recovers
+	//     from a wrong jump.
 	//
-	// In a cluster that exists, first upgrade all nodes to a version of the program that uses the time,
-	// with EntryTime -1, which gives entries no time yet. Then set EntryTime in a second rolling
-	// restart. Otherwise nodes with the old version would reach another state.
+	// In an existing cluster, first upgrade all nodes to a version of the program that uses the
+	// time, with EntryTime -1, which gives entries no time yet. Then set EntryTime in a second
+	// rolling restart. Otherwise nodes with the old version would reach a different state.
 	EntryTime time.Duration
 
-	// Compression of the entries that this node proposes, on disk and in transit. Set it if entries compress well and the disk
-	// or network is the bottleneck. Default: none.
+	// Compression of the entries that this node proposes, on disk and in transit. Set it if entries
+	// compress well and the disk or network is the bottleneck. Default: none.
 	Compression Compression
-	// ProposalBytesMax is the size limit for a proposal that is made at this node or forwarded to it. Default: 16 MiB. Nodes
-	// accept entries of any size from the leader, so it can be changed one node at a time. Older versions reject messages
-	// beyond their own limits: raise it only after all nodes are upgraded.
+	// ProposalBytesMax is the size limit for a proposal that is made at this node or forwarded to
+	// it. Default: 16 MiB. Nodes accept entries of any size from the leader, so it can be changed
+	// one node at a time. Older versions reject messages beyond their own limits: raise it only
+	// after all nodes are upgraded.
 	ProposalBytesMax int
-	// IntakeBytesMax limits the bytes of proposals that wait to be appended, with 192 bytes added for each. Beyond it, callers wait
-	// or get a [BusyError]. Default: 64 MiB.
+	// IntakeBytesMax limits the bytes of proposals that wait to be appended, with 192 bytes added
+	// for each. Beyond it, callers wait or get a [BusyError]. Default: 64 MiB.
 	IntakeBytesMax int
-	// FrameBytesMax is the size, in bytes, at which a batch of proposals is complete even if more are waiting. Default:
-	// 128 KiB: a disk needs longer to write that than to sync it, and with smaller batches the next ones travel meanwhile.
+	// FrameBytesMax is the size, in bytes, at which a batch of proposals is complete even if more
+	// are waiting. Default: 128 KiB: a disk needs longer to write that than to sync it, and with
+	// smaller batches the next ones travel meanwhile.
 	FrameBytesMax int
-	// UnappliedBytesMax limits the bytes that a leader has proposed and not yet applied, or that its own disk has not flushed,
-	// with 192 bytes added for each entry whose caller waits. Beyond it the leader accepts no more proposals. On every node it
-	// limits what waits for the state machine. Default: 256 MiB.
+	// UnappliedBytesMax limits the bytes that a leader has proposed and not yet applied, or that
+	// its own disk has not flushed, with 192 bytes added for each entry whose caller waits. Beyond
+	// it the leader accepts no more proposals. On every node it limits what waits for the state
+	// machine. Default: 256 MiB.
 	UnappliedBytesMax int
-	// ForwardBytesMax limits the bytes of forwarded proposals that wait for an answer, with 192 bytes added for each: those
-	// that this node forwarded, and, separately, those that it received. Beyond it more are refused with a [BusyError].
-	// Default: 16 MiB.
+	// ForwardBytesMax limits the bytes of forwarded proposals that are waiting for a response, with
+	// 192 bytes added for each: those that this node forwarded, and, separately, those that it
+	// received. Beyond it more are refused with a [BusyError]. Default: 16 MiB.
 	ForwardBytesMax int
-	// ForwardTimeout is how long a forwarded proposal waits for its answer, even if the caller's context has no deadline.
-	// Default: 10 s.
+	// ForwardTimeout is how long a forwarded proposal waits for its response, even if the caller's
+	// context has no deadline. Default: 10 s.
 	ForwardTimeout time.Duration
-	// SessionsMax is how many client sessions the cluster keeps. One more evicts the one that was unused for the longest time.
-	// The value of the leader that opens a session applies to all nodes, through the log. Default: 4096.
+	// SessionsMax is how many client sessions the cluster keeps. Opening another evicts the least
+	// recently used one. The value of the leader that opens a session applies to all nodes, through
+	// the log. Default: 4096.
 	SessionsMax int
-	// SessionBytesMax limits the answers kept for each session until its client has acknowledged them, in bytes. Beyond it the
-	// oldest are dropped, and a retry of their commands gets an [AppliedError]. It applies to all nodes as SessionsMax does.
-	// Default: 64 KiB.
+	// SessionBytesMax limits the results cached for each session until its client has acknowledged
+	// them, in bytes. Beyond it the oldest are dropped, and a retry of their commands gets an
+	// [AppliedError]. It applies to all nodes as SessionsMax does. Default: 64 KiB.
 	SessionBytesMax int
-	// ReceiveBytesMax limits the bytes of received packets that wait to be processed. The rest is dropped, and sent again by
-	// the peer, except for forwarded proposals, which end after ForwardTimeout. Default: 256 MiB.
+	// ReceiveBytesMax limits the bytes of received packets that wait to be processed. Further
+	// packets are dropped, and the peer resends them, except for forwarded proposals, which time
+	// out after ForwardTimeout. Default: 256 MiB.
 	ReceiveBytesMax int
-	// WindowBytesMax and WindowFramesMax limit the entries in flight to one peer, in bytes and batches. Raise them for fast
-	// links with a long round trip. Defaults: 16 MiB and 1024.
+	// WindowBytesMax and WindowFramesMax limit the entries in flight to one peer, in bytes and
+	// batches. Raise them for fast links with a long round trip. Defaults: 16 MiB and 1024.
 	WindowBytesMax, WindowFramesMax int
-	// EventLoops is the number of gnet event loops that read from peers, 0 to 64. Default: 0, each connection has its own
-	// goroutine for that, which is faster but needs more memory; see [netio.Config]. It must be 0 if Transport is set.
+	// EventLoops is the number of gnet event loops that read from peers, 0 to 64. Default: 0, each
+	// connection has its own goroutine for that, which is faster but needs more memory; see
+	// [netio.Config]. It must be 0 if Transport is set.
 	EventLoops int
-	// RecentBytesMax limits the recent entries kept in memory, in bytes, so that followers that keep up cause no disk reads.
-	// Entries that are not flushed yet are always kept. Default: 64 MiB.
+	// RecentBytesMax limits the recent entries kept in memory, in bytes, so that followers that
+	// keep up cause no disk reads. Entries that are not flushed yet are always kept. Default: 64
+	// MiB.
 	RecentBytesMax int
-	// WALBackend selects the code that writes the log files in Dir. Both read each other's files. Default: [wal.BackendDirect].
+	// WALBackend selects the code that writes the log files in Dir. Both read each other's files.
+	// Default: [wal.BackendDirect].
 	WALBackend wal.Backend
-	// SegmentBytes is the size of the log's segment files, 4 KiB to 1 GiB. Default: 4 MiB; see [wal.Config].
+	// SegmentBytes is the size of the log's segment files, 4 KiB to 1 GiB. Default: 4 MiB; see
+	// [wal.Config].
 	SegmentBytes int
-	// SpareBytes is how many bytes of purged log files are kept for reuse, which is faster than creating files. Anything beyond
-	// it is removed little by little, and the rest when the node is closed. Lower it if disk space is short. Default: 256 MiB;
-	// below 0: none; see [wal.Config].
+	// SpareBytes is how many bytes of purged log files are kept for reuse, which is faster than
+	// creating files. Anything beyond it is removed gradually, and the rest when the node is
+	// closed. Lower it if disk space is short. Default: 256 MiB; below 0: none; see [wal.Config].
 	SpareBytes int
-	// PreparedBytes is how many bytes of log files Open creates in advance, so that writes are as fast from the start as later,
-	// when purged files are reused. Default: 0. At most SpareBytes; see [wal.Config].
+	// PreparedBytes is how many bytes of log files Open creates in advance, so that writes are as
+	// fast from the start as later, when purged files are reused. Default: 0. At most SpareBytes;
+	// see [wal.Config].
 	PreparedBytes int
 
-	// Snapshot says when the node takes a snapshot of a [Snapshotter]. Default: by the size of the log. With any other state
-	// machine the log grows for ever; the node logs a warning when it reaches the size at which a snapshot would be due, and
-	// each time that it has doubled.
+	// Snapshot says when the node takes a snapshot of a [Snapshotter]. Default: by the size of the
+	// log. With any other state machine the log grows forever; the node logs a warning when it
+	// reaches the size at which a snapshot would be due, and each time it doubles.
 	Snapshot SnapshotPolicy
 	// Keep says how much of the log remains behind the newest snapshot.
 	Keep LogKeep
-	// SnapshotDir is the directory for snapshots, created if it does not exist. Set it to put them on another disk. Default:
-	// directory "snapshot" in Dir. If Log is set, the default is memory, which suits a log that forgets everything when it is
-	// closed: a durable log needs a durable SnapshotDir, or the node finds a purged log and no snapshot.
+	// SnapshotDir is the directory for snapshots, created if it does not exist. Set it to put them
+	// on another disk. Default: directory "snapshot" in Dir. If Log is set, the default is memory,
+	// which suits a log that forgets everything when it is closed: a durable log needs a durable
+	// SnapshotDir, or the node finds a purged log and no snapshot.
 	SnapshotDir string
 	// SnapshotFS is the file system that contains SnapshotDir. Default: the machine's.
 	SnapshotFS vfs.FS
-	// SnapshotsKept is how many snapshots are kept. If the newest one is damaged, the node uses an older one, provided that the
-	// log still reaches back to it: make Keep cover the log between two snapshots to be sure of that. Default: 2.
+	// SnapshotsKept is how many snapshots are kept. If the newest one is damaged, the node uses an
+	// older one, provided that the log still reaches back to it: make Keep cover the log between
+	// two snapshots to be sure of that. Default: 2.
 	SnapshotsKept int
 	// SnapshotCompression of snapshot files, on disk and in transit: none or zstd. Default: none.
 	SnapshotCompression Compression
-	// SnapshotChunkBytes is how many bytes of a snapshot share a checksum, and are sent in one message, 1 KiB to 1 MiB.
-	// Default: 256 KiB.
+	// SnapshotChunkBytes is how many bytes of a snapshot share a checksum, and are sent in one
+	// message, 1 KiB to 1 MiB. Default: 256 KiB.
 	SnapshotChunkBytes int
-	// SnapshotWindowBytes limits the bytes of a snapshot that are sent to a peer and not yet written there. Default: 4 MiB,
-	// which is 40 ms at 100 MB/s.
+	// SnapshotWindowBytes limits the bytes of a snapshot that are sent to a peer and not yet
+	// written there. Default: 4 MiB, which is 40 ms at 100 MB/s.
 	SnapshotWindowBytes int
-	// SnapshotBytesPerSecond limits the rate at which a node sends snapshots, to all peers together. Default: 32 MiB, which
-	// sends 2 GB in a minute and leaves both disks time for their logs. Below 0: no limit.
+	// SnapshotBytesPerSecond limits the rate at which a node sends snapshots, to all peers
+	// together. Default: 32 MiB, which sends 2 GB in a minute and leaves both disks time for their
+	// logs. Below 0: no limit.
 	SnapshotBytesPerSecond int
-	// SnapshotWriteBytesPerSecond limits the rate at which a node writes its own snapshots, and frees the space of old ones, so
-	// that a log on the same disk is not delayed. Raise it for a state of many gigabytes on a disk of its own, since the log
-	// can't be purged until the snapshot is complete. If the log meanwhile grows by more than Snapshot.Bytes, Keep.Bytes and
-	// the size of the newest snapshot, there is no limit until the snapshot is complete; see [SnapshotMetrics].Outgrown.
-	// Default: 32 MiB. Below 0: no limit.
+	// SnapshotWriteBytesPerSecond limits the rate at which a node writes its own snapshots, and
+	// frees the space of old ones, so that a log on the same disk is not delayed. Raise it for a
+	// state of many gigabytes on a disk of its own, since the log can't be purged until the
+	// snapshot is complete. If the log meanwhile grows by more than Snapshot.Bytes, Keep.Bytes and
+	// the size of the newest snapshot, there is no limit until the snapshot is complete; see
+	// [SnapshotMetrics].Outgrown. Default: 32 MiB. Below 0: no limit.
 	SnapshotWriteBytesPerSecond int
-	// SnapshotReadBytesPerSecond limits the rate at which a state machine loads a snapshot. Set it if other programs share the
-	// CPU and disk. Default, and below 0: no limit.
+	// SnapshotReadBytesPerSecond limits the rate at which a state machine loads a snapshot. Set it
+	// if other programs share the CPU and disk. Default, and below 0: no limit.
 	SnapshotReadBytesPerSecond int
-	// SnapshotsSentMax is to how many peers a node sends snapshots at the same time. Default: 2.
+	// SnapshotsSentMax limits the number of snapshots that a node sends concurrently. Default: 2.
 	SnapshotsSentMax int
 
-	// Stages, if not nil, receives the time that a sample of writes spent in each [Stage] while this node led, including
-	// forwarded ones, for histograms. It is called from several goroutines at once, must not block, and may be called after
-	// Close for callers that return late. Default: nil, nothing is measured.
+	// Stages, if not nil, receives the time that a sample of writes spent in each [Stage] while
+	// this node led, including forwarded ones, for histograms. It is called from several goroutines
+	// at once, must not block, and may be called after Close for callers that return late. Default:
+	// nil, nothing is measured.
 	Stages func(StageTime)
-	// StageInterval is the average time between two writes that Stages samples, above 0; it is accurate within a factor of two
-	// if there are enough writes. They are chosen at random, so that the times represent all writes. It requires Stages.
-	// Default: 500 us, which costs less than 1 % of a core.
+	// StageInterval is the average time between two writes that Stages samples, above 0; it is
+	// accurate within a factor of two if there are enough writes. They are chosen at random, so
+	// that the times represent all writes. It requires Stages. Default: 500 us, which costs less
+	// than 1 % of a core.
 	StageInterval time.Duration
-	// SyncTime, if not nil, receives how long this node's disk took to make a batch durable, from the write to the end of the
-	// sync, whatever the node's role. Batches that overlap a reported one are left out, so about every second one is reported
-	// under load. A [Log] that does not measure ([codec.LogWrite].Timed), such as [MemoryLog], reports nothing. ApplyTime
-	// receives the duration of each call of the state machine's Apply. Both are for histograms, and must not block.
+	// SyncTime, if not nil, receives how long this node's disk took to make a batch durable, from
+	// the write to the end of the sync, whatever the node's role. Batches that overlap a reported
+	// one are left out, so about every second one is reported under load. A [Log] that does not
+	// measure ([codec.LogWrite].Timed), such as [MemoryLog], reports nothing. ApplyTime receives
+	// the duration of each call of the state machine's Apply. Both are for histograms, and must not
+	// block.
 	SyncTime, ApplyTime func(time.Duration)
-	// Observers are called by [Open] and [Host.Open] with the cluster and ID of the node, and return the functions that receive its
-	// times. So an observer sees one node only, even if a Config is copied for several. Package engine/metrics adds itself here;
-	// that of engine/tracing is added by the program.
+	// Observers are called by [Open] and [Host.Open] with the cluster and ID of the node, and
+	// return the callbacks that receive its timings. An observer therefore sees only one node, even
+	// if a Config is copied for several. Package engine/metrics adds itself here; the program adds
+	// the observer of engine/tracing.
 	Observers []func(clusterID string, node NodeID) Observer
 
-	// CloseTimeout is how long [Raft.Close] waits for the next leader, for answers to accepted proposals, and for a slow state
-	// machine. Close then still waits for the disk, and for functions of the program that are running. Default: 2 s.
+	// CloseTimeout is how long [Raft.Close] waits for the next leader, for accepted proposals to
+	// complete, and for a slow state machine. Close then still waits for the disk, and for running
+	// callbacks. Default: 2 s.
 	CloseTimeout time.Duration
 	// Seed seeds the random election timeouts. Default: random.
 	Seed uint64
-	// Logger receives what an operator should know, and never the data of proposals. docs/logs.md lists the levels and
-	// attributes. Default: nil, nothing is logged.
+	// Logger receives log records for operators, which never contain the data of proposals.
+	// docs/logs.md lists the levels and attributes. Default: nil, nothing is logged.
 	Logger *slog.Logger
-	// LogLevels sets minimum levels for single components, in addition to the level of Logger's handler. Use a [slog.LevelVar]
-	// to change one while the node runs. Default: none.
+	// LogLevels sets minimum levels for individual components, in addition to the level of Logger's
+	// handler. Use a [slog.LevelVar] to change one while the node runs. Default: none.
 	LogLevels map[Component]slog.Leveler
 }
 
-// TLS configures the certificates by which nodes authenticate each other; see [Config]. [netio.TLS] describes the fields:
+// TLS configures the certificates by which nodes authenticate each other; see [Config]. [netio.TLS]
+// describes the fields:
 //
 //	type TLS struct {
 //		Certificate, Key, Authorities string      // PEM files
@@ -419,8 +477,8 @@ func randomUint64() uint64 {
 	return binary.LittleEndian.Uint64(b[:])
 }
 
-// groupSeed returns the seed of a group's election timeouts. With the same one, all groups of a process would campaign
-// together.
+// groupSeed returns the seed of a group's election timeouts. With the same one, all groups of a
+// process would campaign together.
 func groupSeed(seed uint64, group codec.GroupID) uint64 {
 	return seed ^ uint64(group-theGroup)*0x9e3779b97f4a7c15
 }
@@ -487,7 +545,7 @@ func (c *Config) validate() error {
 	case c.EventLoops != 0 && c.TLS != nil:
 		return fault.Config("EventLoops", c.EventLoops, "0 with TLS, whose connections have goroutines of their own")
 	case c.EventLoops != 0 && c.Transport != nil:
-		return fault.Config("EventLoops", c.EventLoops, "0 when a Transport is given, which has its own way")
+		return fault.Config("EventLoops", c.EventLoops, "0 when a Transport is given, which reads its connections itself")
 	case c.Compression > codec.CompressionZstd:
 		return fault.Config("Compression", c.Compression, "none, s2 or zstd")
 	case c.ElectionTimeoutMin < 0:
@@ -497,7 +555,7 @@ func (c *Config) validate() error {
 	case c.ElectionTimeoutMax > timeoutMax:
 		return fault.Config("ElectionTimeoutMax", c.ElectionTimeoutMax, "at most "+timeoutMax.String())
 	case c.DiskStallTimeout > timeoutMax:
-		return fault.Config("DiskStallTimeout", c.DiskStallTimeout, "at most "+timeoutMax.String()+", or below 0 for ever")
+		return fault.Config("DiskStallTimeout", c.DiskStallTimeout, "at most "+timeoutMax.String()+", or below 0 for no limit")
 	case c.HeartbeatInterval < 0 || c.HeartbeatInterval > c.ElectionTimeoutMin/2:
 		return fault.Config("HeartbeatInterval", c.HeartbeatInterval, "above 0 and at most half of ElectionTimeoutMin, "+c.ElectionTimeoutMin.String())
 	case c.Compare > CompareDigests:

@@ -21,113 +21,134 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// ErrBusy is returned when a limit is reached, by calls that don't wait. Nothing was proposed; try again later.
+// ErrBusy is returned when a limit is reached, by calls that don't wait. Nothing was proposed; try
+// again later.
 var ErrBusy = pipeline.ErrBusy
 
 // BusyError is an [ErrBusy] that names the limit.
 type BusyError = pipeline.BusyError
 
-// ErrStopped is wrapped by errors of calls after [Raft.Close], or after the node stopped by itself (see [Raft.Err]).
+// ErrStopped is wrapped by errors of calls after [Raft.Close], or after the node stopped itself
+// (see [Raft.Err]).
 var ErrStopped = pipeline.ErrStopped
 
 // ErrTooLarge is wrapped when a proposal exceeds [Config].ProposalBytesMax. Nothing was proposed.
 var ErrTooLarge = pipeline.ErrTooLarge
 
-// ErrInitialized is returned by [Raft.Initialize] if the node already has a log or a vote, and so belongs to a cluster, or did before
-// [Host.Remove]. A program that calls Initialize at every start ignores it.
+// ErrInitialized is returned by [Raft.Initialize] if the node already has a log or a vote, and so
+// belongs to a cluster, or did before [Host.Remove]. A program that calls Initialize at every start
+// ignores it.
 var ErrInitialized = consensus.ErrInitialized
 
-// ErrMembership is wrapped by errors of [Raft.Initialize] and [Raft.ChangeMembership] for an invalid membership: its form, a
-// quorum system with quorums that don't intersect, another vote mode, or an existing node that would become a witness or stop
-// being one. The error says which; nothing was changed.
+// ErrMembership is wrapped by errors of [Raft.Initialize] and [Raft.ChangeMembership] for an
+// invalid membership: a malformed one, quorums that don't intersect, a different vote mode, or an
+// existing node that would become a witness or stop being one. The error says which; nothing was
+// changed.
 var ErrMembership = consensus.ErrMembership
 
 // IntersectionError comes with [ErrMembership] and names two quorums that don't intersect.
 type IntersectionError = consensus.IntersectionError
 
-// WitnessQuorumError comes with [ErrMembership] and names witnesses that could commit entries without any other node.
+// WitnessQuorumError comes with [ErrMembership] and names witnesses that could commit entries
+// without any other node.
 type WitnessQuorumError = consensus.WitnessQuorumError
 
 // ErrNotMember is wrapped when a call names a node that is not in the membership. Nothing was changed.
 var ErrNotMember = consensus.ErrNotMember
 
-// ErrChangeInProgress is wrapped by errors of [Raft.ChangeMembership] while an earlier change is not complete. Nothing was
-// changed; try again when [Raft.Membership] is Committed and not Transient.
+// ErrChangeInProgress is wrapped by errors of [Raft.ChangeMembership] while an earlier change is
+// not complete. Nothing was changed; try again when [Raft.Membership] is Committed and not
+// Transient.
 var ErrChangeInProgress = consensus.ErrChangeInProgress
 
-// ErrTransferInProgress is wrapped by errors of [Raft.ChangeMembership] and [Raft.TransferLeadership] while the leader
-// transfers its leadership. Nothing was changed; ask the next leader.
+// ErrTransferInProgress is wrapped by errors of [Raft.ChangeMembership] and
+// [Raft.TransferLeadership] while the leader transfers its leadership. Nothing was changed; ask the
+// next leader.
 var ErrTransferInProgress = consensus.ErrTransferInProgress
 
-// ErrLeaderLeaves is wrapped by errors of [Raft.ChangeMembership] and [Raft.TransferLeadership] on a leader that is not a voter
-// of the newest membership, and steps down once that is committed. Ask the next leader.
+// ErrLeaderLeaves is wrapped by errors of [Raft.ChangeMembership] and [Raft.TransferLeadership] on
+// a leader that is not a voter of the newest membership, and steps down once that is committed. Ask
+// the next leader.
 var ErrLeaderLeaves = consensus.ErrLeaderLeaves
 
-// ErrTransferTarget is wrapped by errors of [Raft.TransferLeadership] for a node that can't lead, or already leads.
+// ErrTransferTarget is wrapped by errors of [Raft.TransferLeadership] for a node that can't lead,
+// or already leads.
 var ErrTransferTarget = consensus.ErrTransferTarget
 
-// ErrMayNotCampaign is wrapped by errors of [Trigger.Elect] on a node that can't be elected, or already leads.
+// ErrMayNotCampaign is wrapped by errors of [Trigger.Elect] on a node that can't be elected, or
+// already leads.
 var ErrMayNotCampaign = consensus.ErrMayNotCampaign
 
 // ErrNoLeaderToForget is returned by [Raft.ForgetLeader] on a node that follows no leader.
 var ErrNoLeaderToForget = consensus.ErrNoLeaderToForget
 
-// ErrWitnessLog is wrapped by errors of [Open], or stops a node (see [Raft.Err]), if an ordinary member has the log of a
-// witness, which holds no entry data. Open the node under a new ID with an empty directory.
+// ErrWitnessLog is wrapped by errors of [Open], or stops a node (see [Raft.Err]), if an ordinary
+// member has the log of a witness, which holds no entry data. Open the node under a new ID with an
+// empty directory.
 var ErrWitnessLog = consensus.ErrWitnessLog
 
-// ChangedError is returned by [Raft.ChangeMembership] if the membership is no longer the one that [IfMembership] named. Nothing
-// was changed; read the membership again.
+// ChangedError is returned by [Raft.ChangeMembership] if the membership is no longer the one that
+// [IfMembership] named. Nothing was changed; read the membership again.
 type ChangedError = consensus.ChangedError
 
-// BehindError names a new voter that had not caught up when the wait for it ended; see [Raft.ChangeMembership].
+// BehindError names a new voter that had not caught up when the wait for it ended; see
+// [Raft.ChangeMembership].
 type BehindError = consensus.BehindError
 
 // ErrPurged is wrapped by a [PurgedError].
 var ErrPurged = fault.ErrPurged
 
-// PurgedError is the last error of [Raft.ReadLog] or [StoppedNode.ReadLog] if a requested entry is no longer in the log. Continue at First, or read the state.
+// PurgedError is the last error of [Raft.ReadLog] or [StoppedNode.ReadLog] if a requested entry is
+// no longer in the log. Continue at First, or read the state.
 //
-// Its fields are the requested Index, and First and Last, which bound the committed entries in the log. There are none if First is above Last.
+// Its fields are the requested Index, and First and Last, which bound the committed entries in the
+// log. There are none if First is above Last.
 type PurgedError = fault.PurgedError
 
-// ErrNotSnapshotter is wrapped by errors of calls that need snapshots, such as [Trigger.Snapshot], if the state machine is not a
-// [Snapshotter]. [Open] returns one if the log of such a state machine is already purged.
+// ErrNotSnapshotter is wrapped by errors of calls that need snapshots, such as [Trigger.Snapshot],
+// if the state machine is not a [Snapshotter]. [Open] returns one if the log of such a state
+// machine is already purged.
 var ErrNotSnapshotter = pipeline.ErrNotSnapshotter
 
-// ErrNotAdopter is wrapped by errors of [Raft.Restore] and [Import] if an [OnDisk] state machine is not an [Adopter].
+// ErrNotAdopter is wrapped by errors of [Raft.Restore] and [Import] if an [OnDisk] state machine is
+// not an [Adopter].
 var ErrNotAdopter = pipeline.ErrNotAdopter
 
-// ErrRestoreGivenUp is wrapped, together with the cause, by errors of [Raft.Restore] that ended it before the state was
-// complete: another call, the end of the leadership or context, or an error of the reader. The state is unchanged.
+// ErrRestoreGivenUp is wrapped, together with the cause, by errors of [Raft.Restore] if the restore
+// was aborted before the state was complete: by another call, a lost leadership, the end of the
+// context, or a read error. The state is unchanged.
 var ErrRestoreGivenUp = snapshots.ErrRestoreGivenUp
 
-// ErrRestoreMismatch is wrapped if a state that came through the log is not the announced one. It is not used.
+// ErrRestoreMismatch is wrapped if a state that came through the log does not match the announced
+// one. The received state is discarded.
 var ErrRestoreMismatch = snapshots.ErrRestoreMismatch
 
-// ErrNothingApplied is wrapped by errors of [Trigger.Snapshot] if the node has not applied any entry yet.
+// ErrNothingApplied is wrapped by errors of [Trigger.Snapshot] if the node has not applied any
+// entry yet.
 var ErrNothingApplied = snapshots.ErrNothingApplied
 
-// ErrNothingToPurge is wrapped by errors of [Trigger.Purge] if no entry may be removed. The error says which ones may, and why
-// no more.
+// ErrNothingToPurge is wrapped by errors of [Trigger.Purge] if no entry may be removed. The error
+// says how far the log may be purged, and why.
 var ErrNothingToPurge = consensus.ErrNothingToPurge
 
-// ErrHeaderOnly is wrapped by errors of [Raft.ReadLog] and [StoppedNode.ReadLog] on a witness, which stores no entry data. Ask another node.
+// ErrHeaderOnly is wrapped by errors of [Raft.ReadLog] and [StoppedNode.ReadLog] on a witness,
+// which stores no entry data. Ask another node.
 var ErrHeaderOnly = codec.ErrHeaderOnly
 
-// QuorumError means that a leader got too few answers from voters to show that it still leads. From a read: nothing was read,
-// try again here or elsewhere. As the cause of an [UnknownError]: the leader stepped down for that reason.
+// QuorumError means that a leader got too few responses from voters to confirm that it is still the
+// leader. If a read returns it, nothing was read; retry on any node. If it is the cause of an
+// [UnknownError], the leader stepped down for that reason.
 //
-// Its fields are the Node that was asked, the Leader that it knew, how long no quorum answered (Waited), the Cause, which is the
-// context's error or nil, and the Group on a [Host].
+// Its fields are the Node that was asked, the Leader that it knew, how long it waited for a quorum
+// (Waited), the Cause, which is the context's error or nil, and the Group on a [Host].
 type QuorumError = replica.QuorumError
 
-// LagError is wrapped by the error of a read whose context ended before this node had applied the entries that the read needs.
-// Allow more time, or ask another node.
+// LagError is wrapped by the error of a read whose context ended before this node had applied the
+// entries that the read needs. Allow more time, or ask another node.
 type LagError struct {
 	Node           NodeID
-	Index, Applied Index   // that the read needs, and that is applied
-	Cause          error   // the context's
+	Index, Applied Index   // the index that the read needs, and the last applied one
+	Cause          error   // the context's error
 	Group          GroupID // on a [Host]; else 0
 }
 
@@ -139,85 +160,94 @@ func (e *LagError) Error() string {
 // Unwrap returns the cause.
 func (e *LagError) Unwrap() error { return e.Cause }
 
-// ErrNoState is wrapped by errors of reads on a witness, which has no state machine, and of [Raft.Ready] while the state
-// machine waits for a snapshot. Ask another node.
+// ErrNoState is wrapped by errors of reads on a witness, which has no state machine, and of
+// [Raft.Ready] while the state machine waits for a snapshot. Ask another node.
 var ErrNoState = errors.New("no state to read")
 
-// ErrLeaseReadsOff is wrapped by errors of [Raft.LeaseRead] on a node without [Config].LeaseReads. Set it there, or call
-// [Raft.EnsureLinearizable].
+// ErrLeaseReadsOff is wrapped by errors of [Raft.LeaseRead] on a node without [Config].LeaseReads.
+// Set it there, or call [Raft.EnsureLinearizable].
 var ErrLeaseReadsOff = errors.New("lease reads are off")
 
-// ErrLeaseReads is returned by [Raft.ForgetLeader] if the node or its leader has [Config].LeaseReads: the leader may be answering reads by the
-// lease that would be forgotten.
+// ErrLeaseReads is returned by [Raft.ForgetLeader] if the node or its leader has
+// [Config].LeaseReads: the leader may still be serving reads under its lease.
 var ErrLeaseReads = consensus.ErrLeaseReads
 
-// DiskStallError is the cause of an [UnknownError] if the leader stepped down because its disk flushed nothing for
-// [Config].DiskStallTimeout. Its fields are the Node, and how long writes had been waiting (Waits).
+// DiskStallError is the cause of an [UnknownError] if the leader stepped down because its disk
+// flushed nothing for [Config].DiskStallTimeout. Its fields are the Node, and how long writes had
+// been waiting (Waits).
 type DiskStallError = replica.DiskStallError
 
-// ApplyStallError is the cause of an [UnknownError] if the leader gave up its leadership because its state machine applied
-// nothing for [Config].DiskStallTimeout. Its fields are the Node, and how long entries had been waiting (Waits).
+// ApplyStallError is the cause of an [UnknownError] if the leader gave up its leadership because
+// its state machine applied nothing for [Config].DiskStallTimeout. Its fields are the Node, and how
+// long entries had been waiting (Waits).
 type ApplyStallError = replica.ApplyStallError
 
-// StagedError is returned by [Raft.ChangeMembership] if its context or this node's leadership ended after new voters were added
-// as learners, and before the change itself was proposed. They remain learners and continue to catch up. Repeat the call on the
-// leader to continue, or undo it with [Remove].
+// StagedError is returned by [Raft.ChangeMembership] if its context or this node's leadership ended
+// after new voters were added as learners, and before the change itself was proposed. They remain
+// learners and continue to catch up. Retry on the leader to continue, or undo it with [Remove].
 //
 // Its fields are the IDs of these Learners, the LogID of the membership that added them, and the Cause.
 type StagedError = replica.StagedError
 
-// TransferError is returned by [Raft.TransferLeadership] if another node than the target leads in the end. Check which one does
-// before trying again. Its fields are the Target, the Leader known at the end or 0, and the Cause, which is nil if another node
-// was elected.
+// TransferError is returned by [Raft.TransferLeadership] if the target did not become the leader.
+// Check which node is the leader before retrying. Its fields are the Target, the Leader known at
+// the end or 0, and the Cause, which is nil if another node was elected.
 type TransferError = replica.TransferError
 
-// WitnessError means that [Config].Witness does not agree with the membership. A witness has no state, so it can't serve as an
-// ordinary member, and a node with a state machine would receive no entries as a witness. [Open] returns it, or the node stops
-// with it (see [Raft.Err]). [Raft.ChangeMembership] and [Raft.WaitCaughtUp] return it for a new member, which continues to run.
-// Open the node as the membership describes it, or remove it and add it as it was opened.
+// WitnessError means that [Config].Witness does not agree with the membership. A witness has no
+// state, so it can't serve as an ordinary member, and a node with a state machine would receive no
+// entries as a witness. [Open] returns it, or the node stops with it (see [Raft.Err]).
+// [Raft.ChangeMembership] and [Raft.WaitCaughtUp] return it for a new member, which continues to
+// run. Open the node as the membership describes it, or remove it and add it as it was opened.
 //
-// Its fields are the Node, whether it was Opened as a witness, whether it is one as a Member, and the LogID of that membership.
+// Its fields are the Node, whether it was Opened as a witness, whether it is one as a Member, and
+// the LogID of that membership.
 type WitnessError = replica.WitnessError
 
-// ContextError means that the context ended before the call began anything, so nothing happened. errors.Is finds the context's
-// error. Its cause is the caller's and may be the answer to another call. Within an [UnknownError], it says what the call was
-// waiting for.
+// ContextError means that the context ended before the call started any work, so nothing happened.
+// errors.Is matches the context's error. The context's cause is set by the caller, and may be the
+// error of an unrelated call. Within an [UnknownError], it says what the call was waiting for.
 type ContextError = pipeline.ContextError
 
-// UnknownError means that a proposal, or another operation, was begun and may or may not take effect. Find out before repeating
-// it, or use a [Session].
+// UnknownError means that a proposal, or another operation, was started and may or may not take
+// effect. Find out before retrying it, or use a [Session].
 type UnknownError = pipeline.UnknownError
 
 // StateMachineError stops a node whose state machine returned an error or panicked.
 type StateMachineError = pipeline.StateMachineError
 
-// DivergedError stops a node whose state machine differs from all others; see [Config].Compare. Its fields are the Node, and
-// the indexes First and Last between which the states diverged. The node's state, and its answers since First, are not
-// reliable. Check whether it runs the same program as the others. Then remove the node, and add one with a new ID and an empty
-// directory.
+// DivergedError stops a node whose state machine differs from all others; see [Config].Compare. Its
+// fields are the Node, and the indexes First and Last between which the states diverged. The node's
+// state, and its results since First, are not reliable. Check whether it runs the same program as
+// the others. Then remove the node, and add one with a new ID and an empty directory.
 type DivergedError = replica.DivergedError
 
-// LeadershipError is returned for a proposal whose [Proposal].IfLeader is not this node's leadership. Nothing was proposed. Any
-// state that the caller keeps for that leadership is out of date. Its fields are the Node, the leadership in the proposal
-// (Want), the node's current Vote, and the Group on a [Host].
+// LeadershipError is returned for a proposal whose [Proposal].IfLeader is not this node's
+// leadership. Nothing was proposed. Any state that the caller keeps for that leadership is out of
+// date. Its fields are the Node, the leadership in the proposal (Want), the node's current Vote,
+// and the Group on a [Host].
 type LeadershipError = replica.LeadershipError
 
-// SessionExpiredError is returned for a command of a [Session] that was closed or evicted. This attempt had no effect; whether
-// an earlier one with the same serial number had is no longer known. Open a new session.
+// SessionExpiredError is returned for a command of a [Session] that was closed or evicted. This
+// attempt had no effect; the outcome of earlier attempts with the same serial number is no longer
+// known. Open a new session.
 type SessionExpiredError = session.ExpiredError
 
-// AppliedError is returned for a command that took effect once, but whose answer is no longer stored. Don't repeat it under
-// another serial number.
+// AppliedError is returned for a command that took effect once, but whose result is no longer
+// cached. Don't retry it under another serial number.
 type AppliedError = session.AppliedError
 
-// SessionAnsweredError is returned for a command that is no longer open: it was answered or given up. This attempt had no effect.
+// SessionAnsweredError is returned for a command that is no longer open: it has completed or was
+// abandoned. This attempt had no effect.
 type SessionAnsweredError = session.AnsweredError
 
-// ErrInFlight is wrapped by errors of [Session.Retry] and [Session.GiveUp] while another call waits for the same command.
+// ErrInFlight is wrapped by errors of [Session.Retry] and [Session.GiveUp] while another call waits
+// for the same command.
 var ErrInFlight = errors.New("another call is waiting for its answer")
 
-// OpenCommandError is returned for a session's command whose outcome is unknown, after this attempt or an earlier one. Propose
-// it again with [Session.Retry], at any node, or give it up.
+// OpenCommandError is returned for a session's command whose outcome is unknown, after this attempt
+// or an earlier one. Propose it again with [Session.Retry], on any node, or abandon it with
+// [Session.GiveUp].
 type OpenCommandError struct {
 	Session SessionID
 	Serial  uint64
@@ -232,51 +262,63 @@ func (e *OpenCommandError) Error() string {
 // Unwrap returns the cause.
 func (e *OpenCommandError) Unwrap() error { return e.Cause }
 
-// ForwardError is another node's answer to a forwarded proposal. The other node refused the proposal, which had no effect;
-// within an [UnknownError], it doesn't know the outcome. Its fields are the Node that answered, and the Text of its error.
+// ForwardError is the error that another node returned for a forwarded proposal. By itself, it
+// means that the proposal was rejected and had no effect. Wrapped in an [UnknownError], it means
+// that the other node doesn't know the outcome. Its fields are the Node that answered, and the Text
+// of its error.
 type ForwardError = replica.ForwardError
 
-// errNoAnswer is the cause of an [UnknownError] if a forwarded proposal got no answer within [Config].ForwardTimeout.
+// errNoAnswer is the cause of an [UnknownError] if a forwarded proposal got no answer within
+// [Config].ForwardTimeout.
 var errNoAnswer = errors.New("the leader did not answer in time")
 
-// NotLeaderError is returned by a node that doesn't lead. Nothing was proposed; ask the leader.
+// NotLeaderError is returned by a node that is not the leader. Nothing was proposed; ask the
+// leader.
 //
-// Its fields are the Node that was asked, the Leader as a [Node] with its address, or the zero Node if it knows none, Why, which then
-// gives the reason if the node knows it, and the Group on a [Host].
+// Its fields are the Node that was asked; the Leader with its address, or the zero [Node] if no
+// leader is known; Why, the reason that no leader is known, if the node can tell; and the Group on
+// a [Host].
 type NotLeaderError = replica.NotLeaderError
 
 // ConfigError says which Field of a [Config] is invalid, its Value, and what is expected (Want).
 type ConfigError = fault.ConfigError
 
-// ArgumentError says which argument of a Call is invalid, its Value, and what is expected (Want). Nothing was done.
+// ArgumentError says which argument of a Call is invalid, its Value, and what is expected (Want).
+// Nothing was done.
 type ArgumentError = fault.ArgumentError
 
-// IncarnationError rejects a node whose ID was used before with another data directory. A node that lost its data may have
-// forgotten votes and acknowledgements, so it must return under a new ID. The rejected node gets the error from
-// [Raft.WaitLeader], [Raft.Ready], [Raft.Initialize] and proposals. [Open] returns it if the log is empty beside snapshots that
-// were taken with another one.
+// IncarnationError rejects a node whose ID was used before with another data directory. A node that
+// lost its data may have forgotten votes and acknowledgements, so it must return under a new ID.
+// The rejected node gets the error from [Raft.WaitLeader], [Raft.Ready], [Raft.Initialize] and
+// proposals. [Open] returns it if the log is empty but there are snapshots that were taken with
+// another log.
 //
-// Its fields are the Node, and the incarnations that were Seen before and that it has now (Got). Seen is zero on the rejected node.
+// Its fields are the Node, and the incarnations that were Seen before and that it has now (Got).
+// Seen is zero on the rejected node.
 type IncarnationError = identity.IncarnationError
 
-// RemovedError means that this node was removed from its cluster. [Raft.WaitLeader], [Raft.Ready] and all calls that need a
-// leader return it, and [EventRemoved] reports it, also after a restart: a node that hears no leader for
-// [Config].ElectionTimeoutMin asks its peers. It wraps [ErrNotMember]. Close the node; or add it again with the same directory,
-// and it continues.
+// RemovedError means that this node was removed from its cluster. [Raft.WaitLeader], [Raft.Ready]
+// and all calls that need a leader return it, and [EventRemoved] reports it, also after a restart:
+// a node that has had no contact with a leader for [Config].ElectionTimeoutMin asks its peers. It
+// wraps [ErrNotMember]. Close the node, or add it back with the same directory.
 //
-// Its fields are the Node, the LogID of a membership without it, and the Group on a [Host]. The LogID is zero if no node that knows it
-// could be asked, because the other members have left the group as well.
+// Its fields are the Node, the LogID of a membership without it, and the Group on a [Host]. The
+// LogID is zero if no node could confirm the removal, because the other members have left the group
+// as well.
 type RemovedError = replica.RemovedError
 
-// OtherClusterError means that a node belongs to another cluster, usually of the same name, because it was initialized by
-// itself or with another membership than its peers. [Raft.ChangeMembership] and [Raft.WaitCaughtUp] return it, as do
-// [Raft.WaitLeader], [Raft.Ready] and proposals if no leader can be elected without such nodes. Decide which of the clusters to
-// keep. Stop the nodes of the other one, remove their data directories, open them again under new IDs, and add them.
+// OtherClusterError means that a node belongs to another cluster, usually of the same name, because
+// it was initialized separately, or with a different membership than its peers.
+// [Raft.ChangeMembership] and [Raft.WaitCaughtUp] return it, as do [Raft.WaitLeader], [Raft.Ready]
+// and proposals if no leader can be elected without such nodes. Decide which of the clusters to
+// keep. Stop the nodes of the other one, remove their data directories, open them again under new
+// IDs, and add them.
 //
-// Its fields are the Node, the name of its cluster (ClusterID) and of this one (Want), and an Entry at or before which the logs differ, or zero.
+// Its fields are the Node, the name of its cluster (ClusterID) and of this one (Want), and an Entry
+// at or before which the logs differ, or zero.
 type OtherClusterError = replica.OtherClusterError
 
-// Fate is the outcome of a call, as far as its error tells: whether the operation took effect.
+// Fate is the outcome of a call: whether the operation took effect, as far as its error shows.
 type Fate uint8
 
 // Outcomes of a call.
@@ -285,7 +327,8 @@ const (
 	FateUnknown Fate = iota
 	// FateNotDone: it had no effect and never will.
 	FateNotDone
-	// FateDone: it took effect. Returned for a nil error, and for an [AppliedError], which only lacks the answer.
+	// FateDone: it took effect. Returned for a nil error, and for an [AppliedError], where only the
+	// result was lost.
 	FateDone
 )
 
@@ -302,24 +345,26 @@ func (f Fate) String() string {
 	return fmt.Sprintf("Fate(%d)", uint8(f))
 }
 
-// Class says what a caller can do about an error. After all classes but [ClassUnknown] and [ClassDone] nothing was done, so a
-// program that goes by the class does nothing twice. One exception is an error of class ClassBroken that wraps
-// [wal.ErrPoisoned]: see [FateOf].
+// Class says what a caller can do about an error. In every class except [ClassUnknown] and
+// [ClassDone] the call had no effect, so a program that follows the class never does anything
+// twice. The one exception is an error of class ClassBroken that wraps [wal.ErrPoisoned]; see
+// [FateOf].
 type Class uint8
 
-// Classes of errors. To get a call done, repeat it after [ClassRetry] and [ClassLeader], and return all other errors.
+// Classes of errors. Retry a call after [ClassRetry] and [ClassLeader], and return all other
+// errors.
 const (
-	// ClassUnknown: find out whether the call took effect before repeating it, or use a [Session]. Errors that this package doesn't
-	// know have this class, too.
+	// ClassUnknown: find out whether the call took effect before retrying it, or use a [Session].
+	// Errors that this package doesn't know have this class, too.
 	ClassUnknown Class = iota
 	// ClassDone: nothing to do, the call took effect; see [FateDone].
 	ClassDone
-	// ClassRetry: repeat the call here, a little later.
+	// ClassRetry: retry on this node after a short delay.
 	ClassRetry
-	// ClassLeader: repeat the call on the leader. A [NotLeaderError] names it, [Raft.WaitLeader] waits for it, and [Proposal].Forward
-	// sends a proposal there.
+	// ClassLeader: retry on the leader. A [NotLeaderError] names it, [Raft.WaitLeader] waits for
+	// it, and [Proposal].Forward sends a proposal there.
 	ClassLeader
-	// ClassChanged: the state that the call was based on has changed. Read it again, and decide anew.
+	// ClassChanged: the state that the call was based on has changed. Reread it and decide again.
 	ClassChanged
 	// ClassContext: the context ended first. Give up, or allow more time.
 	ClassContext
@@ -327,7 +372,8 @@ const (
 	ClassRefused
 	// ClassBroken: repair a node, its disk or its state machine, or replace it under a new ID.
 	ClassBroken
-	// ClassStopped: this node has ended, for which [Raft.Err] gives the reason, or was removed from its cluster. Use another node.
+	// ClassStopped: this node has stopped ([Raft.Err] says why), or was removed from its cluster.
+	// Use another node.
 	ClassStopped
 )
 
@@ -340,8 +386,9 @@ func (c Class) String() string {
 	return fmt.Sprintf("Class(%d)", uint8(c))
 }
 
-// ClassOf returns what to do about an error of this package, even if it is wrapped. The package's guide has the loop around a
-// write that most programs need, under "Errors"; see also example_class_test.go.
+// ClassOf returns what to do about an error of this package, even if it is wrapped. The package's
+// guide has the loop around a write that most programs need, under "Errors"; see also
+// example_class_test.go.
 func ClassOf(err error) Class {
 	if err == nil {
 		return ClassDone
@@ -352,9 +399,10 @@ func ClassOf(err error) Class {
 
 // FateOf returns the outcome of a call of this package, given its error, even if that is wrapped.
 //
-// An error that this package doesn't know has an unknown outcome; so has one of the operating system, after which a file may
-// exist or not. If the caller's context ended a call, the cause of the context says nothing about the outcome; see
-// [ContextError]. A membership change that is not done may have completed its first step; see [StagedError].
+// An error that this package doesn't know has an unknown outcome. So does an operating system
+// error, after which a file may or may not exist. If the caller's context ended a call, the cause
+// of the context says nothing about the outcome; see [ContextError]. A membership change that is
+// not done may have completed its first step; see [StagedError].
 func FateOf(err error) Fate {
 	if err == nil {
 		return FateDone
@@ -369,8 +417,8 @@ type meaning struct {
 	fate  Fate
 }
 
-// meaningOf returns the meaning of the outermost error that this package knows, and whether there is one. The errors that it
-// wraps are its causes, and would have other meanings by themselves.
+// meaningOf returns the meaning of the outermost error that this package knows, and whether there
+// is one. The errors that it wraps are its causes, and would have other meanings by themselves.
 func meaningOf(err error) (m meaning, known bool) {
 	if m, known = ownMeaning(err); known {
 		return m, true
@@ -395,8 +443,8 @@ func meaningOf(err error) (m meaning, known bool) {
 	return meaning{}, false
 }
 
-// ownMeaning returns the meaning of an error with a type of its own, or of [wal.ErrPoisoned], the only value after which
-// something may have been done.
+// ownMeaning returns the meaning of an error with a type of its own, or of [wal.ErrPoisoned], the
+// only value after which something may have been done.
 func ownMeaning(err error) (m meaning, known bool) {
 	switch err.(type) {
 	case *AppliedError:

@@ -21,11 +21,11 @@ type Role = consensus.Role
 const (
 	RoleLearner   = consensus.Learner   // receives entries but doesn't vote, or knows no membership
 	RoleFollower  = consensus.Follower  // a voter that is not standing for election
-	RoleCandidate = consensus.Candidate // a voter that is
+	RoleCandidate = consensus.Candidate // a voter that is standing for election
 	RoleLeader    = consensus.Leader
 )
 
-// EventKind is a kind of event, by which [Raft.Events] filters.
+// EventKind is the kind of an event. [Raft.Events] filters by it.
 type EventKind uint8
 
 // Kinds of events, with the types of their values.
@@ -77,22 +77,25 @@ func (k EventKind) String() string {
 	return fmt.Sprintf("EventKind(%d)", uint8(k))
 }
 
-// Event is something that happened on a node, as that node saw it: one of the types named at [EventKind]. An event, and the
-// data to which it points, is shared by all receivers and must not be changed.
+// Event is something that happened on a node, as that node saw it: one of the types named at
+// [EventKind]. An event, and the data to which it points, is shared by all receivers and must not
+// be changed.
 type Event interface{ Kind() EventKind }
 
-// eventsMax is how many events a stream stores for a slow reader: several for each member of the largest cluster, since all of
-// them may fail and return at once.
+// eventsMax is how many events a stream stores for a slow reader: several for each member of the
+// largest cluster, since all of them may fail and return at once.
 const eventsMax = 4 * codec.MembershipNodesMax
 
-// hostEventsMax is the same for the events of all groups on a host, several of which a lost host causes in each.
+// hostEventsMax is the same for the events of all groups on a host, several of which a lost host
+// causes in each.
 const hostEventsMax = 16 * eventsMax
 
-// EventStream is a subscription to a node's events, returned by [Raft.Events]. Its methods may be called from any goroutine.
+// EventStream is a subscription to a node's events, returned by [Raft.Events]. Its methods may be
+// called from any goroutine.
 type EventStream struct{ stream *event.Stream[GroupEvent] }
 
-// GroupEvents is a subscription to the events of all groups on a host, returned by [Host.Events]. Its methods may be called from any
-// goroutine.
+// GroupEvents is a subscription to the events of all groups on a host, returned by [Host.Events].
+// Its methods may be called from any goroutine.
 type GroupEvents struct{ stream *event.Stream[GroupEvent] }
 
 // GroupEvent is an event of a group on a [Host].
@@ -101,10 +104,11 @@ type GroupEvent struct {
 	Event
 }
 
-// Events subscribes to future events of these kinds, or of all kinds if none is given. The stream stores up to 4096 events for
-// a slow reader. Beyond that it drops and counts one for each new one: the oldest [PeerRefused], since unknown peers can cause
-// any number of those, or else the oldest of all. The node never waits for a reader. Close the stream after use. It returns an
-// [ArgumentError] for an unknown kind.
+// Events subscribes to future events of these kinds, or of all kinds if none is given. The stream
+// buffers up to 4096 events for a slow reader. When it is full, each new event displaces an old
+// one, which is counted as dropped: the oldest [PeerRefused], since unknown peers can cause any
+// number of those, or else the oldest of all. The node never waits for a reader. Close the stream
+// after use. It returns an [ArgumentError] for an unknown kind.
 func (r *Raft) Events(kinds ...EventKind) (*EventStream, error) {
 	s, err := r.events.subscribe(eventsMax, kinds)
 	if err != nil {
@@ -113,9 +117,10 @@ func (r *Raft) Events(kinds ...EventKind) (*EventStream, error) {
 	return &EventStream{s}, nil
 }
 
-// Events subscribes to future events of all groups, as [Raft.Events] does for one. The stream stores up to 65536 events for a slow
-// reader. A group that is opened later is included. What happens to a connection is an event of each group that uses it, except that a
-// refused connection is reported once.
+// Events subscribes to future events of all groups, as [Raft.Events] does for one. The stream
+// buffers up to 65536 events for a slow reader. A group that is opened later is included.
+// Connection events are reported for each group that uses the connection, except that a refused
+// connection is reported once.
 func (h *Host) Events(kinds ...EventKind) (*GroupEvents, error) {
 	s, err := h.events.subscribe(hostEventsMax, kinds)
 	if err != nil {
@@ -124,14 +129,14 @@ func (h *Host) Events(kinds ...EventKind) (*GroupEvents, error) {
 	return &GroupEvents{s}, nil
 }
 
-// Next waits for the next event and returns it. Errors: the context's; one that wraps [ErrStopped] once all events were read
-// and the node has ended, or the stream was closed.
+// Next waits for the next event and returns it. Errors: the context's error; one that wraps
+// [ErrStopped] once all events were read and the node has ended, or the stream was closed.
 func (s *EventStream) Next(ctx context.Context) (Event, error) {
 	e, err := s.stream.Next(ctx)
 	return e.Event, err
 }
 
-// Next is as [EventStream.Next], for the host in place of the node.
+// Next is like [EventStream.Next], for a host.
 func (s *GroupEvents) Next(ctx context.Context) (GroupEvent, error) { return s.stream.Next(ctx) }
 
 // All returns the events until ctx, the node or the stream ends.
@@ -173,7 +178,8 @@ func (h *eventHub) subscribe(queueMax int, kinds []EventKind) (*event.Stream[Gro
 	return h.Subscribe(queueMax, wanted, refused), nil
 }
 
-// emit passes an event to all streams that want it, those of the host included. Any goroutine of the node may call it.
+// emit passes an event to all streams that want it, those of the host included. Any goroutine of
+// the node may call it.
 func (h *eventHub) emit(e Event) {
 	now := time.Now().UnixNano()
 	for to := h; to != nil; to = to.host {
@@ -192,7 +198,7 @@ func (h *eventHub) counted() map[EventKind]uint64 {
 	return all
 }
 
-// LeaderChanged: this node knows a new leader, or none any more.
+// LeaderChanged: this node has learned of a new leader, or no longer knows one.
 type LeaderChanged struct {
 	Leader Node // the zero Node for none
 	Vote   Vote // of the reporting node
@@ -202,14 +208,16 @@ type LeaderChanged struct {
 type RoleChanged struct {
 	Before, Now Role
 	Vote        Vote
-	// Cause says why a leader stepped down by itself: a [QuorumError], a [DiskStallError] or an [ApplyStallError]. Otherwise nil.
+	// Cause says why a leader stepped down: a [QuorumError], a [DiskStallError] or an
+	// [ApplyStallError]. Otherwise nil.
 	Cause error
 }
 
 // ElectionStarted: this node stands for election.
 type ElectionStarted struct {
 	Vote Vote
-	// LeaderEnded: the process of the last leader has ended, so this node did not wait for the election timeout.
+	// LeaderEnded: the process of the last leader has ended, so this node did not wait for the
+	// election timeout.
 	LeaderEnded bool
 }
 
@@ -231,24 +239,29 @@ type TransferEnded struct {
 	Leading bool // it still leads
 }
 
-// PeerConnected: the first message from the peer arrived since this node was opened, or since the peer failed.
+// PeerConnected: the first message from the peer arrived since this node was opened, or since the
+// peer failed.
 type PeerConnected struct{ Peer NodeID }
 
-// PeerFailed: packets to the peer may be lost, because its connection ended, could not be made, or has a full queue.
+// PeerFailed: packets to the peer may be lost, because its connection ended, could not be
+// established, or has a full queue.
 type PeerFailed struct{ Peer NodeID }
 
-// PeerRefused: a connection was rejected, for example with an [IncarnationError], or one that wraps [netio.ErrUntrusted].
+// PeerRefused: a connection was rejected, for example with an [IncarnationError], or one that wraps
+// [netio.ErrUntrusted].
 type PeerRefused struct {
 	Peer  NodeID // 0 if TLS failed before the peer identified itself
 	Cause error
 }
 
-// Removed: this node learned that it was removed from its cluster, by the membership in that entry or an earlier one. LogID is zero if
-// the others whom it knows have left, too, and deleted the group.
+// Removed: this node learned that it was removed from its cluster, by the membership in that entry
+// or an earlier one. LogID is zero if all the members that it knows have also left and deleted the
+// group.
 type Removed struct{ LogID LogID }
 
-// StatesDiverged: the state machines of nodes differ; see [Config].Compare. The leader reports it if one node differs from all
-// others, and every node reports it if it is unknown which of them are right.
+// StatesDiverged: the state machines of nodes differ; see [Config].Compare. The leader reports it
+// if one node differs from all others, and every node reports it if it is unknown which of them are
+// right.
 type StatesDiverged struct {
 	Alone       NodeID // the node that differs from all others, and stops; 0 if it is unknown which are right
 	First, Last Index  // the states diverged at one of these entries; First is 1 if they may have diverged before the compared entries
@@ -269,7 +282,8 @@ type DiskRecovered struct{ Stalled time.Duration }
 // NodeFailed: the node stops because of Cause, which [Raft.Err] returns from then on.
 type NodeFailed struct{ Cause error }
 
-// SnapshotStarted: a snapshot of the state after an entry at this index, or a later one, was begun.
+// SnapshotStarted: the node started a snapshot that will include at least the entries up to this
+// index.
 type SnapshotStarted struct{ AtLeast Index }
 
 // SnapshotTaken: a snapshot of this node's state is durable.
@@ -288,7 +302,7 @@ type SnapshotSendStarted struct {
 	Bytes    int64
 }
 
-// SnapshotSendEnded: the peer no longer needs the snapshot, or it could not be sent, which Cause then explains.
+// SnapshotSendEnded: the peer no longer needs the snapshot, or sending it failed with Cause.
 type SnapshotSendEnded struct {
 	Peer     NodeID
 	Snapshot LogID
@@ -311,8 +325,9 @@ type StateRestored struct {
 // LogPurged: this node removed the entries up to Purged from its log.
 type LogPurged struct{ Purged LogID }
 
-// DiskWentBack: a node, perhaps this one, was opened with an older copy of its data directory. Until it has caught up it can't
-// be elected, and it gives no vote while a node that it has not heard may have newer entries.
+// DiskWentBack: a node, perhaps this one, was opened with an older copy of its data directory.
+// Until it has caught up it can't be elected, and it grants no vote while a node that it has not
+// heard from may have newer entries.
 type DiskWentBack struct {
 	Node        NodeID
 	Last, Known Index // last entry in its log, and the last committed one that it was known to have; it may have had more
@@ -321,7 +336,7 @@ type DiskWentBack struct {
 // Rejoined: the log of this node was damaged or lost. It has set its data aside, and is a member
 // again under a new ID; see [Config].Join. On a [Host], each group reports it.
 type Rejoined struct {
-	Dir   string // where the old data is; other volumes have a folder of the same name
+	Dir   string // where the old data is; other volumes have a directory of the same name
 	Cause error  // wraps [codec.ErrCorrupt] or [wal.ErrNoLog]
 }
 

@@ -12,20 +12,21 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Leader returns the leader that this node knows. It returns false if there is none, or if it has been silent for too long; see
-// [Raft.WaitLeader]. The address is the one in the membership, whatever [Config].PeerAddress returns, and empty until this node
-// knows the membership.
+// Leader returns the leader that this node knows. It returns false if there is none, or if it has
+// been silent for too long; see [Raft.WaitLeader]. The address is the one in the membership,
+// whatever [Config].PeerAddress returns, and empty until this node knows the membership.
 func (r *Raft) Leader() (Node, bool) {
 	n := r.standing.Load().Leader
 	return n, n.ID != 0
 }
 
-// WaitLeader waits until this node knows the leader and its address in the membership, and returns it. A leader that has been
-// silent for about twice [Config].ElectionTimeoutMax, by default 4 s, doesn't count until it is heard again: either it is gone
-// and no quorum is left, or this node is cut off.
+// WaitLeader waits until this node knows the leader and its address in the membership, and returns
+// it. A leader that has been silent for about twice [Config].ElectionTimeoutMax, by default 4 s,
+// doesn't count until this node hears from it again: either it is gone and no quorum is left, or
+// this node is cut off.
 //
-// Errors: the context's; one that wraps [ErrStopped]; and, at once if waiting is useless, a [RemovedError], an
-// [OtherClusterError], or an [IncarnationError] for this node itself.
+// Errors: the context's error; one that wraps [ErrStopped]; and, immediately if waiting can't
+// succeed, a [RemovedError], an [OtherClusterError], or an [IncarnationError] for this node itself.
 func (r *Raft) WaitLeader(ctx context.Context) (Node, error) {
 	for {
 		now := r.standing.Load()
@@ -53,62 +54,69 @@ func (r *Raft) notLeader() error {
 	return r.standing.Load().NotLeading()
 }
 
-// Switches are parts of the protocol that can be turned off while a node runs. The zero value has everything on.
+// Switches are parts of the protocol that can be turned off while a node runs. The zero value has
+// everything on.
 type Switches = consensus.Switches
 
-// SetSwitches replaces the current switches, which [Metrics] shows. A node that may campaign again first waits for a new
-// election timeout. Errors wrap [ErrStopped].
+// SetSwitches replaces the current switches, which [Metrics] shows. A node that may campaign again
+// first waits for a new election timeout. Errors wrap [ErrStopped].
 func (r *Raft) SetSwitches(s Switches) error {
 	err := r.command(consensus.Input{Kind: consensus.InputSwitch, Switches: s})
 	return r.logCall("SetSwitches", err, "switches", fmt.Sprintf("%+v", s))
 }
 
-// ForgetLeader makes a follower grant votes at once, although its leader was heard recently. Call it if the leader is known to
-// be gone. If it isn't, the node follows it again as soon as it hears it. A follower does that by itself when the leader's process ends. Errors: [ErrNoLeaderToForget]; [ErrLeaseReads]; one
-// that wraps [ErrStopped].
+// ForgetLeader makes a follower grant votes immediately, even though it has recently heard from its
+// leader. Call it if the leader is known to be gone. If it isn't, the node follows it again as soon
+// as it hears from it. A follower forgets its leader automatically when the leader's process ends.
+// Errors: [ErrNoLeaderToForget]; [ErrLeaseReads]; one that wraps [ErrStopped].
 func (r *Raft) ForgetLeader() error {
 	return r.logCall("ForgetLeader", r.command(consensus.Input{Kind: consensus.InputForgetLeader}))
 }
 
-// Trigger starts actions that a node otherwise takes by itself.
+// Trigger starts actions that a node otherwise takes automatically.
 type Trigger struct{ r *Raft }
 
 // Trigger returns the node's trigger.
 func (r *Raft) Trigger() Trigger { return Trigger{r} }
 
-// Elect makes the node start an election, even if elections by timeout are switched off. Voters decide as always: they reject a
-// candidate while they hear a leader, and one with a shorter log. It returns once the election has begun; [Raft.WaitLeader]
-// returns the winner. Errors: one that wraps [ErrMayNotCampaign] or [ErrStopped].
+// Elect makes the node start an election, even if elections by timeout are switched off. The usual
+// rules apply: voters reject the candidate if they are in contact with a leader, or if its log is
+// behind theirs. It returns once the election has begun; [Raft.WaitLeader] returns the winner.
+// Errors: one that wraps [ErrMayNotCampaign] or [ErrStopped].
 func (t Trigger) Elect() error {
 	return t.r.logCall("Trigger.Elect", t.r.command(consensus.Input{Kind: consensus.InputElect}))
 }
 
-// Heartbeat makes the leader send heartbeats to all peers, even if heartbeats are switched off. Errors: [NotLeaderError]; one
-// that wraps [ErrStopped].
+// Heartbeat makes the leader send heartbeats to all peers, even if heartbeats are switched off.
+// Errors: [NotLeaderError]; one that wraps [ErrStopped].
 func (t Trigger) Heartbeat() error {
 	return t.r.command(consensus.Input{Kind: consensus.InputHeartbeat})
 }
 
-// AllowReversion lets the leader replicate again to a peer whose log lost acknowledged entries, once. Only peers that run an early version
-// need it: others are told what they lost, and then catch up. Without it such a peer receives nothing more, and its metrics show Lost. Entries
-// that were committed with its copies may be lost. Errors: [NotLeaderError]; one that wraps [ErrNotMember] or [ErrStopped].
+// AllowReversion allows the leader, once, to resume replication to a peer whose log lost
+// acknowledged entries. Only peers that run an early version need it: newer ones are told about the
+// loss, and then catch up. Without it such a peer receives nothing more, and its metrics show Lost.
+// Entries that were committed with its copies may be lost. Errors: [NotLeaderError]; one that wraps
+// [ErrNotMember] or [ErrStopped].
 func (t Trigger) AllowReversion(peer NodeID) error {
 	err := t.r.command(consensus.Input{Kind: consensus.InputAllowReversion, Peer: peer})
 	return t.r.logCall("Trigger.AllowReversion", err, "peer", peer)
 }
 
-// TransferLeadership makes another voter the leader, or the best one if target is 0, and returns once it leads. It must be
-// called on the leader. The best one responds, and is closest to the leader in its state machine, its log and its priority, in this
-// order.
+// TransferLeadership makes another voter the leader, or the best one if target is 0, and returns
+// once it leads. It must be called on the leader. The best voter is a responsive one, chosen by the
+// progress of its state machine, then by its log, then by its priority.
 //
-// A target that is far behind, needs a snapshot, or still loads its state after a start catches up first, while proposals
-// continue; meanwhile, another call replaces this one. Then proposals wait, for at most [Config].ElectionTimeoutMin. Those that
-// still wait when another node leads return a [NotLeaderError] that names it. The leader keeps its leadership if the target has
-// not taken over by the deadline of ctx, or within ElectionTimeoutMin if ctx has none, or if the target is silent for that
-// long. Canceling ctx only ends the wait.
+// A target that is far behind, needs a snapshot, or is still loading its state after a start
+// catches up first, while proposals continue; meanwhile, another call replaces this one. Then
+// proposals wait, for at most [Config].ElectionTimeoutMin. Those that are still waiting when
+// another node becomes the leader return a [NotLeaderError] that names it. The leader keeps its
+// leadership if the target has not taken over by the deadline of ctx, or within ElectionTimeoutMin
+// if ctx has none, or if the target is silent for that long. Canceling ctx only ends the wait.
 //
-// Errors after which nothing was done: [NotLeaderError]; one that wraps [ErrTransferTarget], [ErrTransferInProgress],
-// [ErrLeaderLeaves] or [ErrStopped]; the context's, if it had ended before the call. Any other is a [TransferError].
+// Errors after which nothing was done: [NotLeaderError]; one that wraps [ErrTransferTarget],
+// [ErrTransferInProgress], [ErrLeaderLeaves] or [ErrStopped]; the context's error, if the context
+// ended before the call. Any other error is a [TransferError].
 func (r *Raft) TransferLeadership(ctx context.Context, target NodeID) error {
 	return r.transfer(ctx, target, nil)
 }
@@ -118,7 +126,8 @@ func (r *Raft) transfer(ctx context.Context, target NodeID, choose replica.Choic
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = time.Until(deadline)
 	} else {
-		// After the leader's own deadline, wait until there is a leader again, so that the answer can name it.
+		// After the leader's own deadline, wait until there is a leader again, so that the answer
+		// can name it.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout+2*r.cfg.ElectionTimeoutMax)
 		defer cancel()
@@ -128,18 +137,22 @@ func (r *Raft) transfer(ctx context.Context, target NodeID, choose replica.Choic
 	return r.logCall("TransferLeadership", err, "peer", target)
 }
 
-// OnLeader runs a part of the program only while this node leads. It calls start when this node becomes the leader, or leads
-// already, and stop when that is over. Calls alternate, beginning with start, and run one after the other on their own
-// goroutine: each start is followed by a stop, also when [Raft.Close] ends the node, which waits for it. A leadership that
-// begins and ends while a function runs is skipped. The context of start is canceled as soon as the leadership ends, even while
-// start runs. The vote identifies the leadership.
+// OnLeader runs a part of the program only while this node leads. It calls start when this node
+// becomes the leader, or if it already is the leader, and stop when the leadership ends. Calls
+// alternate, beginning with start, and run one after the other on their own goroutine: each start
+// is followed by a stop, even when the node is closed; [Raft.Close] waits for that call. A
+// leadership that begins and ends while a function runs is skipped. The context of start is
+// canceled as soon as the leadership ends, even while start runs. The vote identifies the
+// leadership.
 //
-// A new leader may not have applied all entries of earlier leaders yet; [Raft.EnsureLinearizable] waits for that. It may also
-// have lost its leadership without knowing: to be certain at the time of an action, put the action in the log.
+// A new leader may not have applied all entries of earlier leaders yet; [Raft.EnsureLinearizable]
+// waits for that. It may also have lost its leadership without knowing: to be certain at the time
+// of an action, put the action in the log.
 //
-// The returned function ends the registration, and waits for a last stop if one is due. start and stop must call neither it nor
-// Close, and must not wait for [Raft.Done], since Close waits for them. Other calls that they make to the node return an error
-// that wraps [ErrStopped] once it has ended. Errors: an [ArgumentError]; one that wraps [ErrStopped].
+// The returned function ends the registration, and waits for a last stop if one is due. Neither
+// start nor stop may call that function or Close, or wait for [Raft.Done], since Close waits for
+// them. Other calls that they make to the node return an error that wraps [ErrStopped] once it has
+// ended. Errors: an [ArgumentError]; one that wraps [ErrStopped].
 func (r *Raft) OnLeader(start func(ctx context.Context, vote Vote), stop func(vote Vote)) (end func(), err error) {
 	if start == nil || stop == nil {
 		return nil, fault.Argument("OnLeader", "a nil function", "two functions")
@@ -174,10 +187,12 @@ func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.
 	stop(vote)
 }
 
-// OnLeaderChange calls fn with the leader that [Raft.WaitLeader] would return, or the zero Node for none, and again after each
-// change, one call after the other on a goroutine of its own. Several changes while fn runs lead to one call, with the newest
-// state. When the node ends, the last call reports no leader. The returned function ends the registration and waits for a
-// running call; fn must call neither it nor [Raft.Close]. Errors: an [ArgumentError]; one that wraps [ErrStopped].
+// OnLeaderChange calls fn with the leader that [Raft.WaitLeader] would return, or the zero Node for
+// none, and again after each change, sequentially on a dedicated goroutine. Changes that occur
+// while fn runs are coalesced into one call with the newest state. When the node ends, the last
+// call reports no leader. The returned function ends the registration and waits for a running call;
+// fn must call neither it nor [Raft.Close]. Errors: an [ArgumentError]; one that wraps
+// [ErrStopped].
 func (r *Raft) OnLeaderChange(fn func(leader Node, vote Vote)) (end func(), err error) {
 	if fn == nil {
 		return nil, fault.Argument("OnLeaderChange", "a nil function", "a function")
@@ -198,7 +213,8 @@ func (r *Raft) OnLeaderChange(fn func(leader Node, vote Vote)) (end func(), err 
 	})
 }
 
-// callBack runs a registration on a goroutine of its own, until the node ends or end is called, which also ends quit.
+// callBack runs a registration on a goroutine of its own, until the node ends or end is called,
+// which also ends quit.
 func (r *Raft) callBack(run func(quit context.Context)) (end func(), err error) {
 	r.registering.Lock()
 	defer r.registering.Unlock()

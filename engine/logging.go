@@ -18,8 +18,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// Component is a part of a node with a log level of its own; see [Config].LogLevels. Each record names it in the attribute
-// "component".
+// Component is a part of a node with a log level of its own; see [Config].LogLevels. Each record
+// names it in the attribute "component".
 type Component string
 
 // Components.
@@ -29,7 +29,7 @@ const (
 	ComponentNetwork      Component = "network"       // connections to peers
 	ComponentSnapshots    Component = "snapshots"     // snapshots and purging
 	ComponentStateMachine Component = "state-machine" // the program's state machine
-	ComponentAPI          Component = "api"           // calls of the program, except proposals and reads
+	ComponentAPI          Component = "api"           // API calls, except proposals and reads
 )
 
 // components lists all components.
@@ -61,19 +61,20 @@ func (c *Config) logger(component Component) *slog.Logger {
 
 // logCall logs a call of the program and its result, and returns the error.
 func (r *Raft) logCall(call string, err error, args ...any) error {
-	level, words := slog.LevelInfo, "call done"
+	level, msg := slog.LevelInfo, "call done"
 	switch {
 	case isRoutine(err):
-		level, words = slog.LevelDebug, "call had no effect"
+		level, msg = slog.LevelDebug, "call had no effect"
 	case err != nil:
-		words = "call failed"
+		msg = "call failed"
 	}
-	r.loop.logs.api.Log(context.Background(), level, words, append([]any{"call", call, "error", err}, args...)...)
+	r.loop.logs.api.Log(context.Background(), level, msg, append([]any{"call", call, "error", err}, args...)...)
 	return err
 }
 
-// isRoutine reports whether an error is an ordinary answer, which says that there was nothing to do, or that another node leads.
-// Programs may make such calls at every start, periodically or on every node.
+// isRoutine reports whether an error is an ordinary answer, which says that there was nothing to
+// do, or that another node leads. Programs may make such calls at every start, periodically or on
+// every node.
 func isRoutine(err error) bool {
 	if notLeader, ok := err.(*NotLeaderError); ok {
 		return notLeader.Leader.ID != 0
@@ -93,14 +94,14 @@ func (l *loop) logOpen() {
 	if cfg.Dir != "" {
 		args = append(args, "dir", cfg.Dir)
 	}
-	words := "node is open"
+	msg := "node is open"
 	switch {
 	case l.raft.joiner != nil:
-		words = "node is open, and looks for its cluster"
+		msg = "node is open and looking for its cluster"
 	case l.member.Core().Membership() == nil:
-		words = "node is open: initialize it, or add it to a cluster"
+		msg = "node is open: initialize it, or add it to a cluster"
 	}
-	l.logs.api.Info(words, args...)
+	l.logs.api.Info(msg, args...)
 	l.snapshots.NotePolicy(s.LastLog.Index, l.raft.policyGiven)
 }
 
@@ -113,15 +114,15 @@ func (l *loop) logClosed() {
 	l.logs.api.Info("node is closed", "last", l.raft.last.Load().Last.Index)
 }
 
-// warnWithoutLeader logs that a call returned only entries that this node knows to be committed, if it hears no leader and so
-// can't know whether there are more. It does so once, until the same call finds a leader again. A leader that is only named in
-// the log was not heard yet.
+// warnWithoutLeader logs that a call returned only entries that this node knows to be committed, if
+// it hears no leader and so can't know whether there are more. It does so once, until the same call
+// finds a leader again. A leader that is only named in the log was not heard yet.
 func (r *Raft) warnWithoutLeader(call string) {
 	r.afterRound(func(l *loop) {
 		now := l.member.Status()
 		alone := !l.member.Core().HearsLeader(l.now) || now.Leader != 0 && !l.member.Hears(now.Leader)
 		if alone && !l.logs.warned[call] {
-			l.logs.api.Warn("node hears no leader, so the result may lack committed entries",
+			l.logs.api.Warn("no contact with a leader; the result may be missing committed entries",
 				"call", call, "index", now.Commit)
 		}
 		l.logs.warned[call] = alone
@@ -157,18 +158,18 @@ type loggers struct {
 var errOtherMode = errors.New("it was initialized in another cluster of the same name, and must be set up again")
 
 // warnRarely logs a warning about a peer at its first, second, fourth, eighth occurrence and so on.
-func (l *loggers) warnRarely(log *slog.Logger, words string, peer codec.NodeID, err error) {
+func (l *loggers) warnRarely(log *slog.Logger, msg string, peer codec.NodeID, err error) {
 	if len(l.counts) >= 4*identity.UnknownPeersMax { // unknown peers may use any number of IDs
 		clear(l.counts)
 	}
-	key := fmt.Sprint(words, peer)
+	key := fmt.Sprint(msg, peer)
 	l.counts[key]++
 	if n := l.counts[key]; n&(n-1) == 0 {
 		args := []any{"peer", peer, "error", err}
 		if n > 1 {
 			args = append(args, "repeated", n/2)
 		}
-		log.Warn(words, args...)
+		log.Warn(msg, args...)
 	}
 }
 
@@ -182,13 +183,14 @@ func (c *Config) loggers() loggers {
 // emit passes an event to the program's event streams.
 func (l *loop) emit(e Event) { l.raft.events.emit(e) }
 
-// report passes a notice on, to event streams and to the log. The attributes of its record are the fields of the notice.
+// report passes a notice on, to event streams and to the log. The attributes of its record are the
+// fields of the notice.
 func (l *loop) report(n event.Notice) {
-	level, words, e := l.meaning(&n)
+	level, msg, e := l.describe(&n)
 	if e != nil {
 		l.emit(e)
 	}
-	if words == "" || n.Repeated {
+	if msg == "" || n.Repeated {
 		return
 	}
 	args := []any{"peer", n.Peer, "leader", n.Leader.ID, "vote", n.Vote, "entry", n.Entry, "snapshot", n.Snapshot, "error", n.Err} // empty ones are omitted
@@ -220,11 +222,12 @@ func (l *loop) report(n event.Notice) {
 	case n.Kind >= event.SnapshotStarted:
 		log = l.logs.snapshots
 	}
-	log.Log(context.Background(), level, words, args...)
+	log.Log(context.Background(), level, msg, args...)
 }
 
-// meaning returns the record in the log that a notice stands for, and its event for programs. There may be neither.
-func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event) {
+// describe returns the log level and message for a notice, and its event. The message may be empty,
+// and the event nil.
+func (l *loop) describe(n *event.Notice) (level slog.Level, msg string, e Event) {
 	switch n.Kind {
 	case event.LeaderChanged:
 		e = LeaderChanged{n.Leader, n.Vote}
@@ -232,7 +235,7 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 		case 0:
 			return slog.LevelDebug, "no leader is known", e // as in every election
 		case l.cfg.NodeID:
-			return slog.LevelInfo, "node leads", e
+			return slog.LevelInfo, "node became the leader", e
 		}
 		return slog.LevelInfo, "leader is known", e
 	case consensus.RoleChanged:
@@ -247,7 +250,7 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 		case n.Ended:
 			return slog.LevelWarn, "the leader's process has ended, starting an election", e
 		case n.Leader.ID != 0:
-			return slog.LevelWarn, "leader is silent, starting an election: check whether it runs, was paused, or is cut off", e
+			return slog.LevelWarn, "leader is not responding, starting an election: check whether it is down, paused or unreachable", e
 		}
 		return slog.LevelDebug, "election started", e
 	case consensus.ElectionWon:
@@ -259,17 +262,17 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 	case consensus.TransferEnded:
 		return 0, "", TransferEnded{n.Peer, n.Role == RoleLeader}
 	case event.Leaderless:
-		return slog.LevelWarn, "no leader is heard, so writes fail", nil
+		return slog.LevelWarn, "no contact with a leader; writes are failing", nil
 	case event.LeaderHeard:
-		return slog.LevelInfo, "leader is heard again", nil
+		return slog.LevelInfo, "contact with a leader restored", nil
 	case event.NodeRemoved:
 		return slog.LevelWarn, "this node was removed from its cluster", Removed{n.Entry}
 	case event.NodePaused:
-		return slog.LevelWarn, "node was paused: its process or machine was suspended or got no CPU time, or a function of the program blocked it", nil
+		return slog.LevelWarn, "node was paused: its process or machine was suspended or got no CPU time, or a callback blocked it", nil
 	case event.NodeFailed:
 		l.reportFailure(n.Err)
 	case event.NodeCloses:
-		h := &closeWait{what: "answers to proposals that were accepted", bounded: true}
+		h := &closeWait{what: "accepted proposals to complete", bounded: true}
 		if n.Peer != 0 {
 			h = &closeWait{what: "the peer to take over the leadership", peer: n.Peer, bounded: true}
 		}
@@ -278,7 +281,7 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 		return slog.LevelError, "data directory of this node was replaced by an older copy: the node can't vote or lead until it has caught up",
 			DiskWentBack{l.cfg.NodeID, n.Last, n.Index}
 	case event.DataReplaced:
-		return slog.LevelWarn, "data of this node was replaced by the cluster's: the cluster began with another state than the one imported here, or was " +
+		return slog.LevelWarn, "this node's data was replaced by the cluster's: the cluster started from a different imported state, or was " +
 			"recovered again", nil
 	case event.DiskStalled:
 		return slog.LevelWarn, "disk has stalled: it has flushed nothing", DiskStalled{n.Waited}
@@ -286,14 +289,14 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 		return slog.LevelInfo, "disk has recovered", DiskRecovered{n.Waited}
 	case event.StatesDiverged:
 		if n.Peer != 0 {
-			return slog.LevelError, "state of a peer differs from that of all other nodes: the peer stops, replace it", StatesDiverged{n.Peer, n.First, n.Last}
+			return slog.LevelError, "peer's state differs from all other nodes: the peer is stopping; replace it", StatesDiverged{n.Peer, n.First, n.Last}
 		}
-		return slog.LevelError, "states of nodes differ, and it is unknown which are right: check that all nodes run the same program",
+		return slog.LevelError, "node states have diverged, and it is unknown which is right: check that all nodes run the same program",
 			StatesDiverged{0, n.First, n.Last}
 	case event.ClockBehind:
-		return slog.LevelWarn, "clock of this node is behind the time that an earlier leader gave to entries: check the clocks of all nodes", nil
+		return slog.LevelWarn, "clock of this node is behind the entry time set by an earlier leader: check the clocks of all nodes", nil
 	case event.ClockAhead:
-		return slog.LevelWarn, "clock of this node is ahead of the time of entries, which does not follow it: " +
+		return slog.LevelWarn, "clock of this node is ahead of the entry time, which is not following it: " +
 			"check the clocks of all nodes, and if they are right, run millrace trust-clock", nil
 	case event.TimeFarAhead:
 		return slog.LevelWarn, "time of entries is more than a day ahead of the clock of this node: " +
@@ -302,13 +305,13 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 		return slog.LevelWarn, "time of entries leaps to the clock of this node: " +
 			"check the clock, unless the cluster was stopped or idle for that long", nil
 	case event.LevelRaised:
-		return slog.LevelInfo, "protocol level of the cluster is raised for the time in entries: older versions are refused from now on", nil
+		return slog.LevelInfo, "raised the cluster's protocol level to enable entry time; older versions are now rejected", nil
 	case event.LevelAwaited:
-		return slog.LevelWarn, "entries have no time until all members have the protocol level for it: upgrade them, start them or remove them", nil
+		return slog.LevelWarn, "entry time is off until all members support the required protocol level: upgrade, start or remove the others", nil
 	case event.PeerTooOld:
 		return slog.LevelError, "peer has a lower protocol level than the cluster, and receives nothing: upgrade it", PeerRefused{n.Peer, n.Err}
 	case event.PeerHeard:
-		return slog.LevelDebug, "peer is heard", PeerConnected{n.Peer}
+		return slog.LevelDebug, "peer is reachable", PeerConnected{n.Peer}
 	case event.PeerFailed:
 		return slog.LevelDebug, "packets to peer may have been lost", PeerFailed{n.Peer}
 	case consensus.PeerLost:
@@ -317,17 +320,17 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 	case event.PeerWentBack:
 		return slog.LevelError, "peer has an older copy of its data directory: it can't vote or lead until it has caught up", DiskWentBack{n.Peer, n.Last, n.Index}
 	case event.PeerSilent:
-		return slog.LevelWarn, "peer is connected but does not answer: check whether its process is paused or hangs", nil
+		return slog.LevelWarn, "peer is connected but not responding: check whether its process is paused or hung", nil
 	case event.PeerAnswers:
-		return slog.LevelInfo, "peer answers again", nil
+		return slog.LevelInfo, "peer is responding again", nil
 	case event.PeerWrongDisk:
-		return slog.LevelError, "peer has another disk than the member with its ID: open it with the old data directory, or add it under a new ID", nil
+		return slog.LevelError, "peer's node ID is bound to a different data directory: open it with the original one, or add it under a new ID", nil
 	case consensus.PeerDisagrees:
 		l.logs.warnRarely(l.logs.consensus, "dropping messages of a peer with another vote mode", n.Peer, errOtherMode)
 	case event.PeerOtherCluster:
 		return slog.LevelError, "peer belongs to another cluster of the same name", PeerRefused{n.Peer, n.Err}
 	case event.PeerWrongKind:
-		return slog.LevelError, "peer is a witness in the membership and not in its own configuration, or the reverse: remove it, or correct Config.Witness there",
+		return slog.LevelError, "peer's Config.Witness does not match the membership: correct it, or remove the peer",
 			PeerRefused{n.Peer, n.Err}
 	case event.PeerUnreadable:
 		l.logs.warnRarely(l.logs.consensus, n.What, n.Peer, n.Err)
@@ -348,18 +351,18 @@ func (l *loop) meaning(n *event.Notice) (level slog.Level, words string, e Event
 	case event.LogPurged:
 		return slog.LevelInfo, "log purged", LogPurged{n.Entry}
 	default:
-		panic(fmt.Sprintf("BUG: no meaning for notice %d", n.Kind))
+		panic(fmt.Sprintf("BUG: no description for notice %d", n.Kind))
 	}
 	return 0, "", nil
 }
 
 // logMembership logs a membership that this node uses from now on.
 func (l *loop) logMembership(m *codec.Membership, at codec.LogID) {
-	words := "membership"
+	msg := "membership"
 	if m.Transient {
-		words = "joint membership, which the next one will replace"
+		msg = "joint membership, which the next one will replace"
 	}
-	l.logs.consensus.Info(words, "entry", at, "voters", fmt.Sprint(m.Configs), "nodes", len(m.Nodes))
+	l.logs.consensus.Info(msg, "entry", at, "voters", fmt.Sprint(m.Configs), "nodes", len(m.Nodes))
 }
 
 // reportFailure reports the error that stops the node.
@@ -372,13 +375,13 @@ func (l *loop) reportFailure(err error) {
 	case errors.Is(err, wal.ErrPoisoned):
 		log = l.cfg.logger(ComponentLog)
 	}
-	words := "node stops"
+	msg := "node stops"
 	switch {
 	case errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT):
-		words = "node stops because its disk is full: make room, then open it again"
+		msg = "node stops because its disk is full: free some space, then restart it"
 	case errors.Is(err, wal.ErrPoisoned):
-		words = "node stops because a write to its disk failed: check the disk, then open the node again"
+		msg = "node stops because a write to its disk failed: check the disk, then restart the node"
 	}
-	log.Error(words, append([]any{"error", err}, snapshots.StackOf(err)...)...)
+	log.Error(msg, append([]any{"error", err}, snapshots.StackOf(err)...)...)
 	l.emit(NodeFailed{Cause: err})
 }

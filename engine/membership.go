@@ -12,28 +12,32 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// Initialize creates a cluster of the nodes in the membership. It may be called on one node or on all, on any voter except a witness,
-// with the same membership on each. It returns once the membership is durable on this node. Don't call it on a node that joins an
-// existing cluster; see [Raft.ChangeMembership].
+// Initialize creates a cluster of the nodes in the membership. It may be called on one node or on
+// all, on any voter except a witness, with the same membership on each. It returns once the
+// membership is durable on this node. Don't call it on a node that joins an existing cluster; see
+// [Raft.ChangeMembership].
 //
-// Only the first call has an effect, so a program may call it at every start. But Initialize doesn't wait for nodes that are down: if
-// most nodes have lost their disks, and those with the data are down, it creates an empty cluster. Use [Config].Join instead
-// where nodes start by themselves: it waits for the others.
+// Only the first call has an effect, so a program may call it at every start. But Initialize
+// doesn't wait for nodes that are down: if most nodes have lost their disks, and those with the
+// data are down, it creates an empty cluster. If nodes start unattended, use [Config].Join instead,
+// which waits for the others.
 //
-// First Initialize asks the other nodes, waiting up to [Config].ElectionTimeoutMin for those that can be reached. If one belongs to a
-// cluster that began with another membership, Initialize returns an [OtherClusterError] and does nothing. With a membership of this
-// node alone, it waits until the node has been open for that time, but at most for a second. If the node lost its disk after others had
-// been added, they find and reject it meanwhile.
+// First Initialize asks the other nodes, waiting up to [Config].ElectionTimeoutMin for those that
+// can be reached. If one belongs to a cluster that was created with a different membership,
+// Initialize returns an [OtherClusterError] and does nothing. With a membership of this node alone,
+// it waits until the node has been open for that time, but at most for a second. If the node lost
+// its disk after others had been added, they find and reject it meanwhile.
 //
 // Errors:
 //
-//   - [ErrInitialized] if the node already belongs to a cluster, which is the case at every start but the first. The message says
-//     if that cluster began with a different membership. It is also returned if another member was prepared for this membership by
-//     [Import]; this node then receives its state.
+//   - [ErrInitialized] if the node already belongs to a cluster, which is the case at every start
+//     but the first. The message says if that cluster began with a different membership. It is also
+//     returned if another member was prepared for this membership by [Import]; this node then
+//     receives its state.
 //   - One that wraps [ErrMembership] and says what is wrong with the membership.
 //   - An [IncarnationError] if a peer rejected this node because it knows its ID with another disk.
 //   - The context's error if it had ended before the call, and one that wraps [ErrStopped].
-//   - An [UnknownError] if ctx or the node ended meanwhile. The same call may then be repeated.
+//   - An [UnknownError] if ctx or the node ended meanwhile. The call may then be retried.
 func (r *Raft) Initialize(ctx context.Context, m Membership) error {
 	return r.logCall("Initialize", r.askInitialize(ctx, m), "nodes", len(m.Nodes))
 }
@@ -64,12 +68,13 @@ type EffectiveMembership struct {
 	Membership
 	// LogID identifies its entry, zero if the node knows no membership.
 	LogID LogID
-	// Committed means that this node knows it to be committed. Until then, a new leader may restore the previous one.
+	// Committed means that this node knows it to be committed. Until then, a new leader may restore
+	// the previous one.
 	Committed bool
 }
 
-// Membership returns the effective membership of this node, or the zero value if it knows none. A transient one will be
-// replaced by its last config alone.
+// Membership returns the effective membership of this node, or the zero value if it knows none. A
+// transient one will be replaced by a membership with only its last config.
 func (r *Raft) Membership() EffectiveMembership {
 	now := r.standing.Load()
 	if now.Membership == nil {
@@ -78,34 +83,40 @@ func (r *Raft) Membership() EffectiveMembership {
 	return EffectiveMembership{Membership: now.Membership.Clone(), LogID: now.MemberAt, Committed: now.Committed}
 }
 
-// ChangeMembership applies any number of edits, in order, to the effective membership. It must be called on the leader. It
-// returns the log ID of the new membership once that is committed and applied on this node; a leader that waits for a snapshot,
-// or is itself removed, waits only for the commit. If no voter config stays as it is, a transient joint membership comes first,
-// which the leader then replaces by the new one. If the edits change nothing, nothing is proposed, and the log ID is that of
-// the current membership.
+// ChangeMembership applies any number of edits, in order, to the effective membership. It must be
+// called on the leader. It returns the log ID of the new membership once that is committed and
+// applied on this node; a leader that waits for a snapshot, or is itself removed, waits only for
+// the commit. If no voter config stays as it is, a transient joint membership comes first, which
+// the leader then replaces with the new one. If the edits change nothing, nothing is proposed, and
+// the log ID is that of the current membership.
 //
-// A new voter must first catch up, since writes could not be committed without it. A voter that is not a member yet is
-// therefore added as a learner by an entry of its own, and the change itself is proposed once all new voters have caught up. If
-// ctx or the leadership ends in between, the learners remain, and the error is a [StagedError]: repeat the call to continue. If
-// the change can't be completed, they are removed again.
+// A new voter must first catch up, since writes could not be committed without it. A voter that is
+// not a member yet is therefore added as a learner in a separate entry, and the change itself is
+// proposed once all new voters have caught up. If ctx or the leadership ends in between, the
+// learners remain, and the error is a [StagedError]: retry to continue. If the change can't be
+// completed, they are removed again.
 //
-// Each change also records the incarnation of each member, as far as the leader knows it. From then on every node rejects a
-// replaced disk under that ID, even if it never met the lost one. A leader that has met all members records their incarnations
-// by itself, by an entry of its own, and changes wait for that.
+// Each change also records the incarnation of each member, as far as the leader knows it. From then
+// on every node rejects a replaced disk under that ID, even if it never met the lost one. A leader
+// that has met all members records their incarnations automatically, in a separate entry, and
+// changes wait for that entry.
 //
-// The leader also corrects the address of a member that has moved: one that used to listen at its address in the membership,
-// now reports another one, and is reached there. It never changes an address that the member itself did not report, such as
-// that of a proxy, or one to which an operator is about to move it, and never replaces a DNS name by an IP address.
+// The leader also corrects the address of a member that has moved: one that used to listen at its
+// address in the membership, now reports another one, and is reached there. It never changes an
+// address that the member itself did not report, such as that of a proxy, or one to which an
+// operator is about to move it, and never replaces a DNS name with an IP address.
 //
 // Errors after which the membership is unchanged:
 //
-//   - [NotLeaderError], [ErrTransferInProgress], [ErrLeaderLeaves], [ErrChangeInProgress]; one that wraps [ErrStopped];
-//   - one that wraps [ErrMembership] or [ErrNotMember] and says what is wrong with the request, such as quorums that don't intersect;
+//   - [NotLeaderError], [ErrTransferInProgress], [ErrLeaderLeaves], [ErrChangeInProgress]; one that
+//     wraps [ErrStopped];
+//   - one that wraps [ErrMembership] or [ErrNotMember] and says what is wrong with the request,
+//     such as quorums that don't intersect;
 //   - a [ChangedError] if [IfMembership] was given;
 //   - the context's error, with a [BehindError] if the call was waiting for a new voter;
-//   - about a node that is added: an [IncarnationError] if it has another disk than the one known by its ID, an
-//     [OtherClusterError] if it belongs to another cluster, a [WitnessError] if it was opened as another kind of node,
-//     a [LevelError] if its version is too old.
+//   - for a node that is being added: an [IncarnationError] if its ID is bound to a different data
+//     directory, an [OtherClusterError] if it belongs to another cluster, a [WitnessError] if it
+//     was opened as another kind of node, a [LevelError] if its version is too old.
 //
 // After an [UnknownError], the change is in the leader's log and may or may not take effect.
 func (r *Raft) ChangeMembership(ctx context.Context, changes ...Change) (LogID, error) {
@@ -124,19 +135,21 @@ func (r *Raft) change(c *caller, changes []Change) replica.Change {
 	}}
 }
 
-// WaitCaughtUp returns once each of the members has caught up with this leader: every entry was sent to it, and those that it
-// has not acknowledged are in flight. Errors: [NotLeaderError], also if the leadership ends meanwhile; one that wraps
-// [ErrNotMember] or [ErrStopped]; an [IncarnationError], [OtherClusterError], [WitnessError] or [LevelError] as soon as it is certain that a
-// node never will; the context's, with a [BehindError].
+// WaitCaughtUp returns once each of the members has caught up with this leader: every entry was
+// sent to it, and those that it has not acknowledged are in flight. Errors: [NotLeaderError], also
+// if the leadership ends meanwhile; one that wraps [ErrNotMember] or [ErrStopped]; an
+// [IncarnationError], [OtherClusterError], [WitnessError] or [LevelError] as soon as it is certain
+// that a node will never catch up; the context's error, with a [BehindError].
 func (r *Raft) WaitCaughtUp(ctx context.Context, ids ...NodeID) error {
 	c := newCaller(fmt.Sprintf("nodes %v to catch up", ids))
 	_, err := r.ask(ctx, c, replica.CaughtUp{Caller: c, Nodes: ids})
 	return err
 }
 
-// checkAddresses returns an error if the transport can't dial the address of a node, or if two new nodes have the same one. An
-// existing member may be dead and its address reused. A membership takes effect before it is committed, so a wrong address
-// could keep the group from ever correcting it.
+// checkAddresses returns an error if the transport can't dial the address of a node, or if two new
+// nodes have the same one. An existing member may be dead and its address reused. A membership
+// takes effect before it is committed, so a wrong address could keep the group from ever correcting
+// it.
 func checkAddresses(transport any, now, m *codec.Membership) error {
 	t, ok := transport.(interface{ CheckAddress(address string) error })
 	if !ok {
@@ -180,8 +193,8 @@ func isUnspecified(address string) bool {
 	return err == nil && (host == "" || ip.IsUnspecified())
 }
 
-// equivalentAddresses returns the addresses that an address stands for, without a DNS lookup: localhost and the unspecified
-// address are this machine under both protocols.
+// equivalentAddresses returns the addresses that an address stands for, without a DNS lookup:
+// localhost and the unspecified address are this machine under both protocols.
 func equivalentAddresses(address string) []string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -206,7 +219,8 @@ type edit struct {
 	membership codec.Membership
 	expected   *codec.LogID   // of the membership that the change must replace; nil for any
 	added      []codec.NodeID // by AddLearner and AddVoter, including existing members
-	// voted means that the voters changed after the last SetQuorum. Some quorum systems list their voters.
+	// voted means that the voters changed after the last SetQuorum. Some quorum systems list their
+	// voters.
 	voted bool
 }
 
@@ -233,13 +247,14 @@ func applyChanges(m *codec.Membership, changes []Change) (*edit, error) {
 	return e, nil
 }
 
-// AddLearner adds a node that receives every entry but doesn't vote. For an existing learner, it updates its settings. With
-// Promote set, the leader makes it a voter once it has caught up; [Raft.WaitCaughtUp] waits for that. Only a majority system
-// allows Promote.
+// AddLearner adds a node that receives every entry but doesn't vote. For an existing learner, it
+// updates its settings. With Promote set, the leader makes it a voter once it has caught up;
+// [Raft.WaitCaughtUp] waits for that. Only a majority system allows Promote.
 //
-// The node need not run yet, so ChangeMembership does not check it. If it belongs to another cluster, has another disk, or was
-// opened as another kind of node, WaitCaughtUp returns the error, and the log and [EventPeerRefused] report it. The node then
-// receives nothing, and stays a learner until it is removed.
+// The node need not be running yet, so ChangeMembership does not check it. If it belongs to another
+// cluster, has the wrong data directory, or was opened as another kind of node, WaitCaughtUp
+// returns the error, and the log and [EventPeerRefused] report it. The node then receives nothing,
+// and stays a learner until it is removed.
 func AddLearner(n Node) Change {
 	return func(e *edit) error {
 		if e.membership.IsVoter(n.ID) {
@@ -251,9 +266,10 @@ func AddLearner(n Node) Change {
 	}
 }
 
-// AddVoter adds a voter, or makes a learner one, and updates its settings. A node that has not caught up is first added as a
-// learner; see [Raft.ChangeMembership]. The node's Promote is ignored. An existing voter is not waited for: [Raft.WaitCaughtUp]
-// tells whether it answers at a new address.
+// AddVoter adds a voter, or promotes a learner, and updates its settings. A node that has not
+// caught up is first added as a learner; see [Raft.ChangeMembership]. The node's Promote is
+// ignored. An existing voter is not waited for: [Raft.WaitCaughtUp] shows whether it responds at a
+// new address.
 func AddVoter(n Node) Change {
 	n.Promote = false
 	return func(e *edit) error {
@@ -287,8 +303,8 @@ func Demote(id NodeID) Change {
 	}
 }
 
-// Remove removes a voter or learner. A leader may remove itself: it leads until that is committed, then transfers its
-// leadership and steps down. Never use the ID for another data directory.
+// Remove removes a voter or learner. A leader may remove itself: it leads until that is committed,
+// then transfers its leadership and steps down. Never use the ID for another data directory.
 func Remove(id NodeID) Change {
 	return func(e *edit) error {
 		if _, ok := e.membership.Node(id); !ok {
@@ -300,8 +316,9 @@ func Remove(id NodeID) Change {
 	}
 }
 
-// ReplaceVoters makes exactly these members the voters, in a single config with the current quorum system. Previous voters
-// become learners, unless the call also removes them. To include new nodes, add them by AddLearner in the same call.
+// ReplaceVoters makes exactly these members the voters, in a single config with the current quorum
+// system. Previous voters become learners, unless the call also removes them. To include new nodes,
+// add them with AddLearner in the same call.
 func ReplaceVoters(ids ...NodeID) Change {
 	ids = slices.Clone(ids)
 	slices.Sort(ids)
@@ -324,8 +341,8 @@ func ReplaceVoters(ids ...NodeID) Change {
 	}
 }
 
-// SetQuorum sets the quorum system of the voters. Put it after edits that change the voters: a weighted or hierarchical system
-// lists its voters, so each change of them needs a new one.
+// SetQuorum sets the quorum system of the voters. Put it after edits that change the voters: a
+// weighted or hierarchical system lists its voters, so it must be set again whenever they change.
 func SetQuorum(q QuorumSystem) Change {
 	given := codec.VoterConfig{Quorum: q}
 	q = given.Clone().Quorum // the caller may reuse its slices; the edit is applied later, perhaps twice
@@ -340,8 +357,9 @@ func SetQuorum(q QuorumSystem) Change {
 	}
 }
 
-// SetNode updates a member's settings: address, priority and Promote. An empty address leaves the address as it is. Peers
-// connect to a new address at once. A member can't become a witness, or stop being one.
+// SetNode updates a member's settings: address, priority and Promote. An empty address leaves the
+// address as it is. Peers connect to a new address at once. A member can't become a witness, or
+// stop being one.
 func SetNode(n Node) Change {
 	return func(e *edit) error {
 		if _, ok := e.membership.Node(n.ID); !ok {
@@ -352,8 +370,9 @@ func SetNode(n Node) Change {
 	}
 }
 
-// SetConfigs sets the whole list of voter configs. If there are several, each decision needs a quorum in every one of them,
-// until another call changes that. The list must share a config with the current one, so replacing all of them takes two calls.
+// SetConfigs sets the whole list of voter configs. If there are several, each decision needs a
+// quorum in every one of them, until another call changes that. The list must share a config with
+// the current one, so replacing all of them takes two calls.
 func SetConfigs(configs ...VoterConfig) Change {
 	own := make([]codec.VoterConfig, len(configs))
 	for i := range configs {
@@ -370,8 +389,8 @@ func SetConfigs(configs ...VoterConfig) Change {
 	}
 }
 
-// IfMembership makes the change conditional: if the membership is no longer the one with this log ID, as [Raft.Membership]
-// returned it, the call fails with a [ChangedError].
+// IfMembership makes the change conditional: if the membership is no longer the one with this log
+// ID, as [Raft.Membership] returned it, the call fails with a [ChangedError].
 func IfMembership(id LogID) Change {
 	return func(e *edit) error {
 		e.expected = &id

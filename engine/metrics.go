@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// Metrics is a copy of a node's state at one moment. Counts begin at [Open]. Data that it points to is shared and must not be
-// changed.
+// Metrics is a copy of a node's state at one moment. Counts begin at [Open]. Data that it points to
+// is shared and must not be changed.
 type Metrics struct {
 	Office
 	LogPointers
@@ -36,7 +36,8 @@ type Metrics struct {
 
 	// Membership is the effective membership, as returned by [Raft.Membership].
 	Membership EffectiveMembership
-	// Absent has the silent voters without which there is no quorum; nil if there is one, or a leader is heard.
+	// Absent lists the unresponsive voters that prevent a quorum. It is nil if there is a quorum,
+	// or if the node is in contact with a leader.
 	Absent []NodeID
 	// Peers describes the other nodes, sorted by ID; nil unless this node leads.
 	Peers []PeerMetrics
@@ -48,7 +49,8 @@ type Metrics struct {
 	WAL *wal.Stats
 }
 
-// TransportCounter is a [Transport] with counters, such as the default one. Stats may be called from any goroutine.
+// TransportCounter is a [Transport] with counters, such as the default one. Stats may be called
+// from any goroutine.
 type TransportCounter interface{ Stats() netio.Stats }
 
 // LogCounter is a [Log] with counters, such as the default one. Stats may be called from any goroutine.
@@ -60,25 +62,29 @@ type Office struct {
 	Term   Term   // of Vote
 	Vote   Vote   // newest leadership that the node voted for or followed
 	Leader NodeID // 0 when unknown
-	// LeaderHeard means that this node leads, or heard the leader less than [Config].ElectionTimeoutMin ago. Leader keeps its
-	// value for longer: until there is another one, this node votes, or the leader was silent for as long as [Raft.WaitLeader]
-	// says.
+	// LeaderHeard means that this node leads, or heard from the leader less than
+	// [Config].ElectionTimeoutMin ago. Leader keeps its value for longer: until there is another
+	// one, this node votes, or the leader was silent for as long as [Raft.WaitLeader] says.
 	LeaderHeard bool
 	Voter       bool // this node is a voter of the effective membership
-	// Established means that this leader has committed its first entry: a write quorum has answered it, and it knows every entry
-	// committed before. A leader that resumes after a restart appends a first entry, too.
+	// Established means that this leader has committed its first entry: a write quorum has
+	// acknowledged it, and it knows every entry committed before. A leader that resumes after a
+	// restart appends a first entry, too.
 	Established bool
-	// Blocked means that this leader accepts no proposals, because it transfers its leadership to Transferee or, if that is 0, is no
-	// longer a voter. While a Transferee catches up, proposals continue.
+	// Blocked means that this leader accepts no proposals, because it is transferring its
+	// leadership to Transferee or, if that is 0, is no longer a voter. While a Transferee catches
+	// up, proposals continue.
 	Blocked    bool
 	Transferee NodeID
 	Switches   Switches
-	// QuorumAge is the age of the leader's lease: the time since it sent the newest message that a write quorum, itself included, has
-	// answered. Before the first such answer, it is the time since the leader was elected or resumed. 0 on other nodes.
+	// QuorumAge is the age of the leader's lease: the time since it sent the newest message that a
+	// write quorum, itself included, has acknowledged. Before the first such acknowledgement, it is
+	// the time since the leader was elected or resumed. 0 on other nodes.
 	QuorumAge time.Duration
 }
 
-// LogPointers say how far each stage has come: Purged <= Snapshot <= Applied <= Commit, and Flushed <= Last.
+// LogPointers show the progress of each stage: Purged <= Snapshot <= Applied <= Commit, and Flushed
+// <= Last.
 type LogPointers struct {
 	Purged   LogID // last entry removed from the log
 	Snapshot LogID // last entry in the newest snapshot
@@ -100,8 +106,8 @@ type Queues struct {
 	TakenBytes       int // forwarded to this node and not yet answered; up to ForwardBytesMax
 }
 
-// Refusals counts rejected proposals by cause. A proposal that the node rejected and then forwarded by itself, such as just
-// after a transfer of leadership, counts too.
+// Refusals counts rejected proposals by cause. A proposal that the node rejected and then forwarded
+// automatically, for example just after a leadership transfer, counts too.
 type Refusals struct {
 	NotLeader   uint64 // with a [NotLeaderError]
 	Leadership  uint64 // with a [LeadershipError]
@@ -124,7 +130,7 @@ type Lags struct {
 	UnflushedEntries uint64        // in the log, not yet durable
 	DiskWaits        time.Duration // time since the last flush while something is waiting for one; 0 if nothing is
 	UnappliedEntries uint64        // committed, not yet applied
-	ApplyWaits       time.Duration // least time for which entries have been waiting for the state machine; 0 if none are
+	ApplyWaits       time.Duration // lower bound on how long entries have been waiting for the state machine; 0 if none are
 }
 
 // Counts has a node's counters.
@@ -135,15 +141,17 @@ type Counts struct {
 	Reads     uint64 // confirmed read rounds; any number of reads share one
 	ColdReads uint64 // batches read back from disk for peers
 	Dropped   uint64 // packets dropped because ReceiveBytesMax was reached
-	// Untrusted counts packets dropped because the sender's incarnation was not yet durable here, or because another disk had
-	// used its ID before the membership told which one is right. The latter lasts until this node is opened again.
+	// Untrusted counts packets dropped because the sender's incarnation was not yet durable here,
+	// or because another disk had used its ID before the membership recorded the right one. The
+	// latter lasts until this node is opened again.
 	Untrusted uint64
 	Malformed uint64 // packets dropped because they are not for this node
 	Disagreed uint64 // packets dropped because the sender has another vote mode
 	Agreed    uint64 // comparisons in which this node's state machine agreed with others; see [Config].Compare
 }
 
-// LoopCounts show how much the node's loop does for a write. Calls of [Raft.Metrics] and [Watch] cause rounds too.
+// LoopCounts show how much the node's loop does for a write. Calls of [Raft.Metrics] and [Watch]
+// cause rounds too.
 type LoopCounts struct {
 	Rounds uint64 // passes of the loop, each of which processes everything that waits
 	Wakes  uint64 // times that the loop had nothing to do and was woken
@@ -161,7 +169,7 @@ type PeerMetrics struct {
 	WindowBytes   int           // current limit for InflightBytes, which adapts to the peer
 	Lost          bool          // the peer lost entries that it had acknowledged, and receives nothing from this leader
 	Snapshot      bool          // the peer needs purged entries, and is sent a snapshot
-	Silent        time.Duration // time since the newest message that it answered was sent, or since this leader has had the peer
+	Silent        time.Duration // age of the newest message that it acknowledged, or else of the leader's record of it
 	Level         Level         // last known protocol level of the peer, 0 for none
 }
 
@@ -269,8 +277,8 @@ func (l *loop) sharedMembership() EffectiveMembership {
 
 // HostMetrics is a copy of a host's state, returned by [Host.Metrics]. Counts begin at [OpenHost].
 type HostMetrics struct {
-	// Open is the number of open groups. Led is how many of them this host leads. Leaderless is how many know no leader although
-	// they have this host as a member.
+	// Open is the number of open groups. Led is how many of them this host leads. Leaderless is how
+	// many know no leader although they have this host as a member.
 	Open, Led, Leaderless int
 	// Strays counts packets dropped because their group is not open here.
 	Strays uint64
@@ -278,13 +286,15 @@ type HostMetrics struct {
 	Total GroupWork
 	// WaitingBytes is the sum over the open groups.
 	WaitingBytes int
-	// Shared has the bytes that the groups hold together of the limits in Bounds, rounded to 64 KiB for each group. A group may take as
-	// much as is still free, so one busy group fills half of a limit, two fill two thirds, and n fill n/(n+1). Then their callers wait or
-	// get a [BusyError], while the other groups still have room.
+	// Shared has the bytes that all groups together use of the limits in Bounds, rounded to 64 KiB
+	// for each group. A group may use as much as is still free, so one busy group fills half of a
+	// limit, two fill two thirds, and n fill n/(n+1). Then their callers wait or get a [BusyError],
+	// while the other groups still have room.
 	Shared SharedQueues
 	// Bounds are the limits of Shared, from the host's [Config].
 	Bounds Bounds
-	// Groups describes the open groups, in ascending order. [HostMetrics.Busiest] finds those that cause the load.
+	// Groups describes the open groups, in ascending order. [HostMetrics.Busiest] finds those that
+	// cause the load.
 	Groups []GroupMetrics
 	// Events counts the events of all groups by kind; see [Host.Events].
 	Events map[EventKind]uint64
@@ -302,8 +312,8 @@ type GroupMetrics struct {
 	Group  GroupID
 	Leader NodeID // 0 when unknown
 	GroupWork
-	// WaitingBytes is the size of the proposals that wait to be appended here, and of the committed entries that wait for the state
-	// machine.
+	// WaitingBytes is the size of the proposals that wait to be appended here, and of the committed
+	// entries that wait for the state machine.
 	WaitingBytes int
 }
 
@@ -312,18 +322,19 @@ type GroupWork struct {
 	Entries   uint64        // written to the log
 	Bytes     uint64        // of those entries in the log
 	Rounds    uint64        // passes of the group's loop: for writes, confirmed reads, heartbeats and calls such as [Raft.Metrics]
-	ApplyTime time.Duration // that the state machine's Apply took
+	ApplyTime time.Duration // time spent in the state machine's Apply
 }
 
-// The cost of work, for comparing groups: a round and an entry take about this much processor time, and a disk writes about 1 GB/s.
+// The cost of work, for comparing groups: a round and an entry take about this much processor time,
+// and a disk writes about 1 GB/s.
 const (
 	roundCost = 6 * time.Microsecond
 	entryCost = time.Microsecond
 	byteCost  = time.Nanosecond
 )
 
-// Cost estimates the time that the work took of the host's processors, disk and state machine, so that groups with many small writes,
-// with large ones, with reads, and with a slow state machine can be compared.
+// Cost estimates the CPU, disk and state machine time that the work took, so that groups with many
+// small writes, with large ones, with reads, and with a slow state machine can be compared.
 func (w GroupWork) Cost() time.Duration {
 	return time.Duration(w.Rounds)*roundCost + time.Duration(w.Entries)*entryCost + time.Duration(w.Bytes)*byteCost + w.ApplyTime
 }
@@ -332,7 +343,8 @@ func (w GroupWork) add(v GroupWork) GroupWork {
 	return GroupWork{w.Entries + v.Entries, w.Bytes + v.Bytes, w.Rounds + v.Rounds, w.ApplyTime + v.ApplyTime}
 }
 
-// since returns the work done after an earlier copy. The group may have been closed and opened again in between, and counts from 0 then.
+// since returns the work done after an earlier copy. The group may have been closed and opened
+// again in between, and counts from 0 then.
 func (w GroupWork) since(v GroupWork) GroupWork {
 	if w.Rounds < v.Rounds || w.Entries < v.Entries || w.Bytes < v.Bytes || w.ApplyTime < v.ApplyTime {
 		return w
@@ -340,8 +352,9 @@ func (w GroupWork) since(v GroupWork) GroupWork {
 	return GroupWork{w.Entries - v.Entries, w.Bytes - v.Bytes, w.Rounds - v.Rounds, w.ApplyTime - v.ApplyTime}
 }
 
-// Busiest returns the groups that have caused most work since an earlier copy of the metrics, at most n, the busiest first. Their
-// GroupWork has only the work since then. With a zero HostMetrics it is all work since each group was opened.
+// Busiest returns the groups that have caused most work since an earlier copy of the metrics, at
+// most n, the busiest first. Their GroupWork has only the work since then. With a zero HostMetrics
+// it is all work since each group was opened.
 //
 //	before := host.Metrics()
 //	time.Sleep(10 * time.Second)
@@ -388,7 +401,8 @@ func (on *hosted) countWrite(f codec.Frame) {
 // countApply counts the time of a call of Apply. The applier calls it.
 func (on *hosted) countApply(took time.Duration) { on.work.applyTime.Add(uint64(took)) }
 
-// Metrics returns a copy of the host's state. It wakes no group, and takes less than a millisecond for a thousand.
+// Metrics returns a copy of the host's state. It wakes no group, and takes less than a millisecond
+// for a thousand.
 func (h *Host) Metrics() HostMetrics {
 	h.mu.Lock()
 	groups := h.openLocked()
@@ -475,12 +489,14 @@ func (s *storage) freeSpace() FreeSpace {
 	return FreeSpace{LogBytes: bytesAt(s.log), SnapshotBytes: bytesAt(s.snapshots)}
 }
 
-// View gives the function of [Raft.Inspect] access to the node at one moment. It must not be used after the function has returned.
+// View gives the callback of [Raft.Inspect] access to the node at one moment. It must not be used
+// after the function has returned.
 type View struct{ l *loop }
 
-// Inspect runs fn between two steps of the Consensus Module, and returns when fn has returned. The whole node waits meanwhile,
-// so fn must be short, must not block, and must not call the node. It runs on the caller's goroutine, which it may end, by a
-// panic or by a test's FailNow. Errors, after which fn doesn't run: the context's; one that wraps [ErrStopped].
+// Inspect runs fn between two steps of the Consensus Module, and returns when fn has returned. The
+// whole node waits meanwhile, so fn must be short, must not block, and must not call the node. It
+// runs on the caller's goroutine, and may panic or call a test's FailNow. Errors, after which fn
+// doesn't run: the context's error; one that wraps [ErrStopped].
 func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
 	if ctx.Err() != nil {
 		return pipeline.EndedWaiting(ctx, "the node to finish a step")
@@ -516,7 +532,7 @@ func (l *loop) inspect(fn func(*View)) {
 	defer func() {
 		v.l = nil
 		if took := time.Since(began); took > l.cfg.HeartbeatInterval {
-			l.logs.api.Warn("a function given to Inspect blocked the node", "waited", took)
+			l.logs.api.Warn("an Inspect callback blocked the node", "waited", took)
 		}
 	}()
 	fn(v)

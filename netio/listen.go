@@ -34,7 +34,7 @@ func (t *TCP) openListeners() (all []net.Listener, failed error) {
 		return nil, failed
 	}
 	if failed != nil {
-		t.cfg.Logger.Info("node listens on some addresses of its name only", "listen", t.cfg.Listen, "address", all[0].Addr(), "error", failed)
+		t.cfg.Logger.Info("node is listening on only some of the addresses of its host name", "listen", t.cfg.Listen, "address", all[0].Addr(), "error", failed)
 	}
 	return all, nil
 }

@@ -98,7 +98,7 @@ func (g *Group) noteOutgrown() {
 	switch outgrown := grown > max(g.cfg.Policy.Bytes, g.cfg.Keep.Bytes, g.size(), written); {
 	case outgrown && !g.outgrown:
 		g.limits.outgrown.Add(1)
-		g.log.Warn("log grows faster than the snapshot is written, which has no limit until it is complete", "index", g.member.Given(), "bytes", grown,
+		g.log.Warn("log is growing faster than the snapshot is written; lifting the rate limit until the snapshot is complete", "index", g.member.Given(), "bytes", grown,
 			"held", written)
 		g.outgrown = true
 	case !outgrown:

@@ -186,7 +186,7 @@ func (g *Group) takeTurn() bool {
 		return false
 	}
 	s := g.sends[i]
-	g.log.Info("snapshot sending postponed: the peer takes nothing, and another one is waiting", "peer", s.to.To, "snapshot", s.info.Base.ID,
+	g.log.Info("snapshot sending postponed: the peer is making no progress, and another one is waiting", "peer", s.to.To, "snapshot", s.info.Base.ID,
 		"held", s.sender.Progress().Held)
 	g.env.Tell(event.Notice{Kind: event.SnapshotSendEnded, Peer: s.to.To, Snapshot: s.info.Base.ID, Err: shipment.ErrSilent})
 	s.stop()

@@ -58,8 +58,8 @@ func TestPauseOfAFollowerIsTold(t *testing.T) {
 		own := logs[follower.NodeID()]
 		own.Line(t, "level=WARN", "node was paused", "waited=")
 		log := logs[leader.NodeID()]
-		log.Line(t, "level=WARN", "does not answer", fmt.Sprint("peer=", follower.NodeID()))
-		log.Line(t, "level=INFO", "answers again", fmt.Sprint("peer=", follower.NodeID()))
+		log.Line(t, "level=WARN", "connected but not responding", fmt.Sprint("peer=", follower.NodeID()))
+		log.Line(t, "level=INFO", "is responding again", fmt.Sprint("peer=", follower.NodeID()))
 		if all := warnings(log); len(all) != 1 {
 			t.Errorf("the leader warns of more: %q", all)
 		}
@@ -75,7 +75,7 @@ func TestPauseOfALeaderIsTold(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		next := c.LeaderAmong(c.Others(leader.NodeID()))
 		logs[leader.NodeID()].Line(t, "level=WARN", "node was paused", "waited=")
-		if n := logs[leader.NodeID()].Count("does not answer"); n > 0 {
+		if n := logs[leader.NodeID()].Count("connected but not responding"); n > 0 {
 			t.Errorf("it calls %d peers silent", n)
 		}
 		if first := warnings(logs[next.NodeID()]); len(first) == 0 || !strings.Contains(first[0], fmt.Sprint("leader=", leader.NodeID())) {
@@ -91,7 +91,7 @@ func TestMissingQuorumIsTold(t *testing.T) {
 		c.Close(2)
 		c.Close(3)
 		time.Sleep(10 * time.Minute)
-		const words = "no leader is heard"
+		const words = "no contact with a leader; writes are failing"
 		if n := logs[1].Count(words); n < 5 || n > 8 {
 			t.Errorf("%d warnings in ten minutes, want them after 6, 12, 24 ... 384 s:\n%s", n, strings.Join(warnings(logs[1]), ""))
 		}

@@ -83,7 +83,7 @@ func TestCloseSaysWhatItWaitsFor(t *testing.T) {
 
 // TestCloseOfALeaderThatIsCutOff: the log names the peer that is to lead, or the missing answers.
 func TestCloseOfALeaderThatIsCutOff(t *testing.T) {
-	for awaits, unanswered := range map[string]int{"take over the leadership": 0, "answers to proposals": 1} {
+	for awaits, unanswered := range map[string]int{"take over the leadership": 0, "accepted proposals": 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var lines testbed.LogLines
 			c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {

@@ -329,7 +329,7 @@ func TestNodeWithoutLeaderSaysThatItMayLag(t *testing.T) {
 	c := testbed.Start(t, o)
 	c.Propose("x")
 	c.Agree(1)
-	const warning = "the result may lack committed entries"
+	const warning = "the result may be missing committed entries"
 	give := func(id codec.NodeID, dir string) {
 		if _, err := c.Nodes[id].Export(t.Context(), filepath.Join(t.TempDir(), dir)); err != nil {
 			t.Fatal(err)

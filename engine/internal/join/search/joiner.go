@@ -156,7 +156,7 @@ func (j *Joiner) run(ctx context.Context) {
 		case r.removed:
 			text := "an operator: it was removed from its cluster before it had received anything; open it with an empty directory to add it again"
 			j.waits.Store(&text)
-			j.cfg.Log.Warn("node was removed from its cluster, and does not join it again by itself", "leader", r.leader)
+			j.cfg.Log.Warn("node was removed from its cluster, and will not rejoin automatically", "leader", r.leader)
 			return
 		case r.added:
 			next, r.waits = addedEvery, r.answer
@@ -192,9 +192,9 @@ func (w *waitLog) note(waits string, conflict bool) {
 		w.pause = 5 * time.Second
 	}
 	w.last, w.next, w.pause = waits, now.Add(w.pause), min(2*w.pause, 10*time.Minute)
-	level, words := slog.LevelInfo, "node waits to join a cluster"
+	level, words := slog.LevelInfo, "node is waiting to join a cluster"
 	if conflict {
-		level, words = slog.LevelWarn, "node waits for an operator, or a member of its cluster"
+		level, words = slog.LevelWarn, "node is waiting for an operator, or for a member of its cluster"
 	}
 	w.log.Log(context.Background(), level, words, "awaits", waits, "waited", now.Sub(w.began).Round(time.Millisecond))
 }
@@ -366,7 +366,7 @@ func (r *round) form(ctx context.Context, nodes []codec.Node) {
 	err := r.cfg.Create(ctx, codec.NewMembership(codec.SeveralLeadersPerTerm, nodes...))
 	switch {
 	case err == nil:
-		r.cfg.Log.Info("new nodes form a cluster", "nodes", len(nodes))
+		r.cfg.Log.Info("new nodes are forming a cluster", "nodes", len(nodes))
 	case errors.Is(err, consensus.ErrInitialized) || ctx.Err() != nil: // another member was faster, and will send the log
 	default:
 		r.waits, r.conflict = "an operator: the cluster could not be formed: "+err.Error(), true
