@@ -247,6 +247,7 @@ type (
 	//		Transient bool          // a joint membership, which the leader will replace
 	//		Configs   []VoterConfig // one, or several during a change
 	//		Nodes     []Node        // voters and learners, sorted by ID
+	//		Level     Level         // protocol level that every member must support; 0 means 1
 	//	}
 	Membership = codec.Membership
 
