@@ -41,7 +41,7 @@ func (c *Client) call(ctx context.Context, k Kind, r request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	changes := k != kindRead && k != KindStatus && k != kindState && k != kindLeader && k != kindSettle
+	changes := k != kindRead && k != KindStatus && k != kindState && k != kindLeader && k != kindSettle && k != kindLevel
 	k, body = addressed(c.group, k, body)
 	return c.Call(ctx, k, body, changes)
 }
@@ -93,6 +93,12 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 		return s, fmt.Errorf("%s: %w: %w", c.Address(), codec.ErrCorrupt, err)
 	}
 	return s, nil
+}
+
+// Level returns the protocol level of the cluster, as far as the node knows it; 0 if its engine has
+// no levels.
+func (c *Client) Level(ctx context.Context) (uint64, error) {
+	return ask[uint64](ctx, c, kindLevel, request{})
 }
 
 // Leader waits until the node knows a leader, and returns its id.

@@ -92,4 +92,6 @@ func (m *replica) once(ctx context.Context, session engine.SessionID, serial uin
 	return m.raft.ProposeOnce(ctx, session, serial, data)
 }
 
+func (m *replica) clusterLevel() uint64 { return uint64(m.raft.Metrics().Levels.Cluster) }
+
 func classOf(err error) engine.Class { return engine.ClassOf(err) }

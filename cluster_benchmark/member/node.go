@@ -221,6 +221,9 @@ var operations = [256]func(m *replica, ctx context.Context, r *request) ([]byte,
 		leader, err := m.raft.WaitLeader(ctx)
 		return number(uint64(leader.ID)), err
 	},
+	kindLevel: func(m *replica, _ context.Context, _ *request) ([]byte, error) {
+		return number(m.clusterLevel()), nil
+	},
 	kindSettle: func(m *replica, ctx context.Context, r *request) ([]byte, error) {
 		_, err := m.raft.Wait(ctx, engine.AppliedAtLeast(codec.Index(r.Value)))
 		return nil, err

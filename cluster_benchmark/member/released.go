@@ -33,5 +33,7 @@ func (m *replica) once(ctx context.Context, id engine.SessionID, serial uint64, 
 	return session.Retry(ctx, serial, data)
 }
 
+func (m *replica) clusterLevel() uint64 { return 0 }
+
 // classOf is for engines without classes. The outcome of a call is then all that its error tells.
 func classOf(error) int { return 0 }

@@ -56,6 +56,7 @@ const (
 	kindTo         Kind = 19 // before a request to another group than 1: the group (8 bytes) and the request's kind (1)
 	kindSpread     Kind = 20
 	kindLeave      Kind = 21
+	kindLevel      Kind = 22 // of the cluster
 )
 
 // request has the fields of a request, little endian, and the membership if nodes are named, or the directory of an export.

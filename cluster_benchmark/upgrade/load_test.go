@@ -12,8 +12,11 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Clients with an even number write in a session, which repeats a command until it is answered. The others never repeat one.
 const clients = 8
+
+// hasSession reports whether a client writes in a session, which repeats a command until it is
+// answered. The others never repeat one.
+func hasSession(client uint32) bool { return client%2 == 0 }
 
 // answerMax bounds the wait for an answer. Commit 6362d8b loses answers to forwarded writes while it connects again to a node that was restarted.
 const answerMax = time.Second
@@ -36,7 +39,7 @@ func newLoad(t *testing.T, nodes []*node) *load {
 	l := &load{nodes: nodes, history: new(safety.History), stop: make(chan struct{}), last: time.Now()}
 	for id := range uint32(clients) {
 		var session *member.Session
-		if id%2 == 0 {
+		if hasSession(id) {
 			session = ask(t, nodes[0], (*member.Client).OpenSession)
 		}
 		recorder := l.history.Recorder()
@@ -98,12 +101,32 @@ func (l *load) note(client uint32) {
 
 // acknowledged returns the number of writes so far.
 func (l *load) acknowledged() (all int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, n := range l.done {
+	for _, n := range l.answers() {
 		all += n
 	}
 	return all
+}
+
+// answers returns the number of writes so far, for each client.
+func (l *load) answers() [clients]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.done
+}
+
+// awaitSessions waits until each of the load's sessions has been used again.
+func (l *load) awaitSessions(t *testing.T) {
+	t.Helper()
+	before := l.answers()
+	await(t, "write in each session of the load", func() bool {
+		for client, n := range l.answers() {
+			// The first answer may be to a write that was applied before this call.
+			if hasSession(uint32(client)) && n < before[client]+2 {
+				return false
+			}
+		}
+		return true
+	})
 }
 
 // quiet returns the longest time without an answer since the last call.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,6 +25,8 @@ type setup struct {
 	Dir, Listen, Clients string
 	Backend              wal.Backend
 	Compression          codec.Compression
+	SessionsMax          int
+	EntryTime            time.Duration // ignored by builds with an older engine
 }
 
 // node is a node, whose process is replaced now and then.
@@ -42,6 +45,7 @@ func newNode(t *testing.T, id codec.NodeID) *node {
 	n := &node{setup: setup{
 		ID: id, Dir: filepath.Join(t.TempDir(), "node"), Listen: addresses[0], Clients: addresses[1],
 		Backend: wal.BackendDirect, Compression: codec.Compression(id % 3), // a node of each kind
+		SessionsMax: sessionsMax,
 	}}
 	if id == 2 {
 		n.setup.Backend = wal.BackendTidwall
@@ -61,17 +65,40 @@ func newNode(t *testing.T, id codec.NodeID) *node {
 	return n
 }
 
-// start starts the node with a build of its program.
-func (n *node) start(t *testing.T, program string) {
+// heading precedes the output of each process in a node's log.
+func heading(program string) string { return "--- " + filepath.Base(program) + "\n" }
+
+// launch starts the node's process.
+func (n *node) launch(t *testing.T, program string) {
 	t.Helper()
 	config, err := json.Marshal(n.setup)
 	must(t, err)
-	fmt.Fprintf(&n.log, "--- %s\n", filepath.Base(program))
+	fmt.Fprint(&n.log, heading(program))
 	cmd := exec.Command(program, string(config))
 	n.stdin, err = cmd.StdinPipe()
 	must(t, err)
 	n.child, err = cleanup.Watch(cmd, &n.log)
 	must(t, err)
+}
+
+// refusal starts the node with a build that must refuse its data, and returns its output.
+func (n *node) refusal(t *testing.T, program string) string {
+	t.Helper()
+	n.launch(t, program)
+	await(t, fmt.Sprint("refusal by node ", n.setup.ID), func() bool { return !n.child.Runs() })
+	child := n.child
+	n.child = nil
+	if child.Err() == nil {
+		t.Fatalf("node %d exited with code 0, want a failure", n.setup.ID)
+	}
+	output := n.log.String()
+	return output[strings.LastIndex(output, heading(program)):]
+}
+
+// start starts the node with a build of its program, and connects to it.
+func (n *node) start(t *testing.T, program string) {
+	t.Helper()
+	n.launch(t, program)
 	await(t, fmt.Sprint("answer from node ", n.setup.ID), func() bool {
 		c, err := member.Dial(t.Context(), n.setup.Clients, member.Options{})
 		if err == nil {

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,24 +25,41 @@ const stallMax = 5 * time.Second
 type cluster struct {
 	nodes    []*node
 	load     *load
+	idle     *idleSessions
 	old, new string // the builds
 }
 
-// step replaces the process of a node, while a node leads that may be the same. With purge, the leader has purged what the node misses, and must
-// send it a snapshot.
+// version is a build of the node's program, with its settings.
+type version int
+
+const (
+	released version = iota
+	newest           // with default settings, which leave the cluster at protocol level 1
+	withTime         // the newest, with Config.EntryTime, which needs level 2
+)
+
+// step restarts a node with a version, while a node leads that may be the same. With purge, the
+// leader has purged what the node misses, and must send it a snapshot.
 type step struct {
 	about            string
 	leader, restarts codec.NodeID
-	old, purge       bool
+	version          version
+	purge            bool
 }
 
 var steps = []step{
-	{"the first new node gets a snapshot from an old leader", 1, 2, false, true},
-	{"an old node gets a snapshot from a new leader", 2, 3, true, true},
-	{"a new node reads an old log, and follows an old leader", 3, 1, false, false},
-	{"the old leader is upgraded", 3, 3, false, false},
-	{"a node goes back to the old version, and follows a new leader", 1, 2, true, false},
-	{"it leads, and is upgraded again", 2, 2, false, false},
+	{"the first new node gets a snapshot from an old leader", 1, 2, newest, true},
+	{"an old node gets a snapshot from a new leader", 2, 3, released, true},
+	{"a new node reads an old log, and follows an old leader", 3, 1, newest, false},
+	{"the old leader is upgraded", 3, 3, newest, false},
+
+	{"a node goes back, and follows a new leader", 1, 2, released, false},
+	{"it leads, and a second node goes back", 2, 1, released, false},
+	{"the new leader goes back", 3, 3, released, false},
+
+	{"a node with EntryTime follows an old leader", 1, 2, withTime, false},
+	{"it leads, and a second node gets EntryTime", 2, 1, withTime, false},
+	{"the last old node leads after it, and is upgraded", 3, 3, withTime, false},
 }
 
 // TestRollingUpgrade upgrades a cluster node by node under load.
@@ -73,12 +91,17 @@ func upgrade(t *testing.T, old, present string) {
 	ask(t, c.nodes[0], func(m *member.Client, ctx context.Context) (bool, error) { return true, m.Initialize(ctx, members...) })
 	ask(t, c.nodes[0], (*member.Client).Leader)
 	c.load = newLoad(t, c.nodes)
+	c.idle = &idleSessions{load: c.load, recorder: c.load.history.Recorder()}
+	c.idle.fill(t, c.nodes[0])
 	c.progress(t)
 	c.load.quiet()
 	for _, s := range steps {
 		if !t.Run(s.about, func(t *testing.T) { c.take(t, s) }) {
 			t.FailNow()
 		}
+	}
+	if !t.Run("an old version refuses the data of a cluster at level 2", c.tryGoingBack) {
+		t.FailNow()
 	}
 	c.load.end()
 	c.check(t)
@@ -120,20 +143,51 @@ func (c *cluster) lead(t *testing.T, id codec.NodeID) {
 	})
 }
 
+// start starts a node with a version.
+func (c *cluster) start(t *testing.T, n *node, v version) {
+	t.Helper()
+	program := c.new
+	n.setup.EntryTime = 0
+	switch v {
+	case released:
+		program = c.old
+	case withTime:
+		n.setup.EntryTime = time.Second
+	}
+	n.start(t, program)
+}
+
+// tryGoingBack starts the old version on a node after the cluster has raised its level. That version
+// must say why it can't run, and leave the data usable.
+func (c *cluster) tryGoingBack(t *testing.T) {
+	const id = 3
+	c.lead(t, 1)
+	n := c.node(id)
+	await(t, "protocol level 2", func() bool { return ask(t, n, (*member.Client).Level) >= 2 })
+	c.idle.replace(t, c.node(1))
+	n.stop(t)
+	reason := n.refusal(t, c.old)
+	t.Log(reason)
+	if !strings.Contains(reason, "membership version 2") {
+		t.Errorf("the old version ended with %q, want it to name the version of the membership", reason)
+	}
+	c.start(t, n, withTime)
+	c.lead(t, id)
+	c.idle.replace(t, n)
+}
+
 // take takes a step.
 func (c *cluster) take(t *testing.T, s step) {
 	c.lead(t, s.leader)
-	n, program := c.node(s.restarts), c.new
-	if s.old {
-		program = c.old
-	}
+	c.idle.replace(t, c.node(s.leader))
+	n := c.node(s.restarts)
 	last := c.status(t, s.restarts).Last
 	n.stop(t)
 	c.progress(t)
 	if s.purge {
 		await(t, "purged log", func() bool { return ask(t, c.node(s.leader), (*member.Client).Snapshot) > last })
 	}
-	n.start(t, program)
+	c.start(t, n, s.version)
 	c.progress(t)
 	target := c.status(t, 1+s.restarts%3).Applied
 	await(t, "node that has caught up", func() bool { return c.status(t, s.restarts).Applied >= target })

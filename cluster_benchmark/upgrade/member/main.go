@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/codec"
@@ -20,6 +21,8 @@ type Setup struct {
 	Dir, Listen, Clients string
 	Backend              wal.Backend
 	Compression          codec.Compression
+	SessionsMax          int
+	EntryTime            time.Duration // ignored by builds with an older engine
 }
 
 func main() {
@@ -45,10 +48,11 @@ func run(args []string) error {
 	}()
 	cfg := engine.Config{
 		NodeID: s.ID, ClusterID: "upgrade", Dir: s.Dir, Listen: s.Listen, WALBackend: s.Backend, Compression: s.Compression,
+		SessionsMax: s.SessionsMax,
 		// Small, so that files end and snapshots have several pieces. Only the snapshots that a test asks for purge the log.
 		SegmentBytes: 16 << 10, SnapshotChunkBytes: 1 << 10, Snapshot: engine.SnapshotPolicy{Bytes: -1}, Keep: engine.LogKeep{Entries: -1},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	}
-	useNewest(&cfg)
+	useNewest(&cfg, s)
 	return member.Run(ctx, member.Config{Clients: s.Clients, Config: cfg})
 }

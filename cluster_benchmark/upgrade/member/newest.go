@@ -2,11 +2,7 @@
 
 package main
 
-import (
-	"time"
+import "github.com/millrace/millrace/engine"
 
-	"github.com/millrace/millrace/engine"
-)
-
-// useNewest turns on what older versions lack and must tolerate in a cluster with newer ones.
-func useNewest(cfg *engine.Config) { cfg.EntryTime = time.Second }
+// useNewest applies the settings that the oldest released version lacks.
+func useNewest(cfg *engine.Config, s Setup) { cfg.EntryTime = s.EntryTime }

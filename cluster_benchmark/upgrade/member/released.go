@@ -4,4 +4,4 @@ package main
 
 import "github.com/millrace/millrace/engine"
 
-func useNewest(*engine.Config) {}
+func useNewest(*engine.Config, Setup) {}
