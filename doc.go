@@ -28,7 +28,8 @@
 // Imports only go down. The tests in internal/lint check that and the other rules of the code. The
 // doc.go of each folder says what it is for, what it promises, and in which order to read its files.
 //
-// docs/compatibility.md says what stays compatible, and lists the versions of all formats.
+// docs/design.md describes the protocol and defines its terms. docs/compatibility.md says what stays
+// compatible, and lists the versions of all formats.
 //
 // # Where to begin
 //
