@@ -44,15 +44,37 @@ type entryTimes struct {
 func newEntryTimes(r *Replica, clock func() int64, state *codec.LogState) entryTimes {
 	t := entryTimes{r: r, timekeeper: newTimekeeper(r, clock)}
 	for f := range state.All() {
-		t.noteFrame(f)
+		if mayHoldTime(f) { // its entries are on disk
+			t.unread = f.Last()
+		}
 	}
 	return t
 }
 
-// noteFrame is called for each frame that was in the log at the start, or that a peer has sent.
-func (t *entryTimes) noteFrame(f *codec.FrameMeta) {
-	if f.Kind == codec.EntrySession {
-		t.unread = max(t.unread, f.Last())
+// A frame with the time has at most a registration before it.
+const (
+	timeFrameEntriesMax = 2
+	timeFrameBytesMax   = codec.FrameHeaderSize + 64
+)
+
+// mayHoldTime reports whether a frame has the kind and size of those that [entryTimes.write] makes.
+func mayHoldTime(f *codec.FrameMeta) bool {
+	return f.Kind == codec.EntrySession && f.Count <= timeFrameEntriesMax && f.Size <= timeFrameBytesMax
+}
+
+// noteFrame is called for each frame that the leader has sent.
+func (t *entryTimes) noteFrame(f codec.Frame, meta *codec.FrameMeta) {
+	if !mayHoldTime(meta) {
+		return
+	}
+	var space [timeFrameEntriesMax]codec.Entry
+	entries, err := f.AppendEntries(space[:0])
+	if err != nil {
+		return // a witness gets no entries, and never leads
+	}
+	e, err := session.ReadEntry(entries[len(entries)-1].Data)
+	if err == nil && e.Session == session.Clock {
+		t.unread = max(t.unread, meta.Last())
 	}
 }
 
@@ -185,7 +207,7 @@ func (t *entryTimes) write() {
 		t.tickAt = r.now.Add(r.cfg.TickInterval)
 	}
 	t.due = false
-	count, body := uint32(1), make([]byte, codec.FrameHeaderSize, codec.FrameHeaderSize+64)
+	count, body := uint32(1), make([]byte, codec.FrameHeaderSize, timeFrameBytesMax)
 	if r.applier.Time() == 0 {
 		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0)) // for older versions
 		count++

@@ -196,6 +196,7 @@ func (k *timekeeper) beginLeadership() {
 	k.expected.millis -= refuted.Milliseconds()
 	k.unconfirmed -= refuted
 	k.floor = reading{int64(k.r.applier.Time()), k.uptime}
+	k.floor.raise(k.expected.millis-k.unconfirmed.Milliseconds(), k.uptime)
 	k.leader, k.warning = leaderClock{}, clockWarning{}
 }
 

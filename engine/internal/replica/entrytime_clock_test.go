@@ -195,9 +195,8 @@ func TestTimeFarAheadPassesAtItsFullRate(t *testing.T) {
 	g.wantNotices(2, event.TimeFarAhead, true)
 	g.wantTime(decade)
 	leader := g.transfer(2)
-	lag := g.start.Add(decade + time.Duration(g.now)).Sub(time.UnixMilli(int64(g.members[1].machine.Time())))
 	g.pass(2 * time.Second)
-	g.wantTime(decade - lag)
+	g.wantTime(decade)
 	if found := noticesOf(leader, event.TimeFarAhead); len(found) != 2 {
 		t.Errorf("got %+v, want one notice as a follower and one as the leader", found)
 	}
@@ -291,4 +290,34 @@ func TestSuspendedLeaderWithoutASuccessor(t *testing.T) {
 		t.Errorf("member %d leads", leader.id)
 	}
 	g.wantTime(0)
+}
+
+// TestLeaderThatIsBehindKeepsElapsedTime: nothing was written while that time passed.
+func TestLeaderThatIsBehindKeepsElapsedTime(t *testing.T) {
+	g := newTimedGroup(t, 3, 0)
+	g.pass(3 * time.Second)
+	g.offsets[2], g.offsets[3] = -2*day, -2*day
+	g.transfer(2)
+	g.wantTime(0)
+}
+
+// TestSessionsDoNotDelayANewLeader: only a time in its backlog is a reason to apply that first.
+func TestSessionsDoNotDelayANewLeader(t *testing.T) {
+	g, leader, _ := led(t, 3)
+	two, three := g.members[2], g.members[3]
+	two.slow, three.slow = true, true
+	open := pipeline.Proposal{Kind: codec.EntrySession, Data: Registration(7, 10, 0)}
+	if err := leader.Propose(&open, func(pipeline.Result, error) {}); err != nil {
+		t.Fatal(err)
+	}
+	g.pass(timeout)
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
+	g.until("the next leader", func() bool { return two.Status().Established || three.Status().Established })
+	next := g.members[two.Status().Leader]
+	last := next.Status().LastLog
+	propose(t, next, "x")
+	g.pass(timeout / 10)
+	if next.Status().LastLog == last {
+		t.Error("the proposal waits for the state machine")
+	}
 }

@@ -323,7 +323,7 @@ func (r *Replica) receive(p *codec.Packet) {
 	r.step(p.Frame)
 	replicates := p.Message.Kind == codec.MessageAppend || p.Message.Kind == codec.MessageHeartbeat
 	if replicates && p.Message.Vote == r.status.Vote {
-		r.times.noteFrame(&frame)
+		r.times.noteFrame(p.Frame, &frame)
 		r.times.noteLeaderMessage(&p.Message)
 	}
 }
