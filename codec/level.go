@@ -8,8 +8,8 @@ const (
 	// Level1 is what nodes understand that don't announce a level: all versions up to commit 60f17182. Some of those mishandle
 	// the time in entries.
 	Level1 Level = 1
-	// Level2 adds [MessageLease], [MessageLeaseReply], [MessageCommitted] and [Membership].Level. Its nodes all handle the time
-	// in entries.
+	// Level2 adds [MessageLease], [MessageCommitted], [MessageClock], their replies, and [Membership].Level. Its
+	// nodes all handle the time in entries.
 	Level2 Level = 2
 
 	// LevelEnd is one past the level of this version.

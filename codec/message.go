@@ -35,11 +35,14 @@ const (
 	// MessageForward contains a proposal that a node sends to the leader.
 	MessageForward
 	MessageForwardReply
-	// MessageLease tells a follower for how long the leader relies on it to elect no other. It needs [Level2], as do the next two.
+	// MessageLease tells a follower for how long the leader relies on it to elect no other. It needs [Level2], as do all below.
 	MessageLease
 	MessageLeaseReply
 	// MessageCommitted names the sender's last committed entry. It has no reply.
 	MessageCommitted
+	// MessageClock asks a voter for its wall clock.
+	MessageClock
+	MessageClockReply
 
 	// MessageKindEnd is one past the last kind.
 	MessageKindEnd
@@ -49,7 +52,7 @@ const (
 func (k MessageKind) String() string {
 	names := [...]string{"", "vote", "vote-reply", "append", "append-reply", "heartbeat", "heartbeat-reply",
 		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply",
-		"lease", "lease-reply", "committed"}
+		"lease", "lease-reply", "committed", "clock", "clock-reply"}
 	if k == 0 || k >= MessageKindEnd {
 		return fmt.Sprintf("MessageKind(%d)", uint8(k))
 	}
@@ -131,6 +134,8 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	lease       leader's        -                            -           token   duration
 //	   reply    echoed          -                            -           echoed  -
 //	committed   -               last committed entry         -           -       -
+//	clock       -               -                            -           token   -
+//	   reply    -               -                            -           echoed  milliseconds since 1970
 //
 //	-           unused
 //	origin      hash of the cluster's first membership, 0 if unknown
@@ -243,8 +248,10 @@ func (m *Message) valid() bool {
 	}
 	switch m.Kind {
 	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward,
-		MessageLease, MessageCommitted:
+		MessageLease, MessageCommitted, MessageClock:
 		return m.Status == StatusNone
+	case MessageClockReply:
+		return m.Status == StatusOK
 	case MessageVoteReply, MessageSnapshotReply, MessageReadReply, MessageForwardReply, MessageLeaseReply:
 		return m.Status == StatusOK || m.Status == StatusRefused
 	case MessageTransferReply: // a target that agrees sends vote requests instead

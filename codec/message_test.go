@@ -246,6 +246,8 @@ var statusesByKind = map[MessageKind]string{
 	MessageLease:          "none",
 	MessageLeaseReply:     "ok refused",
 	MessageCommitted:      "none",
+	MessageClock:          "none",
+	MessageClockReply:     "ok",
 	MessageHeartbeatReply: "ok conflict refused",
 	MessageTransfer:       "none",
 	MessageTransferReply:  "refused",
@@ -340,6 +342,7 @@ func TestLaneByKind(t *testing.T) {
 		MessageAppend: LaneAppend, MessageAppendReply: LaneAppend, MessageForward: LaneAppend, MessageForwardReply: LaneAppend,
 		MessageSnapshot: LaneSnapshot, MessageSnapshotReply: LaneSnapshot,
 		MessageLease: LaneControl, MessageLeaseReply: LaneControl, MessageCommitted: LaneControl,
+		MessageClock: LaneControl, MessageClockReply: LaneControl,
 	}
 	for kind := MessageVote; kind < MessageKindEnd; kind++ {
 		if kind.Lane() != want[kind] {
@@ -357,7 +360,8 @@ func TestMessageNames(t *testing.T) {
 		MessageAppendReply: "append-reply", MessageHeartbeat: "heartbeat", MessageHeartbeatReply: "heartbeat-reply",
 		MessageTransfer: "transfer", MessageTransferReply: "transfer-reply", MessageSnapshot: "snapshot",
 		MessageSnapshotReply: "snapshot-reply", MessageRead: "read", MessageReadReply: "read-reply",
-		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageLease: "lease", MessageCommitted: "committed", MessageKindEnd: "MessageKind(18)",
+		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageLease: "lease", MessageCommitted: "committed",
+		MessageClock: "clock", MessageKindEnd: "MessageKind(20)",
 	} {
 		if kind.String() != want {
 			t.Errorf("kind %d prints as %q, want %q", uint8(kind), kind, want)

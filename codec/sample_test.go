@@ -131,6 +131,8 @@ func sampleMessages(t testing.TB) []named[Packet] {
 		{"lease reply ok", of(all(MessageLeaseReply, StatusOK))},
 		{"lease reply refused", of(all(MessageLeaseReply, StatusRefused))},
 		{"committed", of(all(MessageCommitted, StatusNone))},
+		{"clock", of(all(MessageClock, StatusNone))},
+		{"clock reply", of(all(MessageClockReply, StatusOK))},
 		{"read", of(all(MessageRead, StatusNone))},
 		{"read reply ok", of(all(MessageReadReply, StatusOK))},
 		{"read reply refused", of(all(MessageReadReply, StatusRefused))},

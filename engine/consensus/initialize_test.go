@@ -147,7 +147,7 @@ func TestDispatchTables(t *testing.T) {
 	for role := range roleEnd { // handled by the engine; a complete snapshot arrives as an input
 		for _, kind := range []codec.MessageKind{
 			codec.MessageSnapshot, codec.MessageSnapshotReply, codec.MessageForward, codec.MessageForwardReply,
-			codec.MessageLease, codec.MessageLeaseReply, codec.MessageCommitted,
+			codec.MessageLease, codec.MessageLeaseReply, codec.MessageCommitted, codec.MessageClock, codec.MessageClockReply,
 		} {
 			emptyMessages[cell{role, uint8(kind)}] = true
 		}

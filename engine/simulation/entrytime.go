@@ -31,6 +31,7 @@ const (
 	clockJumps                 // the clocks of some leaders jump an hour ahead
 	clockBehind                // some nodes start an hour or a month behind
 	clocksOutage               // a month passes while all nodes are down
+	clockOneAhead              // one node is a month ahead in most of its lives
 
 	clockFaultEnd
 )
@@ -46,6 +47,7 @@ type entryTimes struct {
 	// firsts has the first entry with a time of each leader, until one is known to be applied.
 	firsts []codec.LogID
 
+	jumped  map[codec.NodeID]bool // nodes whose clocks have ever jumped
 	outages int64
 	// awaited says that no time was written since the last outage. resumed is the number of resumed
 	// leaderships before that outage.
@@ -64,9 +66,9 @@ type nodeTime struct {
 	inherited      int64 // the time that it had applied then
 	wrote, ticked  bool
 	timeAt, tickAt consensus.Instant
-	// roundDue is when its next round is due. After a long pause, it may try to transfer its
-	// leadership until yieldsTo, and owes no tick meanwhile.
-	roundDue, yieldsTo consensus.Instant
+	// roundAt is when its last round was. It may wait for the voters' clocks for an election timeout
+	// after doubtsFrom, its election or the end of a long pause. It owes no tick until waitsTo.
+	roundAt, doubtsFrom, waitsTo consensus.Instant
 }
 
 func (s *run) clockFault() clockFault {
@@ -87,7 +89,7 @@ func (n *node) beginTime() (entryTime bool) {
 	s, t := n.s, &n.s.check.times
 	own := &nodeTime{}
 	if t.nodes == nil {
-		t.nodes = map[codec.NodeID]*nodeTime{}
+		t.nodes, t.jumped = map[codec.NodeID]*nodeTime{}, map[codec.NodeID]bool{}
 	}
 	t.nodes[n.id] = own
 	hasTime, chosen := !t.applied.IsZero(), n.lot(1)%3 == 0
@@ -95,6 +97,8 @@ func (n *node) beginTime() (entryTime bool) {
 	switch fault := s.clockFault(); {
 	case fault == clockYearsAhead && hasTime && !chosen:
 		own.offset = decade
+	case fault == clockOneAhead && uint64(n.id) == 1+mix(s.seed, 0x720)%3 && !chosen:
+		own.offset = month
 	case fault == clockBehind && chosen:
 		own.offset = []int64{-hour, -month}[n.lot(2)%2]
 	case fault == clocksOutage && hasTime && alone && t.outages < 3:
@@ -122,15 +126,20 @@ func (n *node) wallClock() int64 {
 	return daybreak + running + t.outages*month + skew + t.nodes[n.id].offset
 }
 
-// leadership returns the state of a node that leads under this ID.
+// leadership returns the state of a node that leads under this ID, and notes its pauses.
 func (t *entryTimes) leadership(n *node, leader codec.LeaderID) *nodeTime {
 	own := t.nodes[n.id]
 	if own.leader != leader {
 		*own = nodeTime{
 			offset: own.offset, everWrote: own.everWrote,
 			leader: leader, electedAt: n.now, inherited: int64(n.applier.Time()),
+			roundAt: n.now, doubtsFrom: n.now,
 		}
 	}
+	if paused := time.Duration(n.now-own.roundAt) > replica.ClockLeadMax; paused {
+		own.inherited, own.doubtsFrom, own.waitsTo = 0, n.now, 0
+	}
+	own.roundAt = n.now
 	return own
 }
 
@@ -193,12 +202,19 @@ func (k *checker) checkWrittenTime(n *node, own *nodeTime, millis int64) {
 	}
 	m := n.core.Membership()
 	onlyVoter := !slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return o.ID != n.id && m.IsVoter(o.ID) })
-	mayLeap := onlyVoter && s.clockFault() == clockJumps
+	unanswered := n.now >= own.doubtsFrom.Add(s.shape.timeout)
+	mayLeap := false
+	switch s.clockFault() {
+	case clockJumps:
+		mayLeap = onlyVoter || len(t.jumped) > 1
+	case clockOneAhead:
+		mayLeap = onlyVoter || (unanswered && n.applier.Time() == 0)
+	}
 	if leap := millis - max(s.timeOfDay(), t.newest); leap >= leapMin && !mayLeap {
 		s.violate("node %d makes the time leap by %d ms on the word of its clock", n.id, leap)
 	}
 	// A resumed leader may pass on a time from before the outage, which followers take for a recent one.
-	if lag := s.timeOfDay() - millis; t.awaited && lag >= leapMin && t.resumed == s.restores {
+	if lag := s.timeOfDay() - millis; t.awaited && lag >= leapMin && t.resumed == s.restores && !unanswered {
 		s.violate("after an outage, node %d writes a time that is %d ms behind all clocks", n.id, lag)
 	}
 	led := time.Duration(n.now - own.electedAt).Milliseconds()
@@ -218,7 +234,7 @@ func (k *checker) noteWrittenTime(n *node, own *nodeTime, id codec.LogID, e *ses
 		own.ticked, own.tickAt = true, n.now
 	}
 	if k.s.clockFault() == clockJumps && n.lot(1)%3 == 0 {
-		own.offset = hour
+		own.offset, t.jumped[n.id] = hour, true
 	}
 }
 
@@ -233,13 +249,13 @@ func (k *checker) checkTicks(n *node) {
 		return
 	}
 	own := k.times.leadership(n, n.status.Vote.Leader)
-	if own.roundDue != 0 && time.Duration(n.now-own.roundDue) > replica.ClockLeadMax {
-		own.yieldsTo = n.now.Add(2 * k.s.shape.timeout)
-	}
-	own.roundDue = max(n.work.Deadline, n.now)
-	busy := n.due || n.work.Deadline <= n.now || n.status.Blocked || n.now < own.yieldsTo
+	busy := n.due || n.work.Deadline <= n.now || n.status.Blocked
 	knowsTime := own.wrote || n.status.Established && n.appliedTo() == n.out.Commit && n.applier.Time() != 0
-	if knowsTime && !busy && (!own.ticked || n.work.Deadline > own.tickAt.Add(interval)) {
+	if knowsTime && !busy && own.waitsTo == 0 {
+		own.waitsTo = n.now.Add(k.s.shape.timeout)
+	}
+	mayWait := n.now < own.waitsTo && (!own.wrote || own.timeAt < own.doubtsFrom)
+	if knowsTime && !busy && !mayWait && (!own.ticked || n.work.Deadline > own.tickAt.Add(interval)) {
 		k.s.violate("node %d leads, and will not write a tick within %v of the last one", n.id, interval)
 	}
 }

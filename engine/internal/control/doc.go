@@ -25,9 +25,12 @@
 //	                                           connection                             hold an early election
 //	LeaseAck       a member, the leader        after LeaseTerms                       counts the member towards its lease
 //	Committed      any node, a member          after its Announce                     votes for no candidate without that entry
+//	ClockQuery     the leader, each voter      after an election, then every 5 s      answers with its wall clock
+//	                                           while it writes the time
+//	ClockReply     a voter, the leader         after a ClockQuery                     lets the time leap if a majority agrees
 //
 // [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica handles StateCheck, AddressHint,
-// TraceContext and the three about removals, and package peers the rest.
+// TraceContext, the two about clocks and the three about removals, and package peers the rest.
 //
 // # Reading order
 //

@@ -240,3 +240,16 @@ type LeaseAck struct {
 
 // Committed tells a peer that has just started or reconnected the sender's last committed entry.
 type Committed struct{ Entry codec.LogID }
+
+// ClockQuery asks a voter for its wall clock.
+type ClockQuery struct {
+	// Token tells the answers to this query from those to earlier ones.
+	Token uint64
+}
+
+// ClockReply answers a [ClockQuery], and repeats its Token.
+type ClockReply struct {
+	Token uint64
+	// Millis is the sender's wall clock, in milliseconds since 1970.
+	Millis int64
+}

@@ -18,6 +18,10 @@ func decodeV2(p *codec.Packet) Message {
 		return LeaseAck{Leader: m.Vote.Leader, Token: m.Stream, Kept: m.Status == codec.StatusOK}
 	case codec.MessageCommitted:
 		return Committed{Entry: m.Log}
+	case codec.MessageClock:
+		return ClockQuery{Token: m.Stream}
+	case codec.MessageClockReply:
+		return ClockReply{Token: m.Stream, Millis: m.Stamp}
 	}
 	return nil
 }
@@ -37,4 +41,13 @@ func (a LeaseAck) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 
 func (c Committed) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 	return codec.LaneControl, codec.Packet{Message: codec.Message{Kind: codec.MessageCommitted, Group: group, Log: c.Entry}}
+}
+
+func (q ClockQuery) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	return codec.LaneControl, codec.Packet{Message: codec.Message{Kind: codec.MessageClock, Group: group, Stream: q.Token}}
+}
+
+func (r ClockReply) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	m := codec.Message{Kind: codec.MessageClockReply, Status: codec.StatusOK, Group: group, Stream: r.Token, Stamp: r.Millis}
+	return codec.LaneControl, codec.Packet{Message: m}
 }

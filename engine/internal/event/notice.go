@@ -44,7 +44,7 @@ const (
 	ClockBehind                      // Waited: how far this node's clock is behind the time in the log
 	ClockAhead                       // Waited: how far it is ahead of that time, which does not follow it
 	TimeFarAhead                     // as ClockBehind, but too far for the clock to catch up
-	TimeLeapt                        // Waited: by how much this leader has advanced the time on its clock alone
+	TimeLeapt                        // Waited: by how much this leader has advanced the time at once
 	LevelRaised                      // Entry: the membership with the new protocol level
 	LevelAwaited                     // Err: names the members that keep entries from getting a time
 

@@ -22,6 +22,10 @@ func (r *Replica) receiveControl(p *codec.Packet) {
 		r.members.moves.handleAddressHint(p.Node, m)
 	case control.TraceContext:
 		r.forwarding.handleTraceContext(p.Node, m)
+	case control.ClockQuery:
+		r.times.handleClockQuery(p.Node, m)
+	case control.ClockReply:
+		r.times.handleClockReply(p.Node, m)
 	default:
 		r.table.HandleControl(p.Node, m)
 	}

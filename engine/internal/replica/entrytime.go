@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/pipeline/session"
 )
@@ -20,6 +21,7 @@ import (
 // protocol level allows it:
 //
 //   - after its election, and when a peer has returned, so that followers can check their clocks;
+//   - when the voters' clocks show that the time lags;
 //   - before proposals;
 //   - as a tick once in every [Config.TickInterval], whatever else it writes.
 type entryTimes struct {
@@ -35,10 +37,6 @@ type entryTimes struct {
 	freshTo  consensus.Instant // proposals before this instant need no new time
 	tickAt   consensus.Instant // when the next tick is due
 	returned []codec.NodeID    // peers that are connected again and have not caught up yet
-	// Until yieldUntil, the leader tries to transfer its leadership instead of writing the time; see
-	// [entryTimes.beginRound]. yielded says that the transfer has begun.
-	yieldUntil consensus.Instant
-	yielded    bool
 }
 
 func newEntryTimes(r *Replica, clock func() int64, state *codec.LogState) entryTimes {
@@ -85,28 +83,15 @@ func (t *entryTimes) noteReturned(peer codec.NodeID) {
 	}
 }
 
-// beginRound notes the elapsed time. A leader whose monotonic clock has leapt can't tell whether it
-// was suspended or its clock is faulty. The other members can, so it lets one of them lead.
-func (t *entryTimes) beginRound() {
-	r := t.r
-	t.advanceUptime()
-	leapt := time.Duration(r.now-r.expected) > ClockLeadMax
-	if leapt && t.writes() && !t.onlyVoter() {
-		t.yieldUntil, t.yielded = r.now.Add(2*r.cfg.ElectionTimeoutMin), false
-	}
-}
+// beginRound notes the elapsed time.
+func (t *entryTimes) beginRound() { t.advanceUptime() }
 
-// yield transfers the leadership once a successor has answered. It tries that once.
-func (t *entryTimes) yield() {
-	r := t.r
-	switch {
-	case r.status.Transferee != 0:
-	case t.yielded:
-		t.yieldUntil, r.again = 0, true
-	default:
-		r.Step(consensus.Input{Kind: consensus.InputTransfer, Any: true})
-		t.yielded = !r.out.Refused
-	}
+// handleClockReply counts a voter's clock, and has the time written if that lets it leap.
+func (t *entryTimes) handleClockReply(from codec.NodeID, m control.ClockReply) {
+	t.observe()
+	t.noteAnswer(from, m)
+	lag := between(t.expected.millis, t.poll.agreed.millis)
+	t.due = t.due || (lag > ClockLeadMax && lag <= OutageMax)
 }
 
 // refresh takes note of the applied time and of a new leadership. It precedes the proposals of a round.
@@ -114,7 +99,7 @@ func (t *entryTimes) refresh() {
 	r := t.r
 	t.observe()
 	if r.status.Role != consensus.Leader {
-		t.vote, t.yieldUntil = codec.Vote{}, 0
+		t.vote, t.written = codec.Vote{}, 0
 		return
 	}
 	if t.vote == r.status.Vote {
@@ -125,19 +110,31 @@ func (t *entryTimes) refresh() {
 	t.beginLeadership()
 }
 
-// waits reports whether this leader can't tell the time yet, so that proposals have to wait: it
-// yields, or has to apply more to learn whether the log has a time, and which. The applier then
-// brings another round.
-func (t *entryTimes) waits() bool {
-	if t.r.now < t.yieldUntil {
-		return true
-	}
+// waits reports whether this leader can't tell the time yet, so that proposals have to wait.
+func (t *entryTimes) waits() bool { return t.readsLog() || (t.needsPoll() && t.writes()) }
+
+// readsLog reports whether this leader has to apply more to learn whether the log has a time, and
+// which. The applier then brings another round.
+func (t *entryTimes) readsLog() bool {
 	applier := t.r.applier
 	if t.checked || applier.Applied() >= t.unread {
 		return false
 	}
 	applier.AwaitRoom()
 	return applier.Applied() < t.unread
+}
+
+// pollRound asks for the voters' clocks at the start of a leadership and after a pause.
+// [entryTimes.write] begins the later polls.
+func (t *entryTimes) pollRound() {
+	waited := t.needsPoll()
+	if !t.poll.settled && !t.poll.open() && t.writes() {
+		t.beginPoll()
+	}
+	if t.poll.open() {
+		t.continuePoll()
+	}
+	t.r.again = t.r.again || (waited && t.poll.settled) // to take the proposals that waited
 }
 
 // writes reports whether this member leads a group whose entries have a time.
@@ -166,9 +163,7 @@ func (t *entryTimes) round() {
 	if t.vote.IsZero() {
 		return
 	}
-	if t.r.now < t.yieldUntil {
-		t.yield()
-	}
+	t.pollRound()
 	if len(t.returned) > 0 {
 		t.returned = slices.DeleteFunc(t.returned, func(id codec.NodeID) bool {
 			p := t.r.peer(id)
@@ -187,8 +182,10 @@ func (t *entryTimes) deadline() consensus.Instant {
 	switch {
 	case r.status.Role != consensus.Leader:
 		return consensus.Never
-	case r.now < t.yieldUntil:
-		return t.yieldUntil
+	case t.needsPoll() && t.poll.open():
+		return t.poll.endsAt
+	case t.needsPoll() && t.writes():
+		return r.now
 	case !t.mayWrite():
 		return consensus.Never
 	case t.due || t.vote != r.status.Vote:
@@ -207,6 +204,9 @@ func (t *entryTimes) write() {
 		t.tickAt = r.now.Add(r.cfg.TickInterval)
 	}
 	t.due = false
+	if r.now >= t.poll.nextAt && !t.poll.open() {
+		t.beginPoll()
+	}
 	count, body := uint32(1), make([]byte, codec.FrameHeaderSize, timeFrameBytesMax)
 	if r.applier.Time() == 0 {
 		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0)) // for older versions

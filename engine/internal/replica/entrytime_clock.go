@@ -29,36 +29,40 @@ const (
 // into the future can't be undone, whereas a time that lags still measures durations correctly. In
 // doubt, the timekeeper therefore does not leap.
 //
-// Nodes don't exchange their wall clocks. Instead, each member keeps an expected time: the newest
-// time in the log, plus what has elapsed since on its monotonic clock. A leader writes
+// Each member keeps an expected time: a time from the log, plus what has elapsed since on its
+// monotonic clock. A leader raises it to the time that a majority's clocks agree on (see
+// [clockPoll]), if that is at most [OutageMax] ahead. It then writes
 //
 //   - its wall clock, if that is at most [ClockLeadMax] ahead of the expected time;
-//   - its wall clock, if that is at most [OutageMax] ahead and the member has no evidence against it:
-//     it has not seen the present time in the log since it started, or it is the only voter;
 //   - the expected time, if the wall clock is further ahead;
-//   - the log's time plus half of the elapsed time, until a wall clock that is behind has caught up.
-//     If that would take days, all of the elapsed time.
+//   - the agreed time, if the wall clock is more than ClockLeadMax behind that;
+//   - the log's time plus half of the elapsed time, if that is later still. If the clocks would take
+//     days to catch up, all of the elapsed time.
+//
+// A leader that has no majority to ask follows its wall clock for up to OutageMax, if it is the only
+// voter or has not seen the present time in the log since it started or was paused.
 //
 // Only leaders use these rules, so they can't make replicas differ.
 type timekeeper struct {
 	r     *Replica
 	clock func() int64 // see [Parts.WallClock]
 
-	// uptime is the member's monotonic clock without gaps longer than OutageMax. All instants below
+	// uptime is the member's monotonic clock without its pauses. All instants below
 	// are on this scale, except for lastRound.
 	uptime    consensus.Instant
 	lastRound consensus.Instant
-	pausedAt  consensus.Instant // end of the newest long gap between rounds; 0 for none
+	pausedAt  consensus.Instant // of the newest pause; 0 for none
 
 	expected reading // a lower bound of the group's present time
 	floor    reading // the least time that this leader may write
 	// checked says that expected is also close to the present time, since the member has seen a
 	// recent time of a leader or written one itself.
 	checked bool
-	// unconfirmed is the part of expected that only this node's clock vouches for: long gaps between
-	// rounds, and leaps that it wrote. A leader can refute it.
-	unconfirmed time.Duration
+	// written is the newest time that this leader wrote under the check of a majority. It does not
+	// raise expected, or else small steps of the wall clock would add up.
+	written int64
 
+	poll    clockPoll
 	applied codec.LogID // of the newest applied time
 	leader  leaderClock
 	warning clockWarning
@@ -86,9 +90,6 @@ func (x *reading) raise(millis int64, now consensus.Instant) {
 // leaderClock is what a follower knows about the time from the messages of its leader.
 type leaderClock struct {
 	id codec.LeaderID
-	// lag is the follower's monotonic clock minus the leader's, from before anything was unconfirmed.
-	// gained is by how much that difference has grown, as of the newest message.
-	lag, gained time.Duration
 	// The leader's entries above commit were uncommitted at the start of a period of recentMax, which
 	// ends at recentUntil.
 	commit      codec.Index
@@ -112,38 +113,30 @@ func between(from, to int64) time.Duration {
 	return time.Duration(min(max(to-from, -century), century)) * time.Millisecond
 }
 
-// advanceUptime adds the time since the last round.
+// advanceUptime adds the time since the last round, unless that was a pause: a member can't tell
+// whether it was suspended or its monotonic clock is faulty. An only voter has nobody to ask, and
+// may have no rounds while it is idle.
 func (k *timekeeper) advanceUptime() {
 	gap := time.Duration(k.r.now - k.lastRound)
 	k.lastRound = k.r.now
-	if gap > OutageMax {
+	long := gap > ClockLeadMax+k.r.cfg.HeartbeatInterval
+	if long && (gap > OutageMax || !k.onlyVoter()) {
+		k.checked, k.pausedAt, k.poll = false, k.uptime, clockPoll{}
 		return
 	}
 	k.uptime = k.uptime.Add(gap)
-	if gap > ClockLeadMax+k.r.cfg.HeartbeatInterval && k.expected.millis != 0 {
-		k.unconfirmed += gap
-		k.pausedAt = k.uptime
-	}
 }
 
 // noteLeaderMessage is called with each append and heartbeat from the leader that this member follows.
 func (k *timekeeper) noteLeaderMessage(m *codec.Message) {
 	l := &k.leader
-	lag := time.Duration(int64(k.uptime) - m.Stamp)
 	if l.id != m.Vote.Leader {
-		*l = leaderClock{id: m.Vote.Leader, lag: lag}
+		*l = leaderClock{id: m.Vote.Leader}
 	}
-	if k.unconfirmed == 0 {
-		l.lag = lag
-	}
-	l.gained = lag - l.lag
 	if m.Kind == codec.MessageAppend && k.uptime >= l.recentUntil {
 		l.commit, l.recentUntil = m.Commit, k.uptime.Add(recentMax)
 	}
 }
-
-// refuted returns the part of the unconfirmed time that the leader's clocks have not counted.
-func (k *timekeeper) refuted() time.Duration { return min(max(k.leader.gained, 0), k.unconfirmed) }
 
 // observe takes note of the newest applied time.
 func (k *timekeeper) observe() {
@@ -159,27 +152,21 @@ func (k *timekeeper) observe() {
 	l := &k.leader
 	recent := id != k.applied && id.Leader == l.id && id.Index > l.commit && k.uptime < l.recentUntil
 	k.applied = id
-	k.expected.raise(millis, k.uptime)
-	if recent {
+	if millis > k.written {
+		k.expected.raise(millis, k.uptime)
+	}
+	mayHaveWaited := k.pausedAt != 0 && k.uptime < k.pausedAt.Add(recentMax) // in a buffer
+	if recent && !mayHaveWaited {
 		k.check(millis)
 	}
 }
 
-// check compares the expected time and the wall clock with a time that the leader has just written.
+// check compares the wall clock with a time that the leader has just written. The expected time
+// starts again from there, so that the drift of the monotonic clock does not add up.
 func (k *timekeeper) check(written int64) {
-	k.checked = true
-	// This refutes the unconfirmed time beyond it. If the entry has only waited in a buffer during a
-	// pause, the leader's next messages undo that.
-	l := &k.leader
-	k.unconfirmed = min(k.unconfirmed, between(written, k.expected.millis))
-	l.lag, l.gained = l.lag+l.gained-k.unconfirmed, k.unconfirmed
-
 	clock := k.clock()
 	ahead, behind := between(k.expected.millis, clock), between(clock, written)
-	mayHaveWaited := k.pausedAt != 0 && k.uptime < k.pausedAt.Add(recentMax)
-	if !mayHaveWaited {
-		ahead += k.refuted()
-	}
+	k.checked, k.expected = true, reading{written, k.uptime}
 	switch {
 	case ahead > ClockLeadMax:
 		k.warn(event.ClockAhead, ahead)
@@ -192,20 +179,20 @@ func (k *timekeeper) check(written int64) {
 
 // beginLeadership is called once this member is elected. A clock that is behind counts from here.
 func (k *timekeeper) beginLeadership() {
-	refuted := k.refuted()
-	k.expected.millis -= refuted.Milliseconds()
-	k.unconfirmed -= refuted
-	k.floor = reading{int64(k.r.applier.Time()), k.uptime}
-	k.floor.raise(k.expected.millis-k.unconfirmed.Milliseconds(), k.uptime)
+	k.floor = reading{max(int64(k.r.applier.Time()), k.expected.millis), k.uptime}
 	k.leader, k.warning = leaderClock{}, clockWarning{}
+	k.poll, k.written = clockPoll{}, 0
+}
+
+// needsPoll reports whether this leader has no idea of the present time, and awaits the voters' clocks.
+func (k *timekeeper) needsPoll() bool {
+	return !k.poll.settled && (!k.checked || k.expected.millis < clockSetMin)
 }
 
 // trust makes the wall clock the expected time, if it is later.
 func (k *timekeeper) trust() {
 	k.observe()
-	clock := k.clock()
-	k.unconfirmed += min(max(between(k.expected.millis, clock), 0), OutageMax)
-	k.expected.raise(clock, k.uptime)
+	k.expected.raise(k.clock(), k.uptime)
 }
 
 // next returns the time for new entries, in milliseconds since 1970.
@@ -214,12 +201,16 @@ func (k *timekeeper) next() uint64 {
 	clock := k.clock()
 	millis, refused := k.limit(clock)
 	step := 2 * time.Millisecond
-	if between(clock, k.floor.millis) > catchUpMax {
+	if between(millis, k.floor.millis) > catchUpMax {
 		step = time.Millisecond
 	}
 	k.floor.advance(k.uptime, step)
 	k.floor.raise(millis, k.uptime)
-	k.expected.raise(k.floor.millis, k.uptime)
+	if k.poll.unaided || k.onlyVoter() || k.expected.millis < clockSetMin {
+		k.expected.raise(k.floor.millis, k.uptime)
+	} else {
+		k.written = k.floor.millis
+	}
 	k.checked = true
 	switch behind := between(clock, k.floor.millis); {
 	case refused:
@@ -232,28 +223,49 @@ func (k *timekeeper) next() uint64 {
 	return uint64(max(k.floor.millis, 1)) // 0 means that there is none
 }
 
-// limit returns the wall clock if this leader may leap to it, and otherwise the expected time.
-func (k *timekeeper) limit(clock int64) (millis int64, refused bool) {
+// limit returns the time that this leader takes for the present: its wall clock, unless that is too
+// far ahead of the expected time or behind the agreed one.
+func (k *timekeeper) limit(clock int64) (millis int64, tooFarAhead bool) {
 	if k.expected.millis != 0 {
 		k.expected.advance(k.uptime, time.Millisecond)
 	}
-	ahead := between(k.expected.millis, clock)
-	if ahead <= ClockLeadMax || k.expected.millis < clockSetMin {
+	agreed := &k.poll.agreed
+	if agreed.millis != 0 {
+		agreed.advance(k.uptime, time.Millisecond)
+		if k.leapTo(agreed.millis) && between(clock, agreed.millis) > ClockLeadMax {
+			return agreed.millis, false
+		}
+	}
+	if between(k.expected.millis, clock) <= ClockLeadMax || k.expected.millis < clockSetMin {
 		return clock, false
 	}
-	contradicted := k.checked && !k.onlyVoter()
-	if contradicted || ahead > OutageMax {
-		return k.expected.millis, true
+	ownWordCounts := k.onlyVoter() || (k.poll.unaided && !k.checked)
+	if ownWordCounts && k.leapTo(clock) {
+		return clock, false
 	}
-	k.unconfirmed += ahead
-	if ahead >= leapReportedMin {
+	return k.expected.millis, true
+}
+
+// leapTo raises the expected time, unless no outage explains that much. It reports whether the
+// expected time has reached millis.
+func (k *timekeeper) leapTo(millis int64) bool {
+	ahead := between(k.expected.millis, millis)
+	switch {
+	case k.expected.millis < clockSetMin:
+	case ahead > OutageMax:
+		return false
+	case ahead >= leapReportedMin:
 		k.r.notice(event.Notice{Kind: event.TimeLeapt, Waited: ahead})
 	}
-	return clock, false
+	k.expected.raise(millis, k.uptime)
+	return true
 }
 
 func (k *timekeeper) onlyVoter() bool {
 	m := k.r.core.Membership()
+	if m == nil {
+		return false
+	}
 	for i := range m.Nodes {
 		if id := m.Nodes[i].ID; id != k.r.cfg.Node && m.IsVoter(id) {
 			return false

@@ -25,11 +25,14 @@ type timedGroup struct {
 	entryTime map[codec.NodeID]bool
 }
 
-// newTimedGroup returns a group that member 1 leads, with the given offset of its clock.
-func newTimedGroup(t *testing.T, size int, offset time.Duration) *timedGroup {
+// newTimedGroup returns a group that member 1 leads, with the given offsets of the first clocks.
+func newTimedGroup(t *testing.T, size int, offsets ...time.Duration) *timedGroup {
 	g := &timedGroup{
 		group: newGroup(t, size), start: time.UnixMilli(1_700_000_000_000),
-		offsets: map[codec.NodeID]time.Duration{1: offset}, entryTime: map[codec.NodeID]bool{1: true, 2: true, 3: true},
+		offsets: map[codec.NodeID]time.Duration{}, entryTime: map[codec.NodeID]bool{1: true, 2: true, 3: true},
+	}
+	for i, offset := range offsets {
+		g.offsets[codec.NodeID(i+1)] = offset
 	}
 	for id := range g.members {
 		g.configure(id)
@@ -169,21 +172,21 @@ func TestOnlyVoterFollowsItsClock(t *testing.T) {
 	g.wantNotices(1, event.ClockAhead, true)
 }
 
-func TestFirstLeaderWithAClockThatWasNeverSet(t *testing.T) {
-	g := newTimedGroup(t, 3, -53*365*day)
+func TestFirstTimeFromClocksThatWereNeverSet(t *testing.T) {
+	const unset = -53 * 365 * day
+	g := newTimedGroup(t, 3, unset, unset, unset)
+	g.offsets[2], g.offsets[3] = 0, 0
 	g.transfer(2)
 	g.wantTime(0)
 }
 
-// TestRightClockAfterASlowLeader: time at half its rate does not make followers doubt their clocks.
-func TestRightClockAfterASlowLeader(t *testing.T) {
+// TestLeaderThatIsBehindWritesTheAgreedTime: the time does not slow down for one clock.
+func TestLeaderThatIsBehindWritesTheAgreedTime(t *testing.T) {
 	g := newTimedGroup(t, 3, 0)
 	g.offsets[1] = -time.Hour
-	for range 3 {
-		g.pass(ClockLeadMax)
-		propose(t, g.members[1], "x")
-	}
-	g.pass(timeout)
+	g.pass(time.Second)
+	g.wantTime(0)
+	g.wantNotices(1, event.ClockBehind, true)
 	g.transfer(2)
 	g.wantTime(0)
 	g.wantNotices(2, event.ClockAhead, false)
@@ -191,9 +194,10 @@ func TestRightClockAfterASlowLeader(t *testing.T) {
 
 // TestTimeFarAheadPassesAtItsFullRate also shows that it counts from the election, without any write.
 func TestTimeFarAheadPassesAtItsFullRate(t *testing.T) {
-	g := newTimedGroup(t, 3, decade)
-	g.wantNotices(2, event.TimeFarAhead, true)
+	g := newTimedGroup(t, 3, decade, decade, decade)
+	clear(g.offsets)
 	g.wantTime(decade)
+	g.wantNotices(2, event.TimeFarAhead, true)
 	leader := g.transfer(2)
 	g.pass(2 * time.Second)
 	g.wantTime(decade)
@@ -279,16 +283,9 @@ func TestPausedFollowerCountsItsPause(t *testing.T) {
 	g.wantNotices(3, event.ClockAhead, false)
 }
 
-// TestSuspendedLeaderWithoutASuccessor: it goes on by its own clock if no other member takes over.
-func TestSuspendedLeaderWithoutASuccessor(t *testing.T) {
+func TestTimeAfterAllMembersWereSuspended(t *testing.T) {
 	g := newTimedGroup(t, 3, 0)
-	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageTransfer }
 	g.now = g.now.Add(time.Hour)
-	g.pass(3 * timeout)
-	g.wantNotices(1, consensus.TransferStarted, true)
-	if leader := g.leader(); leader.id != 1 {
-		t.Errorf("member %d leads", leader.id)
-	}
 	g.wantTime(0)
 }
 

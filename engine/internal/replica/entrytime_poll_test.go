@@ -1,0 +1,127 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/pipeline/session"
+)
+
+// restartUnder restarts all members, and has one of them lead first.
+func (g *timedGroup) restartUnder(id codec.NodeID) {
+	g.t.Helper()
+	g.restart(1, 2, 3)
+	g.members[id].mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	if leader := g.leader(); leader.id != id {
+		g.t.Fatalf("member %d leads, want %d", leader.id, id)
+	}
+}
+
+func (g *timedGroup) loseClockReplies() {
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageClockReply }
+}
+
+func TestFirstTimeIsThatOfAMajority(t *testing.T) {
+	for _, wrong := range []time.Duration{time.Minute, 100 * day, decade, -day, -53 * 365 * day} {
+		newTimedGroup(t, 3, wrong).wantTime(0)
+		newTimedGroup(t, 3, 0, wrong).wantTime(0)
+	}
+	newTimedGroup(t, 2, day).wantTime(0)
+	newTimedGroup(t, 5, day, day).wantTime(0)
+}
+
+func TestOneWrongClockAfterAnOutage(t *testing.T) {
+	const outage = 6 * time.Hour
+	for _, wrong := range []time.Duration{100 * day, decade, -outage, -decade} {
+		for _, faulty := range []codec.NodeID{2, 3} {
+			t.Run(fmt.Sprint(wrong, " on ", faulty), func(t *testing.T) {
+				g := newTimedGroup(t, 3)
+				g.offsets = map[codec.NodeID]time.Duration{1: outage, 2: outage, 3: outage}
+				g.offsets[faulty] += wrong
+				g.restartUnder(2)
+				g.wantTime(outage)
+				g.wantNotices(2, event.TimeLeapt, true)
+			})
+		}
+	}
+}
+
+// TestLeaderWithoutAnswers: proposals wait for an election timeout. The time then goes on from the
+// log, and catches up with a later poll.
+func TestLeaderWithoutAnswers(t *testing.T) {
+	g := newTimedGroup(t, 3)
+	g.offsets = map[codec.NodeID]time.Duration{1: time.Hour, 2: 100 * day, 3: time.Hour}
+	g.loseClockReplies()
+	g.restartUnder(2)
+	leader := g.members[2]
+	propose(t, leader, "x")
+	g.pass(timeout + timeout/10)
+	if got := time.UnixMilli(int64(leader.machine.Time())); len(leader.applied) != 1 || got.After(g.start.Add(time.Minute)) {
+		t.Fatalf("applied %q at %v", leader.applied, got)
+	}
+	g.lost = nil
+	g.pass(pollInterval)
+	g.wantTime(time.Hour)
+}
+
+func TestSmallStepsOfOneClockDoNotAddUp(t *testing.T) {
+	const step = ClockLeadMax - time.Second
+	g := newTimedGroup(t, 3)
+	for range 20 {
+		g.offsets[1] += step
+		propose(t, g.members[1], "x")
+		g.pass(timeout)
+	}
+	now := g.start.Add(time.Duration(g.now))
+	if ahead := time.UnixMilli(int64(g.members[1].machine.Time())).Sub(now); ahead > ClockLeadMax {
+		t.Errorf("the time is %v ahead", ahead)
+	}
+	g.wantNotices(1, event.ClockAhead, true)
+}
+
+func TestTimeFollowsAllClocksWhenTheyAreSet(t *testing.T) {
+	g := newTimedGroup(t, 3)
+	g.offsets = map[codec.NodeID]time.Duration{1: day, 2: day, 3: day}
+	g.pass(pollInterval)
+	g.wantTime(day)
+}
+
+// TestLeaderAmongOlderVoters: in a log that got its time at level 1, it has nobody to ask.
+func TestLeaderAmongOlderVoters(t *testing.T) {
+	g := &timedGroup{group: newGroup(t, 3), start: time.UnixMilli(1_700_000_000_000)}
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		if p.Message.Kind == codec.MessageClock {
+			t.Error("a peer that has announced no level is asked for its clock")
+		}
+		if !control.Is(&p.Message) {
+			return false
+		}
+		_, announces := control.Decode(p).(control.Announce)
+		return announces
+	}
+	for id := range g.members {
+		g.configure(id)
+	}
+	_, leader, _ := g.lead()
+	first := session.Time(uint64(g.start.UnixMilli()), false)
+	for _, data := range [][]byte{Registration(session.Clock, 10, 0), session.AppendEntry(nil, &first)} {
+		err := leader.Propose(&pipeline.Proposal{Kind: codec.EntrySession, Data: data}, func(pipeline.Result, error) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	g.pass(2 * timeout)
+	g.wantTime(0)
+
+	g.offsets = map[codec.NodeID]time.Duration{1: day, 2: day, 3: day}
+	g.wantTime(0)
+	g.restartUnder(2)
+	g.pass(timeout)
+	g.wantTime(day)
+}
