@@ -241,15 +241,15 @@ type Config struct {
 	// late by the difference between two clocks. Keep clocks synchronized, for example with NTP. A
 	// wrong clock causes a warning, and its effect is limited:
 	//
-	//   - The time never decreases. If the leader's clock is behind, time passes at half its rate
-	//     until the clock has caught up, or at its full rate if the clock is more than a day
-	//     behind.
-	//   - If the leader's clock is more than 10 s ahead, the time continues from the log at its
-	//     normal rate. [Raft.TrustClock] overrides that.
-	//   - A leader follows a clock that is up to 180 days ahead if it is the only voter, or if it
-	//     has not seen a current time in the log since it was opened, as happens after all nodes
-	//     were stopped. The first time in a log is not checked at all. [ImportWithoutTime] recovers
-	//     from a wrong jump.
+	//   - The time never decreases. If it is ahead of the clocks, it passes at half speed until
+	//     they have caught up, or at full speed if they are more than a day behind.
+	//   - The time jumps by more than 10 s only if the clocks of a majority of the voters agree, as
+	//     they do after all nodes were stopped, and by at most 180 days. [Raft.TrustClock]
+	//     overrides that. A leader that has just started holds proposals until it has read those
+	//     clocks, for at most ElectionTimeoutMin.
+	//   - The leader's clock alone decides if the leader is the only voter, if no majority responds
+	//     before the log gets its first time, or after a restart among voters at protocol level 1.
+	//     [ImportWithoutTime] recovers from a wrong jump.
 	//
 	// In an existing cluster, first upgrade all nodes to a version of the program that uses the
 	// time, with EntryTime -1, which gives entries no time yet. Then set EntryTime in a second

@@ -294,16 +294,16 @@ func (l *loop) describe(n *event.Notice) (level slog.Level, msg string, e Event)
 		return slog.LevelError, "node states have diverged, and it is unknown which is right: check that all nodes run the same program",
 			StatesDiverged{0, n.First, n.Last}
 	case event.ClockBehind:
-		return slog.LevelWarn, "clock of this node is behind the entry time set by an earlier leader: check the clocks of all nodes", nil
+		return slog.LevelWarn, "clock of this node is behind the entry time: check the clocks of all nodes", nil
 	case event.ClockAhead:
 		return slog.LevelWarn, "clock of this node is ahead of the entry time, which is not following it: " +
 			"check the clocks of all nodes, and if they are right, run millrace trust-clock", nil
 	case event.TimeFarAhead:
-		return slog.LevelWarn, "time of entries is more than a day ahead of the clock of this node: " +
+		return slog.LevelWarn, "entry time is more than a day ahead of the clock of this node: " +
 			"check the clocks of all nodes, and if they are right, import a backup with --reset-time", nil
 	case event.TimeLeapt:
-		return slog.LevelWarn, "time of entries leaps to the clock of this node: " +
-			"check the clock, unless the cluster was stopped or idle for that long", nil
+		return slog.LevelWarn, "entry time jumped forward: " +
+			"check the clocks of all nodes, unless the cluster was stopped or idle for that long", nil
 	case event.LevelRaised:
 		return slog.LevelInfo, "raised the cluster's protocol level to enable entry time; older versions are now rejected", nil
 	case event.LevelAwaited:

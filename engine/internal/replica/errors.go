@@ -150,7 +150,7 @@ type DivergedError struct {
 
 // Error names the node, the entries and what to do.
 func (e *DivergedError) Error() string {
-	return fmt.Sprintf("the state machine of node %d differs from all others since one of the entries %d to %d; check that it runs the same program, "+
+	return fmt.Sprintf("the state machine of node %d diverged from all others between entries %d and %d; check that it runs the same program, "+
 		"then replace the node with one that has a new ID and an empty directory", e.Node, e.First, e.Last)
 }
 
@@ -215,7 +215,7 @@ type RemovedError struct {
 // Error names the node and the membership.
 func (e *RemovedError) Error() string {
 	if e.LogID.IsZero() {
-		return fmt.Sprintf("%s was removed from its cluster: so many of the members that it knows have left that it is %v of any that has a leader",
+		return fmt.Sprintf("%s was removed from its cluster: too many of the members that it knows have left, so it is %v of any group that can elect a leader",
 			Name(e.Node, e.Group), consensus.ErrNotMember)
 	}
 	return fmt.Sprintf("%s was removed from its cluster: it is %v in the membership at %v", Name(e.Node, e.Group), consensus.ErrNotMember, e.LogID)
