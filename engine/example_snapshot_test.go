@@ -121,6 +121,34 @@ func ExampleTrigger_Snapshot() {
 	// <nil> one two three
 }
 
+// Make room for the next snapshot, for example when an alert says that the disk fills up.
+func ExampleTrigger_FreeSpace() {
+	ctx := context.Background()
+	dir, remove := tempDir()
+	defer remove()
+	node, _ := openLines(ctx, dir)
+	defer node.Close()
+	enough, err := node.Trigger().FreeSpace(ctx)
+	fmt.Println(enough, err)
+	fmt.Println("the log's volume has room:", node.FreeSpace().LogBytes != 0)
+	// Output:
+	// true <nil>
+	// the log's volume has room: true
+}
+
+// Count events without a subscription, including those from before the program could subscribe.
+func ExampleRaft_EventTotals() {
+	ctx := context.Background()
+	dir, remove := tempDir()
+	defer remove()
+	node, _ := openLines(ctx, dir)
+	defer node.Close()
+	_, err := node.Propose(ctx, []byte("one"))
+	totals := node.EventTotals()
+	fmt.Println(err, "elected:", totals[engine.EventElectionWon].Count > 0, "repaired:", !totals[engine.EventRejoined].Latest.IsZero())
+	// Output: <nil> elected: true repaired: false
+}
+
 // Purge the log up to an entry that a snapshot includes.
 func ExampleTrigger_Purge() {
 	ctx := context.Background()

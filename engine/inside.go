@@ -106,6 +106,7 @@ package engine
 //
 //   - types.go, config.go, errors.go: what all calls share. raft.go: opening and closing a node. join.go: joining a cluster;
 //     repair.go: again, with a damaged or lost log. storage.go: where a node's files are; space.go: what gives way on a full disk.
+//     damage.go: entries that a host's log can't read.
 //   - write.go, read.go, session.go, entrytime.go.
 //   - membership.go, leadership.go.
 //   - snapshot.go, log.go: snapshots, and the log before them. backup.go, recover.go: export, import and recovery.

@@ -260,7 +260,7 @@ func (c *trusting) advance(r *Replica) (done, stepped bool) {
 		return false, false
 	}
 	t.refresh()
-	if t.waits() {
+	if t.waits() || r.levels.imminent() {
 		return false, false
 	}
 	if !t.writes() {

@@ -240,9 +240,7 @@ func TestRemoveRightAfterTheChange(t *testing.T) {
 // TestRemoveGroupThatAllHaveLeft while this host was down: those that it knows as members have deleted the group, and say so.
 func TestRemoveGroupThatAllHaveLeft(t *testing.T) {
 	t.Parallel()
-	h := startHostsAs(t, func(c *engine.Config) {
-		c.ElectionTimeoutMin, c.ElectionTimeoutMax = 400*time.Millisecond, 800*time.Millisecond
-	}, 1, 2)
+	h := startHostsAs(t, testbed.LongTimeouts, 1, 2)
 	h.initialize(1, 2)
 	h.write(0, 2, "x")
 	h.sms[2][2].Await(t, 1)
@@ -262,6 +260,9 @@ func TestRemoveGroupThatAllHaveLeft(t *testing.T) {
 		if err := h.hosts[i].Remove(h.context(), 2); err != nil {
 			t.Fatal(err)
 		}
+	}
+	h.adjust = func(c *engine.Config) { // it asks after its election timeout
+		c.ElectionTimeoutMin, c.ElectionTimeoutMax = 400*time.Millisecond, 800*time.Millisecond
 	}
 	h.open(2, 1, 2)
 	told, err := h.rafts[2][2].Events(engine.EventRemoved)

@@ -249,7 +249,10 @@ func TestManyGroupsGetSnapshots(t *testing.T) {
 	for group := range engine.GroupID(12) {
 		groups = append(groups, group+1)
 	}
-	h := startHostsAs(t, func(c *engine.Config) { c.Keep, c.SnapshotChunkBytes = engine.LogKeep{Entries: -1}, 1<<10 })
+	h := startHostsAs(t, func(c *engine.Config) {
+		testbed.LongTimeouts(c)
+		c.Keep, c.SnapshotChunkBytes = engine.LogKeep{Entries: -1}, 1<<10
+	})
 	machines := [3]map[engine.GroupID]*testbed.Blob{{}, {}, {}}
 	open := func(i int) {
 		for _, group := range groups {

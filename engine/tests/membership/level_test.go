@@ -14,6 +14,7 @@ import (
 func TestLevelOfACluster(t *testing.T) {
 	t.Parallel()
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
+		testbed.ManualSnapshots(cfg)
 		cfg.EntryTime = time.Second
 		if cfg.NodeID == 3 {
 			cfg.ProtocolLevel = 1
