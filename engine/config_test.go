@@ -95,7 +95,7 @@ func TestConfigRefusals(t *testing.T) {
 		{"ElectionTimeoutMax", func(c *Config) { c.ElectionTimeoutMax = 24*time.Hour + 1 },
 			"ElectionTimeoutMax is 24h0m0.000000001s, want at most 24h0m0s"},
 		{"DiskStallTimeout", func(c *Config) { c.DiskStallTimeout = 24*time.Hour + 1 },
-			"DiskStallTimeout is 24h0m0.000000001s, want at most 24h0m0s, or below 0 for ever"},
+			"DiskStallTimeout is 24h0m0.000000001s, want at most 24h0m0s, or below 0 for no limit"},
 		{"HeartbeatInterval", func(c *Config) { c.HeartbeatInterval = math.MaxInt64 },
 			"HeartbeatInterval is 2562047h47m16.854775807s, want above 0 and at most half of ElectionTimeoutMin, 1s"},
 		{"HeartbeatInterval", func(c *Config) { c.HeartbeatInterval = 501 * time.Millisecond },
@@ -120,7 +120,7 @@ func TestConfigRefusals(t *testing.T) {
 		{"EventLoops", func(c *Config) {
 			c.Listen, c.Transport, c.EventLoops = "", netio.NewNetwork().Transport(1, "c", codec.Incarnation{1}), 1
 		},
-			"EventLoops is 1, want 0 when a Transport is given, which has its own way"},
+			"EventLoops is 1, want 0 when a Transport is given, which reads its connections itself"},
 		{"EventLoops", func(c *Config) { c.TLS, c.EventLoops = &TLS{}, 1 }, "EventLoops is 1, want 0 with TLS, whose connections have goroutines of their own"},
 		{"TLS", func(c *Config) {
 			c.Listen, c.Transport, c.TLS = "", netio.NewNetwork().Transport(1, "c", codec.Incarnation{1}), &TLS{}

@@ -24,6 +24,9 @@ type levels struct {
 	hasCommands bool
 	// reportedIn is the leadership in which the operator was told which members hold the level back.
 	reportedIn codec.Vote
+	// early says that the leader had not committed an entry yet when it last tried to raise the level; earlyAt is the last such try.
+	early   bool
+	earlyAt consensus.Instant
 }
 
 // level returns the protocol level that the member announces.
@@ -77,9 +80,10 @@ func (l *levels) obstacles() peers.Readiness {
 	return ready
 }
 
-// waitEnd returns until when a new leader lets proposals wait for the level.
+// waitEnd returns until when a new leader lets proposals wait for the level. The wait for its first commit does not count: a slow
+// disk holds up proposals anyway.
 func (l *levels) waitEnd() consensus.Instant {
-	return l.r.core.LeadsSince().Add(l.r.cfg.ElectionTimeoutMin)
+	return max(l.r.core.LeadsSince(), l.earlyAt).Add(l.r.cfg.ElectionTimeoutMin)
 }
 
 // imminent reports whether proposals should wait for the level, so that they get a time.
@@ -97,10 +101,14 @@ func (l *levels) round() {
 	if !l.wanted() {
 		return
 	}
+	if l.early = !r.status.Established; l.early {
+		l.earlyAt = r.now
+		return
+	}
 	o, now := l.obstacles(), r.core.Membership()
 	missing := o.Missing()
 	switch {
-	case len(missing) == 0 && r.status.Established && r.members.mayChange(now):
+	case len(missing) == 0 && r.members.mayChange(now):
 		next := now.Clone()
 		next.Level = timeLevel
 		if r.changeTo(&next, nil) {
@@ -115,8 +123,11 @@ func (l *levels) round() {
 }
 
 func (l *levels) deadline() consensus.Instant {
-	if l.imminent() {
-		return l.waitEnd()
+	switch {
+	case !l.imminent():
+		return consensus.Never
+	case l.early && l.r.status.Established:
+		return l.r.now
 	}
-	return consensus.Never
+	return l.waitEnd()
 }

@@ -105,7 +105,14 @@ func (m *members) peersOf(now *codec.Membership) []codec.Node {
 // mayChange reports whether this leader may change the membership by itself now, because nobody else is changing it.
 func (m *members) mayChange(now *codec.Membership) bool {
 	r := m.r
-	return !now.Transient && !r.status.Blocked && len(r.requests.open) == 0 && r.committed(r.status.MemberAt)
+	return !now.Transient && !r.status.Blocked && !slices.ContainsFunc(r.requests.open, concernsMembers) && r.committed(r.status.MemberAt)
+}
+
+// concernsMembers reports whether a request may change the membership or the leader. [TrustClock] does neither, and may itself
+// wait for the protocol level.
+func concernsMembers(q request) bool {
+	_, clock := q.(*trusting)
+	return !clock
 }
 
 // writeIncarnations adds the members' incarnations to the membership once a leader knows them all. Otherwise members
