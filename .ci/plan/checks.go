@@ -61,7 +61,7 @@ var suiteChecks = []check{
 		name:    "Rust",
 		seconds: 300,
 		paths: expand("cluster_benchmark/peers/{Cargo.,rustfmt.toml,programs_test.go,harness/,openraft/,raft-rs/}",
-			"cluster_benchmark/{measure,result,setting}/"),
+			"cluster_benchmark/{measure,result,setting}/", ".ci/rust"),
 	},
 	{
 		name:    "Go peers",

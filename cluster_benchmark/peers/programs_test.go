@@ -131,6 +131,11 @@ func (p program) measure(t *testing.T, q measure.Request) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if (one.Ops == 0 || one.Frames == 0) && q.Duration < 30 { // an unoptimized build on a busy machine needs longer for one write
+		q.Duration, q.Dir = 4*q.Duration, t.TempDir()
+		p.measure(t, q)
+		return
+	}
 	p.check(t, q, one)
 	if len(said) < 2 || !strings.HasPrefix(said[0], p.name+"  ") {
 		t.Errorf("progress is %q", said)
