@@ -135,7 +135,7 @@ type ending struct {
 	stopped func() error
 }
 
-func (r *Raft) ending(ctx context.Context) ending { return ending{ctx, r.over, r.stopped} }
+func (r *Raft) ending(ctx context.Context) ending { return ending{ctx, r.stopped, r.stoppedErr} }
 
 func (e *ending) err() error {
 	select {

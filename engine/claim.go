@@ -55,7 +55,7 @@ func (p *repairer) checkClaim(files repair.Node) (err error) {
 		cause := foreignSnapshot(&base, owner.Node, owner.Incarnation)
 		if cause != nil {
 			return fmt.Errorf("node %d in %s: %w, according to %s: mount the volume of that log, or correct "+
-				"SnapshotDir; if that log is lost for good, remove the node's data and snapshots, and add it under "+
+				"SnapshotDir; if that log is permanently lost, remove the node's data and snapshots, and add it under "+
 				"a new ID, or use Recover if it was the only voter: %w", owner.Node, files.Dir, errOtherLog, claim, cause)
 		}
 	}
@@ -146,10 +146,10 @@ func (l *loop) checkSnapshotsBelong(state *codec.LogState) error {
 	}
 	if !onlyVoter(&base.Membership.Membership, id) {
 		return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log: mount the "+
-			"volume of that log, or put its files back; if it is lost for good, or the cluster was created again, "+
+			"volume of that log, or put its files back; if it is permanently lost, or the cluster was created again, "+
 			"remove the snapshots too, and add the node under a new ID: %w", id, base.ID, cause)
 	}
 	return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log, which had the "+
-		"later entries: mount the volume of that log, or put its files back; if it is lost for good, create a new "+
-		"cluster from the snapshot by Recover, or from an export by Import: %w", id, base.ID, cause)
+		"later entries: mount the volume of that log, or put its files back; if it is permanently lost, create a new "+
+		"cluster from the snapshot with Recover, or from an export with Import: %w", id, base.ID, cause)
 }

@@ -14,30 +14,34 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// Alive returns nil while the node runs and responds. Use it for a process manager that restarts the process: it also returns
-// nil if a restart wouldn't help, such as without a leader, a snapshot, a working disk or a cluster. ctx limits how long the
-// node may take to respond. Errors: one that wraps [ErrStopped], with the reason if the node stopped by itself; the context's
-// if it did not respond.
+// Alive returns nil while the node runs and responds. Use it for a process manager that restarts
+// the process: it also returns nil if a restart wouldn't help, such as without a leader, a
+// snapshot, a working disk or a cluster. ctx limits how long the node may take to respond. Errors:
+// one that wraps [ErrStopped], with the reason if the node stopped itself; the context's error if
+// the node did not respond.
 func (r *Raft) Alive(ctx context.Context) error {
 	_, err := r.askObstacle(ctx)
 	return err
 }
 
-// Ready returns nil if the node can serve clients: a leader is known and leads, the disk works, and everything that was
-// committed before the call is applied here or, on a witness, in its log. Use it for a load balancer, or to wait for each node
-// during a rolling restart, by calling it until it returns nil. It does not wait for a leader. If one is known, it asks that once, as
-// [Raft.EnsureLinearizable] does, and needs a ctx that ends.
+// Ready returns nil if the node can serve clients: a leader is known and confirmed, the disk works,
+// and everything that was committed before the call is applied here or, on a witness, in its log.
+// Use it for a load balancer, or to wait for each node during a rolling restart, by calling it
+// until it returns nil. It does not wait for a leader. If one is known, Ready contacts it once,
+// like [Raft.EnsureLinearizable], so give ctx a deadline.
 //
 // The error says what is missing:
 //
-//   - One that wraps [ErrNotMember]: the node waits to be initialized or added, or was removed, which is a [RemovedError].
-//   - A [NotLeaderError]: no leader is known. It comes with an [OtherClusterError] if none can be elected, and with an
-//     [IncarnationError] if peers know this node by another disk.
-//   - A [QuorumError]: the leader does not answer. Both this and a NotLeaderError name the silent voters if too few are heard
-//     for a quorum.
+//   - One that wraps [ErrNotMember]: the node is waiting to be initialized or added, or was
+//     removed, which is a [RemovedError].
+//   - A [NotLeaderError]: no leader is known. It comes with an [OtherClusterError] if none can be
+//     elected, and with an [IncarnationError] if peers have bound this node's ID to another data
+//     directory.
+//   - A [QuorumError]: the leader does not respond. Both this and a NotLeaderError name the
+//     unresponsive voters if those prevent a quorum.
 //   - A [DiskStallError].
-//   - One that wraps [ErrNoState]: the state machine waits for a snapshot, or is loading one.
-//   - A [LagError]: the node has not applied all committed entries within ctx.
+//   - One that wraps [ErrNoState]: the state machine is waiting for a snapshot, or is loading one.
+//   - A [LagError]: the node had not applied all committed entries when ctx ended.
 //   - Those of [Raft.Alive], and one that wraps [ErrStopped] once [Raft.Close] has been called.
 func (r *Raft) Ready(ctx context.Context) error {
 	obstacle, err := r.askObstacle(ctx)
@@ -55,8 +59,8 @@ func (r *Raft) Ready(ctx context.Context) error {
 	return r.nameAbsent(err)
 }
 
-// nameAbsent adds the silent voters to the error of a read that no quorum confirmed, if the loop returns them at once: the
-// caller's time is over.
+// nameAbsent adds the silent voters to the error of a read that no quorum confirmed, if the loop
+// returns them at once: the caller's time is over.
 func (r *Raft) nameAbsent(err error) error {
 	if !errors.As(err, new(*QuorumError)) {
 		return err
@@ -76,7 +80,8 @@ func withAbsent(err error, absent []NodeID) error {
 	return fmt.Errorf("%w: %s", err, replica.QuorumLacks(absent))
 }
 
-// askObstacle returns what keeps the node from being ready, as the loop knows it. err says why the loop did not respond.
+// askObstacle returns what keeps the node from being ready, as the loop knows it. err says why the
+// loop did not respond.
 func (r *Raft) askObstacle(ctx context.Context) (obstacle, err error) {
 	reply := make(chan error, 1)
 	obstacle, err = await(ctx, r, "", reply, func() bool { return r.afterRound(func(l *loop) { reply <- l.obstacle() }) })
@@ -114,9 +119,10 @@ func (l *loop) obstacle() error {
 	return nil
 }
 
-// Alive returns nil while the host runs and a group, chosen at random, responds; see [Raft.Alive]. So it always fails if the whole host
-// hangs, and rarely if one group does. Errors: one that wraps [ErrStopped], with the reason if the host stopped by itself; the context's
-// if the group did not respond.
+// Alive returns nil while the host runs and a group, chosen at random, responds; see [Raft.Alive].
+// So it always fails if the whole host hangs, and rarely if one group does. Errors: one that wraps
+// [ErrStopped], with the reason if the host stopped itself; the context's error if the group did
+// not respond.
 func (h *Host) Alive(ctx context.Context) error {
 	select {
 	case <-h.done:
@@ -134,20 +140,25 @@ func (h *Host) Alive(ctx context.Context) error {
 	return h.Err() // a group may end alone
 }
 
-// Ready returns nil if the host can serve clients, and the next one may be restarted. Open all groups before the first call.
+// Ready returns nil if the host can serve clients, and a rolling restart may move on to the next
+// host. Open all groups before the first call.
 //
-// At first, each group of which the host is a voter must be ready, as [Raft.Ready] says. From then on, the host only needs a leader for at
-// least half of them: one group that is added, or loses its quorum, must not keep clients away from all others. For the same reason, a
-// group that still has no quorum a minute after it was opened no longer counts. While all groups wait to be initialized, or for this host to
-// be added, it isn't ready either.
+// At first, each group of which the host is a voter must be ready, as [Raft.Ready] says. From then
+// on, the host only needs a leader for at least half of them: one group that is added, or loses its
+// quorum, must not keep clients away from all others. For the same reason, a group that still has
+// no quorum a minute after it was opened no longer counts. While all groups wait to be initialized,
+// or for this host to be added, it isn't ready either.
 //
-// Like Raft.Ready, it does not wait for a leader: it returns at once if too many groups have none, so call it again until it returns nil.
-// It asks the leaders of the others once, and needs a ctx that ends.
+// Like Raft.Ready, it does not wait for a leader: it returns at once if too many groups have none,
+// so call it again until it returns nil. It contacts the leader of each remaining group once, so
+// give ctx a deadline.
 //
-// The host is not ready either while its log has a damaged entry of a group that is closed or takes no snapshots: the log can't
-// free any space then, and would not open again. That error says what to do.
+// The host is not ready either while its log has a damaged entry of a group that is closed or takes
+// no snapshots: the log can't free any space then, and would not open again. That error says what
+// to do.
 //
-// Otherwise the error says how many groups are not ready, and wraps the error of one. It wraps [ErrStopped] once [Host.Close] has been called.
+// Otherwise the error says how many groups are not ready, and wraps the error of one. It wraps
+// [ErrStopped] once [Host.Close] has been called.
 func (h *Host) Ready(ctx context.Context) error {
 	h.mu.Lock()
 	closed, groups := h.closed, h.openLocked()

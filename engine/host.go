@@ -31,36 +31,45 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// GroupID identifies one of the Raft groups on a [Host]. The group of a node that was opened by [Open] is 1. 0 is no group.
+// GroupID identifies one of the Raft groups on a [Host]. The group of a node that was opened by
+// [Open] is 1. 0 is no group.
 type GroupID = codec.GroupID
 
-// HostConfig configures a [Host]. All of its groups use the same settings, except for those in [GroupConfig].
+// HostConfig configures a [Host]. All of its groups use the same settings, except for those in
+// [GroupConfig].
 //
 // HeartbeatInterval is a fifth of ElectionTimeoutMin by default, so that many idle groups cost little.
 //
-// IntakeBytesMax, UnappliedBytesMax, ForwardBytesMax, ReceiveBytesMax and RecentBytesMax are for all groups together, so memory doesn't
-// grow with their number. A group may hold as much of each as is still free: one busy group half, two a third each, and there is room for
-// others. Beyond that its proposals wait, or get a [BusyError], as on a node whose queue is full. Even if nothing is free, a group may
-// hold 64 KiB, or one larger item. The queue to each peer is shared in the same way.
+// IntakeBytesMax, UnappliedBytesMax, ForwardBytesMax, ReceiveBytesMax and RecentBytesMax are shared
+// by all groups, so memory doesn't grow with their number. A group may hold as much of each as is
+// still free: one busy group can use half, and two a third each, which leaves room for the others.
+// Beyond that its proposals wait, or get a [BusyError], as on a node whose queue is full. Even if
+// nothing is free, a group may hold 64 KiB, or one larger item. The queue to each peer is shared in
+// the same way.
 //
-// WindowBytesMax, SessionsMax and SessionBytesMax apply to each group. So does a limit of 512 KiB for what a leader has proposed and its log
-// has not made durable yet, since the writes of other groups wait for that.
+// WindowBytesMax, SessionsMax and SessionBytesMax apply to each group. So does a limit of 512 KiB
+// for what a leader has proposed and its log has not made durable yet, since the writes of other
+// groups wait for that.
 //
-// The groups share the rates for snapshots. Four of them at a time write one, four restore, four receive, and SnapshotsSentMax, four by
-// default, send one, in the order in which they need it. One whose state machine or peer blocks keeps out no others.
+// The groups share the snapshot rate limits. At any time, up to four groups write a snapshot, four
+// restore one, four receive one, and SnapshotsSentMax (four by default) send one, first come, first
+// served. A group whose state machine or peer blocks does not hold up the others.
 type HostConfig struct {
 	Config
-	// Workers is the number of goroutines that drive the members. They also call functions of the program that must not block: those of
-	// Logger, Stages and [Proposal].Committed, which would hold up other groups too. Default: GOMAXPROCS.
+	// Workers is the number of goroutines that drive the members. They also call Logger, Stages and
+	// [Proposal].Committed. These must not block, or they delay other groups too. Default:
+	// GOMAXPROCS.
 	Workers int
-	// LogBytesMax limits the entries that the log keeps for all groups together. Beyond it, the groups with the most take a snapshot and
-	// purge their entries, whatever their [SnapshotPolicy] and [LogKeep] say. So does a group whose old entries would have to be copied to
-	// free a log file, unless its state is larger than what that saves. The files take up more; see [Config].SpareBytes. State machines
-	// without snapshots, and a Log of the program's own, are not limited. Default: 1 GiB. Below 0: no limit.
+	// LogBytesMax limits the entries that the log keeps for all groups together. Beyond it, the
+	// groups with the most take a snapshot and purge their entries, whatever their [SnapshotPolicy]
+	// and [LogKeep] say. So does a group whose old entries would have to be copied to free a log
+	// file, unless its state is larger than what that saves. The files take up more; see
+	// [Config].SpareBytes. State machines without snapshots, and a custom Log, are not limited.
+	// Default: 1 GiB. Below 0: no limit.
 	LogBytesMax int64
 }
 
-// GroupConfig has the settings of one group. A zero field has the value of the host.
+// GroupConfig has the settings of one group. A zero field inherits the host's value.
 type GroupConfig struct {
 	Witness     bool // see [Config].Witness
 	Snapshot    SnapshotPolicy
@@ -100,12 +109,14 @@ func (g *GroupConfig) apply(c *Config) {
 	}
 }
 
-// Host runs members of many Raft groups in one process. They share one log, with one sync for the writes of all, and one set of
-// connections. Each has its own membership, state machine, snapshots and leader, and is a [Raft] like one from [Open]. If a state
-// machine fails, only its group stops; if the log fails, all do.
+// Host runs members of many Raft groups in one process. They share one log, with one sync for the
+// writes of all, and one set of connections. Each has its own membership, state machine, snapshots
+// and leader, and is a [Raft] like one from [Open]. If a state machine fails, only its group stops;
+// if the log fails, all do.
 //
-// A program that writes more than one state machine can apply splits its state into groups. A few groups for each processor are
-// enough: writes to the same group share a batch, writes to different groups share only the sync.
+// A program that writes more than one state machine can apply splits its state into groups. A few
+// groups for each processor are enough: writes to the same group share a batch, writes to different
+// groups share only the sync.
 type Host struct {
 	cfg      Config            // for the groups, which complete it
 	files    vfs.FS            // of the snapshots
@@ -124,7 +135,8 @@ type Host struct {
 	limits   *host.Limits
 	bounds   Bounds // those limits
 
-	// mu guards the fields below. There is no single owner: groups are opened and end independently of each other.
+	// mu guards the fields below. There is no single owner: groups are opened and end independently
+	// of each other.
 	mu     sync.Mutex
 	groups map[GroupID]*Raft // nil while a group is being opened or removed
 	past   GroupWork         // for groups that have ended
@@ -153,11 +165,14 @@ type hosted struct {
 	idle     bool        // the member applies nothing; see [Host.Remove]
 }
 
-// OpenHost opens the log and begins to listen. The directory may be that of a node from [Open], whose state is group 1 then.
-// With [Config].Join, the host joins the groups that it opens, or forms them with the others, as a node from Open does. Errors are those of [Open], without those of the state machine.
+// OpenHost opens the log and starts listening. The directory may come from a node that used [Open];
+// its state then becomes group 1. With [Config].Join, the host joins the groups that it opens, or
+// forms them with the others, as a node from Open does. It returns the same errors as [Open],
+// except those that concern the state machine.
 //
-// It also repairs itself as such a node does, if each of its groups has a leader without it, and none has an [OnDisk] state
-// machine. It has no groups afterwards: the program opens them, and each joins again and reports [Rejoined].
+// It also repairs itself as such a node does, if each of its groups has a leader without it, and
+// none has an [OnDisk] state machine. It has no groups afterwards: the program opens them, and each
+// joins again and reports [Rejoined].
 func OpenHost(cfg HostConfig) (*Host, error) {
 	if cfg.Workers < 0 || cfg.Workers > workersMax {
 		return nil, fault.Config("Workers", cfg.Workers, fmt.Sprintf("0 to %d", workersMax))
@@ -252,7 +267,8 @@ func (h *Host) sought(member string) {
 	}
 }
 
-// answerStray answers hosts that ask whether they are still members of a group which this one has left and deleted.
+// answerStray answers hosts that ask whether they are still members of a group which this one has
+// left and deleted.
 func (h *Host) answerStray(p *codec.Packet) {
 	answer, asked := replica.AnswerGone(p)
 	if !asked {
@@ -275,8 +291,9 @@ func (h *Host) openLocked() []*Raft {
 	return slices.DeleteFunc(slices.Collect(maps.Values(h.groups)), func(r *Raft) bool { return r == nil })
 }
 
-// Open opens this host's member of a group, as [Open] does for a node. It may be called for several groups at the same time.
-// Errors are those of Open, an [ArgumentError] for group 0 or one that is open, and one that wraps [ErrStopped] after [Host.Close].
+// Open opens this host's member of a group, as [Open] does for a node. It may be called for several
+// groups concurrently. Errors are those of Open, an [ArgumentError] for group 0 or one that is
+// open, and one that wraps [ErrStopped] after [Host.Close].
 func (h *Host) Open(group GroupID, g GroupConfig, sm StateMachine) (*Raft, error) {
 	if err := h.reserve(group); err != nil {
 		return nil, err
@@ -361,12 +378,14 @@ func (h *Host) NodeID() NodeID { return h.cfg.NodeID }
 // Addr returns the address at which peers reach this host, with the actual port if Listen has port 0.
 func (h *Host) Addr() string { return h.network.Shared().Addr() }
 
-// Done returns a channel that is closed when the host has ended, by [Host.Close] or by itself.
+// Done returns a channel that is closed when the host has stopped, because of [Host.Close] or a
+// failure.
 func (h *Host) Done() <-chan struct{} { return h.done }
 
-// Err returns why the host stopped by itself: an error of its log, which ends all groups with the same error. It is nil while the host
-// works, and after Close ended it. When a group stops for this reason, Err already returns it, although parts of the host may still run
-// until [Host.Done] is closed.
+// Err returns why the host stopped itself: an error from its log, which stops all groups with the
+// same error. It is nil while the host is running, and after a normal Close. When a group stops for
+// this reason, Err already returns it, although parts of the host may still run until [Host.Done]
+// is closed.
 func (h *Host) Err() error {
 	if err := h.failure.Load(); err != nil {
 		return *err
@@ -382,7 +401,8 @@ func (h *Host) stopped() error {
 	return fmt.Errorf("host %d %w", h.cfg.NodeID, ErrStopped)
 }
 
-// fail stops the host because its log failed. It does not wait for the end, since goroutines call it that must end before.
+// fail stops the host because its log failed. It does not wait for the end, since goroutines call
+// it that must end before.
 func (h *Host) fail(cause error) {
 	if h.failure.CompareAndSwap(nil, &cause) {
 		// Goroutine: closes the host; ends when Close returns.
@@ -397,8 +417,10 @@ func (on *hosted) logFailed(cause error) {
 	}
 }
 
-// Close closes all groups, as [Raft.Close] does, and spreads their leaderships over the other hosts, then closes the connections and the log. It returns the error that stopped the host before,
-// or the errors of its groups and one that kept the log from being sealed. It waits for calls of [Host.Open].
+// Close closes all groups, as [Raft.Close] does, and spreads their leaderships over the other
+// hosts, then closes the connections and the log. It returns the error that stopped the host
+// before, or the errors of its groups and one that kept the log from being sealed. It waits for
+// calls of [Host.Open].
 func (h *Host) Close() error {
 	h.closing.Do(func() {
 		h.mu.Lock()
@@ -443,7 +465,8 @@ func (on *hosted) groups() int {
 	return len(on.host.open())
 }
 
-// nextLeader returns how a member that is closed chooses the next leader: while the whole host is, by how many groups each node leads.
+// nextLeader returns how a member that is closed chooses the next leader: while the whole host is,
+// by how many groups each node leads.
 func (on *hosted) nextLeader() replica.Choice {
 	if on == nil {
 		return nil

@@ -24,8 +24,8 @@ type GroupStatus struct {
 	Removed bool // by [Host.Remove]
 }
 
-// Groups returns the groups that are open or have data in the log, in ascending order. A log of the program's own may know only the
-// open ones.
+// Groups returns the groups that are open or have data in the log, in ascending order. With a
+// custom log, it may return only the open ones.
 func (h *Host) Groups() (all []GroupStatus) {
 	for _, r := range h.open() {
 		all = append(all, GroupStatus{Group: r.group, Open: true})
@@ -40,7 +40,8 @@ func (h *Host) Groups() (all []GroupStatus) {
 	return all
 }
 
-// Group returns this host's member of a group, which [Host.Open] has returned, and whether the group is open.
+// Group returns this host's member of a group, which [Host.Open] has returned, and whether the
+// group is open.
 func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -55,32 +56,37 @@ func otherGroups(log pipeline.Log) []GroupID {
 	return slices.DeleteFunc(all, func(id GroupID) bool { return id == theGroup || slices.Contains(removed, id) })
 }
 
-// Remove closes this host's member of a group, and deletes its log and snapshots. First remove the host from the group's membership by
-// [Raft.ChangeMembership] on the leader: a member that forgets its entries could cost the group its quorum. If the state machine keeps its
-// own state on disk, delete that afterwards.
+// Remove closes this host's member of a group, and deletes its log and snapshots. First remove the
+// host from the group's membership with [Raft.ChangeMembership] on the leader: a member that
+// forgets its entries could cost the group its quorum. If the state machine keeps its own state on
+// disk, delete that afterwards.
 //
-// Remove first asks the leader whether this host is still a member, and the other hosts if there is none, for as long as ctx allows. If those
-// have left the group, too, this takes about five times [Config].ElectionTimeoutMax. The group need not be open: its member may have stopped
-// by itself.
+// Remove first asks the leader whether this host is still a member, and the other hosts if there is
+// none, for as long as ctx allows. If those have left the group, too, this takes about five times
+// [Config].ElectionTimeoutMax. The group need not be open: its member may have stopped itself.
 //
-// The group may return: open it with [Host.Open] and an empty state machine, and add the host by ChangeMembership, as a new one.
-// [Raft.Initialize] then returns [ErrInitialized], even if no other host has the group any more: a new group needs a new number.
+// The group may return: open it with [Host.Open] and an empty state machine, and add the host as a
+// new member with ChangeMembership. [Raft.Initialize] then returns [ErrInitialized], even if no
+// other host has the group any more: a new group needs a new ID.
 //
-// Errors: an [ArgumentError] if the host has no such group, or the newest membership still has this host and other nodes; the
-// context's, if it ended before that was known; the error of [Raft.Close]; those of the disk. After an error the group can be opened
-// again. If [Host.Groups] says that it is removed, only snapshots are left, and the next [OpenHost] deletes them.
+// Errors: an [ArgumentError] if the host has no such group, or the newest membership still has this
+// host and other nodes; the context's error, if the context ended before that was known; the error
+// from [Raft.Close]; an I/O error. After an error the group can be opened again. If [Host.Groups]
+// says that it is removed, only snapshots are left, and the next [OpenHost] deletes them.
 func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remove(ctx, group, false) }
 
-// Abandon closes this host's member of a group and deletes its data, as [Host.Remove] does, even if the host is still a member. It is for a
-// group that has lost its quorum for good, while other groups on the same hosts go on. First recover its state into a new group:
+// Abandon closes this host's member of a group and deletes its data, as [Host.Remove] does, even if
+// the host is still a member. It is for a group that has permanently lost its quorum, while other
+// groups on the same hosts keep running. First recover its state into a new group:
 //
-//  1. Call [Raft.Export] on a remaining host. That leaves out entries that the host does not know to be committed. To keep them, stop the
-//     host, copy its directory, call [RecoverHost] with the copy, this group and the name of a temporary cluster, and export from there.
-//  2. Open a group with a new number on all hosts, and call [Raft.Initialize].
+//  1. Call [Raft.Export] on a remaining host. That leaves out entries that the host does not know
+//     to be committed. To keep them, stop the host, copy its directory, call [RecoverHost] with the
+//     copy, this group and the name of a temporary cluster, and export from there.
+//  2. Open a group with a new ID on all hosts, and call [Raft.Initialize].
 //  3. Call [Raft.Restore] on its leader, with [OpenExport].
 //  4. Abandon the old group on each host that still has it.
 //
-// Errors are those of Remove, without those about members.
+// It returns the same errors as Remove, except those about the membership.
 func (h *Host) Abandon(group GroupID) error { return h.remove(context.Background(), group, true) }
 
 func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
@@ -108,7 +114,8 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 			return err
 		}
 	}
-	// The JOIN file goes first. Beside an empty log it would say that the host was added, and keep it from joining again.
+	// The JOIN file goes first. Beside an empty log it would say that the host was added, and keep
+	// it from joining again.
 	err := h.cfg.forgetJoin(group)
 	if err == nil {
 		err = host.Remove(h.log, h.registry, group, h.fail)
@@ -135,8 +142,8 @@ func (r *Raft) endFor(ctx context.Context, abandon bool) error {
 	return r.checkLeft() // it may have been added again meanwhile
 }
 
-// awaitClosedLeft does what [Raft.awaitLeft] does for a group that is not open. For that it opens the member without its state
-// machine, which may be what stopped it.
+// awaitClosedLeft does what [Raft.awaitLeft] does for a group that is not open. For that it opens
+// the member without its state machine, which may be what stopped it.
 func (h *Host) awaitClosedLeft(ctx context.Context, group GroupID) error {
 	r, err := h.openIdle(group, h.cfg.Witness)
 	if other := (*WitnessError)(nil); errors.As(err, &other) {
@@ -152,7 +159,8 @@ func (h *Host) awaitClosedLeft(ctx context.Context, group GroupID) error {
 	return cmp.Or(r.awaitLeft(ctx), r.Close())
 }
 
-// awaitLeft returns nil once it is known that this host has left the group. If it has not, a leader says so by answering it.
+// awaitLeft returns nil once it is known that this host has left the group. If it has not, a leader
+// says so by answering it.
 func (r *Raft) awaitLeft(ctx context.Context) error {
 	if r.checkLeft() == nil {
 		return nil
@@ -197,7 +205,8 @@ func (h *Host) removeSnapshots(group GroupID) error {
 	return nil
 }
 
-// finishRemovals deletes the snapshots of groups whose removal was interrupted, which may never be opened again.
+// finishRemovals deletes the snapshots of groups whose removal was interrupted, which may never be
+// opened again.
 func (h *Host) finishRemovals() error {
 	_, removed := host.Groups(h.log)
 	for _, group := range removed {
@@ -208,8 +217,8 @@ func (h *Host) finishRemovals() error {
 	return nil
 }
 
-// checkLeft returns an error if this host may still be a member of the group. Whatever it has acknowledged before it left is also on
-// others.
+// checkLeft returns an error if this host may still be a member of the group. Whatever it has
+// acknowledged before it left is also on others.
 func (r *Raft) checkLeft() error {
 	now := r.standing.Load()
 	m, member, removed := now.Membership, now.Has(r.cfg.NodeID), now.Removed
@@ -222,10 +231,11 @@ func (r *Raft) checkLeft() error {
 	return fault.Argument("Host.Remove", fmt.Sprintf("group %d, of which this host is a member", r.group), "one whose membership no longer has it")
 }
 
-// SpreadLeaders transfers leaderships away from this host, until no other voter leads at least two fewer of the groups that are open
-// here. It returns how many it has transferred. A leadership goes only to a voter that could take over at once, and whose priority in
-// the group is not lower than this host's. Call it on each host after a restart. It knows the leaders of the groups that are open on this
-// host. A transfer that fails is left out; the error names the last one.
+// SpreadLeaders transfers leaderships away from this host, until no other voter leads at least two
+// fewer of the groups that are open here. It returns how many it has transferred. A leadership goes
+// only to a voter that could take over at once, and whose priority in the group is not lower than
+// this host's. Call it on each host after a restart. It knows the leaders of the groups that are
+// open on this host. Failed transfers are skipped, and the error describes the last one.
 func (h *Host) SpreadLeaders(ctx context.Context) (moved int, err error) {
 	s := h.countLeaders()
 	slices.SortFunc(s.mine, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
@@ -253,11 +263,12 @@ func (h *Host) SpreadLeaders(ctx context.Context) (moved int, err error) {
 	return s.moved, s.err
 }
 
-// transfersAtOnce is how many leaderships are transferred at the same time. Each takes a round trip or two.
+// transfersAtOnce is how many leaderships are transferred at the same time. Each takes a round trip
+// or two.
 const transfersAtOnce = 8
 
-// leaders says how many groups each node leads, if the transfers under way succeed. Every transfer that a host makes of its own accord
-// goes to the node with the fewest.
+// leaders says how many groups each node leads, if the transfers under way succeed. Every transfer
+// that a host makes of its own accord goes to the node with the fewest.
 type leaders struct {
 	self NodeID
 	mine []*Raft // groups that this host leads
@@ -282,7 +293,8 @@ func (h *Host) countLeaders() *leaders {
 	return s
 }
 
-// choose returns the candidate that leads the fewest groups, or 0 if this host does not lead that many more.
+// choose returns the candidate that leads the fewest groups, or 0 if this host does not lead that
+// many more.
 func (s *leaders) choose(candidates []NodeID, more int) NodeID {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -138,7 +138,7 @@ func (c *Config) answerer(member func(codec.GroupID) (r *Raft, data bool), sough
 	return func(ctx context.Context, from codec.Handshake, question []byte) []byte {
 		q, err := join.ReadMessage(question)
 		if err != nil {
-			c.logger(ComponentConsensus).Debug("unreadable question of a node that looks for its cluster", "peer", from.From, "error", err)
+			c.logger(ComponentConsensus).Debug("malformed join request", "peer", from.From, "error", err)
 			return nil
 		}
 		answer := join.Message{Group: q.Group, You: from.Address}
@@ -180,7 +180,7 @@ func (h *Host) memberOf(group codec.GroupID) (r *Raft, data bool) {
 func (r *Raft) answerQuestion(ctx context.Context, from codec.Handshake, q, answer *join.Message) bool {
 	switch {
 	case len(r.cfg.Join) == 0:
-		answer.Member = &join.Member{Refused: fmt.Sprintf("node %d takes no new nodes, because its Config.Join is not set", r.cfg.NodeID)}
+		answer.Member = &join.Member{Refused: fmt.Sprintf("node %d does not accept new nodes, because its Config.Join is not set", r.cfg.NodeID)}
 	case r.standing.Load().Membership != nil:
 		answer.Member = r.admit(ctx, &from, q)
 		answer.Member.Cluster = r.standing.Load().Cluster
@@ -231,7 +231,7 @@ func (r *Raft) admit(ctx context.Context, from *codec.Handshake, q *join.Message
 	}
 	switch {
 	case err == nil:
-		r.cfg.logger(ComponentConsensus).Info("added a node that asked for it", "peer", from.From, "address", from.Address)
+		r.cfg.logger(ComponentConsensus).Info("added a node that asked to join", "peer", from.From, "address", from.Address)
 		return &join.Member{Leader: leader, Added: true}
 	case errors.Is(err, ErrMembership) || errors.As(err, new(*IncarnationError)):
 		return &join.Member{Refused: err.Error()}
@@ -250,7 +250,7 @@ func (r *Raft) sharedAddress(ctx context.Context, n *Node) string {
 			return p.Node == other.ID && p.Silent < r.cfg.ElectionTimeoutMin
 		})
 		if answers && other.ID != n.ID && other.Address == n.Address {
-			return fmt.Sprintf("an address of its own: member %d answers at %s, too; set Config.Advertise if need be", other.ID, n.Address)
+			return fmt.Sprintf("an address of its own: member %d answers at %s, too; set Config.Advertise if necessary", other.ID, n.Address)
 		}
 	}
 	return ""

@@ -40,8 +40,8 @@ func (r *Raft) WaitLeader(ctx context.Context) (Node, error) {
 		case <-now.changed:
 		case <-ctx.Done():
 			return codec.Node{}, pipeline.EndedWaiting(ctx, now.Awaits())
-		case <-r.over:
-			return codec.Node{}, r.stopped()
+		case <-r.stopped:
+			return codec.Node{}, r.stoppedErr()
 		}
 	}
 }
@@ -219,8 +219,8 @@ func (r *Raft) callBack(run func(quit context.Context)) (end func(), err error) 
 	r.registering.Lock()
 	defer r.registering.Unlock()
 	select {
-	case <-r.over:
-		return nil, r.stopped()
+	case <-r.stopped:
+		return nil, r.stoppedErr()
 	default:
 	}
 	quit, cancel := context.WithCancel(context.Background())
@@ -242,7 +242,7 @@ func (r *Raft) awaitNewer(quit context.Context, now *standing) bool {
 	select {
 	case <-now.changed:
 	case <-quit.Done():
-	case <-r.over:
+	case <-r.stopped:
 	}
 	return quit.Err() == nil && r.standing.Load() != now
 }

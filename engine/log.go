@@ -133,7 +133,7 @@ func (r *Raft) readFrames(ctx context.Context, index codec.Index) (logRead, erro
 			return logRead{}, pipeline.ContextEnded(ctx)
 		}
 		if !r.afterRound(func(l *loop) { l.readFrames(index, reply) }) {
-			return logRead{}, r.stopped()
+			return logRead{}, r.stoppedErr()
 		}
 		select {
 		case got := <-reply:
@@ -142,8 +142,8 @@ func (r *Raft) readFrames(ctx context.Context, index codec.Index) (logRead, erro
 			}
 		case <-ctx.Done():
 			return logRead{}, pipeline.ContextEnded(ctx)
-		case <-r.over:
-			return logRead{}, r.stopped()
+		case <-r.stopped:
+			return logRead{}, r.stoppedErr()
 		}
 	}
 }

@@ -250,7 +250,7 @@ func (r *Raft) ask(ctx context.Context, c *caller, a replica.Ask) (LogID, error)
 		return LogID{}, r.notLeader()
 	}
 	if !r.box.Ask(a) {
-		return LogID{}, r.stopped()
+		return LogID{}, r.stoppedErr()
 	}
 	done := ctx.Done()
 	for {
@@ -260,11 +260,11 @@ func (r *Raft) ask(ctx context.Context, c *caller, a replica.Ask) (LogID, error)
 		case <-done:
 			done = nil
 			r.box.Ask(replica.Cancel{Caller: c, Cause: pipeline.ContextEnded(ctx)})
-		case <-r.over:
+		case <-r.stopped:
 			if o, ok := c.answered(); ok {
 				return o.result.LogID, o.err
 			}
-			return LogID{}, r.stopped()
+			return LogID{}, r.stoppedErr()
 		}
 	}
 }
@@ -289,17 +289,17 @@ func nameWait(what string, err error) error {
 func (r *Raft) command(in consensus.Input) error {
 	c := newCaller("")
 	if !r.box.Ask(replica.Command{Caller: c, Input: in}) {
-		return r.stopped()
+		return r.stoppedErr()
 	}
 	select {
 	case o := <-c.reply:
 		return o.err
-	case <-r.over:
+	case <-r.stopped:
 	}
 	if o, ok := c.answered(); ok { // the answer came while the node ended
 		return o.err
 	}
-	return r.stopped()
+	return r.stoppedErr()
 }
 
 // askDurable passes a request to the member of any node and waits until its result is durable. Errors are those of [await] and
@@ -317,20 +317,20 @@ func await[T any](ctx context.Context, r *Raft, what string, reply <-chan T, beg
 		return answer, pipeline.EndedWaiting(ctx, what)
 	}
 	if !begin() {
-		return answer, r.stopped()
+		return answer, r.stoppedErr()
 	}
 	select {
 	case answer = <-reply:
 		return answer, nil
 	case <-ctx.Done():
 		return answer, &UnknownError{Cause: pipeline.EndedWaiting(ctx, what)}
-	case <-r.over:
+	case <-r.stopped:
 	}
 	select {
 	case answer = <-reply: // the answer came while the node ended
 		return answer, nil
 	default:
-		return answer, r.stopped()
+		return answer, r.stoppedErr()
 	}
 }
 

@@ -511,7 +511,7 @@ func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
 		}
 	}
 	if !r.afterRound(ask) {
-		return r.stopped()
+		return r.stoppedErr()
 	}
 	select {
 	case l := <-turn:
@@ -520,8 +520,8 @@ func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
 		return nil
 	case <-ctx.Done():
 		return pipeline.EndedWaiting(ctx, "the node to finish a step")
-	case <-r.over:
-		return r.stopped()
+	case <-r.stopped:
+		return r.stoppedErr()
 	}
 }
 

@@ -50,39 +50,45 @@ type Raft struct {
 	events    eventHub
 	watch     *watch.Hub[Metrics]
 	callbacks sync.WaitGroup // registrations by OnLeader and OnLeaderChange
-	// registering is held while a callback is added and while over is closed, so that none is added once the node waits for their end.
+	// registering is held while a callback is added and while stopped is closed, so that none is
+	// added once the node waits for their end.
 	registering sync.Mutex
 	refused     refusedCounts
 	reads       readGate
 	lease       leaseView
 	fresh       atomic.Pointer[freshness] // of the newest confirmed read; nil for none
 
-	// over is closed once the node takes part in nothing any more, so that waiting calls return. done is closed once nothing of
-	// it runs, callbacks included, which may be among those calls.
-	over, done chan struct{}
-	failure    atomic.Pointer[error]    // why the node stops by itself; set before any caller gets an error because of it
-	logErr     error                    // from closing the log; set before over is closed
-	rejoined   atomic.Pointer[Rejoined] // to be reported once the node is a member; nil for most
-	last       atomic.Pointer[Metrics]  // at the end; set before the mailbox closes
-	closing    sync.Once
-	closeWait  atomic.Pointer[closeWait] // what Close waits for; nil until it begins
+	// stopped is closed when the node has left the protocol, so that waiting calls return. done is
+	// closed when all of its goroutines have ended, including callbacks, which may be among those
+	// calls.
+	stopped, done chan struct{}
+	failure       atomic.Pointer[error]    // why the node stops by itself; set before any caller gets an error because of it
+	logErr        error                    // from closing the log; set before stopped is closed
+	rejoined      atomic.Pointer[Rejoined] // to be reported once the node is a member; nil for most
+	last          atomic.Pointer[Metrics]  // at the end; set before the mailbox closes
+	closing       sync.Once
+	closeWait     atomic.Pointer[closeWait] // what Close waits for; nil until it begins
 }
 
-// Open starts a node: it opens the log, loads the state into the state machine, and begins to listen. A node with an empty log
-// waits to be initialized, or to be added by a leader. For a witness, which has no state machine, sm must be nil.
+// Open starts a node: it opens the log, loads the state into the state machine, and starts
+// listening. A node with an empty log waits to be initialized, or to be added by a leader. For a
+// witness, which has no state machine, sm must be nil.
 //
-// If a disk is too full for the start, Open frees space in the order of [Trigger.FreeSpace], and tries again.
+// If a disk is too full for the start, Open frees space in the order of [Trigger.FreeSpace], and
+// tries again.
 //
 // Errors:
 //
 //   - a [ConfigError];
 //   - a [WitnessError], or one that wraps [ErrWitnessLog], if the log belongs to another kind of node;
-//   - an [IncarnationError] if the log is empty, but its directory has snapshots that were taken with another log, as when the
-//     log's volume is not mounted;
+//   - an [IncarnationError] if the log is empty, but its directory has snapshots that were taken
+//     with another log, as when the log's volume is not mounted;
 //   - the same if another log has used [Config].SnapshotDir since, unless the node repairs itself;
-//   - one that wraps [wal.ErrNoLog] if that log had another node ID, or if the folder "wal" has none of its files;
-//   - one that wraps [codec.ErrCorrupt] for a damaged log, unless the node repairs itself; see [Config].Join;
-//   - an error of the log or the transport, which names the directory or the address.
+//   - one that wraps [wal.ErrNoLog] if that log had another node ID, or if the directory "wal" has
+//     none of its files;
+//   - one that wraps [codec.ErrCorrupt] for a damaged log, unless the node repairs itself; see
+//     [Config].Join;
+//   - an error from the log or the transport, which names the directory or the address.
 func Open(cfg Config, sm StateMachine) (*Raft, error) {
 	r, err := openRepairing(repairer{cfg: cfg, sm: sm}, func(done *repaired) (*Raft, error) {
 		return open(cfg, sm, nil, done.eventFor(theGroup))
@@ -90,7 +96,8 @@ func Open(cfg Config, sm StateMachine) (*Raft, error) {
 	return r, brief.Error(err) // errors of the operating system repeat a path of any length
 }
 
-// open starts a node, or a member of a group on a host. again is reported once it is a member, unless it is nil.
+// open starts a node, or a member of a group on a host. again is reported once it is a member,
+// unless it is nil.
 func open(cfg Config, sm StateMachine, on *hosted, again *Rejoined) (*Raft, error) {
 	policyGiven := cfg.Snapshot.asks()
 	err := cfg.setNodeID()
@@ -103,7 +110,7 @@ func open(cfg Config, sm StateMachine, on *hosted, again *Rejoined) (*Raft, erro
 	if err != nil {
 		return nil, err
 	}
-	r := &Raft{cfg: cfg, group: theGroup, hosted: on, policyGiven: policyGiven, watch: watch.NewHub[Metrics](), over: make(chan struct{}), done: make(chan struct{})}
+	r := &Raft{cfg: cfg, group: theGroup, hosted: on, policyGiven: policyGiven, watch: watch.NewHub[Metrics](), stopped: make(chan struct{}), done: make(chan struct{})}
 	r.rejoined.Store(again)
 	if on == nil {
 		err = r.openOwn(sm)
@@ -164,7 +171,8 @@ func (r *Raft) openOwn(sm StateMachine) (err error) {
 	return nil
 }
 
-// openParts opens the log, and makes a transport that has not been started. manyGroups says that they are for a [Host].
+// openParts opens the log, and makes a transport that has not been started. manyGroups says that
+// they are for a [Host].
 func (c *Config) openParts(manyGroups bool) (log pipeline.Log, transport pipeline.Transport, err error) {
 	if err := c.checkTransport(); err != nil {
 		if c.Log != nil {
@@ -237,7 +245,8 @@ func (r *Raft) start(sm StateMachine) error {
 	return nil
 }
 
-// newLoop returns a loop without the parts that are still to be opened, its mailbox, and the function that starts it.
+// newLoop returns a loop without the parts that are still to be opened, its mailbox, and the
+// function that starts it.
 func (r *Raft) newLoop() (l *loop, start func()) {
 	l = &loop{raft: r, cfg: &r.cfg, logs: r.cfg.loggers(), transport: r.transport, mail: &node.Mail{}}
 	var call func()
@@ -256,7 +265,8 @@ func (r *Raft) newLoop() (l *loop, start func()) {
 	return l, start
 }
 
-// deleteFormer deletes what the group left beside the log when it was removed from this node, in case a crash interrupted that.
+// deleteFormer deletes what the group left beside the log when it was removed from this node, in
+// case a crash interrupted that.
 func (r *Raft) deleteFormer() error {
 	r.registry.Forget(r.group)
 	files := r.cfg.snapshots(r.group)
@@ -334,13 +344,15 @@ func (r *Raft) ClusterID() string { return r.cfg.ClusterID }
 // Addr returns the address at which peers reach this node, with the actual port if Listen has port 0.
 func (r *Raft) Addr() string { return r.transport.Addr() }
 
-// Done returns a channel that is closed when the node has ended, by [Raft.Close] or by itself.
+// Done returns a channel that is closed when the node has stopped, because of [Raft.Close] or a
+// failure.
 func (r *Raft) Done() <-chan struct{} { return r.done }
 
-// Err returns why the node stopped by itself: an error of its log or state machine, a peer's message that contradicts committed
-// entries, or a membership in which it is another kind of node than it was opened as ([WitnessError], [ErrWitnessLog]). It is
-// nil while the node works, and after Close ended it. When a call returns an error because the node stops, Err already returns
-// the reason, although parts of the node may still run until [Raft.Done] is closed.
+// Err returns why the node stopped itself: an error from its log or state machine, a peer's message
+// that contradicts committed entries, or a membership in which it is another kind of node than it
+// was opened as ([WitnessError], [ErrWitnessLog]). It is nil while the node is running, and after a
+// normal Close. When a call returns an error because the node stops, Err already returns the
+// reason, although parts of the node may still run until [Raft.Done] is closed.
 func (r *Raft) Err() error {
 	if err := r.failure.Load(); err != nil {
 		return *err
@@ -348,8 +360,8 @@ func (r *Raft) Err() error {
 	return nil
 }
 
-// stopped returns the error for calls on a node that has ended.
-func (r *Raft) stopped() error {
+// stoppedErr returns the error for calls on a node that has stopped.
+func (r *Raft) stoppedErr() error {
 	if err := r.Err(); err != nil {
 		return fmt.Errorf("%s %w: %w", r.name(), ErrStopped, err)
 	}
@@ -367,21 +379,24 @@ func (r *Raft) groupInErrors() GroupID {
 // name returns the name of this member for errors.
 func (r *Raft) name() string { return replica.Name(r.cfg.NodeID, r.groupInErrors()) }
 
-// Close stops the node. It accepts no more proposals, and waits up to [Config].CloseTimeout for accepted ones to be applied and
-// answered, here or by the leader to which they were forwarded. The rest are answered with an [UnknownError]. Then it seals the
-// log, and returns once nothing of the node runs any more. Committed entries that a slow state machine has not applied by then
-// are applied at the next start.
+// Close stops the node. It accepts no more proposals, and waits up to [Config].CloseTimeout for
+// accepted ones to be applied and answered, here or by the leader to which they were forwarded. The
+// rest fail with an [UnknownError]. Then it seals the log, and returns once all of the node's
+// goroutines have ended. Committed entries that a slow state machine has not applied by then are
+// applied at the next start.
 //
-// A leader first transfers its leadership, so that the others need not wait for an election timeout, if the voters that answer
-// can elect one of them and [Config].NoTransferOnClose is not set. Entries that it has proposed are answered when the next
-// leader commits them, and proposals that still wait get a [NotLeaderError] that names that leader. A voter whose state machine is
-// behind does not take over while another one is ready. If the target dies, Close
-// waits as [Raft.TransferLeadership] does. A leader that did not transfer its leadership resumes it if it is opened again
-// before another one is elected, unless [Config].NoLeaderRestore is set.
+// A leader first transfers its leadership, so that the others need not wait for an election
+// timeout, if the responsive voters can elect one of them and [Config].NoTransferOnClose is not
+// set. Its pending entries complete when the next leader commits them, and proposals that are still
+// queued get a [NotLeaderError] that names that leader. A voter whose state machine is behind does
+// not take over while another one is ready. If the target dies, Close waits as
+// [Raft.TransferLeadership] does. A leader that did not transfer its leadership resumes it if it is
+// reopened before another one is elected, unless [Config].NoLeaderRestore is set.
 //
-// Close returns the error that stopped the node before, or one that kept the log from being sealed. A second call waits for the
-// first and returns the same. Don't call it from the state machine or from the function of a [Raft.ProposeAsync]: it waits for
-// them. If it takes longer than a second, the log says what it waits for, at growing intervals.
+// Close returns the error that stopped the node before, or one that kept the log from being sealed.
+// A second call waits for the first and returns the same error. Don't call Close from the state
+// machine or from a [Raft.ProposeAsync] callback, since it waits for them. If it takes longer than
+// a second, it logs what it is waiting for, at growing intervals.
 func (r *Raft) Close() error {
 	r.closing.Do(func() {
 		r.intake.Close(fmt.Errorf("%s is closing: %w", r.name(), ErrStopped))
@@ -402,8 +417,8 @@ type closeWait struct {
 	bounded bool         // limited by [Config].CloseTimeout
 }
 
-// awaitEnd returns once nothing of the node runs any more, and logs what it waits for if that takes long. After
-// [Config].CloseTimeout, it tells the state machine to leave the rest of its work.
+// awaitEnd returns once nothing of the node runs any more, and logs what it waits for if that takes
+// long. After [Config].CloseTimeout, it tells the state machine to leave the rest of its work.
 func (r *Raft) awaitEnd() {
 	log, began := r.loop.logs.api, time.Now()
 	overdue := time.NewTimer(r.cfg.CloseTimeout)
@@ -447,8 +462,9 @@ func (r *Raft) endsBefore(notice, overdue <-chan time.Time) bool {
 // setCloseWait records what Close waits for from now on.
 func (r *Raft) setCloseWait(what string) { r.closeWait.Store(&closeWait{what: what}) }
 
-// shutdown ends the loop. It answers all callers, and ends all parts in the order in which they pass data on, so that none
-// reports to a part that is gone. Functions of the program that it waits for may ask for metrics, and get the last ones.
+// shutdown ends the loop. It answers all callers, and ends all parts in the order in which they
+// pass data on, so that none reports to a part that is gone. Functions of the program that it waits
+// for may ask for metrics, and get the last ones.
 func (l *loop) shutdown() {
 	r, failure := l.raft, l.member.Failure()
 	r.lease.until.Store(0)
@@ -470,7 +486,7 @@ func (l *loop) shutdown() {
 	r.setCloseWait("the transport to close its connections")
 	transportErr := l.transport.Close()
 	l.book.Close()
-	r.setCloseWait("the state machine, or a function given to ProposeAsync, to return")
+	r.setCloseWait("the state machine or a ProposeAsync callback to return")
 	if err := l.applier.Close(); failure == nil && !l.snapshots.Interrupted() {
 		failure = err // from an entry that was applied meanwhile
 	}
@@ -489,9 +505,9 @@ func (l *loop) shutdown() {
 	}
 	r.events.End(stopped)
 	r.registering.Lock()
-	close(r.over)
+	close(r.stopped)
 	r.registering.Unlock()
-	r.setCloseWait("functions given to OnLeader or OnLeaderChange to return")
+	r.setCloseWait("OnLeader or OnLeaderChange callbacks to return")
 	r.callbacks.Wait()
 	l.logClosed()
 	close(r.done)

@@ -135,7 +135,7 @@ func lostLog(files repair.Node) error {
 		return nil
 	}
 	return fmt.Errorf("%s has no log, but %s belongs to one; mount the volume of that log, or delete the snapshots "+
-		"and the rest of the node's data if it is lost for good: %w", files.Dir, orphan, wal.ErrNoLog)
+		"and the rest of the node's data if it is permanently lost: %w", files.Dir, orphan, wal.ErrNoLog)
 }
 
 // run locks the directories and repairs them. damage is nil if the log was not opened. The result is
@@ -161,7 +161,7 @@ func (p *repairer) run(files repair.Node, damage error) (_ *repaired, err error)
 		}
 		err = p.begin(&cfg, files, repair.Reason{Cause: cause.Error(), LogLost: damage == nil})
 		if err != nil {
-			return nil, fmt.Errorf("%w; the node can't join the cluster anew: %w", cause, err)
+			return nil, fmt.Errorf("%w; the node can't rejoin the cluster: %w", cause, err)
 		}
 	}
 	result, err := files.Finish()

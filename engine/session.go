@@ -198,7 +198,7 @@ func (s *Session) retryUntilFinal(ctx context.Context, attempt func() (Result, e
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
-		case <-s.raft.over:
+		case <-s.raft.stopped:
 		}
 		result, err := attempt()
 		if isFinal(err) || ctx.Err() != nil || !s.isRetryable(err) {

@@ -18,36 +18,40 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// SnapshotPolicy says when a node takes a snapshot: once one of the limits is reached. Entries that are applied until the snapshot
-// begins are included, so it can exceed the limits. A zero field is no limit, but if all are zero, Bytes has its default.
+// SnapshotPolicy says when a node takes a snapshot: once one of the limits is reached. Entries that
+// are applied until the snapshot begins are included, so it can exceed the limits. A zero field
+// means no limit, but if all are zero, Bytes has its default.
 //
-// Each node, and each group of a [Host], reaches its limits up to a quarter earlier than they say, by a part that depends on the IDs. Otherwise
-// all would write their snapshots at the same time.
+// Each node, and each group of a [Host], reaches its limits up to 25 % early, by a jitter that
+// depends on the IDs. Otherwise all would write their snapshots at the same time.
 type SnapshotPolicy struct {
 	// Entries is the number of entries applied since the newest snapshot.
 	Entries uint64
-	// Bytes is the size of those entries in the log. If the newest snapshot is larger, its size is the limit instead, so that a
-	// large state is not written again for a few changes. Default: 256 MiB, which a restart reads in a few seconds. Below 0: no
-	// limit.
+	// Bytes is the size of those entries in the log. If the newest snapshot is larger, its size is
+	// the limit instead, so that a large state is not written again for a few changes. Default: 256
+	// MiB, which a restart reads in a few seconds. Below 0: no limit.
 	Bytes int64
-	// Interval is the age of the newest snapshot, if any entry was applied since. It continues across restarts: it is measured
-	// from the modification time of the snapshot's file, or, before the first snapshot, of the node's LOCK file. If
-	// [Config].SnapshotFS has no such times, or the machine's clock was set back, it is measured from the start of the node.
+	// Interval is the age of the newest snapshot, if any entry was applied since. It continues
+	// across restarts: it is measured from the modification time of the snapshot's file, or, before
+	// the first snapshot, of the node's LOCK file. If [Config].SnapshotFS has no such times, or the
+	// machine's clock was set back, it is measured from the start of the node.
 	Interval time.Duration
 }
 
-// LogKeep says how much of the log remains behind the newest snapshot, so that a peer that was away for a while needs only the
-// entries that it missed, and not the whole state. After each snapshot, the node purges what exceeds any of the limits. It purges
-// whole batches of entries, so up to one batch more than the limit remains; see [Config].FrameBytesMax. It also keeps the entries
-// that a peer needs after a snapshot that it is being sent. A zero field has its default; below 0, nothing more is kept. While the
-// log's disk is nearly full, it keeps no more than a quarter of the free space.
+// LogKeep says how much of the log remains behind the newest snapshot, so that a peer that was away
+// for a while needs only the entries that it missed, and not the whole state. After each snapshot,
+// the node purges what exceeds any of the limits. It purges whole batches of entries, so up to one
+// batch more than the limit remains; see [Config].FrameBytesMax. It also keeps the entries that a
+// peer needs after a snapshot that it is being sent. A zero field has its default; below 0, nothing
+// more is kept. While the log's disk is nearly full, it keeps no more than a quarter of the free
+// space.
 type LogKeep struct {
 	// Entries is the number of entries. Default: 1,000,000.
 	Entries int64
 	// Bytes is their size in the log. Default: 256 MiB.
 	Bytes int64
-	// Ratio is their size as a multiple of the newest snapshot: a peer that missed more is faster with the snapshot. It always
-	// permits 1 MiB. Default: 2.
+	// Ratio is their size as a multiple of the newest snapshot: a peer that missed more catches up
+	// faster from the snapshot. It always permits 1 MiB. Default: 2.
 	Ratio float64
 }
 
@@ -74,7 +78,8 @@ func (k LogKeep) withDefaults() LogKeep {
 	return k
 }
 
-// freeStepBytes is how much space of a removed snapshot is freed at once. Each step delays the log's syncs by some ten milliseconds.
+// freeStepBytes is how much space of a removed snapshot is freed at once. Each step delays the
+// log's syncs by some ten milliseconds.
 const freeStepBytes = 16 << 20
 
 // snapshotPlace returns where snapshots are stored; "" means in memory.
@@ -104,7 +109,8 @@ func (c *Config) snapshots(group codec.GroupID) snapshots.Config {
 	return s
 }
 
-// shareSnapshots prepares what the groups share for their snapshots. Before any group is open, the log begins to ask for them.
+// shareSnapshots prepares what the groups share for their snapshots. Before any group is open, the
+// log begins to ask for them.
 func (h *Host) shareSnapshots(c *Config, logBytesMax int64) (err error) {
 	s := c.snapshots(theGroup)
 	h.files, h.folder, h.turns = s.FS, s.Dir, snapshots.HostLimits(&s, time.Now)
@@ -145,17 +151,20 @@ func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 	}
 }
 
-// Snapshot takes a snapshot of everything that the node has applied, and returns the log ID of its last entry once the snapshot
-// is durable. The log is then purged as [Config].Keep says. Entries are applied meanwhile. If none were applied since the
-// newest snapshot, that one is returned. It may be called on any node.
+// Snapshot takes a snapshot of everything that the node has applied, and returns the log ID of its
+// last entry once the snapshot is durable. The log is then purged as [Config].Keep says. Entries
+// are applied meanwhile. If none were applied since the newest snapshot, that one is returned. It
+// may be called on any node.
 //
 // Errors:
 //
 //   - one that wraps [ErrNotSnapshotter], also on a witness, or [ErrNothingApplied];
 //   - a [StateMachineError] if Snapshot, WriteTo or Close failed;
-//   - one that wraps [ErrBusy] if an on-disk state machine is ahead of the sessions, which are being rebuilt after a start;
-//   - one of the disk, after which the state machine and the newest snapshot are unharmed; see [Trigger.FreeSpace] for a full disk;
-//   - the context's, if it had ended before the call; one that wraps [ErrStopped];
+//   - one that wraps [ErrBusy] if an on-disk state machine is ahead of the sessions, which are
+//     being rebuilt after a start;
+//   - an I/O error, after which the state machine and the newest snapshot are unharmed; see
+//     [Trigger.FreeSpace] for a full disk;
+//   - the context's error, if the context ended before the call; one that wraps [ErrStopped];
 //   - an [UnknownError], after which the snapshot may exist now or later.
 func (t Trigger) Snapshot(ctx context.Context) (LogID, error) {
 	info, err := t.r.takeSnapshot(ctx, false)
@@ -179,8 +188,8 @@ func (r *Raft) takeSnapshot(ctx context.Context, full bool) (snapshot.Info, erro
 
 // Reasons not to open a node although its log and snapshots are intact.
 
-// checkUnusedSnapshots rejects a state machine without snapshots if there are any: without their contents, as after an import,
-// its state would differ from that of other nodes.
+// checkUnusedSnapshots rejects a state machine without snapshots if there are any: without their
+// contents, as after an import, its state would differ from that of other nodes.
 func (c *Config) checkUnusedSnapshots(group codec.GroupID, sm StateMachine) error {
 	fs, dir := c.snapshotPlace()
 	if _, can := sm.(Snapshotter); can || sm == nil || dir == "" {
@@ -216,32 +225,36 @@ func holdsFrames(state *codec.LogState) bool {
 
 // SnapshotMetrics describes a node's snapshots, and those in progress.
 type SnapshotMetrics struct {
-	// Newest is the last entry in the newest snapshot, and NewestBytes the size of its file. Purged is the last entry removed
-	// from the log, and LogBytes the size of the entries applied since the newest snapshot, as far as the node knows since its
-	// start.
+	// Newest is the last entry in the newest snapshot, and NewestBytes the size of its file. Purged
+	// is the last entry removed from the log, and LogBytes the size of the entries applied since
+	// the newest snapshot, as far as the node knows since its start.
 	Newest, Purged LogID
 	NewestBytes    int64
 	LogBytes       int64
 	// Wanted means that the node needs a snapshot from the leader, and applies nothing until it has one.
 	Wanted bool
-	// Taking means that a snapshot is being written, and TakingBytes is how much of the state is. Taken, Failed and Installed are counters.
+	// Taking means that a snapshot is being written, and TakingBytes is how much of the state has
+	// been written. Taken, Failed and Installed are counters.
 	Taking                   bool
 	TakingBytes              int64
 	Taken, Failed, Installed uint64
-	// Failure is why the last snapshot failed, nil once one was taken.
+	// Failure is why the last snapshot failed, or nil after a success.
 	Failure error
-	// Outgrown means that the log grows faster than the snapshot is written; see [Config].SnapshotWriteBytesPerSecond. The node
-	// then writes without a limit, so that the log doesn't fill the disk. WriteBytesPerSecond is the current limit, 0 for none. If
-	// Outgrown stays set, the disk or the state machine's WriteTo is too slow.
+	// Outgrown means that the log grows faster than the snapshot is written; see
+	// [Config].SnapshotWriteBytesPerSecond. The node then writes without a limit, so that the log
+	// doesn't fill the disk. WriteBytesPerSecond is the current limit, 0 for none. If Outgrown
+	// stays set, the disk or the state machine's WriteTo is too slow.
 	Outgrown            bool
 	WriteBytesPerSecond int64
 	// Installing means that the state machine is loading a state, at start or from the leader.
 	Installing bool
-	// RestoreBytes is the size of the last state that it loaded or is loading, and RestoredBytes how much of it was read.
+	// RestoreBytes is the size of the last state that it loaded or is loading, and RestoredBytes
+	// how much of it was read.
 	RestoreBytes, RestoredBytes int64
 	// Receiving is the current or last incoming snapshot; its Peer is 0 if there was none.
 	Receiving ShipmentMetrics
-	// Sending lists a leader's outgoing snapshots by peer. Began is zero for those that have not started.
+	// Sending lists a leader's outgoing snapshots by peer. Began is zero for those that have not
+	// started.
 	Sending []ShipmentMetrics
 	// Dropped counts received parts that could not be written fast enough.
 	Dropped uint64

@@ -17,13 +17,17 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// FreeSpace makes room for the next snapshot now, if its disk lacks that. It reports whether there is enough.
+// FreeSpace frees disk space for the next snapshot now, if necessary. It reports whether there is
+// enough.
 //
-// A node does the same by itself before it refuses a snapshot or stops on a full disk. It deletes as little as it can, in this
-// order: spare files; snapshots that the log no longer continues; damaged data that it has set aside, such as after a repair;
-// and then what [Config].SnapshotsKept and [Config].Keep ask it to keep. It never deletes the snapshot that it would start from.
+// A node does the same automatically before it refuses a snapshot or stops on a full disk. It
+// deletes as little as it can, in this order: spare files; snapshots that the log no longer
+// continues; damaged data that it has set aside, such as after a repair; and then what
+// [Config].SnapshotsKept and [Config].Keep ask it to keep. It never deletes the snapshot that it
+// would start from.
 //
-// Errors: the context's, if it had ended before the call; one that wraps [ErrStopped]; an [UnknownError] if it ended later.
+// Errors: the context's error, if the context ended before the call; one that wraps [ErrStopped];
+// an [UnknownError] if it ended later.
 func (t Trigger) FreeSpace(ctx context.Context) (enough bool, err error) {
 	r, reply := t.r, make(chan bool, 1)
 	enough, err = await(ctx, r, "space to be freed", reply, func() bool {
@@ -39,7 +43,8 @@ type diskLog interface {
 	AskSnapshots(liveBytesMax int64, ask func(id GroupID, urgent bool) bool)
 }
 
-// reclaimingLog is a [diskLog] that deletes files after a purge. It is apart, since a program's log may have only those methods.
+// reclaimingLog is a [diskLog] that deletes files after a purge. It is apart, since a program's log
+// may have only those methods.
 type reclaimingLog interface {
 	AwaitReclaim(context.Context)
 	OnDamage(purge func(id GroupID, upTo Index, cause error))
@@ -50,8 +55,8 @@ var (
 	_ reclaimingLog = fileLog{}
 )
 
-// connectLog lets a node's own log ask its snapshots for help when the disk is full or damaged. A host does that for its groups.
-// r.loop must have its snapshots.
+// connectLog lets a node's own log ask its snapshots for help when the disk is full or damaged. A
+// host does that for its groups. r.loop must have its snapshots.
 func (r *Raft) connectLog() {
 	if r.hosted != nil {
 		r.healKnown()
@@ -178,10 +183,12 @@ func newSpaceOrder(c *Config, s *storage, log Log, members []*Raft) *space.Order
 	return o
 }
 
-// purgeWait bounds how long a snapshot waits for the space of purged entries. A log that takes longer is stuck itself.
+// purgeWait bounds how long a snapshot waits for the space of purged entries. A log that takes
+// longer is stuck itself.
 const purgeWait = 10 * time.Second
 
-// purgeKept purges all entries that the groups' snapshots contain, and waits for their space. It reports whether there were any.
+// purgeKept purges all entries that the groups' snapshots contain, and waits for their space. It
+// reports whether there were any.
 func purgeKept(members []*Raft, log reclaimingLog) (purged bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), purgeWait)
 	defer cancel()
@@ -207,8 +214,8 @@ func purgeKept(members []*Raft, log reclaimingLog) (purged bool) {
 	return purged
 }
 
-// keptUrgently returns how much of a log that takes up too much may remain behind snapshots: a part of what it may take up, and of
-// the free space.
+// keptUrgently returns how much of a log that takes up too much may remain behind snapshots: a part
+// of what it may take up, and of the free space.
 func (c *Config) keptUrgently(logBytesMax int64) int64 {
 	if free, known := vfs.FreeBytes(vfs.OS{}, filepath.Join(c.Dir, datadir.LogFolder)); known && c.Dir != "" {
 		logBytesMax = min(logBytesMax, free)
@@ -218,13 +225,15 @@ func (c *Config) keptUrgently(logBytesMax int64) int64 {
 
 const (
 	logBytesMaxDefault = 1 << 30
-	// A group that frees space in the log keeps a little behind its snapshot, so that a peer which is slightly behind needs only
-	// that: this part of a file, or, if the log is too large, of all that it may keep, shared by all groups.
+	// A group that frees space in the log keeps a little behind its snapshot, so that a peer which
+	// is slightly behind needs only that: this part of a file, or, if the log is too large, of all
+	// that it may keep, shared by all groups.
 	keptOfFile, keptOfLog = 64, 4
 	keptMin               = 64 << 10 // for one group of a log that is too large
 )
 
-// shrink makes a group free space in the log, and returns false if it can't. If that is urgent, keep is for all groups.
+// shrink makes a group free space in the log, and returns false if it can't. If that is urgent,
+// keep is for all groups.
 func (h *Host) shrink(id GroupID, urgent bool, keep int64) bool {
 	h.mu.Lock()
 	r, groups := h.groups[id], len(h.groups)

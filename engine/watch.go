@@ -47,14 +47,14 @@ func (r *Raft) follow(ctx context.Context, see func(Metrics) (more bool)) error 
 		return err
 	}
 	for see(now.Value) {
-		if now = r.watch.Newer(now, r.box.Call, ctx.Done(), r.over); now != nil {
+		if now = r.watch.Newer(now, r.box.Call, ctx.Done(), r.stopped); now != nil {
 			continue
 		}
 		if ctx.Err() != nil {
 			return pipeline.ContextEnded(ctx)
 		}
 		if see(*r.last.Load()) {
-			return r.stopped()
+			return r.stoppedErr()
 		}
 		break
 	}

@@ -221,7 +221,7 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 		Parent: t.parent(), TraceState: t.state(),
 	}
 	if !r.box.Ask(f) {
-		return Result{}, r.stopped()
+		return Result{}, r.stoppedErr()
 	}
 	return r.awaitForward(ctx, c, f, sent)
 }
@@ -248,13 +248,13 @@ func (r *Raft) awaitForward(ctx context.Context, c *caller, f *replica.Forward, 
 		return o.result, o.err
 	case <-ctx.Done():
 		ended = true
-	case <-r.over:
+	case <-r.stopped:
 	}
 	if o, ok := c.answered(); ok { // the answer came at the same moment
 		return o.result, o.err
 	}
 	if !ended {
-		return Result{}, r.stopped()
+		return Result{}, r.stoppedErr()
 	}
 	if sent.withdraw() {
 		err := pipeline.EndedWaiting(ctx, r.standing.Load().Awaits())

@@ -355,7 +355,7 @@ func (s *Store) installHolding(temp string, info Info) error {
 	s.retain()
 	if info.Past.Origin != 0 {
 		if err := s.writePasts(); err != nil {
-			s.cfg.Logger.Warn("the past of a snapshot could not be stored", "snapshot", info.Base.ID, "error", err)
+			s.cfg.Logger.Warn("the log digest of a snapshot could not be stored", "snapshot", info.Base.ID, "error", err)
 		}
 	}
 	return nil

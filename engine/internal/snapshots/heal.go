@@ -14,11 +14,11 @@ func (g *Group) Heal(upTo codec.Index, cause error) bool {
 	}
 	g.damaged = upTo
 	if canPurge {
-		g.log.Error("an entry in the log can't be read: the node goes on, and replaces it with a snapshot; check the disk",
+		g.log.Error("an entry in the log can't be read: the node keeps running and replaces it with a snapshot; check the disk",
 			"index", uint64(upTo), "error", cause)
 	} else {
-		g.log.Error("an entry in the log can't be read, and the state machine takes no snapshots: the node goes on, "+
-			"but may not open again; replace it", "index", uint64(upTo), "error", cause)
+		g.log.Error("an entry in the log can't be read, and the state machine takes no snapshots: the node keeps running, "+
+			"but may fail to restart; replace it", "index", uint64(upTo), "error", cause)
 	}
 	return canPurge
 }

@@ -407,7 +407,7 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 			if i == 1 {
 				cfg.NodeID, cfg.Join, cfg.JoinExpect = 1, nil, 0
 			}
-		}, "node 1 takes no new nodes, because its Config.Join is not set"},
+		}, "node 1 does not accept new nodes, because its Config.Join is not set"},
 		"same address": {func(i int, cfg *engine.Config) { cfg.Advertise = "127.0.0.1:1" }, "both have the address 127.0.0.1:1"},
 		"same NodeID":  {func(_ int, cfg *engine.Config) { cfg.NodeID = 7 }, "have the same ID, 7"},
 	} {
