@@ -333,7 +333,7 @@ func (l *loop) describe(n *event.Notice) (level slog.Level, msg string, e Event)
 		return slog.LevelError, "peer's Config.Witness does not match the membership: correct it, or remove the peer",
 			PeerRefused{n.Peer, n.Err}
 	case event.PeerUnreadable:
-		l.logs.warnRarely(l.logs.consensus, n.What, n.Peer, n.Err)
+		l.logs.warnRarely(l.logs.consensus, n.Msg, n.Peer, n.Err)
 	case event.SnapshotStarted:
 		return 0, "", SnapshotStarted{n.Index}
 	case event.SnapshotTaken:

@@ -337,7 +337,7 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 	}
 	switch x.Kind {
 	case notice.PeerUnreadable:
-		s.violate("node %d: %s: %v", n.id, x.What, x.Err)
+		s.violate("node %d: %s: %v", n.id, x.Msg, x.Err)
 	case notice.PeerOtherCluster:
 		s.foreign++
 		o := s.node(x.Peer)

@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// Notice reports something that a program or an operator hears of. Package engine has a table of what each kind means to them.
+// Notice reports something to the program or the operator. Package engine maps each kind to an
+// event and a log message.
 type Notice struct {
 	Kind               Kind
 	Peer               codec.NodeID
@@ -19,7 +20,7 @@ type Notice struct {
 	Bytes              int64
 	Waited             time.Duration
 	Err                error
-	What               string // of what can happen any number of times, which is logged ever more rarely
+	Msg                string // log message of a repeating condition, which is logged with backoff
 	Ended              bool
 	Repeated           bool // it was reported before, and is not logged again
 }
@@ -57,7 +58,7 @@ const (
 	PeerOtherCluster // Peer, Err
 	PeerWrongKind    // Peer, Err: it is a witness here and not there, or the reverse
 	PeerTooOld       // Peer, Err: its protocol level is below that of the cluster
-	PeerUnreadable   // Peer, What, Err
+	PeerUnreadable   // Peer, Msg, Err
 
 	SnapshotStarted     // Index: the first entry that it may end at
 	SnapshotTaken       // Snapshot, Bytes

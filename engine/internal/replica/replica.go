@@ -338,7 +338,7 @@ func (r *Replica) notice(n event.Notice) {
 // Drop counts and reports a message that can't be decoded.
 func (r *Replica) Drop(peer codec.NodeID, what string, err error) {
 	r.malformed++
-	r.notice(event.Notice{Kind: event.PeerUnreadable, Peer: peer, What: what, Err: err})
+	r.notice(event.Notice{Kind: event.PeerUnreadable, Peer: peer, Msg: what, Err: err})
 }
 
 // Fail stops the member; the first error counts.
