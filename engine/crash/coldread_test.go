@@ -3,7 +3,6 @@ package crash
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"syscall"
@@ -18,9 +17,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestLeaderThatCannotReadItsLogStops: a leader that can't read the entries that a follower needs must stop, so that
-// another node can lead.
-func TestLeaderThatCannotReadItsLogStops(t *testing.T) {
+// TestLeaderThatCannotReadItsLog: a leader that can't read the entries that a follower needs keeps running, since it has
+// applied them, and the follower catches up all the same.
+func TestLeaderThatCannotReadItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -64,6 +63,7 @@ func TestLeaderThatCannotReadItsLogStops(t *testing.T) {
 			t.Fatal(err)
 		}
 		large := make([]byte, 4<<10)
+		var last codec.Index
 		for serial := uint64(1); serial <= 60; serial++ { // four times what stays in memory
 			id := identity{1, serial}
 			put := appendIdentity(nil, id)
@@ -74,21 +74,22 @@ func TestLeaderThatCannotReadItsLogStops(t *testing.T) {
 				t.Fatal(err)
 			}
 			b.acked(id, result.LogID)
+			last = result.LogID.Index
 		}
 		unreadable[at].Store(true)
 		open(away)
+		caughtUp := engine.When("the entries that it missed", func(m engine.Metrics) bool { return m.Applied >= last })
+		if _, err := s[away].Load().Wait(ctx, caughtUp); err != nil {
+			t.Errorf("the follower: %v", err)
+		}
 		select {
 		case <-leader.Done():
-		case <-ctx.Done():
-			t.Error("the leader goes on, although it can't read its log")
+			t.Errorf("the leader has stopped: %v", leader.Err())
+		default:
 		}
 		unreadable[at].Store(false)
-		if err := leader.Close(); !errors.Is(err, syscall.EIO) {
-			t.Errorf("the leader was closed with %v, want EIO", err)
-		}
-		open(at)
 		if err := errors.Join(finish(ctx, &s, machines, b, 2), s.close()); err != nil {
-			t.Error(fmt.Errorf("without the leader: %w", err))
+			t.Error(err)
 		}
 	})
 }
