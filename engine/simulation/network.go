@@ -195,6 +195,9 @@ func (w *network) again(e *envelope) {
 	if e.meant != w.s.host(e.to).incarnation {
 		return // no connection to this disk existed
 	}
+	if e.kind == codec.MessageAppend {
+		w.s.check.times.awaited = false // a follower takes a time from before an outage for a recent one
+	}
 	again := *e
 	again.bytes = bytes.Clone(e.bytes)
 	w.deliver(&again)
