@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
+	"github.com/millrace/millrace/wal/snapshot"
 )
 
 // node is a host's member of one group, or may become one, over all its lives. engine/internal/replica decides what it
@@ -300,6 +301,8 @@ func (n *node) fail(err error) {
 		n.leave()
 		return
 	case n.refusedForLevel(err):
+	case errors.Is(err, snapshot.ErrNotHeld) && errors.Is(err, codec.ErrCorrupt) && len(n.snaps.rotten) > 0:
+		n.snapshotDamaged = true // it rotted while it waited to be restored after older ones
 	case !errors.Is(err, wal.ErrPoisoned) && !diskFault(err) && !(n.snapshotDamaged && errors.Is(err, codec.ErrCorrupt)):
 		n.s.violate("node %d stops: %v", n.id, err)
 		return
