@@ -49,10 +49,23 @@ func (c *Core) sendsAfter(p *progress) codec.Index {
 
 func (c *Core) noteUnreadable(in *Input) {
 	if in.Index == 0 {
-		c.lead.unreadable = 0
+		c.retryUnreadable()
 		return
 	}
 	c.lead.unreadable = max(c.lead.unreadable, min(in.Index, c.commit))
+}
+
+// retryUnreadable returns to the log for the peers that wait for a snapshot only because an entry could not be read.
+func (c *Core) retryUnreadable() {
+	if c.lead.unreadable == 0 {
+		return
+	}
+	c.lead.unreadable = 0
+	for i := range c.lead.peers {
+		if p := &c.lead.peers[i]; p.state == stateSnapshot && p.match >= c.log.base.Index {
+			c.resumeAfter(p, p.match)
+		}
+	}
 }
 
 // needSnapshot stops the stream to a peer that lacks purged entries and requests a snapshot.
@@ -151,10 +164,16 @@ func (c *Core) snapshotHeard(p *progress, m *codec.Message) {
 	}
 	// The peer may have received its snapshot elsewhere, or this answer has overtaken its acknowledgement.
 	if p.state == stateSnapshot && m.Status == codec.StatusOK && m.Log.Index >= c.sendsAfter(p) && c.log.holds(m.Log) {
-		*s = snapshotProgress{active: s.wanted, wanted: s.wanted, least: s.least, at: s.at, behind: m.Log.Index}
-		p.movedAt = c.now
-		c.breakStream(p, m.Log.Index+1)
+		c.resumeAfter(p, m.Log.Index)
 	}
+}
+
+// resumeAfter ends a peer's wait for a snapshot, and probes it after an entry that it has.
+func (c *Core) resumeAfter(p *progress, index codec.Index) {
+	s := &p.snapshot
+	*s = snapshotProgress{active: s.wanted, wanted: s.wanted, least: s.least, at: s.at, behind: index}
+	p.movedAt = c.now
+	c.breakStream(p, index+1)
 }
 
 // keptFor returns the index after which entries are kept for a peer that receives a snapshot or catches up after one.

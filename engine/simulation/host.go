@@ -115,6 +115,7 @@ func (h *host) start() {
 				n.s.violate("node %d can't open its snapshots: %v", n.id, err)
 			}
 			n.s.note(27, uint64(n.id))
+			n.s.tracef("node %d can't open its snapshots: %v", n.id, err)
 			h.startLater()
 			return
 		}
@@ -140,6 +141,7 @@ func (h *host) start() {
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EIO):
 		h.s.note(22, uint64(h.id))
+		h.s.tracef("node %d can't open its log: %v", h.id, err)
 		h.closing = between
 		h.startLater()
 	case h.fromEarlierCluster && err != nil:
@@ -320,6 +322,7 @@ func (h *host) ends(how closing) {
 func (h *host) ended() {
 	h.s.net.died(h.id)
 	if h.disk.damaged && !h.disk.detectable {
+		h.s.tracef("node %d stays away: its disk has lied", h.id)
 		h.leave() // a torn tail and a lost one look the same, so a node with a lying disk must not continue
 	}
 }

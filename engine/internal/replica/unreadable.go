@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/pipeline"
 )
 
 const (
-	// readRetryInterval is how often a leader without snapshots reads a frame again that the log has failed to return.
+	// readRetryInterval is how often a leader reads a frame again that the log has failed to return, while no snapshot contains
+	// it. The error may be transient, and a snapshot may need the very peer that waits, such as during a restore.
 	readRetryInterval = 10 * time.Second
 	// handOverInterval is how often it may transfer its leadership for that reason. The next leader may have the same damage,
 	// and would hand it back at once.
@@ -22,6 +24,7 @@ const (
 // Without snapshots only another leader can fill the peer, so this one offers its leadership.
 type unreadable struct {
 	r          *Replica
+	last       codec.Index       // the highest entry that could not be read
 	retryAt    consensus.Instant // when the log is tried again; 0 for never
 	handOverAt consensus.Instant // earliest time for the next transfer
 }
@@ -36,10 +39,10 @@ func (u *unreadable) handle(cold *pipeline.ColdFrame, err error) {
 	r.streams.Reset(cold.Peer)
 	r.Step(consensus.Input{Kind: consensus.InputUnreadable, Index: cold.Last})
 	r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: cold.Peer})
+	u.last, u.retryAt = max(u.last, cold.Last), r.now.Add(readRetryInterval)
 	if r.snapshots.Heal(cold.Last, err) {
 		return
 	}
-	u.retryAt = r.now.Add(readRetryInterval)
 	if r.now < u.handOverAt || !r.core.Leads() {
 		return
 	}
@@ -53,8 +56,11 @@ func (u *unreadable) handle(cold *pipeline.ColdFrame, err error) {
 }
 
 func (u *unreadable) round() {
-	if u.retryAt != 0 && u.r.now >= u.retryAt {
-		u.retryAt = 0
+	if u.retryAt == 0 || u.r.now < u.retryAt {
+		return
+	}
+	u.retryAt = 0
+	if u.last > u.r.status.Snapshot.Index {
 		u.r.Step(consensus.Input{Kind: consensus.InputUnreadable})
 	}
 }
