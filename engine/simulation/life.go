@@ -67,6 +67,7 @@ func (n *node) begin(log *wal.Log) bool {
 			n.s.violate("node %d can't read its newest snapshot: %v", n.id, err)
 		}
 		n.s.note(28, uint64(n.id))
+		n.s.tracef("node %d can't read its newest snapshot: %v", n.id, err)
 		n.closing = opened
 		n.end(opened)
 		n.startLater()
