@@ -51,7 +51,7 @@ type diskState struct {
 
 // newDiskState continues where the last process stopped: a node that had not caught up is still rolled back.
 func newDiskState(since uint32, floor codec.LogID) diskState {
-	d := diskState{epoch: control.Epoch{Since: since}, floor: floor}
+	d := diskState{health: diskUnconfirmed, epoch: control.Epoch{Since: since}, floor: floor}
 	if !floor.IsZero() {
 		d.health, d.resumeAt = diskRolledBack, 1
 	}
