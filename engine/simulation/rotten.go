@@ -26,14 +26,14 @@ func (s *run) rotUnderHealthyLeader() {
 	}
 	behind.stop()
 	l.snaps.healed = false
-	flipped := s.rotEvictedFrame(l)
+	flipped, damaged := s.rotEvictedFrame(l)
 	behind.start()
 	s.await("equal logs after an entry rotted", s.settled)
 	switch {
 	case len(flipped) == 0 || s.failure != nil || s.givenUp:
 		return
 	case !l.snaps.healed: // a snapshot or another leader has filled the follower, so nobody has read the entry
-		l.disk.flip(flipped)
+		l.disk.flip(l.disk.copiesOf(damaged)) // the log may have rewritten or moved it
 		return
 	}
 	s.await("a log without its damaged file", func() bool {
@@ -62,7 +62,7 @@ func (h *host) maySpare() bool {
 }
 
 // rotEvictedFrame writes until a new frame has left the leader's memory, and flips one of its bits on the disk.
-func (s *run) rotEvictedFrame(l *node) (flipped []place) {
+func (s *run) rotEvictedFrame(l *node) (flipped []place, damaged []byte) {
 	leadership, index := l.status.Vote, l.status.LastLog.Index+1
 	var frame codec.Frame
 	for range freshWrites {
@@ -75,15 +75,17 @@ func (s *run) rotEvictedFrame(l *node) (flipped []place) {
 		})
 	}
 	if s.failure != nil || !l.up || l.status.Vote != leadership || l.appliedTo() < frame.Meta().Last() {
-		return nil
+		return nil, nil
 	}
 	_, inMemory := l.tap.Frame(index)
 	if frame.IsZero() || inMemory || l.status.Purged.Index >= index {
-		return nil
+		return nil, nil
 	}
 	flipped = l.disk.copiesOf(frame.Bytes())
 	l.disk.flip(flipped)
-	return flipped
+	damaged = bytes.Clone(frame.Bytes())
+	damaged[len(damaged)-1] ^= 1
+	return flipped, damaged
 }
 
 // copiesOf returns the last byte of each copy of a frame in the log's segments.
