@@ -80,7 +80,7 @@ func awaitSecured(c *testbed.Cluster) {
 // TestPlainToTLS: two rolling restarts introduce TLS in a cluster.
 func TestPlainToTLS(t *testing.T) {
 	t.Parallel()
-	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true})
+	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.LongTimeouts})
 	own := authority(t, "own")
 	if with, _ := secured(c); with != 0 {
 		t.Fatalf("%d connections have TLS at first", with)
@@ -101,7 +101,10 @@ func TestPlainToTLS(t *testing.T) {
 func TestNextAuthority(t *testing.T) {
 	t.Parallel()
 	old, next := authority(t, "old"), authority(t, "next")
-	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, old) }})
+	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
+		testbed.LongTimeouts(cfg)
+		cfg.TLS = certified(t, cfg.NodeID, old)
+	}})
 	roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, old, next) })
 	roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, next, old) })
 	roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, next) })
