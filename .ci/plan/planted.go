@@ -17,7 +17,7 @@ const plantedFolder = "engine/simulation/testdata/planted"
 const plantedEvidence = ".ci/evidence/planted.txt"
 
 // rareSeeds is the number of seeds above which a planted bug counts as rare. The search for such a bug
-// takes minutes, and any change of the simulator can push it beyond the 500 seeds that are tried.
+// takes minutes, and any change of the simulator can push it beyond the 1,500 seeds that are tried.
 const rareSeeds = 100
 
 // plantedChecks returns a check of a few planted bugs, which watches all code that the simulator runs,

@@ -124,8 +124,14 @@ func (k *checker) message(n *node, have *seen) {
 			k.s.violate("node %d forgets its leader, whose lease may confirm reads", n.id)
 		}
 		have.leaseEnd = n.now
-	case n.in.Kind == consensus.InputPeerEnded && n.in.Peer == have.vote.Leader.Node && !n.leaseReads:
+	case n.in.Kind == consensus.InputPeerEnded && n.in.Peer == have.vote.Leader.Node && !n.leaseReads && k.ledWithoutLease[have.vote.Leader]:
 		have.leaseEnd = n.now
+	}
+	if n.core.Leads() && !n.leaseReads {
+		if k.ledWithoutLease == nil {
+			k.ledWithoutLease = map[codec.LeaderID]bool{}
+		}
+		k.ledWithoutLease[st.Vote.Leader] = true
 	}
 	if moved && !st.Vote.Committed {
 		have.leaseEnd = n.now

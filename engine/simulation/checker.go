@@ -40,6 +40,9 @@ type checker struct {
 
 	decoded []codec.Entry // scratch space
 	peers   []consensus.PeerStatus
+
+	// ledWithoutLease has the leaderships whose followers may elect another node as soon as the process ends.
+	ledWithoutLease map[codec.LeaderID]bool
 }
 
 // seen is what must not decrease within a life, or ever in the case of the durable vote, and other state of the checks

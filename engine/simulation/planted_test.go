@@ -16,7 +16,7 @@ import (
 
 var (
 	plantedFlag      = flag.String("planted", "", "build the planted bugs, and look for a few, for all of them, or for those named, separated by commas")
-	plantedSeedsFlag = flag.Int("plantedseeds", 500, "seeds to look for each planted bug in")
+	plantedSeedsFlag = flag.Int("plantedseeds", 1500, "seeds to look for each planted bug in")
 )
 
 // root is the module's root directory.
