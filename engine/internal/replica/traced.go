@@ -6,8 +6,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TraceParent identifies a span.
-type TraceParent = control.TraceParent
+// TraceParent identifies a span. Package engine exports it, and its released API declares it here.
+type TraceParent control.TraceParent
 
 // sendTrace tells the leader that the proposal which is sent next belongs to a trace. A node that doesn't know the tracestate ignores
 // a message with one, so the parent is sent alone first.
@@ -15,7 +15,7 @@ func (w *forwarding) sendTrace(f *Forward) {
 	if f.Parent == (TraceParent{}) {
 		return
 	}
-	trace := control.TraceContext{Proposal: f.number, Parent: f.Parent}
+	trace := control.TraceContext{Proposal: f.number, Parent: control.TraceParent(f.Parent)}
 	w.r.SendControl(f.to, trace)
 	if f.TraceState != "" && len(f.TraceState) <= control.TraceStateMax {
 		trace.State = f.TraceState
@@ -34,7 +34,7 @@ func (w *forwarding) follow(p *codec.Packet, proposal *pipeline.Proposal) (end f
 	if t, known := w.traced[p.Node]; known {
 		delete(w.traced, p.Node)
 		if t.Proposal == p.Message.Stream && w.r.observer != nil {
-			proposal.Observe, end = w.r.observer.Forwarded(t.Parent, t.State, len(proposal.Data))
+			proposal.Observe, end = w.r.observer.Forwarded(TraceParent(t.Parent), t.State, len(proposal.Data))
 		}
 	}
 	if end == nil {
