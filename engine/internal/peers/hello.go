@@ -38,6 +38,8 @@ type helloState struct {
 	// reportedEnd is set.
 	logEnd      codec.LogID
 	reportedEnd bool
+	// earlyEpoch is the epoch in the peer's last Hello, if that came before this node knew the peer as a member.
+	earlyEpoch control.Epoch
 	// committed is the last entry that the peer has reported as committed, zero for none.
 	committed codec.LogID
 }
@@ -107,8 +109,18 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 	case p.trust.wasMember:
 		known.Number, known.Nonce = m.Epoch.Number, m.Epoch.Nonce // its term and index may not be durable or committed there
 		t.store.SaveEpoch(p.id, known)
+	default:
+		p.hello.earlyEpoch = m.Epoch
 	}
 	t.member.SendControl(p.id, control.HelloAck{Epoch: m.Epoch, LastLog: t.member.Status().LastLog})
+}
+
+// saveEarlyEpoch stores the epoch of a peer that has just turned out to be a member. A node that joins is greeted before its log has
+// the membership, and the peer sends no further Hello in that epoch.
+func (t *Table) saveEarlyEpoch(p *peer) {
+	if early := p.hello.earlyEpoch; early.Number > 0 && t.store.Epoch(p.id).Number == 0 {
+		t.store.SaveEpoch(p.id, control.Epoch{Number: early.Number, Nonce: early.Nonce})
+	}
 }
 
 // handleHelloAck ends the Hellos of the current epoch.

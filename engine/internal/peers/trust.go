@@ -27,8 +27,12 @@ func (t *Table) RefreshTrust(id codec.NodeID) (newlyTrusted bool) {
 	trusted, _ := t.store.Trusts(id)
 	newlyTrusted = trusted && !p.trust.trusted
 	p.trust.trusted = trusted
-	if trusted && t.store.IsMember(id) {
+	if !trusted { // the next Hello may come from another disk
+		p.hello.earlyEpoch = control.Epoch{}
+	}
+	if trusted && t.store.IsMember(id) && !p.trust.wasMember {
 		p.trust.wasMember = true
+		t.saveEarlyEpoch(p)
 	}
 	if newlyTrusted {
 		p.hello.disconnected = true
@@ -75,9 +79,8 @@ func (t *Table) isOutsider(p *peer) bool { return t.soleVoter && !p.trust.wasMem
 func (t *Table) handleOutsider(p *peer, m control.Message) {
 	remembersMore := false
 	switch m := m.(type) {
-	case control.Digest:
+	case control.Digest: // it travels on another stream than the HelloAck, so either may complete the proof
 		p.digest.noteReported(m)
-		return
 	case control.Announce:
 		t.handleAnnounce(p, m) // it may be about to become a member
 		return
@@ -99,5 +102,5 @@ func (t *Table) continuesLog(p *peer) bool {
 	ours, held := t.core.LogIDAt(end.Index)
 	purgedHere := !held && end.Index <= t.member.Status().Purged.Index
 	endsInThisLog := ours == end || purgedHere // as the log of a former member does
-	return !endsInThisLog && t.matchesUpTo(p, t.startLog) && t.startLog.Index > SharedEntries
+	return p.hello.reportedEnd && !endsInThisLog && t.matchesUpTo(p, t.startLog) && t.startLog.Index > SharedEntries
 }

@@ -256,7 +256,8 @@ func TestRemoveGroupThatAllHaveLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i := range h.hosts[:2] { // the last member may delete the group, too
+	// The last member may delete the group, too. It goes last, since host 2 may still have to ask it.
+	for _, i := range []int{1, 0} {
 		if err := h.hosts[i].Remove(h.context(), 2); err != nil {
 			t.Fatal(err)
 		}
