@@ -87,6 +87,12 @@ func (m *Membership) IsVoter(id NodeID) bool {
 	return false
 }
 
+// IsOnlyVoter reports whether the node is a voter, and no other node is.
+func (m *Membership) IsOnlyVoter(id NodeID) bool {
+	hasOthers := func(c VoterConfig) bool { return len(c.Voters) != 1 || c.Voters[0] != id }
+	return len(m.Configs) > 0 && !slices.ContainsFunc(m.Configs, hasOthers)
+}
+
 // Stays reports whether the node is a voter in the last config, which alone remains after a transient membership.
 func (m *Membership) Stays(id NodeID) bool {
 	return slices.Contains(m.Configs[len(m.Configs)-1].Voters, id)

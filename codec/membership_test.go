@@ -190,3 +190,25 @@ func TestMembershipLevel(t *testing.T) {
 		t.Error("level 1 is accepted in version 2, and so has two encodings")
 	}
 }
+
+func TestIsOnlyVoter(t *testing.T) {
+	for _, c := range []struct {
+		voters [][]NodeID
+		want   bool
+	}{
+		{nil, false},
+		{[][]NodeID{{1}}, true},
+		{[][]NodeID{{2}}, false},
+		{[][]NodeID{{1, 2}}, false},
+		{[][]NodeID{{1}, {1}}, true},
+		{[][]NodeID{{1}, {2}}, false},
+	} {
+		var m Membership
+		for _, voters := range c.voters {
+			m.Configs = append(m.Configs, VoterConfig{Voters: voters})
+		}
+		if got := m.IsOnlyVoter(1); got != c.want {
+			t.Errorf("node 1 is the only voter of %v: %v, want %v", c.voters, got, c.want)
+		}
+	}
+}

@@ -144,7 +144,7 @@ func (l *loop) checkSnapshotsBelong(state *codec.LogState) error {
 	if !emptyLog || cause == nil {
 		return nil
 	}
-	if !onlyVoter(&base.Membership.Membership, id) {
+	if !base.Membership.Membership.IsOnlyVoter(id) {
 		return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log: mount the "+
 			"volume of that log, or put its files back; if it is permanently lost, or the cluster was created again, "+
 			"remove the snapshots too, and add the node under a new ID: %w", id, base.ID, cause)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -204,16 +203,11 @@ func (c *Config) checkUnusedSnapshots(group codec.GroupID, sm StateMachine) erro
 // checkSnapshotNeeded rejects a node that needs a snapshot which no other node can send.
 func (l *loop) checkSnapshotNeeded(base codec.LogID) error {
 	core := l.member.Core()
-	if m := core.Membership(); m == nil || !core.Status().WantsSnapshot || !onlyVoter(m, l.cfg.NodeID) {
+	if m := core.Membership(); m == nil || !core.Status().WantsSnapshot || !m.IsOnlyVoter(l.cfg.NodeID) {
 		return nil
 	}
 	return fmt.Errorf("node %d: its log begins after %v, no intact snapshot covers the entries before, and there is no other voter to send one; "+
 		"put a good snapshot file back, or import an export into an empty directory: %w", l.cfg.NodeID, base, codec.ErrCorrupt)
-}
-
-// onlyVoter reports whether a node is the only voter.
-func onlyVoter(m *codec.Membership, id codec.NodeID) bool {
-	return m.IsVoter(id) && !slices.ContainsFunc(m.Nodes, func(n codec.Node) bool { return n.ID != id && m.IsVoter(n.ID) })
 }
 
 func holdsFrames(state *codec.LogState) bool {

@@ -42,10 +42,9 @@ func (t *Table) RefreshTrust(id codec.NodeID) (newlyTrusted bool) {
 
 // refreshAll applies a new membership to all peers.
 func (t *Table) refreshAll() {
-	hasOtherVoters := func(c codec.VoterConfig) bool { return len(c.Voters) != 1 || c.Voters[0] != t.cfg.Node }
 	m := t.core.Membership()
 	// A node that has lost entries may go by a membership of the past, in which it was the only voter.
-	t.soleVoter = m != nil && !t.core.BelowFloor() && !slices.ContainsFunc(m.Configs, hasOtherVoters)
+	t.soleVoter = m != nil && !t.core.BelowFloor() && m.IsOnlyVoter(t.cfg.Node)
 	for _, id := range t.store.Nodes() {
 		t.RefreshTrust(id)
 		if !t.store.IsMember(id) {

@@ -263,15 +263,7 @@ func (k *timekeeper) leapTo(millis int64) bool {
 
 func (k *timekeeper) onlyVoter() bool {
 	m := k.r.core.Membership()
-	if m == nil {
-		return false
-	}
-	for i := range m.Nodes {
-		if id := m.Nodes[i].ID; id != k.r.cfg.Node && m.IsVoter(id) {
-			return false
-		}
-	}
-	return true
+	return m != nil && m.IsOnlyVoter(k.r.cfg.Node)
 }
 
 func (k *timekeeper) warnBehind(behind time.Duration) {
