@@ -111,7 +111,8 @@ func (l *levels) round() {
 	case len(missing) == 0 && r.members.mayChange(now):
 		next := now.Clone()
 		next.Level = timeLevel
-		if r.changeTo(&next, nil) {
+		// Without incarnations the entry would be the same in every cluster that began alike; see [peers.SharedEntries].
+		if r.book.Complete(&next) == nil && r.changeTo(&next, nil) {
 			r.members.ownChange = r.status.MemberAt
 			r.notice(event.Notice{Kind: event.LevelRaised, Entry: r.status.MemberAt})
 		}

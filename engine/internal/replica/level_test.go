@@ -145,3 +145,21 @@ func TestEarlyElectionNeedsTheLeadersWord(t *testing.T) {
 		}
 	}
 }
+
+// TestLevelEntryTellsClustersApart: nodes take equal logs beyond [peers.SharedEntries] as proof that they are of one cluster.
+func TestLevelEntryTellsClustersApart(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	leader := g.members[1]
+	leader.restartWith(withTime)
+	g.lead()
+	g.until("the level is raised", func() bool { return len(noticesOf(leader, event.LevelRaised)) > 0 })
+	frame, _ := leader.MemoryGroup.Frame(noticesOf(leader, event.LevelRaised)[0].Entry.Index)
+	raised, err := ReadMembership(frame)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if own, _ := raised.Node(leader.id); own.Incarnation != leader.log.Incarnation() {
+		t.Errorf("the entry has the incarnation %v for the leader, want %v", own.Incarnation, leader.log.Incarnation())
+	}
+}
