@@ -172,9 +172,16 @@ func (n *node) isItsOwnCluster() bool {
 func (n *node) isBlank() bool { return n.ghost.mem.last().Index <= peers.SharedEntries }
 
 // isTaken reports whether a write fills such a node with entries of an earlier cluster. From then on it belongs to that cluster.
+// A snapshot also takes a node that knows none of its later entries to be committed, since there is nothing to compare it with.
 func (n *node) isTaken(w *codec.LogWrite) bool {
 	leader := n.s.node(n.core.Status().Leader)
-	return n.isBlank() && (!w.Frame.IsZero() || w.Jump != nil) && leader != nil && leader.fromEarlierCluster
+	if leader == nil || !leader.fromEarlierCluster {
+		return false
+	}
+	if w.Jump != nil {
+		return n.isBlank() || n.s.check.seen[n.id].commit <= peers.SharedEntries
+	}
+	return n.isBlank() && !w.Frame.IsZero()
 }
 
 // checkEarlierNode checks such a node after a step. Once it has adopted the cluster's state, it is an ordinary learner

@@ -82,6 +82,9 @@ func (s *run) rotEvictedFrame(l *node) (flipped []place, damaged []byte) {
 		return nil, nil
 	}
 	flipped = l.disk.copiesOf(frame.Bytes())
+	if len(flipped) > 1 { // the log is moving the frame, and finds no damage in a copy that it never reads
+		return nil, nil
+	}
 	l.disk.flip(flipped)
 	damaged = bytes.Clone(frame.Bytes())
 	damaged[len(damaged)-1] ^= 1

@@ -80,7 +80,8 @@
 // A node of an earlier cluster with the same name appears. Members know its ID with another disk, and refuse the connection (1).
 // Under an unknown ID, it is ignored if its cluster began differently (3). If that began with the same members, a voter may still
 // vote for the stray node, but refuses its entries and snapshots (5, 6). A witness can't compare entries. With its vote it sends the
-// digest that it got from its leader, and a candidate with another digest ignores the vote.
+// digest that it got from its leader, and a candidate with another digest ignores the vote. A new node that knows only the first two
+// entries to be committed can't tell the two clusters apart, and takes the snapshot of either leader.
 //
 // The stray node may also be the first to connect under the ID of a member that nobody has met yet. That ID is then bound to the
 // stray node's disk (1). The stray node refuses the members in turn, since it knows their IDs with other disks. Its machine needs an
