@@ -463,3 +463,25 @@ func TestWitnessWithAnObsoleteImport(t *testing.T) {
 	want(t, "metadata only", s.MetadataOnly, true)
 	want(t, "base", s.Base.ID, l.last())
 }
+
+// A read error may be transient, so a peer that waits for a snapshot only because of one returns to the log when that is tried again.
+func TestUnreadableEntryIsTriedAgain(t *testing.T) {
+	l := leadPurged(t)
+	l.ack(2, codec.StatusOK, l.last())
+	l.ack(3, codec.StatusOK, l.last())
+	held := l.last()
+	l.propose(1, 100)
+	l.flush()
+	l.ack(2, codec.StatusOK, l.last())
+
+	l.step(Input{Kind: InputUnreadable, Index: l.last().Index})
+	l.step(Input{Kind: InputPeerDown, Peer: 3})
+	l.beat(3, codec.Message{Log: held})
+	l.ack(3, codec.StatusOK, held)
+	want(t, "waits for a snapshot", l.peerStatus(3).Snapshot, true)
+
+	sent := to(l.step(Input{Kind: InputUnreadable}).Now, 3, codec.MessageAppend)
+	want(t, "still waits for a snapshot", l.peerStatus(3).Snapshot, false)
+	want(t, "appends", len(sent), 1)
+	want(t, "the append follows", sent[0].Message.Log, held)
+}

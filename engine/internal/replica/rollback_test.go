@@ -136,3 +136,22 @@ func TestLeaderStoresProgressInTime(t *testing.T) {
 		}
 	}
 }
+
+// TestHelloBeforeTheMembership: a node that joins remembers the epoch of a peer that greeted it before it knew the members.
+func TestHelloBeforeTheMembership(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 && p.Node == 2 }
+	g.pass(timeout / 10)
+	joiner, epoch := g.members[2], control.Epoch{Number: 7, Nonce: 5}
+	joiner.receiveFrom(3, control.Hello{Epoch: epoch})
+	joiner.round()
+	if got := joiner.book.Epoch(3); got != (control.Epoch{}) {
+		t.Fatalf("it has stored the epoch %+v of a node that is no member", got)
+	}
+	g.lead()
+	g.pass(timeout)
+	if got := joiner.book.Epoch(3); got != epoch {
+		t.Errorf("it remembers the epoch %+v, want %+v", got, epoch)
+	}
+}
