@@ -78,7 +78,7 @@ func (t *TCP) askOn(c *net.TCPConn, question []byte, secure bool) (from codec.Ha
 	if from, err = readHandshake(s); errors.Is(err, ErrUntrusted) {
 		return from, nil, err
 	} else if err != nil {
-		return from, nil, fmt.Errorf("it is no node, or one of an older version, which can't help others to join: %w", err)
+		return from, nil, fmt.Errorf("it is not a node, or its version is too old to help others join: %w", err)
 	}
 	if err := t.checkAnswerer(s, &from); err != nil {
 		return from, nil, err
@@ -105,7 +105,7 @@ func (t *TCP) checkAnswerer(s *peerConn, from *codec.Handshake) error {
 	case from.ClusterID != t.cfg.ClusterID:
 		return fmt.Errorf("node %d there belongs to cluster %q, want %q: %w", from.From, from.ClusterID, t.cfg.ClusterID, ErrRefused)
 	case from.Status != codec.HandshakeAccepted:
-		return fmt.Errorf("node %d there takes no questions: %w", from.From, ErrRefused)
+		return fmt.Errorf("node %d there does not answer join requests: %w", from.From, ErrRefused)
 	}
 	return nil
 }
@@ -125,10 +125,10 @@ func (t *TCP) answerQuestion(ctx context.Context, s *peerConn, hello *codec.Hand
 		return refuse(codec.HandshakeUnknownPeer, HandshakeCorrupt, fmt.Errorf("status %q, want %q", hello.Status, codec.HandshakeHello))
 	case hello.ClusterID != t.cfg.ClusterID:
 		return refuse(codec.HandshakeWrongCluster, RefusedWrongCluster,
-			fmt.Errorf("node %d of cluster %q asks here for a place in its cluster, but this is cluster %q: correct the cluster id of one of the two, or the address",
+			fmt.Errorf("node %d of cluster %q asks to join, but this is cluster %q: correct the cluster ID of one of the two, or the address",
 				hello.From, hello.ClusterID, t.cfg.ClusterID))
 	case t.link.Answer == nil:
-		return refuse(codec.HandshakeUnknownPeer, RefusedUnknownPeer, fmt.Errorf("node %d asks for a place in the cluster, but this node answers no questions", hello.From))
+		return refuse(codec.HandshakeUnknownPeer, RefusedUnknownPeer, fmt.Errorf("node %d asks to join, but this node does not answer join requests", hello.From))
 	}
 	if err := t.answer(s, hello, codec.HandshakeAccepted); err != nil {
 		return HandshakeTimedOut, err

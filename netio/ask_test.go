@@ -70,11 +70,11 @@ func TestAskRefused(t *testing.T) {
 		address, says string
 		is            error
 	}{
-		"takes none":          {start(t, testConfig(2), newSink()).Addr(), "node 2 there takes no questions", ErrRefused},
+		"takes none":          {start(t, testConfig(2), newSink()).Addr(), "node 2 there does not answer join requests", ErrRefused},
 		"nobody there":        {loopback.Address(t), "refused", nil},
 		"too slow":            {silent.Addr(), "timeout", nil},
 		"panics":              {answering(t, testConfig(5), func(context.Context, codec.Handshake, []byte) []byte { panic("oops") }).Addr(), "EOF", nil},
-		"an earlier version":  {earlier, "an older version", nil},
+		"an earlier version":  {earlier, "too old", nil},
 		"another cluster":     {other.Addr(), `belongs to cluster "prod", want "test"`, ErrRefused},
 		"nothing that dials":  {"nowhere", "missing port", nil},
 		"an answer too large": {answering(t, testConfig(6), func(context.Context, codec.Handshake, []byte) []byte { return make([]byte, QuestionBytesMax+1) }).Addr(), "limit 65536", codec.ErrCorrupt},

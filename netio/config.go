@@ -118,7 +118,7 @@ func (c Config) withDefaults() Config {
 func (c *Config) validate() error {
 	switch {
 	case c.Node == 0:
-		return fmt.Errorf("setting Node is 0, want the node's id: %w", ErrConfig)
+		return fmt.Errorf("setting Node is 0, want the node's ID: %w", ErrConfig)
 	case len(c.ClusterID) == 0 || len(c.ClusterID) > codec.ClusterIDBytesMax:
 		return fmt.Errorf("setting ClusterID %s has %d bytes, want 1 to %d: %w",
 			brief.Quote(c.ClusterID), len(c.ClusterID), codec.ClusterIDBytesMax, ErrConfig)

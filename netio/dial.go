@@ -89,7 +89,7 @@ func (s *stream) reportCopy(e *copyError) {
 	}
 	if time.Since(s.copySince) >= duplicateTime {
 		s.t.report.report(slog.LevelError, "copy",
-			"peers refuse this node, because another process uses its node id: stop the one that runs on a copy of the data directory; if this node has just moved, this ends by itself",
+			"peers refuse this node, because another process uses its node ID: stop the one that runs on a copy of the data directory; if this node has just moved, this resolves itself",
 			"listen", e.second, "address", e.first, "peer", s.peer)
 	}
 }

@@ -52,7 +52,7 @@ var errNotTaken = errors.New("event loop did not take the connection")
 
 var errNoAddress = errors.New("the peer's address is not known")
 
-// errEngineStopped refuses connections after gnet's event loops have stopped by themselves.
+// errEngineStopped refuses connections after gnet's event loops have stopped unexpectedly.
 var errEngineStopped = errors.New("event loops have stopped")
 
 // adviceError is a refusal with advice for the operator.

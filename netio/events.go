@@ -172,7 +172,7 @@ func (e *events) OnClose(c gnet.Conn, err error) gnet.Action {
 	// gnet passes no error if it was asked to close. If neither the connection's owner nor Close asked, gnet's loops
 	// are stopping.
 	if err == nil && !in.ending.Load() && !e.t.closing.Load() && e.t.stopped.CompareAndSwap(false, true) {
-		e.t.cfg.Logger.Error("gnet's event loops have stopped by themselves: this node receives nothing from its peers until it is restarted")
+		e.t.cfg.Logger.Error("gnet's event loops have stopped unexpectedly: this node receives nothing from its peers until it is restarted")
 	}
 	return gnet.None
 }

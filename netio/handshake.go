@@ -101,7 +101,7 @@ func (t *TCP) refused(peer codec.NodeID, answer codec.Handshake) {
 }
 
 // otherDisk is the advice for a peer that this node refuses because of its incarnation.
-const otherDisk = "it runs with another data directory than before: restore that directory, or add the node under a new id"
+const otherDisk = "it runs with a different data directory than before: restore that directory, or add the node under a new ID"
 
 // adviceOnAddress is for a peer whose address another node has.
 const adviceOnAddress = "if that was started in its place, wait until it has joined; otherwise correct the address in the membership"
@@ -109,11 +109,11 @@ const adviceOnAddress = "if that was started in its place, wait until it has joi
 func adviceOn(status codec.HandshakeStatus) string {
 	switch status {
 	case codec.HandshakeWrongCluster:
-		return "a node of another cluster listens at the peer's address: correct the cluster id of one of the two, or the address"
+		return "a node of another cluster listens at the peer's address: correct the cluster ID of one of the two, or the address"
 	case codec.HandshakeWrongNode:
 		return "another node listens at the peer's address: " + adviceOnAddress
 	case codec.HandshakeWrongIncarnation:
-		return "it knows this node by another data directory: restore that directory, or add this node under a new id"
+		return "it knows this node by another data directory: restore that directory, or add this node under a new ID"
 	case codec.HandshakeUnknownPeer:
 		return "it refuses this node; its own log says why"
 	}
@@ -139,7 +139,7 @@ func readHandshake(c net.Conn) (codec.Handshake, error) {
 			case parse == nil && size == n:
 				return h, nil
 			case parse == nil:
-				return codec.Handshake{}, fmt.Errorf("%d bytes behind the handshake: %w", n-size, codec.ErrCorrupt)
+				return codec.Handshake{}, fmt.Errorf("%d bytes after the handshake: %w", n-size, codec.ErrCorrupt)
 			case buf[0] == recordHandshake || buf[0] == recordAlert:
 				return codec.Handshake{}, fmt.Errorf("the peer uses TLS, but this node doesn't, or not for this connection: %w", ErrUntrusted)
 			case !errors.Is(parse, codec.ErrShort):
@@ -163,7 +163,7 @@ func (t *TCP) checkHello(s *peerConn, h *codec.Handshake) (codec.HandshakeStatus
 			fmt.Errorf("status %q, want %q", h.Status, codec.HandshakeHello)
 	case h.ClusterID != t.cfg.ClusterID:
 		return codec.HandshakeWrongCluster, RefusedWrongCluster,
-			fmt.Errorf("node %d of cluster %q looks for node %d here, but this is node %d of cluster %q: correct the cluster id of one of the two, or the address",
+			fmt.Errorf("node %d of cluster %q looks for node %d here, but this is node %d of cluster %q: correct the cluster ID of one of the two, or the address",
 				h.From, h.ClusterID, h.To, t.cfg.Node, t.cfg.ClusterID)
 	case h.To != t.cfg.Node:
 		return codec.HandshakeWrongNode, RefusedWrongNode, fmt.Errorf("node %d looks for node %d at this address, but this is node %d: "+adviceOnAddress, h.From, h.To, t.cfg.Node)

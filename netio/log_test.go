@@ -139,7 +139,7 @@ func TestPeerWithAnotherDisk(t *testing.T) {
 	until(t, "refusals on both sides", func() bool {
 		return a.Stats().By[DialRefused] > 20 && a.Stats().By[RefusedWrongIncarnation] > 20
 	})
-	for i, words := range []string{"with another data directory than before", "by another data directory"} {
+	for i, words := range []string{"with a different data directory than before", "by another data directory"} {
 		logs[i].wait(t, "the line", func() bool { return logs[i].countLocked(words) > 0 })
 		if n := logs[i].count(words); n != 1 { // there may be others, for example about an unknown address
 			t.Errorf("node %d has %d lines with %q, want 1:\n%s", i+1, n, words, logs[i].buf.String())

@@ -111,7 +111,7 @@ func (t *TCP) compare(s *slot, first, in *inConn) error {
 // reportCopy tells the operator that two processes seem to use the same node id.
 func (t *TCP) reportCopy(node codec.NodeID, first, second *inConn) {
 	t.report.report(slog.LevelWarn, fmt.Sprint("copy ", node),
-		"two processes use the same node id: stop the one that runs on a copy of the data directory; if the node has just moved, this ends by itself",
+		"two processes use the same node ID: stop the one that runs on a copy of the data directory; if the node has just moved, this resolves itself",
 		"peer", node, "address", first.address, "other_address", second.address)
 }
 

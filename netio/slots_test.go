@@ -23,8 +23,8 @@ func TestCopyOfANodeIsRefused(t *testing.T) {
 	second.Logger, second.HandshakeTimeout = copyLog.logger(), patience
 	copied := start(t, second, newSink())
 	copied.SetPeers([]codec.Node{{ID: 1, Address: a.Addr()}})
-	log.wait(t, "the peer's line", func() bool { return log.countLocked("two processes use the same node id") > 0 })
-	copyLog.wait(t, "the copy's line", func() bool { return copyLog.countLocked("another process uses its node id") > 0 })
+	log.wait(t, "the peer's line", func() bool { return log.countLocked("two processes use the same node ID") > 0 })
+	copyLog.wait(t, "the copy's line", func() bool { return copyLog.countLocked("another process uses its node ID") > 0 })
 	for name, l := range map[string]*logSink{"peer": log, "copy": copyLog} {
 		if l.count(b.Addr()) != 1 || l.count(copied.Addr()) != 1 || l.count("level=") != 1 {
 			t.Errorf("the %s does not name both addresses in one line:\n%s", name, l.buf.String())
@@ -74,14 +74,14 @@ func TestProcessesThatTakeTurnsAreReported(t *testing.T) {
 	hello := helloFrom(2, 1, codec.LaneControl)
 	hello.Address = "127.0.0.1:1"
 	for n := range 3 * replacementsMax {
-		if log.count("two processes use the same node id") > 0 && n < replacementsMax {
+		if log.count("two processes use the same node ID") > 0 && n < replacementsMax {
 			t.Fatalf("reported after %d connections", n)
 		}
 		if _, status := rawPeer(t, a.Addr(), hello); status != codec.HandshakeAccepted {
 			t.Fatal(status)
 		}
 	}
-	if n := log.count("two processes use the same node id"); n != 1 {
+	if n := log.count("two processes use the same node ID"); n != 1 {
 		t.Errorf("%d lines, want 1:\n%s", n, log.buf.String())
 	}
 }

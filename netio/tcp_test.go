@@ -101,6 +101,8 @@ func TestPeerRestartReconnectsAndTellsDown(t *testing.T) {
 			t.Errorf("Down called %v on a good connection", up.downs)
 		}
 	})
+	// Only a refusal at the address that the peer itself has announced proves its end.
+	until(t, "the peer to dial back", func() bool { return a.peer(2).streams[codec.LaneControl].where.get(fromPeer) != "" })
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -385,7 +387,7 @@ func TestEventLoopsThatStopAreReported(t *testing.T) {
 	if err := a.client.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	log.wait(t, "the report", func() bool { return log.countLocked("event loops have stopped by themselves") == 1 })
+	log.wait(t, "the report", func() bool { return log.countLocked("event loops have stopped unexpectedly") == 1 })
 	log.wait(t, "the refused connection", func() bool { return log.countLocked("event loops have stopped\"") >= 1 })
 	// Close stops the client again, which would close its files twice, so another one replaces it.
 	other, err := gnet.NewClient(&events{t: a}, gnet.WithLogger(gnetLogger{cfg.Logger}))

@@ -117,7 +117,7 @@ func (c *Config) validate() error {
 	case c.ClusterID == "" || len(c.ClusterID) > codec.ClusterIDBytesMax:
 		return fmt.Errorf("wal: ClusterID %s has %d bytes, want 1 to %d", brief.Quote(c.ClusterID), len(c.ClusterID), codec.ClusterIDBytesMax)
 	case c.Node == 0:
-		return fmt.Errorf("wal: Node is 0, want a node id above 0")
+		return fmt.Errorf("wal: Node is 0, want a node ID above 0")
 	case c.Backend != BackendDirect && c.Backend != BackendTidwall:
 		return fmt.Errorf("wal: Backend is %s, want %q or %q", brief.Quote(string(c.Backend)), BackendDirect, BackendTidwall)
 	case c.SegmentBytes < SegmentBytesMin || c.SegmentBytes > SegmentBytesMax:

@@ -75,7 +75,7 @@ func (s *scan) checkHint(logger *slog.Logger) error {
 	name := filepath.Join(s.dir, hintName)
 	b, err := vfs.ReadFile(s.fsys, name, nil)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		logger.Warn("the DURABLE file could not be read; if the newest segment was lost, this start does not notice", "file", name, "error", err)
+		logger.Warn("the DURABLE file could not be read; if the newest segment was lost, that goes unnoticed", "file", name, "error", err)
 		b = nil
 	}
 	w := parseHint(b, s.log)

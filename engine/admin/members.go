@@ -127,7 +127,7 @@ func (p *plan) add(n NewMember) error {
 		at := slices.IndexFunc(p.now.Nodes, func(m engine.Node) bool { return isNamed(m, n.Replaces) && m.ID != n.ID }) // both may have one address
 		switch {
 		case n.Replaces == fmt.Sprint(n.ID):
-			return refusedf("node %d can't replace itself: a node with another disk needs an ID that was never used in this cluster", n.ID)
+			return refusedf("node %d can't replace itself: a node with a new data directory needs an ID that was never used in this cluster", n.ID)
 		case at >= 0:
 			old := p.now.Nodes[at]
 			if voter := p.now.IsVoter; member && len(p.now.Configs) == 1 && (voter(n.ID) || !voter(old.ID)) { // a learner may be about to replace a voter
@@ -139,7 +139,7 @@ func (p *plan) add(n NewMember) error {
 		case member && have.Address == n.Address:
 			return nil // it has replaced that node already
 		default:
-			return refusedf("%s is no member, so node %d can't replace it; members are %s", n.Replaces, n.ID, list(&p.now))
+			return refusedf("%s is not a member, so node %d can't replace it; members are %s", n.Replaces, n.ID, list(&p.now))
 		}
 	}
 	if member {

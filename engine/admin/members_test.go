@@ -41,12 +41,12 @@ func TestPlans(t *testing.T) {
 		{"a replacement beside a silent voter", add(NewMember{ID: 5, Address: "e:1", Replaces: "2"}), []engine.NodeID{3}, 2, ""},
 		{"a replacement that is made", add(NewMember{ID: 3, Address: "c:1", Replaces: "9"}), nil, 0, ""},
 		{"a learner's replacement that is made", add(NewMember{ID: 4, Address: "d:1", Replaces: "9"}), nil, 0, ""},
-		{"a replacement that is made, at another address", add(NewMember{ID: 3, Address: "x:1", Replaces: "9"}), nil, 0, "9 is no member"},
+		{"a replacement that is made, at another address", add(NewMember{ID: 3, Address: "x:1", Replaces: "9"}), nil, 0, "9 is not a member"},
 		{"a replacement by another voter", add(NewMember{ID: 2, Address: "b:1", Replaces: "3"}), nil, 0, "node 2 is a member already, so replacing node 3 by it would leave one node less"},
 		{"a learner's by a voter", add(NewMember{ID: 2, Address: "b:1", Replaces: "4"}), nil, 0, "would leave one node less"},
 		{"a voter's by the learner that catches up", add(NewMember{ID: 4, Address: "d:1", Replaces: "3"}), nil, 2, ""},
 		{"a voter as a witness", add(NewMember{ID: 3, Address: "c:1", Witness: true}), nil, 0, "node 3 is a member already, with witness false"},
-		{"a replacement of nobody", add(NewMember{ID: 5, Address: "e:1", Replaces: "9"}), nil, 0, "9 is no member, so node 5 can't replace it; members are 1 at a:1, 2 at b:1"},
+		{"a replacement of nobody", add(NewMember{ID: 5, Address: "e:1", Replaces: "9"}), nil, 0, "9 is not a member, so node 5 can't replace it; members are 1 at a:1, 2 at b:1"},
 		{"itself", add(NewMember{ID: 3, Address: "e:1", Replaces: "3"}), nil, 0, "node 3 can't replace itself"},
 	} {
 		m := engine.Metrics{}

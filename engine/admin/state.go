@@ -123,7 +123,7 @@ func (b *received) Read(p []byte) (int, error) {
 	case "":
 		return n, errors.New("the header or trailer " + DigestHeader + " has no sha-256, want the SHA-256 digest of the state")
 	default:
-		return n, errors.New("the state was changed on the way: its digest is " + got + ", want " + want)
+		return n, errors.New("the state was changed in transit: its digest is " + got + ", want " + want)
 	}
 }
 

@@ -25,8 +25,8 @@ func TestContentDigest(t *testing.T) {
 		"on its own line":  {header: []string{other, own}},
 		"with a parameter": {header: []string{own + ";a=1"}},
 		"without padding":  {header: []string{strings.TrimSuffix(own, "=:") + ":"}},
-		"wrong":            {header: []string{Digest(wrong[:])}, want: "changed on the way"},
-		"wrong at last":    {header: []string{own + ", " + Digest(wrong[:])}, want: "changed on the way"},
+		"wrong":            {header: []string{Digest(wrong[:])}, want: "changed in transit"},
+		"wrong at last":    {header: []string{own + ", " + Digest(wrong[:])}, want: "changed in transit"},
 		"only another":     {header: []string{other}, want: "has no sha-256"},
 		"missing":          {want: "has no sha-256"},
 	} {

@@ -27,7 +27,7 @@ func backupCommand() *cobra.Command {
 		Use:   "backup DIRECTORY",
 		Short: "Save the state of a running cluster",
 		Long: `Save the state of a running cluster, with everything that was acknowledged before, as an export in DIRECTORY, which must be empty or not exist. It comes
-from a follower, so that the leader has no work with it, and clients are served meanwhile.
+from a follower, to spare the leader, and clients are served meanwhile.
 
 All data is verified. DIRECTORY gets its name only when it is complete and durable; an interrupted backup leaves at most a directory that ends in
 .partial and can be deleted.
@@ -128,7 +128,7 @@ func (c *cluster) sources(ctx context.Context, stderr io.Writer) ([]view, error)
 			return nil, err
 		}
 		if time.Since(began) > c.patient {
-			return nil, fmt.Errorf("given up after %v: %w; if the quorum is lost for good, \"millrace recover\" makes a new cluster from the data of a stopped node",
+			return nil, fmt.Errorf("gave up after %v: %w; if the quorum is lost for good, \"millrace recover\" makes a new cluster from the data of a stopped node",
 				c.patient, err)
 		}
 		why.set(err)

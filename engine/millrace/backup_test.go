@@ -55,7 +55,7 @@ func TestBackupAndRestore(t *testing.T) {
 	for id := range c.nodes {
 		c.wantState(id, "one")
 	}
-	_, before, _ := strings.Cut(strings.TrimSpace(out), "the state before is saved in ")
+	_, before, _ := strings.Cut(strings.TrimSpace(out), "the previous state is saved in ")
 	if filepath.Dir(before) != dir {
 		t.Errorf("restore prints %q, want a directory in %s", out, dir)
 	}
@@ -138,7 +138,7 @@ func TestForeignBackup(t *testing.T) {
 		want string
 	}{
 		{1, one.String(), ""}, {1, "", ""}, {2, two.String(), ""},
-		{3, two.String(), "node 3 had another data directory"}, {4, two.String(), "none of its members is one now"},
+		{3, two.String(), "node 3 had another data directory"}, {4, two.String(), "none of its members is still a member"},
 	} {
 		if got := differs(saved, []admin.Member{{ID: c.id, Incarnation: c.disk}, {ID: 5}}); got != c.want {
 			t.Errorf("with node %d on disk %q: %q, want %q", c.id, c.disk, got, c.want)

@@ -251,7 +251,7 @@ func (c *cluster) lookAll(ctx context.Context) (all []*survey, err error) {
 	if len(all) > 0 {
 		return all, nil
 	}
-	text := "no node answers; --at wants the address of one where its program serves package admin:"
+	text := "no node answers; set --at to an address where a node's program serves package admin:"
 	for _, n := range nodes {
 		var f *admin.Failure
 		switch {
@@ -508,7 +508,7 @@ func (c *cluster) do(ctx context.Context, stderr io.Writer, what string, t task)
 			c.moved = time.Now()
 			return err
 		case time.Since(c.moved) > c.patient:
-			return fmt.Errorf("given up after %v without progress; repeat the command to go on: %w", c.patient, err)
+			return fmt.Errorf("gave up after %v without progress; repeat the command to continue: %w", c.patient, err)
 		}
 		if ctx.Err() == nil {
 			why.set(err)
@@ -516,7 +516,7 @@ func (c *cluster) do(ctx context.Context, stderr io.Writer, what string, t task)
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
-			return errors.New(strings.TrimSuffix("interrupted; repeat the command to go on: "+why.String(), ": "))
+			return errors.New(strings.TrimSuffix("interrupted; repeat the command to continue: "+why.String(), ": "))
 		}
 	}
 }

@@ -93,7 +93,7 @@ func noData(dir string) error {
 	}
 	for _, inside := range directoriesIn(dir) {
 		if exists(filepath.Join(inside, identityFile)) {
-			return fmt.Errorf("%s is no data directory, but has some, such as %s", oneLine(dir), oneLine(inside))
+			return fmt.Errorf("%s is not a data directory, but contains some, such as %s", oneLine(dir), oneLine(inside))
 		}
 	}
 	return fmt.Errorf("%s has neither a file %s, as the data directory of a node, nor a %s, as an export", oneLine(dir), identityFile, manifestFile)
@@ -260,7 +260,7 @@ func (d *description) write(w io.Writer) {
 		line("WARNING", "it can't be recovered from: %s", d.Lacks)
 	}
 	for _, dir := range d.Inside {
-		line("WARNING", "another data directory lies in it, and is not part of it: %s", dir)
+		line("WARNING", "it contains another data directory, which is not part of it: %s", dir)
 	}
 }
 

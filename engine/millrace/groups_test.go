@@ -97,10 +97,10 @@ func TestGroups(t *testing.T) {
 	out, _ := run(0, "replace", "1", "3="+members[2].Address, "--group", "all") // in group 2 it is done
 	at := fmt.Sprintf("members: 2 at %s, 3 at %s\n", members[1].Address, members[2].Address)
 	wants(t, out, "group 1, "+at+"group 2, "+at)
-	if _, says := run(exitUsage, "remove", "1", "--group", "all"); !strings.Contains(says, `"1" is no member`) {
+	if _, says := run(exitUsage, "remove", "1", "--group", "all"); !strings.Contains(says, `"1" is not a member`) {
 		t.Errorf("of a host without groups, remove says %q", says)
 	}
-	if _, says := run(exitUsage, "remove", "2", "33", "--group", "all"); !strings.Contains(says, `"33" is no member`) {
+	if _, says := run(exitUsage, "remove", "2", "33", "--group", "all"); !strings.Contains(says, `"33" is not a member`) {
 		t.Errorf("of a host that doesn't exist, remove says %q", says)
 	}
 	out, _ = run(0, "add", "1="+members[0].Address, "--group", "all")
@@ -146,7 +146,7 @@ func TestAllGroupsDespiteOne(t *testing.T) {
 	})
 	out, says := millrace(t, exitFailed, "replace", "3", "4=127.0.0.1:7004", "--group", "all", "--timeout", "1s", "--at", node)
 	wants(t, out, "group 3, members: \n")
-	if changed.Load() != 1 || !strings.Contains(says, "group 1: given up after 1s") || !strings.Contains(says, "group 2: given up") {
+	if changed.Load() != 1 || !strings.Contains(says, "group 1: gave up after 1s") || !strings.Contains(says, "group 2: gave up") {
 		t.Errorf("%d groups are changed, and replace says %q", changed.Load(), says)
 	}
 }

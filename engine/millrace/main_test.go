@@ -341,10 +341,10 @@ func TestRecoverFromTheMostComplete(t *testing.T) {
 		}
 	}
 	out, problem := millrace(t, exitFailed, "examine", data("none"), data("old", "1"), data("backup"), data("old", "2"), data("old"))
-	if !strings.HasPrefix(out, data("old", "2")+"\n") || !strings.Contains(out, "another data directory lies in it") {
+	if !strings.HasPrefix(out, data("old", "2")+"\n") || !strings.Contains(out, "it contains another data directory") {
 		t.Errorf("examine prints\n%s", out)
 	}
-	for _, want := range []string{data("none") + ": no such file", data("old") + " is no data directory, but has some, such as " + data("old", "1")} {
+	for _, want := range []string{data("none") + ": no such file", data("old") + " is not a data directory, but contains some, such as " + data("old", "1")} {
 		if !strings.Contains(problem, want) {
 			t.Errorf("examine says\n%s, want %q", problem, want)
 		}

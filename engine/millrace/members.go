@@ -24,7 +24,7 @@ func addCommand() *cobra.Command {
 for other nodes.
 
 The command returns when the nodes have all data and vote. Until then they are learners, so the cluster doesn't wait for them. If the command is
-interrupted, repeat it to go on, or undo it with "millrace remove".`,
+interrupted, repeat it to continue, or undo it with "millrace remove".`,
 		Example: "  millrace add 4=10.0.0.4:7001\n  millrace add 4=10.0.0.4:7001 5=10.0.0.5:7001 --at 10.0.0.1:8001",
 		Args:    atLeast("ID=HOST:PORT of each node to add"),
 		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
@@ -40,8 +40,8 @@ interrupted, repeat it to go on, or undo it with "millrace remove".`,
 			return c.eachGroup(ctx, nil, 0, func() error { return c.change(ctx, to, "adding "+strings.Join(args, " "), nil, change) })
 		}),
 	}
-	to.Flags().BoolVar(&like.Learner, "learner", false, "let them have all data, but not vote")
-	to.Flags().BoolVar(&like.Witness, "witness", false, "let them vote, but have no data; their programs set Config.Witness")
+	to.Flags().BoolVar(&like.Learner, "learner", false, "add learners, which have all data but don't vote")
+	to.Flags().BoolVar(&like.Witness, "witness", false, "add witnesses, which vote but have no data; their programs set Config.Witness")
 	c.completes(to, 0)
 	c.addFlags(to, whileStuck)
 	c.acceptsAll(to)
@@ -54,7 +54,7 @@ func removeCommand() *cobra.Command {
 	to := &cobra.Command{
 		Use:   "remove NODE...",
 		Short: "Remove nodes from a running cluster",
-		Long: `Remove nodes from a running cluster, whether they run or not. NODE is an ID, or the address for other nodes. A leader hands over its leadership first.
+		Long: `Remove nodes from a running cluster, whether they run or not. NODE is an ID, or the address for other nodes. A leader transfers its leadership first.
 
 Stop a removed node, and delete its data directory. To replace a node, use "millrace replace" instead, which never leaves the cluster with one
 node less.`,
@@ -87,7 +87,7 @@ func replaceCommand() *cobra.Command {
 directory, an ID that was never used in this cluster, and its name.
 
 The command returns when the new node has all data. It takes the place of the old one in one step, with the same role. If the command is
-interrupted, repeat it to go on.`,
+interrupted, repeat it to continue.`,
 		Example: "  millrace replace 3 4=10.0.0.4:7001\n  millrace replace 3 4=10.0.0.4:7001 --group all",
 		Args:    exactly(2, "the ID or address of the old node, and ID=HOST:PORT of the new one"),
 		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {

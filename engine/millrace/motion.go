@@ -69,7 +69,7 @@ func (r *countedReader) Read(p []byte) (int, error) {
 type stuckError time.Duration
 
 func (e stuckError) Error() string {
-	return fmt.Sprintf("given up after %v without progress", time.Duration(e))
+	return fmt.Sprintf("gave up after %v without progress", time.Duration(e))
 }
 
 // attend returns a context for a long request to a node. It ends when no bytes have moved and the node has not answered other requests for

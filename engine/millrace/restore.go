@@ -30,7 +30,7 @@ func restoreCommand() *cobra.Command {
 		Long: `Replace the state of a running cluster by a backup, on all nodes at the same entry. Everything that was written since the backup is lost. Members and
 sessions stay. Clients are served until the nodes load the new state, and wait for that.
 
-The present state is saved first, beside BACKUP, so that you can go back by restoring that. Writes that are acknowledged after this, and before the
+The current state is saved first, beside BACKUP, so that you can go back by restoring that. Writes that are acknowledged after this, and before the
 state is replaced, are in neither: stop clients that write.
 
 The leader tries the state first. One that its program can't read changes nothing.`,
@@ -44,12 +44,12 @@ The leader tries the state first. One that its program can't read changes nothin
 			if c.asJSON {
 				return printJSON(to.OutOrStdout(), r)
 			}
-			_, err := fmt.Fprintf(to.OutOrStdout(), "cluster %s has the state of %s since entry %d\nthe state before is saved in %s\n",
+			_, err := fmt.Fprintf(to.OutOrStdout(), "cluster %s has the state of %s since entry %d\nthe previous state is saved in %s\n",
 				oneLine(r.Cluster), oneLine(r.Directory), r.Entry, oneLine(r.Before))
 			return err
 		}),
 	}
-	to.Flags().StringVar(&r.Before, "save", "", "`directory` for the present state (default: before-restore-DATE-TIME beside BACKUP)")
+	to.Flags().StringVar(&r.Before, "save", "", "`directory` for the current state (default: before-restore-DATE-TIME beside BACKUP)")
 	_ = to.MarkFlagDirname("save") // fails only for a flag that doesn't exist
 	to.Flags().BoolVar(&r.force, "force", false, "use the backup of another cluster or group, or one from before all nodes were replaced")
 	completeDirectory(to)
@@ -97,7 +97,7 @@ func (c *cluster) restore(ctx context.Context, to *cobra.Command, r *restoring) 
 			if err == nil {
 				break
 			} else if !errors.Is(err, fs.ErrExist) { // by another restore in the same second
-				return fmt.Errorf("saving the present state first: %w; --save names another directory", err)
+				return fmt.Errorf("saving the current state first: %w; --save names another directory", err)
 			}
 			r.Before = fmt.Sprint(name, "-", n)
 		}
@@ -106,18 +106,18 @@ func (c *cluster) restore(ctx context.Context, to *cobra.Command, r *restoring) 
 		if made {
 			_ = os.Remove(r.Before) // if it is still empty
 		}
-		return fmt.Errorf("saving the present state first: %w", err)
+		return fmt.Errorf("saving the current state first: %w", err)
 	}
 	r.Cluster = s.best.Cluster
 	if err := c.replaceState(ctx, to.ErrOrStderr(), r); err != nil {
-		return fmt.Errorf("%w\nthe state before is saved in %s", err, oneLine(r.Before))
+		return fmt.Errorf("%w\nthe previous state is saved in %s", err, oneLine(r.Before))
 	}
 	return nil
 }
 
 // differs returns why the members of a backup are those of another cluster, "" if they aren't. Each node ID of a cluster is bound to one data directory.
 func differs(saved engine.Membership, now []admin.Member) string {
-	why := "none of its members is one now"
+	why := "none of its members is still a member"
 	for _, m := range now {
 		n, is := saved.Node(m.ID)
 		if !is {
@@ -162,7 +162,7 @@ func (c *cluster) replaceState(ctx context.Context, stderr io.Writer, r *restori
 			}
 		}
 		if time.Since(last) > c.patient {
-			return fmt.Errorf("given up after %v, nothing has changed: %w", c.patient, err)
+			return fmt.Errorf("gave up after %v, nothing has changed: %w", c.patient, err)
 		}
 		if err := pause(ctx, 200*time.Millisecond); err != nil {
 			return fmt.Errorf("%w; nothing has changed", err)
@@ -203,7 +203,7 @@ func (c *cluster) sendState(ctx context.Context, stderr io.Writer, leader view, 
 		case errors.As(err, &f):
 			return done, err
 		case body.complete:
-			return done, fmt.Errorf("the state may have been replaced, or not: see what your program returns, and repeat the command if that is old: %w", why)
+			return done, fmt.Errorf("the outcome is unknown: check the state in your program, and repeat the command if it was not replaced: %w", why)
 		}
 		return done, &brokenError{fmt.Errorf("sending the state to node %d at %s: %w", leader.status.Node, leader.address, why)}
 	}

@@ -209,8 +209,8 @@ func TestRunningCluster(t *testing.T) {
 		t.Errorf("asked by way of a removed node, status prints\n%s", out)
 	}
 	for _, args := range [][]string{{"remove", "3"}, {"remove", "2", "33"}, {"remove", c.peer(3)}, {"transfer", "33"}, {"snapshot", "33"}, {"status", "33"}} {
-		if _, says := c.ends(exitUsage, args...); !strings.Contains(says, "is no member of cluster orders") {
-			t.Errorf("of a node that is no member, %q says %q", args, says)
+		if _, says := c.ends(exitUsage, args...); !strings.Contains(says, "is not a member of cluster orders") {
+			t.Errorf("of a node that is not a member, %q says %q", args, says)
 		}
 	}
 	if _, says := c.ends(exitUsage, "replace", "1", "2="+c.peer(2)); !strings.Contains(says, "would leave one node less") {
@@ -231,8 +231,8 @@ func TestLostVolume(t *testing.T) {
 	}
 	c.wantMembers("[majority of [1 2 4]]")
 	_, says := c.ends(exitUsage, "replace", "3", "5="+c.peer(5))
-	if !strings.Contains(says, "3 is no member, so node 5 can't replace it") {
-		t.Errorf("of a node that is no member, replace says %q", says)
+	if !strings.Contains(says, "3 is not a member, so node 5 can't replace it") {
+		t.Errorf("of a node that is not a member, replace says %q", says)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestWrongNodes(t *testing.T) {
 	c.name = "typo"
 	c.start(2)
 	_, says := c.ends(exitFailed, "add", "2="+c.peer(2))
-	if !strings.Contains(says, `belongs to cluster "typo"`) || strings.Contains(says, "given up") {
+	if !strings.Contains(says, `belongs to cluster "typo"`) || strings.Contains(says, "gave up") {
 		t.Errorf("of a node of another cluster, add says %q", says)
 	}
 	c.wantMembers("[majority of [1]]")

@@ -89,7 +89,7 @@ func (s *survey) member(name string) *admin.Member {
 func isNamed(m *admin.Member, name string) bool { return m.Address == name || fmt.Sprint(m.ID) == name }
 
 func noMember(name, cluster string) error {
-	return usagef("%q is no member of cluster %s, want an ID or an address for other nodes", name, oneLine(cluster))
+	return usagef("%q is not a member of cluster %s, want an ID or an address for other nodes", name, oneLine(cluster))
 }
 
 // snapshot repeats the request until the node has a snapshot up to the entry that it has applied now.

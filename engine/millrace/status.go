@@ -116,7 +116,7 @@ func (c *cluster) reports(ctx context.Context, stderr io.Writer, names []string,
 			return nil, err
 		}
 		if time.Since(began) > c.patient {
-			return reports, fmt.Errorf("given up after %v: %w", c.patient, err)
+			return reports, fmt.Errorf("gave up after %v: %w", c.patient, err)
 		}
 		if ctx.Err() == nil {
 			why.set(err)

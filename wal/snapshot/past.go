@@ -78,10 +78,10 @@ func (s *Store) SetPast(info Info, past codec.Past) error {
 	}
 	s.mu.Unlock()
 	if f == nil {
-		return fmt.Errorf("snapshot: set past of %v: %w", info.Base.ID, ErrNotHeld)
+		return fmt.Errorf("snapshot: store the log digest of %v: %w", info.Base.ID, ErrNotHeld)
 	}
 	if err := s.writePasts(); err != nil {
-		return fmt.Errorf("snapshot: set past of %v: %w", info.Base.ID, err)
+		return fmt.Errorf("snapshot: store the log digest of %v: %w", info.Base.ID, err)
 	}
 	return nil
 }
