@@ -13,7 +13,8 @@ import (
 type waiter struct {
 	call    *call
 	fn      func(Result, error) // instead of call
-	entries int
+	entries int32
+	ordered bool // later calls must not overtake it
 }
 
 func (w *waiter) follow(t *Trace) {
@@ -54,6 +55,7 @@ type Batch struct {
 	data    int // bytes of the entries' data
 	waiters []waiter
 	attrs   attrs
+	ordered bool // one of the waiters is
 	notices []notice
 	traces  Traces
 }
@@ -138,6 +140,23 @@ func (b *Batch) add(data []byte) {
 	b.data += len(data)
 }
 
+// hasRoom reports whether another entry keeps the batch within its limits.
+func (b *Batch) hasRoom(cfg *IntakeConfig, data []byte) bool {
+	return len(b.buf)+len(data) <= cfg.FrameBytesMax && b.entries < cfg.FrameEntriesMax
+}
+
+// addCaller records who waits for the entries that were just added. trace and committed may be nil.
+func (b *Batch) addCaller(w waiter, trace *Trace, committed func(codec.LogID)) {
+	b.waiters = append(b.waiters, w)
+	b.ordered = b.ordered || w.ordered
+	if committed != nil {
+		b.notices = append(b.notices, notice{b.entries - 1, committed})
+	}
+	if trace != nil {
+		b.traces = append(b.traces, trace)
+	}
+}
+
 // Answer gives every caller its results, one per entry in order, and ends the batch.
 func (b *Batch) Answer(results []Result) {
 	if len(results) != b.entries {
@@ -173,7 +192,7 @@ func (b *Batch) answerEach(outcomes []outcome) {
 // entries, so that none hangs during a partition.
 func (b *Batch) Lose(first codec.LogID, cause error) {
 	for _, w := range b.waiters {
-		w.fail(w.entries, &UnknownError{LogID: first, Cause: cause})
+		w.fail(int(w.entries), &UnknownError{LogID: first, Cause: cause})
 		first.Index += codec.Index(w.entries)
 	}
 	b.free()
@@ -182,13 +201,14 @@ func (b *Batch) Lose(first codec.LogID, cause error) {
 // Fail gives every caller the error and ends the batch.
 func (b *Batch) Fail(err error) {
 	for _, w := range b.waiters {
-		w.fail(w.entries, err)
+		w.fail(int(w.entries), err)
 	}
 	b.free()
 }
 
 func (b *Batch) free() {
 	clear(b.waiters)
+	b.ordered = false
 	b.buf, b.entries, b.data, b.waiters, b.notices, b.traces = nil, 0, 0, b.waiters[:0], nil, nil
 	batches.Put(b)
 }

@@ -79,15 +79,10 @@ type Proposal struct {
 	Committed func(codec.LogID)
 	// Observe, if not nil, receives the times of this proposal's stages, like [Sampling].Observe.
 	Observe func(StageTime)
+	// Unordered lets later calls overtake a proposal of [Intake.SubmitAsync], like one of a blocking call. It is for
+	// proposals whose callers wait elsewhere.
+	Unordered bool
 }
-
-// attrs are what all entries of a frame have in common; entries with other attrs need another batch.
-type attrs struct {
-	kind     codec.EntryKind
-	ifLeader codec.LeaderID
-}
-
-var plain = attrs{kind: codec.EntryNormal}
 
 // Intake collects proposals into batches. Any goroutine may propose; one goroutine takes the batches.
 type Intake struct {
@@ -115,12 +110,6 @@ type Intake struct {
 
 // largeBytes is the size from which a call copies its entries without the lock, into batches of its own.
 const largeBytes = 32 << 10
-
-type filling struct {
-	open   *Batch   // nil when the last one was closed or taken
-	closed []*Batch // full, oldest first
-	hint   int      // capacity of the next batch's buffer
-}
 
 // Refused counts the proposals that an [Intake] refused, by reason.
 type Refused struct {
@@ -172,7 +161,7 @@ func (in *Intake) SubmitAsync(p *Proposal, fn func(Result, error)) error {
 	if err != nil {
 		return err
 	}
-	return in.enter(context.Background(), false, waiter{fn: fn}, t, p.Committed, p.Observe, p.Data)
+	return in.enter(context.Background(), false, waiter{fn: fn, ordered: !p.Unordered}, t, p.Committed, p.Observe, p.Data)
 }
 
 func (in *Intake) checkProposal(p *Proposal) (attrs, error) {
@@ -242,7 +231,7 @@ func (in *Intake) ProposeAsync(data []byte, fn func(Result, error)) error {
 	if err := in.checkSize(len(data)); err != nil {
 		return err
 	}
-	return in.enter(context.Background(), false, waiter{fn: fn}, plain, nil, nil, data)
+	return in.enter(context.Background(), false, waiter{fn: fn, ordered: true}, plain, nil, nil, data)
 }
 
 func (in *Intake) checkSize(size int) error {
@@ -373,37 +362,6 @@ func (in *Intake) awaitSpace(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return EndedWaiting(ctx, "room for a proposal")
-	}
-}
-
-// add appends a call's entries to the open batch, after closing that if it is full or has other attrs.
-func (f *filling) add(cfg *IntakeConfig, w waiter, t attrs, trace *Trace, committed func(codec.LogID), datas [][]byte) {
-	if f.open != nil && f.open.attrs != t {
-		f.closed = append(f.closed, f.open)
-		f.open = nil
-	}
-	for _, data := range datas {
-		if b := f.open; b != nil && b.entries > 0 &&
-			(len(b.buf)+len(data) > cfg.FrameBytesMax || b.entries >= cfg.FrameEntriesMax) {
-			if w.entries > 0 {
-				b.waiters = append(b.waiters, w)
-				w.entries = 0
-			}
-			f.closed = append(f.closed, b)
-			f.open = nil
-		}
-		if f.open == nil {
-			f.open = newBatch(t, max(f.hint, codec.FrameHeaderSize+len(data)+8))
-		}
-		f.open.add(data)
-		w.entries++
-	}
-	f.open.waiters = append(f.open.waiters, w)
-	if committed != nil {
-		f.open.notices = append(f.open.notices, notice{f.open.entries - 1, committed})
-	}
-	if trace != nil {
-		f.open.traces = append(f.open.traces, trace)
 	}
 }
 

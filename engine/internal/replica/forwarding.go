@@ -148,6 +148,7 @@ func (w *forwarding) propose(f *Forward) {
 		return
 	}
 	post := w.r.post
+	f.Proposal.Unordered = true
 	err := w.r.intake.SubmitAsync(&f.Proposal, func(result pipeline.Result, err error) {
 		_, left := err.(*NotLeaderError)
 		if !left || !post(func(m *Mail) { m.Results = append(m.Results, Submitted{own: f}) }) {
@@ -296,7 +297,7 @@ func (w *forwarding) readProposal(p *codec.Packet) (pipeline.Proposal, error) {
 	if err != nil {
 		return pipeline.Proposal{}, err
 	}
-	out := pipeline.Proposal{Data: f.Data, Kind: f.Kind, IfLeader: f.IfLeader}
+	out := pipeline.Proposal{Data: f.Data, Kind: f.Kind, IfLeader: f.IfLeader, Unordered: true}
 	if f.Kind == codec.EntrySession {
 		e, err := session.ReadEntry(f.Data)
 		if err != nil {
