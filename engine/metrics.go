@@ -169,6 +169,7 @@ type PeerMetrics struct {
 	WindowBytes   int           // current limit for InflightBytes, which adapts to the peer
 	Lost          bool          // the peer lost entries that it had acknowledged, and receives nothing from this leader
 	Snapshot      bool          // the peer needs purged entries, and is sent a snapshot
+	Outpaced      bool          // the peer fell behind the log that was kept for it, and has not caught up since; see [LogKeep]
 	Silent        time.Duration // age of the newest message that it acknowledged, or else of the leader's record of it
 	Level         Level         // last known protocol level of the peer, 0 for none
 }
@@ -261,7 +262,7 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 		peers = append(peers, PeerMetrics{
 			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next, Streaming: p.Streaming, CaughtUp: p.CaughtUp,
 			InflightBytes: p.InflightBytes, WindowBytes: p.WindowBytes, Lost: p.Lost, Snapshot: p.Snapshot,
-			Silent: p.Silent(now), Level: l.member.Level(p.Node),
+			Outpaced: p.Outpaced, Silent: p.Silent(now), Level: l.member.Level(p.Node),
 		})
 	}
 	return peers

@@ -40,10 +40,13 @@ type SnapshotPolicy struct {
 // LogKeep says how much of the log remains behind the newest snapshot, so that a peer that was away
 // for a while needs only the entries that it missed, and not the whole state. After each snapshot,
 // the node purges what exceeds any of the limits. It purges whole batches of entries, so up to one
-// batch more than the limit remains; see [Config].FrameBytesMax. It also keeps the entries that a
-// peer needs after a snapshot that it is being sent. A zero field has its default; below 0, nothing
-// more is kept. While the log's disk is nearly full, it keeps no more than a quarter of the free
-// space.
+// batch more than the limit remains; see [Config].FrameBytesMax. A zero field has its default;
+// below 0, nothing more is kept.
+//
+// A leader also keeps the entries that a peer needs after a snapshot that it is being sent, up to
+// the largest of 64 MiB, [SnapshotPolicy].Bytes and eight times the size of the snapshot. A peer
+// that falls further behind starts again with a newer snapshot; see [PeerMetrics].Outpaced. While
+// the log's disk is nearly full, the node keeps no more than a quarter of the free space.
 type LogKeep struct {
 	// Entries is the number of entries. Default: 1,000,000.
 	Entries int64

@@ -107,7 +107,7 @@ func TestEntriesBehindASnapshotGoFirst(t *testing.T) {
 	}
 	c.Fill(30)
 	full.Store(true)
-	shrink := func() { r.Mailbox().RunInRound(func() { r.Snapshots().Shrink(0, true) }) }
+	shrink := func() { r.Mailbox().RunInRound(func() { r.Snapshots().Shrink(snapshots.Shortage{Urgent: true}) }) }
 	shrink()
 	testbed.Until(t, "a new snapshot to fail", func() bool { return r.Metrics().Snapshots.Failed == 1 })
 	if purged := r.Metrics().Snapshots.Purged; purged != at {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/internal/logging"
@@ -23,8 +24,8 @@ import (
 // A node does the same automatically before it refuses a snapshot or stops on a full disk. It
 // deletes as little as it can, in this order: spare files; snapshots that the log no longer
 // continues; damaged data that it has set aside, such as after a repair; and then what
-// [Config].SnapshotsKept and [Config].Keep ask it to keep. It never deletes the snapshot that it
-// would start from.
+// [Config].SnapshotsKept and [Config].Keep ask it to keep, and the entries that slow peers need. It
+// never deletes the snapshot that it would start from.
 //
 // Errors: the context's error, if the context ended before the call; one that wraps [ErrStopped];
 // an [UnknownError] if it ended later.
@@ -65,7 +66,11 @@ func (r *Raft) connectLog() {
 	if log, ok := r.log.(diskLog); ok {
 		log.OnFullDisk(r.spaceOrder().ForLog)
 		log.AskSnapshots(math.MaxInt64, func(_ GroupID, urgent bool) bool { // only while the disk is nearly full
-			return urgent && r.box.RunInRound(func() { r.loop.snapshots.Shrink(r.cfg.keptUrgently(math.MaxInt64), true) })
+			if !urgent {
+				return false
+			}
+			keep := r.cfg.keptUrgently(math.MaxInt64)
+			return r.box.RunInRound(func() { r.loop.snapshots.Shrink(snapshots.Shortage{Keep: keep, ForPeers: keep, Urgent: true}) })
 		})
 	}
 	if log, ok := r.log.(reclaimingLog); ok {
@@ -82,11 +87,11 @@ func (h *Host) connectLog(c *Config, logBytesMax int64) {
 	if log, ok := h.log.(diskLog); ok {
 		log.OnFullDisk(func() bool { return h.spaceOrder(c).ForLog() })
 		log.AskSnapshots(logBytesMax, func(id GroupID, urgent bool) bool {
-			keep := int64(c.SegmentBytes / keptOfFile)
-			if urgent {
-				keep = c.keptUrgently(logBytesMax)
+			s := snapshots.Shortage{Keep: int64(c.SegmentBytes / keptOfFile), ForPeers: math.MaxInt64, Urgent: urgent}
+			if urgent { // what peers need yields only to the disk, or a group larger than logBytesMax could never fill one
+				s.Keep, s.ForPeers = c.keptUrgently(logBytesMax), c.keptUrgently(math.MaxInt64)
 			}
-			return h.shrink(id, urgent, keep)
+			return h.shrink(id, s)
 		})
 	}
 	if log, ok := h.log.(reclaimingLog); ok {
@@ -187,15 +192,15 @@ func newSpaceOrder(c *Config, s *storage, log Log, members []*Raft) *space.Order
 // longer is stuck itself.
 const purgeWait = 10 * time.Second
 
-// purgeKept purges all entries that the groups' snapshots contain, and waits for their space. It
-// reports whether there were any.
+// purgeKept purges all entries that the groups' snapshots contain, even those that peers need, and
+// waits for their space. It reports whether there were any.
 func purgeKept(members []*Raft, log reclaimingLog) (purged bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), purgeWait)
 	defer cancel()
 	callers := map[*Raft]*caller{}
 	for _, r := range members {
 		upTo, c := r.loop.snapshots.KeptUpTo(), newCaller("the log to be purged")
-		if upTo != 0 && r.box.Ask(replica.Purge{Caller: c, Index: upTo}) {
+		if upTo != 0 && r.box.Ask(replica.Purge{Caller: c, Index: upTo, KeptAfter: upTo}) {
 			callers[r] = c
 		}
 	}
@@ -233,16 +238,16 @@ const (
 )
 
 // shrink makes a group free space in the log, and returns false if it can't. If that is urgent,
-// keep is for all groups.
-func (h *Host) shrink(id GroupID, urgent bool, keep int64) bool {
+// s.Keep is for all groups.
+func (h *Host) shrink(id GroupID, s snapshots.Shortage) bool {
 	h.mu.Lock()
 	r, groups := h.groups[id], len(h.groups)
 	h.mu.Unlock()
 	if r == nil || r.loop.snapshots.Store() == nil {
 		return false
 	}
-	if urgent {
-		keep = max(keep/int64(groups), keptMin)
+	if s.Urgent {
+		s.Keep = max(s.Keep/int64(groups), keptMin)
 	}
-	return r.box.RunInRound(func() { r.loop.snapshots.Shrink(keep, urgent) })
+	return r.box.RunInRound(func() { r.loop.snapshots.Shrink(s) })
 }

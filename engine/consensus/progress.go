@@ -53,6 +53,8 @@ type progress struct {
 	apply            ApplyState
 	// downAt is when messages to the peer were last lost.
 	downAt Instant
+	// outpaced is [PeerStatus].Outpaced.
+	outpaced bool
 	// lost says that the peer denied the entry at match, which it had acknowledged. Its copies don't count until it
 	// proves that it has that entry.
 	lost       bool

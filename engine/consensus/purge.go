@@ -9,13 +9,14 @@ import (
 // purge removes whole frames that a snapshot covers. They must be durable, so that the log never begins beyond what is
 // on disk.
 func (c *Core) purge(in *Input) {
-	limit, why := c.purgeLimit()
+	limit, why := c.purgeLimit(in.KeptAfter)
 	to := c.log.frameEnd(min(in.Index, limit))
 	if to <= c.log.base.Index {
 		c.refuse(fmt.Errorf("%w: the log begins after %v and may be purged up to %d, %s; requested was %d",
 			ErrNothingToPurge, c.log.base, limit, why, in.Index))
 		return
 	}
+	c.noteOutpaced(to)
 	id, _ := c.log.idAt(to)
 	base := c.log.baseAt(id)
 	c.log.purge(id)
@@ -23,6 +24,16 @@ func (c *Core) purge(in *Input) {
 	for i := range c.lead.peers {
 		if p := &c.lead.peers[i]; i != c.members.self {
 			c.updateAfterPurge(p)
+		}
+	}
+}
+
+// noteOutpaced marks the peers whose kept entries are about to be purged.
+func (c *Core) noteOutpaced(purged codec.Index) {
+	for i := range c.lead.peers {
+		p := &c.lead.peers[i]
+		if behind, kept := c.keptFor(p); kept && behind < purged && i != c.members.self {
+			p.outpaced = true
 		}
 	}
 }
@@ -38,7 +49,7 @@ func (c *Core) updateAfterPurge(p *progress) {
 
 // purgeLimit returns the highest index that may be purged, and the reason why later entries are kept. A witness needs
 // no snapshot: it has no state machine and sends entries to no one.
-func (c *Core) purgeLimit() (limit codec.Index, why string) {
+func (c *Core) purgeLimit(keptAfter codec.Index) (limit codec.Index, why string) {
 	limit, why = c.commit, "the commit index"
 	if !c.members.isWitness(c.members.self) && c.snapshot.Index < limit {
 		limit, why = c.snapshot.Index, "the last entry of the newest snapshot"
@@ -48,7 +59,7 @@ func (c *Core) purgeLimit() (limit codec.Index, why string) {
 	}
 	for i := range c.lead.peers {
 		p := &c.lead.peers[i]
-		if behind, kept := c.keptFor(p); kept && behind < limit && i != c.members.self {
+		if behind, kept := c.keptFor(p); kept && keptAfter <= behind && behind < limit && i != c.members.self {
 			limit, why = behind, fmt.Sprintf("after which node %d continues once it has its snapshot", p.node)
 		}
 	}

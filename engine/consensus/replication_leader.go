@@ -361,6 +361,7 @@ func (c *Core) handleAck(p *progress, m *codec.Message) {
 	c.stream(p)
 	if p.next > c.log.last.Index {
 		p.snapshot.behind = 0
+		p.outpaced = p.outpaced && p.state != stateStream
 	}
 }
 

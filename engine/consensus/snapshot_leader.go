@@ -14,7 +14,8 @@ import (
 // A failed transfer is requested again, with a growing delay. So is a silent one, in case the report of its end was
 // lost; this does not affect a running transfer. Entries after the snapshot are kept until the peer has caught up,
 // because a leader that writes faster than it transfers would otherwise send one snapshot after another. They are not
-// kept for a silent peer, after repeated failures, or if the peer acknowledges nothing.
+// kept for a silent peer, after repeated failures, or if the peer acknowledges nothing. The caller bounds their size
+// with [Input].KeptAfter, so that a peer which is slower than the writes can't fill the leader's disk.
 
 // snapshotLossesMax is the number of consecutive failed transfers after which entries are no longer kept for the peer.
 const snapshotLossesMax = 4

@@ -485,3 +485,20 @@ func TestUnreadableEntryIsTriedAgain(t *testing.T) {
 	want(t, "appends", len(sent), 1)
 	want(t, "the append follows", sent[0].Message.Log, held)
 }
+
+// Entries are kept for a peer only up to a bound. One that falls behind it needs a newer snapshot, and is reported until it has caught up.
+func TestEntriesKeptForAPeerAreBounded(t *testing.T) {
+	l := leadSending(t)
+	want(t, "purge within the bound", l.step(Input{Kind: InputPurge, Index: 100, KeptAfter: 10}).Refused, true)
+	want(t, "outpaced within the bound", l.peerStatus(3).Outpaced, false)
+
+	want(t, "purge beyond the bound", l.step(Input{Kind: InputPurge, Index: 100, KeptAfter: 11}).Write.Purge.ID, l.last())
+	want(t, "outpaced", l.peerStatus(3).Outpaced, true)
+	want(t, "the other peer is outpaced", l.peerStatus(2).Outpaced, false)
+	l.flush()
+	l.ack(3, codec.StatusOK, at(2, 2, 10))
+	want(t, "outpaced with the old snapshot", l.peerStatus(3).Outpaced, true)
+
+	l.ack(3, codec.StatusOK, l.last())
+	want(t, "outpaced with the new snapshot", l.peerStatus(3).Outpaced, false)
+}

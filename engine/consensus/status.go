@@ -64,6 +64,7 @@ func (c *Core) Peers(dst []PeerStatus) []PeerStatus {
 			LastAnswer:    p.answered,
 			Lost:          p.lost,
 			Snapshot:      p.snapshot.active,
+			Outpaced:      p.outpaced,
 			Apply:         p.apply,
 		})
 	}

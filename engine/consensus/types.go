@@ -150,7 +150,8 @@ const (
 	// machine that persists its own state, that state is. The log may be purged up to there.
 	InputSnapshot
 	// InputPurge: remove entries up to Index. Only whole frames are removed, none beyond the newest snapshot, and none
-	// that a peer needs after the snapshot it is receiving. Refused if nothing can be removed.
+	// that a peer needs after the snapshot it is receiving, unless that peer is behind KeptAfter. Refused if nothing
+	// can be removed.
 	InputPurge
 	// InputInstall: the snapshot described by Base is complete and durable on this node. Peer sent it, the last part
 	// with Message; Peer 0 means that the caller supplied it, and it may be refused. It is ignored if at least as much
@@ -204,6 +205,8 @@ type Input struct {
 	Token    uint64         // for InputRead: unique within this life of the node
 	Lease    bool           // for InputRead, InputLeaseKeeper
 	Apply    ApplyState     // for InputApply
+	// KeptAfter bounds what an InputPurge leaves for peers: nothing for one that still needs the entry at this index.
+	KeptAfter codec.Index
 	// MetadataOnly says that the snapshot of an InputInstall has no state, as sent to witnesses.
 	MetadataOnly bool
 }
@@ -380,5 +383,8 @@ type PeerStatus struct {
 	Lost bool
 	// Snapshot says that the peer lacks purged entries and needs a snapshot.
 	Snapshot bool
+	// Outpaced says that entries were purged which the peer needed after its snapshot, because it was too far behind.
+	// It stays set until the peer has caught up.
+	Outpaced bool
 	Apply    ApplyState // state of its state machine, from its newest answer
 }

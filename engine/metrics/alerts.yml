@@ -89,7 +89,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A peer can't keep up, or is being sent a snapshot."
-          action: "Check its disk and network. While a snapshot is sent, wait."
+          action: "Check its disk and network. While a snapshot is sent, wait, unless millrace_peer_outpaced is 1."
       - alert: MillraceElectionsRecur
         # This counts the minutes with a change of leader, since one restart of a host changes the leaders of many groups at once. Each
         # node or host that has started recently excuses two such minutes.

@@ -161,6 +161,8 @@ func peerSeries() []series[peer] {
 		gauge("peer_window_bytes", "Limit of millrace_peer_inflight_bytes, adapted to the peer.", func(p *peer) float64 { return float64(p.WindowBytes) }),
 		gauge("peer_silent_seconds", "Time since the newest message that the peer has answered was sent.", func(p *peer) float64 { return p.Silent.Seconds() }),
 		gauge("peer_snapshot", "Whether the peer is so far behind that it needs a snapshot.", func(p *peer) float64 { return truth(p.Snapshot) }),
+		gauge("peer_outpaced", "Whether the peer fell behind the log that was kept for it, and has not caught up since.",
+			func(p *peer) float64 { return truth(p.Outpaced) }),
 		gauge("peer_protocol_level", "Last known protocol level of the peer, 0 for none.", func(p *peer) float64 { return float64(p.Level) }),
 		gauge("peer_lost", "Whether the peer has lost entries that it had acknowledged, and is sent nothing more.", func(p *peer) float64 { return truth(p.Lost) }),
 	}

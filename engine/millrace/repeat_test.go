@@ -81,7 +81,11 @@ func TestRepeatedAfterCrash(t *testing.T) {
 func TestWaitForHungMember(t *testing.T) {
 	t.Parallel()
 	resumed := fake(t, `{"cluster": "a", "node": 2, "role": "follower", "leader": 1, "term": 2, "members": [{"id": 2, "role": "voter"}]}`, http.NotFound)
-	for field, want := range map[string]string{`"silent": true, "silent_seconds": 66`: "silent for 1m6s", `"lost": true`: "its disk lost entries, replace it"} {
+	for field, want := range map[string]string{
+		`"silent": true, "silent_seconds": 66`: "silent for 1m6s",
+		`"lost": true`:                         "its disk lost entries, replace it",
+		`"outpaced": true`:                     "too slow to catch up",
+	} {
 		leader := fake(t, fmt.Sprintf(`{"cluster": "a", "node": 1, "role": "leader", "leader": 1, "term": 2,
 			"members": [{"id": 1, "role": "voter"}, {"id": 2, "role": "voter", "admin": %q, %s}]}`, resumed, field), http.NotFound)
 		out, says := millrace(t, exitFailed, "status", "--wait", "--timeout", "1ns", "--at", leader)

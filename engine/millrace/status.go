@@ -348,6 +348,8 @@ func unheard(m *admin.Member) string {
 		return "its disk lost entries, replace it"
 	case m.Silent:
 		return fmt.Sprintf("silent for %v", time.Duration(m.SilentSeconds*float64(time.Second)).Round(time.Second))
+	case m.Outpaced:
+		return "too slow to catch up, check its network and disk"
 	}
 	return ""
 }

@@ -212,7 +212,7 @@ func (n *node) snapshotAndPurge(before *consensus.Status) {
 	switch tail := n.status.LastLog.Index > n.out.Commit; {
 	case !tail || !n.alive() || n.s.trial != nil || n.status.Role == consensus.Leader:
 	case before.Role == consensus.Leader && n.rng.IntN(3) == 0:
-		n.snaps.Shrink(0, true) // as if the log had too little space
+		n.snaps.Shrink(snapshots.Shortage{Urgent: true}) // as if the log had too little space
 	case before.Role == consensus.Leader:
 		n.snaps.Ask(false, func(snapshot.Info, error) {})
 	case n.status.Vote != before.Vote && n.status.Vote.Committed:

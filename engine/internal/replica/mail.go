@@ -97,6 +97,8 @@ type Initialize struct {
 type Purge struct {
 	Caller Caller
 	Index  codec.Index
+	// KeptAfter is [consensus.Input].KeptAfter.
+	KeptAfter codec.Index
 }
 
 // Change changes the membership. New voters are added as learners first.

@@ -151,7 +151,7 @@ func (c Command) begin(r *Replica) {
 }
 
 func (p Purge) begin(r *Replica) {
-	r.Step(consensus.Input{Kind: consensus.InputPurge, Index: p.Index})
+	r.Step(consensus.Input{Kind: consensus.InputPurge, Index: p.Index, KeptAfter: p.KeptAfter})
 	switch {
 	case r.failure != nil:
 		r.answerFailed(p.Caller, r.StopCause())

@@ -14,7 +14,7 @@
 //   - group.go, env.go: the type and what it runs on
 //   - start.go: opening the files and choosing the snapshot to start from
 //   - policy.go, logsizes.go: when to take a snapshot and what to purge
-//   - take.go: taking one
+//   - take.go: taking one; purge.go: purging, and how much is kept for peers
 //   - space.go: what the group gives up on a full disk, for package space
 //   - heal.go: purging entries that the log can't read
 //   - limits.go: what the groups of a host share, with package slots

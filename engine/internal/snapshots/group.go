@@ -91,6 +91,7 @@ type Group struct {
 	limit     *rate.Limiter
 	sends     []*sending // by peer, ascending
 	peers     []consensus.PeerStatus
+	outpaced  []codec.NodeID // peers that were reported as too slow, and still are
 
 	taken, failed, installed uint64
 	failure                  error
@@ -193,39 +194,6 @@ func (g *Group) noteDurable(info snapshot.Info, marked int64) {
 	}
 	g.member.Step(consensus.Input{Kind: consensus.InputSnapshot, Log: info.Base.ID})
 	g.purge()
-}
-
-// purge asks the core to purge what the policy does not keep. The core keeps entries that a peer still needs after its
-// snapshot; this is repeated when sending ends.
-func (g *Group) purge() { g.purgeBeyond(g.cfg.Keep) }
-
-func (g *Group) purgeBeyond(keep Keep) {
-	target := keep.target(g.newest.Base.ID.Index, g.size(), &g.sizes)
-	if target > g.member.Status().Purged.Index {
-		g.member.Step(consensus.Input{Kind: consensus.InputPurge, Index: target})
-	}
-}
-
-// Shrink frees space in a log that has too little, whatever the policies say. At most keep bytes remain before the newest
-// snapshot. If more was written since, that needs a new one, which is taken if it is no larger than what it frees, or in any
-// case if that is urgent, but not before the policies try again one that failed. It is called in a round.
-func (g *Group) Shrink(keep int64, urgent bool) {
-	less := g.cfg.Keep
-	less.Bytes = min(less.Bytes, keep)
-	since := g.sizes.total - g.marked
-	if g.shrinking || g.store == nil {
-		return
-	}
-	g.purgeBeyond(less)
-	if since <= keep || since < g.size() && !urgent || g.member.Now() < g.take.retry {
-		return
-	}
-	g.shrinking = true
-	g.Ask(false, func(_ snapshot.Info, err error) {
-		if g.shrinking = false; err == nil {
-			g.purgeBeyond(less)
-		}
-	})
 }
 
 // witnessEntries is how many entries a witness collects before it purges, if the policy has no limit.

@@ -1,0 +1,80 @@
+package snapshots
+
+import (
+	"math"
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/wal/snapshot"
+)
+
+// A leader keeps the entries that a peer needs after its snapshot. If the peer's link is faster than the writes, fewer bytes are
+// written during the transfer than the snapshot has. The bound is higher, since snapshots are sent at a limited rate.
+const (
+	keptForPeersRatio    = 8 // times the size of the snapshot
+	keptForPeersBytesMin = 64 << 20
+)
+
+// Shortage says how much of a log that has too little space may remain before the newest snapshot, in bytes.
+type Shortage struct {
+	Keep     int64 // in any case
+	ForPeers int64 // for peers that receive a snapshot, or catch up after one
+	// Urgent asks for a snapshot even if it is larger than the entries that it frees.
+	Urgent bool
+}
+
+// purge asks the core to purge what the policy does not keep. The core keeps entries that a peer still needs after its
+// snapshot; this is repeated when sending ends.
+func (g *Group) purge() { g.purgeBeyond(g.cfg.Keep, math.MaxInt64) }
+
+func (g *Group) purgeBeyond(keep Keep, forPeers int64) {
+	newest := g.newest.Base.ID.Index
+	target := keep.target(newest, g.size(), &g.sizes)
+	if target <= g.member.Status().Purged.Index {
+		return
+	}
+	// A peer may have begun with the snapshot before the newest one, so the policy's bytes are always allowed.
+	forPeers = min(forPeers, max(keptForPeersBytesMin, keptForPeersRatio*g.size(), g.cfg.Policy.Bytes))
+	g.member.Step(consensus.Input{Kind: consensus.InputPurge, Index: target, KeptAfter: g.sizes.behind(newest, forPeers)})
+	g.reportOutpaced()
+}
+
+// reportOutpaced warns once of each peer that has fallen behind what is kept for it.
+func (g *Group) reportOutpaced() {
+	var outpaced []codec.NodeID
+	for _, p := range g.member.Core().Peers(nil) {
+		if !p.Outpaced {
+			continue
+		}
+		outpaced = append(outpaced, p.Node)
+		if !slices.Contains(g.outpaced, p.Node) {
+			g.log.Warn("a peer is too slow to catch up, so the log is no longer kept for it; check its network and disk", "peer", p.Node)
+		}
+	}
+	g.outpaced = outpaced
+}
+
+// Shrink frees space in a log that has too little, whatever the policies say. If more than s.Keep bytes were written since the
+// newest snapshot, that needs a new one, which is taken if it is no larger than what it frees, or in any case if that is urgent,
+// but not before the policies try again one that failed. It is called in a round.
+func (g *Group) Shrink(s Shortage) {
+	less := g.cfg.Keep
+	less.Bytes = min(less.Bytes, s.Keep)
+	since := g.sizes.total - g.marked
+	if g.shrinking || g.store == nil {
+		return
+	}
+	g.purgeBeyond(less, s.ForPeers)
+	tooCostly := since < g.size() && !s.Urgent
+	if since <= s.Keep || tooCostly || g.member.Now() < g.take.retry {
+		return
+	}
+	g.shrinking = true
+	g.Ask(false, func(_ snapshot.Info, err error) {
+		g.shrinking = false
+		if err == nil {
+			g.purgeBeyond(less, s.ForPeers)
+		}
+	})
+}
