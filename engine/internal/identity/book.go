@@ -135,6 +135,13 @@ func (b *Book) Complete(m *codec.Membership) error {
 	return nil
 }
 
+// Disk returns the incarnation that is saved for a node, zero for none.
+func (b *Book) Disk(id codec.NodeID) codec.Incarnation {
+	b.registry.mu.Lock()
+	defer b.registry.mu.Unlock()
+	return b.registry.disk(id)
+}
+
 // OtherDisk returns an error if a member last connected with another data directory, else nil.
 func (b *Book) OtherDisk(id codec.NodeID) *IncarnationError {
 	b.registry.mu.Lock()

@@ -38,8 +38,10 @@ type helloState struct {
 	// reportedEnd is set.
 	logEnd      codec.LogID
 	reportedEnd bool
-	// earlyEpoch is the epoch in the peer's last Hello, if that came before this node knew the peer as a member.
+	// earlyEpoch is the epoch in the peer's last Hello, if that came before this node knew the peer as a member. earlyDisk is
+	// the disk that it came from, which the membership may not confirm.
 	earlyEpoch control.Epoch
+	earlyDisk  codec.Incarnation
 	// committed is the last entry that the peer has reported as committed, zero for none.
 	committed codec.LogID
 }
@@ -110,7 +112,7 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 		known.Number, known.Nonce = m.Epoch.Number, m.Epoch.Nonce // its term and index may not be durable or committed there
 		t.store.SaveEpoch(p.id, known)
 	default:
-		p.hello.earlyEpoch = m.Epoch
+		p.hello.earlyEpoch, p.hello.earlyDisk = m.Epoch, t.store.Disk(p.id)
 	}
 	t.member.SendControl(p.id, control.HelloAck{Epoch: m.Epoch, LastLog: t.member.Status().LastLog})
 }
@@ -118,7 +120,8 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 // saveEarlyEpoch stores the epoch of a peer that has just turned out to be a member. A node that joins is greeted before its log has
 // the membership, and the peer sends no further Hello in that epoch.
 func (t *Table) saveEarlyEpoch(p *peer) {
-	if early := p.hello.earlyEpoch; early.Number > 0 && t.store.Epoch(p.id).Number == 0 {
+	early := p.hello.earlyEpoch
+	if early.Number > 0 && p.hello.earlyDisk == t.store.Disk(p.id) && t.store.Epoch(p.id).Number == 0 {
 		t.store.SaveEpoch(p.id, control.Epoch{Number: early.Number, Nonce: early.Nonce})
 	}
 }

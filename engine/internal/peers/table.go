@@ -78,6 +78,7 @@ type Member interface {
 type Store interface {
 	Nodes() []codec.NodeID
 	Trusts(codec.NodeID) (trusted, saving bool)
+	Disk(codec.NodeID) codec.Incarnation
 	IsMember(codec.NodeID) bool
 	SetMembers(*codec.Membership) (mismatched []codec.NodeID)
 

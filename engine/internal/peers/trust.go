@@ -27,9 +27,6 @@ func (t *Table) RefreshTrust(id codec.NodeID) (newlyTrusted bool) {
 	trusted, _ := t.store.Trusts(id)
 	newlyTrusted = trusted && !p.trust.trusted
 	p.trust.trusted = trusted
-	if !trusted { // the next Hello may come from another disk
-		p.hello.earlyEpoch = control.Epoch{}
-	}
 	if trusted && t.store.IsMember(id) && !p.trust.wasMember {
 		p.trust.wasMember = true
 		t.saveEarlyEpoch(p)
