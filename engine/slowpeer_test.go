@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// slowPeer is a cluster in virtual time whose leader needs a quarter of an hour to send a snapshot to one peer.
+// slowPeer is a cluster in virtual time whose leader sends a snapshot to a peer, and makes no progress with that.
 type slowPeer struct {
 	*testbed.Cluster
 	leader *engine.Raft
@@ -21,7 +21,7 @@ type slowPeer struct {
 	log    testbed.LogLines
 }
 
-func startSlowPeer(t *testing.T) *slowPeer {
+func startSlowPeer(t *testing.T, bytesPerSecond int) *slowPeer {
 	c := &slowPeer{}
 	c.Cluster = testbed.Start(t, testbed.Options{
 		Nodes: 3, Memory: true, Cables: true,
@@ -30,14 +30,15 @@ func startSlowPeer(t *testing.T) *slowPeer {
 		},
 		Adjust: func(cfg *engine.Config) {
 			testbed.ManualSnapshots(cfg)
-			cfg.SnapshotBytesPerSecond, cfg.SnapshotChunkBytes = 4<<10, 4<<10
+			cfg.SnapshotBytesPerSecond = bytesPerSecond
 			cfg.Logger = slog.New(slog.NewTextHandler(&c.log, nil))
 		},
 	})
 	c.leader = c.Leader()
 	c.slow = c.Others(c.leader.NodeID())[0]
 	c.Cables.Part([]codec.NodeID{c.slow}, c.Others(c.slow))
-	c.sent = c.writeAndSnapshot(1, 4<<20)
+	c.sent = c.writeAndSnapshot(1, 1<<20)
+	c.Cables.Clogged.Store(true)
 	c.Cables.Heal()
 	time.Sleep(5 * time.Second)
 	if !c.peer().Snapshot {
@@ -79,24 +80,43 @@ func (c *slowPeer) want(when string, purged codec.LogID, outpaced bool, warnings
 // TestLogKeptForASlowPeerIsBounded, and the peer is reported until it has caught up.
 func TestLogKeptForASlowPeerIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startSlowPeer(t)
-		c.writeAndSnapshot(60, 1<<20)
+		c := startSlowPeer(t, -1)
+		c.writeAndSnapshot(30, 1<<20)
+		c.writeAndSnapshot(30, 1<<20)
 		c.want("within the bound", c.sent, false, 0)
 		c.want("beyond the bound", c.writeAndSnapshot(10, 1<<20), true, 1)
 
-		small := c.writeAndSnapshot(1, 1)
+		newest := c.writeAndSnapshot(1, 1)
+		c.Cables.Clogged.Store(false)
 		time.Sleep(time.Minute)
-		c.want("with a snapshot that its link can carry", small, false, 1)
-		if match := c.peer().Match; match < small.Index {
-			t.Errorf("the peer has the entries up to %d, want %d", match, small.Index)
+		c.want("with a better link", newest, false, 1)
+		if match := c.peer().Match; match < newest.Index {
+			t.Errorf("the peer has the entries up to %d, want %d", match, newest.Index)
 		}
+	})
+}
+
+// TestLogIsKeptForAPeerThatIsNotToBlame, or a healthy one could get one snapshot after another.
+func TestLogIsKeptForAPeerThatIsNotToBlame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSlowPeer(t, -1)
+		c.writeAndSnapshot(70, 1<<20)
+		c.want("just after the next snapshot", c.sent, false, 0)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		c := startSlowPeer(t, 256<<10) // a snapshot takes four seconds
+		for range 2 {
+			time.Sleep(2 * time.Second)
+			c.writeAndSnapshot(35, 1<<20)
+		}
+		c.want("under the leader's rate limit", c.sent, false, 0)
 	})
 }
 
 // TestLogKeptForASlowPeerYieldsToTheDisk: the leader would stop otherwise.
 func TestLogKeptForASlowPeerYieldsToTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := startSlowPeer(t)
+		c := startSlowPeer(t, -1)
 		newest := c.writeAndSnapshot(4, 1<<20)
 		shrink := func(forPeers int64) {
 			c.leader.Mailbox().RunInRound(func() { c.leader.Snapshots().Shrink(snapshots.Shortage{ForPeers: forPeers, Urgent: true}) })

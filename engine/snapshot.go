@@ -44,7 +44,8 @@ type SnapshotPolicy struct {
 // below 0, nothing more is kept.
 //
 // A leader also keeps the entries that a peer needs after a snapshot that it is being sent, up to
-// the largest of 64 MiB, [SnapshotPolicy].Bytes and eight times the size of the snapshot. A peer
+// the largest of: 64 MiB; eight times the size of the snapshot; the entries since the snapshot
+// before; and twice what is written while one is sent at [Config].SnapshotBytesPerSecond. A peer
 // that falls further behind starts again with a newer snapshot; see [PeerMetrics].Outpaced. While
 // the log's disk is nearly full, the node keeps no more than a quarter of the free space.
 type LogKeep struct {

@@ -69,8 +69,8 @@ func (r *Raft) connectLog() {
 			if !urgent {
 				return false
 			}
-			keep := r.cfg.keptUrgently(math.MaxInt64)
-			return r.box.RunInRound(func() { r.loop.snapshots.Shrink(snapshots.Shortage{Keep: keep, ForPeers: keep, Urgent: true}) })
+			s := snapshots.Shortage{Keep: r.cfg.keptUrgently(math.MaxInt64), ForPeers: r.cfg.keptForPeers(), Urgent: true}
+			return r.box.RunInRound(func() { r.loop.snapshots.Shrink(s) })
 		})
 	}
 	if log, ok := r.log.(reclaimingLog); ok {
@@ -88,8 +88,8 @@ func (h *Host) connectLog(c *Config, logBytesMax int64) {
 		log.OnFullDisk(func() bool { return h.spaceOrder(c).ForLog() })
 		log.AskSnapshots(logBytesMax, func(id GroupID, urgent bool) bool {
 			s := snapshots.Shortage{Keep: int64(c.SegmentBytes / keptOfFile), ForPeers: math.MaxInt64, Urgent: urgent}
-			if urgent { // what peers need yields only to the disk, or a group larger than logBytesMax could never fill one
-				s.Keep, s.ForPeers = c.keptUrgently(logBytesMax), c.keptUrgently(math.MaxInt64)
+			if urgent {
+				s.Keep, s.ForPeers = c.keptUrgently(logBytesMax), c.keptForPeers()
 			}
 			return h.shrink(id, s)
 		})
@@ -222,10 +222,29 @@ func purgeKept(members []*Raft, log reclaimingLog) (purged bool) {
 // keptUrgently returns how much of a log that takes up too much may remain behind snapshots: a part
 // of what it may take up, and of the free space.
 func (c *Config) keptUrgently(logBytesMax int64) int64 {
-	if free, known := vfs.FreeBytes(vfs.OS{}, filepath.Join(c.Dir, datadir.LogFolder)); known && c.Dir != "" {
-		logBytesMax = min(logBytesMax, free)
+	return min(logBytesMax, c.freeForLog()) / keptOfLog
+}
+
+// keptForPeers returns how much may remain behind snapshots for peers that catch up. That yields
+// only to a nearly full disk: under a host's limit, a large group could never fill a new member.
+func (c *Config) keptForPeers() int64 {
+	nearlyFull := int64(cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault)) + nearlyFullBatches*batchSpace
+	if free := c.freeForLog(); free < nearlyFull {
+		return free / keptOfLog
 	}
-	return logBytesMax / keptOfLog
+	return math.MaxInt64
+}
+
+// nearlyFullBatches is one more than the batches that the log wants room for before it asks for help.
+const nearlyFullBatches = 4
+
+// freeForLog returns the free bytes of the log's volume, or [math.MaxInt64] if they are unknown.
+func (c *Config) freeForLog() int64 {
+	free, known := vfs.FreeBytes(vfs.OS{}, filepath.Join(c.Dir, datadir.LogFolder))
+	if !known || c.Dir == "" {
+		return math.MaxInt64
+	}
+	return free
 }
 
 const (
@@ -238,7 +257,7 @@ const (
 )
 
 // shrink makes a group free space in the log, and returns false if it can't. If that is urgent,
-// s.Keep is for all groups.
+// the limits are for all groups together.
 func (h *Host) shrink(id GroupID, s snapshots.Shortage) bool {
 	h.mu.Lock()
 	r, groups := h.groups[id], len(h.groups)
@@ -247,7 +266,7 @@ func (h *Host) shrink(id GroupID, s snapshots.Shortage) bool {
 		return false
 	}
 	if s.Urgent {
-		s.Keep = max(s.Keep/int64(groups), keptMin)
+		s.Keep, s.ForPeers = max(s.Keep/int64(groups), keptMin), s.ForPeers/int64(groups)
 	}
 	return r.box.RunInRound(func() { r.loop.snapshots.Shrink(s) })
 }

@@ -70,6 +70,7 @@ type Group struct {
 	newest   snapshot.Info
 	newestAt consensus.Instant // when it was taken or received
 	marked   int64             // bytes of the log up to it
+	interval lastInterval      // before it
 	full     int64             // size of the newest one with a state, 0 if unknown
 	marker   codec.Index       // on a witness: entry at the last purge
 	growthAt codec.Index       // without a store: log end from which its growth is reported again
@@ -188,6 +189,9 @@ func (g *Group) noteDurable(info snapshot.Info, marked int64) {
 	if info.Base.ID.Index < g.newest.Base.ID.Index {
 		return // a newer one was installed meanwhile
 	}
+	if info.Base.ID.Index > g.newest.Base.ID.Index {
+		g.noteInterval(marked)
+	}
 	g.newest, g.marked, g.newestAt = info, marked, g.member.Now()
 	if !info.Stateless {
 		g.full = info.Size
@@ -217,6 +221,7 @@ func (g *Group) purgeWitness() {
 // Purged implements [replica.Snapshots].
 func (g *Group) Purged(base codec.LogID) {
 	g.sizes.forget(base.Index)
+	g.reportOutpaced()
 	g.env.Tell(event.Notice{Kind: event.LogPurged, Entry: base, Snapshot: g.newest.Base.ID})
 }
 

@@ -3,6 +3,7 @@ package snapshots
 import (
 	"math"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -10,11 +11,17 @@ import (
 )
 
 // A leader keeps the entries that a peer needs after its snapshot. If the peer's link is faster than the writes, fewer bytes are
-// written during the transfer than the snapshot has. The bound is higher, since snapshots are sent at a limited rate.
+// written during the transfer than the snapshot has. The bound is higher, since the peer must also load it.
 const (
 	keptForPeersRatio    = 8 // times the size of the snapshot
 	keptForPeersBytesMin = 64 << 20
 )
+
+// lastInterval is what happened between this node's two newest snapshots.
+type lastInterval struct {
+	from           codec.Index // the last entry of the older one
+	bytesPerSecond float64     // of the log
+}
 
 // Shortage says how much of a log that has too little space may remain before the newest snapshot, in bytes.
 type Shortage struct {
@@ -34,10 +41,32 @@ func (g *Group) purgeBeyond(keep Keep, forPeers int64) {
 	if target <= g.member.Status().Purged.Index {
 		return
 	}
-	// A peer may have begun with the snapshot before the newest one, so the policy's bytes are always allowed.
-	forPeers = min(forPeers, max(keptForPeersBytesMin, keptForPeersRatio*g.size(), g.cfg.Policy.Bytes))
-	g.member.Step(consensus.Input{Kind: consensus.InputPurge, Index: target, KeptAfter: g.sizes.behind(newest, forPeers)})
-	g.reportOutpaced()
+	keptAfter := max(g.keptForPeers(), g.sizes.behind(newest, forPeers))
+	g.member.Step(consensus.Input{Kind: consensus.InputPurge, Index: target, KeptAfter: keptAfter})
+}
+
+// keptForPeers returns the entry after which the log is kept for peers that need it, if the disk has room.
+func (g *Group) keptForPeers() codec.Index {
+	bytes := float64(max(keptForPeersBytesMin, keptForPeersRatio*g.size()))
+	if g.cfg.SendRate > 0 { // the time that this node's own rate limit costs is not the peer's fault
+		seconds := float64(g.size()) * float64(max(1, len(g.sends))) / float64(g.cfg.SendRate)
+		bytes = max(bytes, 2*seconds*g.interval.bytesPerSecond)
+	}
+	// A transfer may have begun just before the newest snapshot was complete.
+	bound := min(g.sizes.behind(g.newest.Base.ID.Index, int64(min(bytes, 1<<62))), g.interval.from)
+	keptAfter := bound
+	for _, s := range g.sends { // the core knows only the snapshot that it asked for, which may be older than the one under way
+		if s.sender != nil && s.info.Base.ID.Index >= bound {
+			keptAfter = min(keptAfter, s.to.AtLeast)
+		}
+	}
+	return keptAfter
+}
+
+// noteInterval is called before a newer snapshot replaces the newest one. marked is the size of the log up to it.
+func (g *Group) noteInterval(marked int64) {
+	took := max(time.Duration(g.member.Now()-g.newestAt), time.Millisecond)
+	g.interval = lastInterval{from: g.newest.Base.ID.Index, bytesPerSecond: float64(marked-g.marked) / took.Seconds()}
 }
 
 // reportOutpaced warns once of each peer that has fallen behind what is kept for it.

@@ -17,6 +17,7 @@ type Cables struct {
 	tried   map[codec.NodeID]map[codec.MessageKind]int // by sender, what was cut off included
 	changed chan struct{}                              // closed at the next message
 	Silent  atomic.Bool                                // nobody is told that what was cut off is lost
+	Clogged atomic.Bool                                // snapshots don't get through, and nobody is told
 	Older   atomic.Bool                                // nodes answer as the first version, which does not say as what it was opened
 }
 
@@ -93,6 +94,9 @@ func (p *plug) Send(lane codec.Lane, packets []codec.Packet) {
 	for _, packet := range packets {
 		if packet.Message.Kind == codec.MessageVoteReply && p.cables.Older.Load() {
 			packet.Message.Commit = 0
+		}
+		if packet.Message.Kind == codec.MessageSnapshot && p.cables.Clogged.Load() {
+			continue
 		}
 		if p.cables.pass(p.id, &packet) {
 			kept = append(kept, packet)
