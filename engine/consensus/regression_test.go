@@ -413,3 +413,19 @@ func TestTransferToADeadNodeIsGivenUp(t *testing.T) {
 	want(t, "blocked after a lease", l.core.Status().Blocked, false)
 	want(t, "role", l.core.role, Leader)
 }
+
+// Two voters that were restored from older copies elected a second leader in a term. The third refused it for ever.
+func TestLeaderCampaignsAboveARivalOfItsTerm(t *testing.T) {
+	l := openOf(t, 3, one, won(1, 1), by(1, 1))
+	l.now = l.now.Add(testTimeouts)
+	l.lead(2)
+	l.flush()
+	term := l.c.vote.Leader.Term
+	l.ack(2, codec.StatusOK, l.last())
+	l.beat(2, codec.Message{Log: l.last()})
+	l.hear(1, codec.Message{
+		Kind: codec.MessageHeartbeatReply, Status: codec.StatusRefused, Vote: won(term, 1), Stream: l.c.lead.base, Stamp: int64(l.now),
+	})
+	l.wait(testHeartbeat)
+	want(t, "term", l.c.vote.Leader.Term, term+1)
+}

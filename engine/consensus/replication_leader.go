@@ -39,8 +39,8 @@ type leadership struct {
 	// quorumAnswered for which the last grace period was given.
 	quorumDue, graceEnd, graceFor Instant
 	transfer                      transferState
-	// learnerTerm is the greatest term seen from a member that is not a voter, and learnerTermAt when the leader may
-	// campaign above it. The time survives the leadership.
+	// learnerTerm is the greatest term seen from a member that refuses this leader but can't depose it, usually a
+	// learner. learnerTermAt is when the leader may campaign above it. The time survives the leadership.
 	learnerTerm   codec.Term
 	learnerTermAt Instant
 	// leaseWaived says that a former member may still obey a request to campaign, so that this leadership has no lease
@@ -298,7 +298,15 @@ func (c *Core) answers(p *progress, m *codec.Message) bool {
 // not cover ours comes from a node that does not know the mode yet. It refuses this leadership permanently but will
 // accept a higher term; only an answer to this leadership proves that this still holds. Other members can't elect a
 // leader, so their votes end nothing, but they would never follow this leader; see [Core.campaignAboveLearner].
+//
+// With one leader per term, a peer also refuses permanently if it has followed another leader of this term. Voters that
+// were restored from older copies can elect a second one.
 func (c *Core) refusedBy(p *progress, m *codec.Message) {
+	followsRival := m.Vote.Compare(c.vote) < 0 && m.Vote.Committed && !c.vote.Covers(m.Vote, c.Membership().Mode)
+	if followsRival {
+		c.lead.learnerTerm = max(c.lead.learnerTerm, m.Vote.Leader.Term)
+		return
+	}
 	if m.Vote.Compare(c.vote) <= 0 || !c.covers(uncommitted(m.Vote)) && Instant(m.Stamp) < c.lead.since {
 		return
 	}
