@@ -122,14 +122,15 @@ func (t *Table) noteUnannounced(p *peer, kind codec.MessageKind) {
 	t.askLevel(p)
 }
 
-// handleAnnounce notes a peer's level. A peer that asks has just started or reconnected, and gets what it may have missed.
+// handleAnnounce notes a peer's level. One of the two nodes has just started or reconnected, so the peer gets what it may have
+// missed. It need not be the one that asks: a node that was asked first knows the level already.
 func (t *Table) handleAnnounce(p *peer, m control.Announce) {
 	if t.level == codec.Level1 {
 		return
 	}
 	p.level = levelState{phase: levelAnnounced, last: m.Level}
+	t.sendCommitted(p)
 	if m.WantsReply {
-		t.sendCommitted(p)
 		t.member.SendControl(p.id, control.Announce{Level: t.level})
 	}
 	if t.core.Leads() && t.store.IsMember(p.id) && !t.needsProbe(p) {

@@ -155,3 +155,21 @@ func TestHelloBeforeTheMembership(t *testing.T) {
 		t.Errorf("it remembers the epoch %+v, want %+v", got, epoch)
 	}
 }
+
+// TestCommittedIsToldToAPeerThatDoesNotAsk: a restarted peer that learns this node's level from its question has none of its own.
+func TestCommittedIsToldToAPeerThatDoesNotAsk(t *testing.T) {
+	t.Parallel()
+	g, leader, follower := led(t, 3)
+	g.submit(leader, "x")
+	g.pass(timeout)
+	told := false
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		told = told || p.Node == follower.id && p.Message.Kind == codec.MessageCommitted
+		return false
+	}
+	leader.receiveFrom(follower.id, control.Announce{Level: codec.Level2})
+	leader.round()
+	if !told {
+		t.Error("the peer is not told the last committed entry")
+	}
+}
