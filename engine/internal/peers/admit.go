@@ -33,6 +33,9 @@ type verdict struct {
 // Control messages pass after rule 1, since they are how peers find out about the other rules; see [Table.HandleControl].
 func (t *Table) Admit(in *codec.Packet, frame *codec.FrameMeta) (forMember bool) {
 	p := t.add(in.Node)
+	if in.Message.Kind == codec.MessageAppendReply && !p.digest.ahead.Entry.IsZero() {
+		t.compareAhead(p)
+	}
 	v := t.judge(p, in, frame)
 	switch {
 	case v.later && t.hold(in):

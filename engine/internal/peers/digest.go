@@ -23,6 +23,8 @@ type digestState struct {
 	// entry and sum are the newest digest that the peer has sent.
 	entry codec.LogID
 	sum   control.LogDigest
+	// ahead is a digest that precedes a reply to an append, of an entry that this leader did not have yet; else zero.
+	ahead control.Digest
 }
 
 func (d *digestState) noteReported(m control.Digest) { d.entry, d.sum = m.Entry, m.Sum }
@@ -66,10 +68,23 @@ func (t *Table) handleDigest(p *peer, m control.Digest) {
 		if m.WithAppends { // the peer may believe that this log still has the entry, and has diverged
 			p.hello.schedule()
 		}
+		if m.WithAppends && t.core.Leads() {
+			p.digest.ahead = m
+		}
 		return
 	}
 	if t.compareDigest(p, m) {
 		t.sendDigest(p.id, control.Digest{Entry: m.Entry, Sum: h.at(m.Entry)})
+	}
+}
+
+// compareAhead is called before a reply to an append is judged. A leader that was rolled back may have written the entry between
+// the peer's digest and the reply, and must not count the peer's other entry with that log ID.
+func (t *Table) compareAhead(p *peer) {
+	ahead := p.digest.ahead
+	p.digest.ahead = control.Digest{}
+	if t.core.Holds(ahead.Entry) {
+		t.handleDigest(p, ahead)
 	}
 }
 

@@ -249,3 +249,32 @@ func TestMemberAddedAgainIsChecked(t *testing.T) {
 		t.Errorf("the member has stopped: %v", err)
 	}
 }
+
+// TestDigestAheadOfTheLeaderIsComparedLater: a restored leader writes an entry between a peer's digest of another one with that log ID
+// and the peer's acknowledgement.
+func TestDigestAheadOfTheLeaderIsComparedLater(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	g.pass(timeout)
+	var reply codec.Packet
+	next := leader.Status().LastLog
+	other := leader.DigestAt(next.Index)
+	next.Index++
+	other.Digest++
+	leader.receiveFrom(follower.id, control.Digest{Entry: next, Sum: other, WithAppends: true})
+	leader.round()
+
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		if from == follower.id && p.Message.Kind == codec.MessageAppendReply && p.Message.Log == next {
+			reply = *p
+		}
+		return from != leader.id
+	}
+	leader.mail.Asks = []Ask{Barrier{&answers{}}}
+	g.until("the follower acknowledges the entry", func() bool { return reply.Message.Log == next })
+	reply.Node = follower.id
+	leader.mail.Packets = append(leader.mail.Packets, reply)
+	leader.round()
+	if commit := leader.Status().Commit; commit >= next.Index || !leader.divergedFrom(follower) {
+		t.Errorf("committed up to %d, diverged: %v; want entry %d not counted", commit, leader.divergedFrom(follower), next.Index)
+	}
+}
