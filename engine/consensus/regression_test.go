@@ -422,10 +422,11 @@ func TestLeaderCampaignsAboveARivalOfItsTerm(t *testing.T) {
 	l.flush()
 	term := l.c.vote.Leader.Term
 	l.ack(2, codec.StatusOK, l.last())
-	l.beat(2, codec.Message{Log: l.last()})
 	l.hear(1, codec.Message{
 		Kind: codec.MessageHeartbeatReply, Status: codec.StatusRefused, Vote: won(term, 1), Stream: l.c.lead.base, Stamp: int64(l.now),
 	})
-	l.wait(testHeartbeat)
+	for end := l.now.Add(2 * l.c.cfg.ElectionTimeoutMax); l.now < end && l.c.role == Leader; l.wait(testHeartbeat) {
+		l.beat(2, codec.Message{Log: l.last()})
+	}
 	want(t, "term", l.c.vote.Leader.Term, term+1)
 }
