@@ -61,6 +61,10 @@ func (s *run) restoreAllButOne(l *node, followers []*node, m *codec.Membership) 
 		n.restoreImage()
 	}
 	s.within(4*s.shape.timeout, func() bool { return false })
+	knowsMore := func(n *node) bool { return s.member(n) && n.up && n.status.Commit > intact.status.LastLog.Index }
+	if slices.ContainsFunc(s.nodes, knowsMore) { // only a learner has a committed entry, so the voters rightly elect nobody
+		return
+	}
 	for _, n := range restored {
 		n.start()
 	}

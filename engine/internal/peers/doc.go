@@ -67,7 +67,8 @@
 // acknowledged write is lost.
 //
 // Two of three disks are restored, and the third node runs. The two set their floor to the end of the longest log, usually the third
-// node's. They elect that node, and it fills their logs. Only writes that those two alone had acknowledged are lost.
+// node's. They elect that node, and it fills their logs. Only writes that those two alone had acknowledged are lost. If a running
+// learner knows such a write to be committed, they elect nobody, and the cluster can be recovered from the learner's directory.
 //
 // Two of three disks are restored, and the third node is down. If both copies are from one moment, nobody can tell, and the two go
 // on from there. If one copy remembers a later epoch of the other node, that node votes for nobody until the third returns. Once the
