@@ -155,7 +155,7 @@ func (r repository) sourcesOf(folder string) (func(string) bool, error) {
 	}
 	imported := map[string]bool{} // folders and go.mod files
 	for name := range strings.SplitSeq(listed, "\n") {
-		relative, err := filepath.Rel(root, name)
+		relative, err := filepath.Rel(resolved(root), resolved(name))
 		if err == nil {
 			imported[filepath.ToSlash(relative)] = true
 		}
@@ -165,4 +165,13 @@ func (r repository) sourcesOf(folder string) (func(string) bool, error) {
 		code := strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go")
 		return own || imported[file] || (code && imported[path.Dir(file)])
 	}, nil
+}
+
+// resolved returns a path without symbolic links, which go list follows only with -C. A path that
+// does not exist is returned as it is.
+func resolved(name string) string {
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		return target
+	}
+	return name
 }
