@@ -40,10 +40,10 @@ func startSlowPeer(t *testing.T, bytesPerSecond int) *slowPeer {
 	c.sent = c.writeAndSnapshot(1, 1<<20)
 	c.Cables.Clogged.Store(true)
 	c.Cables.Heal()
-	time.Sleep(5 * time.Second)
-	if !c.peer().Snapshot {
-		t.Fatalf("the peer is not sent a snapshot: %+v", c.peer())
-	}
+	testbed.Until(t, "the leader to send the snapshot", func() bool {
+		sending := c.leader.Metrics().Snapshots.Sending
+		return len(sending) == 1 && sending[0].Snapshot == c.sent
+	})
 	return c
 }
 

@@ -84,7 +84,7 @@ func TestWaitForHungMember(t *testing.T) {
 	for field, want := range map[string]string{
 		`"silent": true, "silent_seconds": 66`: "silent for 1m6s",
 		`"lost": true`:                         "its disk lost entries, replace it",
-		`"outpaced": true`:                     "too slow to catch up",
+		`"outpaced": true`:                     "too slow to catch up, check its network and disk",
 	} {
 		leader := fake(t, fmt.Sprintf(`{"cluster": "a", "node": 1, "role": "leader", "leader": 1, "term": 2,
 			"members": [{"id": 1, "role": "voter"}, {"id": 2, "role": "voter", "admin": %q, %s}]}`, resumed, field), http.NotFound)
