@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"net"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -162,8 +163,14 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		body, err := r.bytes()
-		if k, body := addressed(r.group, m.Kind, body); err != nil || !bytes.HasPrefix(b, Message{Number: m.Number, Kind: k, Body: body}.Append(nil)) {
-			t.Errorf("%x is taken for %+v, %v", b, r, err)
+		if err != nil {
+			t.Fatalf("%x is taken for %+v: %v", b, r, err)
+		}
+		// The bytes may differ, since a reader ignores the unused field.
+		k, body := addressed(r.group, m.Kind, body)
+		again, err := readRequest(&Message{Number: m.Number, Kind: k, Body: body})
+		if err != nil || !reflect.DeepEqual(again, r) {
+			t.Errorf("%x is taken for %+v, and written as %+v, %v", b, r, again, err)
 		}
 	})
 }
