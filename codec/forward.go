@@ -3,14 +3,20 @@ package codec
 import (
 	"encoding/binary"
 	"fmt"
+	"time"
 )
 
 // ForwardVersion is the format version of an encoded [Forward] or [Refusal].
 const ForwardVersion = 1
 
+// forwardVersionTimed is that of a [Forward] with a Timeout.
+const forwardVersionTimed = 2
+
 const (
-	// ForwardHeaderSize is the size in bytes of an encoded [Forward] without its data.
+	// ForwardHeaderSize is the size in bytes of an encoded [Forward] without its data and Timeout.
 	ForwardHeaderSize = 18
+	// ForwardTimeoutSize is the size in bytes of a Timeout.
+	ForwardTimeoutSize = 8
 	// RefusalTextMax is the maximum size of a [Refusal]'s text in bytes.
 	RefusalTextMax = 1024
 
@@ -22,11 +28,14 @@ const (
 //	 0  1  version
 //	 1  1  kind of the entry
 //	 2 16  required leadership: term, node; zero for any
-//	18     data of the entry
+//	18  8  timeout in nanoseconds, above 0; only in version 2
+//	       data of the entry
 type Forward struct {
 	Kind     EntryKind // EntryNormal or EntrySession
 	IfLeader LeaderID
 	Data     []byte
+	// Timeout is how long the caller will wait for the answer, 0 if that is not told. Only a peer of [Level3] can read one.
+	Timeout time.Duration
 }
 
 func (k EntryKind) forwardable() bool { return k == EntryNormal || k == EntrySession }
@@ -36,22 +45,41 @@ func AppendForward(dst []byte, f *Forward) []byte {
 	if !f.Kind.forwardable() {
 		panic(fmt.Sprintf("BUG: forwarded %v entry", f.Kind))
 	}
-	dst = append(dst, ForwardVersion, byte(f.Kind))
+	version := byte(ForwardVersion)
+	if f.Timeout > 0 {
+		version = forwardVersionTimed
+	}
+	dst = append(dst, version, byte(f.Kind))
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(f.IfLeader.Term))
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(f.IfLeader.Node))
+	if f.Timeout > 0 {
+		dst = binary.LittleEndian.AppendUint64(dst, uint64(f.Timeout))
+	}
 	return append(dst, f.Data...)
 }
 
 // ReadForward decodes src, which must contain exactly one proposal. The result aliases src. Errors wrap [ErrVersion] or
 // [ErrCorrupt].
 func ReadForward(src []byte) (Forward, error) {
-	if len(src) > 0 && src[0] != ForwardVersion {
-		return Forward{}, fmt.Errorf("forwarded proposal of version %d, want %d: %w", src[0], ForwardVersion, ErrVersion)
+	header := ForwardHeaderSize
+	switch {
+	case len(src) == 0 || src[0] == ForwardVersion:
+	case src[0] == forwardVersionTimed:
+		header += ForwardTimeoutSize
+	default:
+		return Forward{}, fmt.Errorf("forwarded proposal of version %d, want %d or %d: %w", src[0], ForwardVersion,
+			forwardVersionTimed, ErrVersion)
 	}
-	if len(src) < ForwardHeaderSize {
-		return Forward{}, fmt.Errorf("forwarded proposal of %d bytes, want at least %d: %w", len(src), ForwardHeaderSize, ErrCorrupt)
+	if len(src) < header {
+		return Forward{}, fmt.Errorf("forwarded proposal of %d bytes, want at least %d: %w", len(src), header, ErrCorrupt)
 	}
-	f := Forward{Kind: EntryKind(src[1]), IfLeader: readLeaderID(src[2:]), Data: src[ForwardHeaderSize:len(src):len(src)]}
+	f := Forward{Kind: EntryKind(src[1]), IfLeader: readLeaderID(src[2:]), Data: src[header:len(src):len(src)]}
+	if header > ForwardHeaderSize {
+		f.Timeout = time.Duration(binary.LittleEndian.Uint64(src[ForwardHeaderSize:]))
+		if f.Timeout <= 0 {
+			return Forward{}, fmt.Errorf("forwarded proposal has a timeout of %v, want one above 0: %w", f.Timeout, ErrCorrupt)
+		}
+	}
 	if !f.Kind.forwardable() {
 		return Forward{}, fmt.Errorf("forwarded proposal has a %v entry, want normal or session: %w", f.Kind, ErrCorrupt)
 	}
@@ -73,8 +101,11 @@ const (
 	RefusalApplied    RefusalReason = 7 // session, serial; the message has the log ID of the entry that was applied
 	RefusalAnswered   RefusalReason = 8 // session, serial, acknowledged
 	RefusalOther      RefusalReason = 9
+	// RefusalOverload has the nanoseconds that the proposal would need, and those that it has left. It answers only a
+	// [Forward] with a Timeout.
+	RefusalOverload RefusalReason = 10
 
-	refusalReasonEnd = 10
+	refusalReasonEnd = 11
 )
 
 // Refusal is the [Data] of a [MessageForwardReply] that rejects a proposal. Layout, little endian:

@@ -13,6 +13,7 @@ func sampleForwards() []named[Forward] {
 		{"normal", Forward{Kind: EntryNormal, Data: []byte("put")}},
 		{"empty", Forward{Kind: EntryNormal, Data: []byte{}}},
 		{"session", Forward{Kind: EntrySession, IfLeader: LeaderID{Term: 0x0102030405060708, Node: 9}, Data: []byte{1, 3, 17, 1, 0}}},
+		{"timeout", Forward{Kind: EntryNormal, Data: []byte("put"), Timeout: 0x0102030405060708}},
 	}
 }
 
@@ -73,7 +74,9 @@ func TestForwardRefused(t *testing.T) {
 	}{
 		"forward: nothing":         {nil, readForward, ErrCorrupt},
 		"forward: cut":             {forward[:ForwardHeaderSize-1], readForward, ErrCorrupt},
-		"forward: version":         {with(forward, 0, 2), readForward, ErrVersion},
+		"forward: version":         {with(forward, 0, 3), readForward, ErrVersion},
+		"forward: cut timeout":     {with(forward, 0, 2), readForward, ErrCorrupt},
+		"forward: timeout of 0":    {append(with(forward[:ForwardHeaderSize], 0, 2), make([]byte, 8)...), readForward, ErrCorrupt},
 		"forward: blank entry":     {with(forward, 1, byte(EntryBlank)), readForward, ErrCorrupt},
 		"forward: restore entry":   {with(forward, 1, byte(EntryRestore)), readForward, ErrCorrupt},
 		"refusal: nothing":         {nil, readRefusal, ErrCorrupt},

@@ -11,14 +11,20 @@ const (
 	// Level2 adds [MessageLease], [MessageCommitted], [MessageClock], their replies, and [Membership].Level. Its
 	// nodes all handle the time in entries.
 	Level2 Level = 2
+	// Level3 adds [MessageWithdraw], [Forward].Timeout and [RefusalOverload]. It changes nothing in the log, so no cluster
+	// requires it.
+	Level3 Level = 3
 
 	// LevelEnd is one past the level of this version.
-	LevelEnd Level = 3
+	LevelEnd Level = 4
 )
 
 // Level returns the protocol level that a peer must have for a message of this kind. A node of a lower level closes the connection.
 func (k MessageKind) Level() Level {
-	if k >= MessageLease {
+	switch {
+	case k >= MessageWithdraw:
+		return Level3
+	case k >= MessageLease:
 		return Level2
 	}
 	return Level1

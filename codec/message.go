@@ -43,6 +43,8 @@ const (
 	// MessageClock asks a voter for its wall clock.
 	MessageClock
 	MessageClockReply
+	// MessageWithdraw tells the leader that the caller of a forwarded proposal has left. It needs [Level3], and has no reply.
+	MessageWithdraw
 
 	// MessageKindEnd is one past the last kind.
 	MessageKindEnd
@@ -52,7 +54,7 @@ const (
 func (k MessageKind) String() string {
 	names := [...]string{"", "vote", "vote-reply", "append", "append-reply", "heartbeat", "heartbeat-reply",
 		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply",
-		"lease", "lease-reply", "committed", "clock", "clock-reply"}
+		"lease", "lease-reply", "committed", "clock", "clock-reply", "withdraw"}
 	if k == 0 || k >= MessageKindEnd {
 		return fmt.Sprintf("MessageKind(%d)", uint8(k))
 	}
@@ -91,7 +93,7 @@ func (s Status) String() string {
 // Lane returns the lane for messages of this kind.
 func (k MessageKind) Lane() Lane {
 	switch k {
-	case MessageAppend, MessageAppendReply, MessageForward, MessageForwardReply:
+	case MessageAppend, MessageAppendReply, MessageForward, MessageForwardReply, MessageWithdraw:
 		return LaneAppend
 	case MessageSnapshot, MessageSnapshotReply:
 		return LaneSnapshot
@@ -136,6 +138,7 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	committed   -               last committed entry         -           -       -
 //	clock       -               -                            -           token   -
 //	   reply    -               -                            -           echoed  milliseconds since 1970
+//	withdraw    -               -                            -           token   -
 //
 //	-           unused
 //	origin      hash of the cluster's first membership, 0 if unknown
@@ -248,7 +251,7 @@ func (m *Message) valid() bool {
 	}
 	switch m.Kind {
 	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward,
-		MessageLease, MessageCommitted, MessageClock:
+		MessageLease, MessageCommitted, MessageClock, MessageWithdraw:
 		return m.Status == StatusNone
 	case MessageClockReply:
 		return m.Status == StatusOK

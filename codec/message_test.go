@@ -248,6 +248,7 @@ var statusesByKind = map[MessageKind]string{
 	MessageCommitted:      "none",
 	MessageClock:          "none",
 	MessageClockReply:     "ok",
+	MessageWithdraw:       "none",
 	MessageHeartbeatReply: "ok conflict refused",
 	MessageTransfer:       "none",
 	MessageTransferReply:  "refused",
@@ -342,7 +343,7 @@ func TestLaneByKind(t *testing.T) {
 		MessageAppend: LaneAppend, MessageAppendReply: LaneAppend, MessageForward: LaneAppend, MessageForwardReply: LaneAppend,
 		MessageSnapshot: LaneSnapshot, MessageSnapshotReply: LaneSnapshot,
 		MessageLease: LaneControl, MessageLeaseReply: LaneControl, MessageCommitted: LaneControl,
-		MessageClock: LaneControl, MessageClockReply: LaneControl,
+		MessageClock: LaneControl, MessageClockReply: LaneControl, MessageWithdraw: LaneAppend,
 	}
 	for kind := MessageVote; kind < MessageKindEnd; kind++ {
 		if kind.Lane() != want[kind] {
@@ -361,7 +362,7 @@ func TestMessageNames(t *testing.T) {
 		MessageTransfer: "transfer", MessageTransferReply: "transfer-reply", MessageSnapshot: "snapshot",
 		MessageSnapshotReply: "snapshot-reply", MessageRead: "read", MessageReadReply: "read-reply",
 		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageLease: "lease", MessageCommitted: "committed",
-		MessageClock: "clock", MessageKindEnd: "MessageKind(20)",
+		MessageClock: "clock", MessageWithdraw: "withdraw", MessageKindEnd: "MessageKind(21)",
 	} {
 		if kind.String() != want {
 			t.Errorf("kind %d prints as %q, want %q", uint8(kind), kind, want)

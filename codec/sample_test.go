@@ -133,6 +133,7 @@ func sampleMessages(t testing.TB) []named[Packet] {
 		{"committed", of(all(MessageCommitted, StatusNone))},
 		{"clock", of(all(MessageClock, StatusNone))},
 		{"clock reply", of(all(MessageClockReply, StatusOK))},
+		{"withdraw", of(all(MessageWithdraw, StatusNone))},
 		{"read", of(all(MessageRead, StatusNone))},
 		{"read reply ok", of(all(MessageReadReply, StatusOK))},
 		{"read reply refused", of(all(MessageReadReply, StatusRefused))},

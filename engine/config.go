@@ -220,11 +220,11 @@ type Config struct {
 	// goroutine. EntryTime follows it, too. Timers still use the system's clock. Default: nil.
 	Clock func() time.Duration
 
-	// ProtocolLevel restricts the node to a protocol level, 1 or 2. Set it to 1 during an upgrade
+	// ProtocolLevel restricts the node to a protocol level, 1 to 3. Set it to 1 during an upgrade
 	// to keep a downgrade possible: the cluster stays at level 1 while any member has this setting.
 	// The node then uses neither leases nor fast failover, and a log without a time gets none.
 	// [Open] returns a [LevelError] if the cluster's level is already higher. Default: the level of
-	// this version, 2.
+	// this version, 3.
 	ProtocolLevel Level
 
 	// EntryTime gives each [Entry] a Time, and is the interval at which a [Ticker] receives the

@@ -6,7 +6,7 @@ import (
 )
 
 // Level is a protocol level: a set of messages and log formats. Versions up to commit 60f17182 have
-// level 1, and this one has level 2.
+// level 1, commit f2e63b2a has level 2, and this one has level 3.
 //
 // Nodes at different levels interoperate, and use newer messages only if both ends understand them.
 // A cluster also has a level, which all of its members must support. It stays 1 until a feature

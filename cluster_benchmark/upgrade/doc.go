@@ -22,7 +22,7 @@
 //
 //   - Every acknowledged write is on every node, once. A command of a session takes effect once, and a refused write never.
 //   - All nodes evict the same sessions.
-//   - The old version refuses the data of a cluster at level 2, names the reason, and does no harm.
+//   - An old version of level 1 refuses the data of a cluster at level 2, names the reason, and does no harm. A later one runs.
 //   - At no time do all writes wait for longer than an election takes.
 //   - All nodes have the same state, also after they have read it from their disks again.
 //

@@ -27,6 +27,7 @@ type cluster struct {
 	load     *load
 	idle     *idleSessions
 	old, new string // the builds
+	oldKnows bool   // the old version has protocol level 2
 }
 
 // version is a build of the node's program, with its settings.
@@ -75,17 +76,16 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, commit := range commits(t, checkout, *from) {
 		t.Run(fmt.Sprintf("%.8s", commit), func(t *testing.T) {
 			t.Parallel()
-			upgrade(t, older(t, checkout, commit), present)
+			upgrade(t, &cluster{old: older(t, checkout, commit), new: present, oldKnows: hasLevels(t, checkout, commit)})
 		})
 	}
 }
 
-func upgrade(t *testing.T, old, present string) {
-	c := &cluster{old: old, new: present}
+func upgrade(t *testing.T, c *cluster) {
 	var members []codec.Node
 	for id := codec.NodeID(1); id <= 3; id++ {
 		n := newNode(t, id)
-		n.start(t, old)
+		n.start(t, c.old)
 		c.nodes, members = append(c.nodes, n), append(members, codec.Node{ID: id, Address: n.setup.Listen})
 	}
 	ask(t, c.nodes[0], func(m *member.Client, ctx context.Context) (bool, error) { return true, m.Initialize(ctx, members...) })
@@ -100,7 +100,7 @@ func upgrade(t *testing.T, old, present string) {
 			t.FailNow()
 		}
 	}
-	if !t.Run("an old version refuses the data of a cluster at level 2", c.tryGoingBack) {
+	if !t.Run("a node goes back at level 2, or is refused", c.tryGoingBack) {
 		t.FailNow()
 	}
 	c.load.end()
@@ -109,7 +109,7 @@ func upgrade(t *testing.T, old, present string) {
 		n.stop(t)
 	}
 	for _, n := range c.nodes { // from their disks
-		n.start(t, present)
+		n.start(t, c.new)
 	}
 	c.check(t)
 	for _, n := range c.nodes {
@@ -157,13 +157,18 @@ func (c *cluster) start(t *testing.T, n *node, v version) {
 	n.start(t, program)
 }
 
-// tryGoingBack starts the old version on a node after the cluster has raised its level. That version
-// must say why it can't run, and leave the data usable.
+// tryGoingBack starts the old version on a node after the cluster has raised its level. A version
+// of level 1 must say why it can't run, and leave the data usable.
 func (c *cluster) tryGoingBack(t *testing.T) {
 	const id = 3
 	c.lead(t, 1)
 	n := c.node(id)
 	await(t, "protocol level 2", func() bool { return ask(t, n, (*member.Client).Level) >= 2 })
+	if c.oldKnows {
+		c.take(t, step{leader: 1, restarts: id, version: released})
+		c.take(t, step{leader: id, restarts: id, version: withTime})
+		return
+	}
 	c.idle.replace(t, c.node(1))
 	n.stop(t)
 	reason := n.refusal(t, c.old)

@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have protocol level 1, so nodes also go
+// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have protocol level 1 or 2, so nodes also go
 // back. A node that is refused for its level is upgraded for good, and all are once the faults have ended. In another third,
 // each life decides for itself about lease reads.
 
@@ -21,7 +21,10 @@ func (n *node) drawLevel() codec.Level {
 		return codec.Level1
 	}
 	n.wasNew = true
-	return codec.Level2
+	if mixed && n.lot(6)%2 == 0 {
+		return codec.Level2
+	}
+	return codec.Level3
 }
 
 // drawLeaseReads returns whether a node's next life reads under a lease while it leads.

@@ -29,8 +29,13 @@
 //	                                           while it writes the time
 //	ClockReply     a voter, the leader         after a ClockQuery                     lets the time leap if a majority agrees
 //
+// Only for peers that have announced level 3:
+//
+//	Withdraw       a member, the leader        when the caller of a forwarded         drops the proposal, unless it is in the log
+//	                                           proposal leaves
+//
 // [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica handles StateCheck, AddressHint,
-// TraceContext, the two about clocks and the three about removals, and package peers the rest.
+// TraceContext, Withdraw, the two about clocks and the three about removals, and package peers the rest.
 //
 // # Reading order
 //

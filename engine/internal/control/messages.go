@@ -253,3 +253,9 @@ type ClockReply struct {
 	// Millis is the sender's wall clock, in milliseconds since 1970.
 	Millis int64
 }
+
+// Withdraw tells the leader that the caller of a forwarded proposal has left. It needs level 3.
+type Withdraw struct {
+	// Proposal is the number of that proposal.
+	Proposal uint64
+}

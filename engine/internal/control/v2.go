@@ -22,6 +22,8 @@ func decodeV2(p *codec.Packet) Message {
 		return ClockQuery{Token: m.Stream}
 	case codec.MessageClockReply:
 		return ClockReply{Token: m.Stream, Millis: m.Stamp}
+	case codec.MessageWithdraw:
+		return Withdraw{Proposal: m.Stream}
 	}
 	return nil
 }
@@ -50,4 +52,8 @@ func (q ClockQuery) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 func (r ClockReply) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 	m := codec.Message{Kind: codec.MessageClockReply, Status: codec.StatusOK, Group: group, Stream: r.Token, Stamp: r.Millis}
 	return codec.LaneControl, codec.Packet{Message: m}
+}
+
+func (w Withdraw) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	return codec.LaneAppend, codec.Packet{Message: codec.Message{Kind: codec.MessageWithdraw, Group: group, Stream: w.Proposal}}
 }

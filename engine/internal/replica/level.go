@@ -45,6 +45,11 @@ func (r *Replica) Level(id codec.NodeID) codec.Level {
 	return r.table.Level(id)
 }
 
+// Understands reports whether this member may send messages of a protocol level to a peer.
+func (r *Replica) Understands(peer codec.NodeID, level codec.Level) bool {
+	return r.cfg.level() >= level && r.table.Understands(peer, level)
+}
+
 // checkLevel returns an error if a member is restricted to a lower level than its membership has.
 func checkLevel(cfg *Config, m *codec.Membership) error {
 	if m != nil && m.RequiredLevel() > cfg.level() {

@@ -43,7 +43,7 @@ func TestLevelStaysWithoutNeed(t *testing.T) {
 	t.Parallel()
 	g, leader := ledWith(t)
 	g.pass(5 * timeout)
-	if cluster, peer := leader.Core().Membership().RequiredLevel(), leader.Level(2); cluster != codec.Level1 || peer != codec.Level2 {
+	if cluster, peer := leader.Core().Membership().RequiredLevel(), leader.Level(2); cluster != codec.Level1 || peer != codec.LevelEnd-1 {
 		t.Errorf("the cluster has level %d and a peer %d, want 1 and 2", cluster, peer)
 	}
 }
