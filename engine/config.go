@@ -347,15 +347,20 @@ type Config struct {
 	// written there. Default: 4 MiB, which is 40 ms at 100 MB/s.
 	SnapshotWindowBytes int
 	// SnapshotBytesPerSecond limits the rate at which a node sends snapshots, to all peers
-	// together. Default: 32 MiB, which sends 2 GB in a minute and leaves both disks time for their
-	// logs. Below 0: no limit.
+	// together. Below 0: no limit.
+	//
+	// Default: the rate adapts, and so does the rate at which the node receives snapshots. There is
+	// no limit while nothing is written to the log. Otherwise the node pauses its snapshots now and
+	// then, compares the log's throughput with and without them, and chooses the rate that costs
+	// about a tenth of it. The rate is at least 1 MiB, and a sixth of the log's, so that a snapshot
+	// always ends.
 	SnapshotBytesPerSecond int
 	// SnapshotWriteBytesPerSecond limits the rate at which a node writes its own snapshots, and
-	// frees the space of old ones, so that a log on the same disk is not delayed. Raise it for a
-	// state of many gigabytes on a disk of its own, since the log can't be purged until the
-	// snapshot is complete. If the log meanwhile grows by more than Snapshot.Bytes, Keep.Bytes and
-	// the size of the newest snapshot, there is no limit until the snapshot is complete; see
-	// [SnapshotMetrics].Outgrown. Default: 32 MiB. Below 0: no limit.
+	// frees the space of old ones, so that a log on the same disk is not delayed. The log can't be
+	// purged until the snapshot is complete. If it meanwhile grows by more than Snapshot.Bytes,
+	// Keep.Bytes and the size of the newest snapshot, there is no limit until the snapshot is
+	// complete; see [SnapshotMetrics].Outgrown. Default: the rate adapts, like that of
+	// SnapshotBytesPerSecond. Below 0: no limit.
 	SnapshotWriteBytesPerSecond int
 	// SnapshotReadBytesPerSecond limits the rate at which a state machine loads a snapshot. Set it
 	// if other programs share the CPU and disk. Default, and below 0: no limit.
@@ -446,8 +451,6 @@ func (c Config) withDefaults() (Config, error) {
 		{&c.SnapshotsKept, snapshot.KeepDefault},
 		{&c.SnapshotChunkBytes, snapshot.ChunkBytesDefault},
 		{&c.SnapshotWindowBytes, max(4<<20, c.SnapshotChunkBytes)},
-		{&c.SnapshotBytesPerSecond, 32 << 20},
-		{&c.SnapshotWriteBytesPerSecond, 32 << 20},
 		{&c.SnapshotReadBytesPerSecond, -1},
 		{&c.SnapshotsSentMax, 2},
 	} {
@@ -578,11 +581,11 @@ func (c *Config) validate() error {
 		return fault.Config("SnapshotDir", `""`, "a directory in SnapshotFS")
 	case c.Snapshot.Interval < 0:
 		return fault.Config("Snapshot.Interval", c.Snapshot.Interval, "a duration above 0, or 0 for none")
-	case c.SnapshotWriteBytesPerSecond >= 0 && c.SnapshotWriteBytesPerSecond < 1<<10:
+	case c.SnapshotWriteBytesPerSecond > 0 && c.SnapshotWriteBytesPerSecond < 1<<10:
 		return fault.Config("SnapshotWriteBytesPerSecond", c.SnapshotWriteBytesPerSecond, "1024 or more, or below 0 for no limit")
 	case c.SnapshotReadBytesPerSecond >= 0 && c.SnapshotReadBytesPerSecond < 1<<10:
 		return fault.Config("SnapshotReadBytesPerSecond", c.SnapshotReadBytesPerSecond, "1024 or more, or below 0 for no limit")
-	case c.SnapshotBytesPerSecond >= 0 && c.SnapshotBytesPerSecond < 1<<10:
+	case c.SnapshotBytesPerSecond > 0 && c.SnapshotBytesPerSecond < 1<<10:
 		return fault.Config("SnapshotBytesPerSecond", c.SnapshotBytesPerSecond, "1024 or more, or below 0 for no limit")
 	}
 	if err := cmp.Or(checkLogLevels(c.LogLevels), c.checkStages(), c.checkAdvertise(), c.checkJoin()); err != nil {

@@ -45,7 +45,8 @@ type SnapshotPolicy struct {
 //
 // A leader also keeps the entries that a peer needs after a snapshot that it is being sent, up to
 // the largest of: 64 MiB; eight times the size of the snapshot; the entries since the snapshot
-// before; and twice what is written while one is sent at [Config].SnapshotBytesPerSecond. A peer
+// before; and twice what is written while one is sent at [Config].SnapshotBytesPerSecond. If that
+// rate adapts, the last is at most eight times the snapshot for each peer that needs it. A peer
 // that falls further behind starts again with a newer snapshot; see [PeerMetrics].Outpaced. While
 // the log's disk is nearly full, the node keeps no more than a quarter of the free space.
 type LogKeep struct {
@@ -142,7 +143,7 @@ func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 		Send: func(packets []codec.Packet) { l.transport.Send(codec.LaneSnapshot, packets) },
 		// Goroutine: writes, verifies or removes a snapshot; awaited by Close.
 		Run:  jobs.Go,
-		Post: l.box.RunInRound,
+		Post: l.box.RunInRound, Sleep: sleepFor,
 		Drive: func(step func() (time.Duration, bool)) shipment.Running {
 			// Goroutine: sends a snapshot to one peer; ends with the transfer, or when it is stopped.
 			running := shipment.Go(step)
@@ -151,6 +152,21 @@ func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 			return running
 		},
 		Wake: l.box.Call, Now: time.Now, Tell: l.report, Logger: l.logs.snapshots,
+	}
+}
+
+// sleepFor implements [snapshots.Env].Sleep.
+func sleepFor(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return nil
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

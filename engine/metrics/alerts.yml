@@ -154,7 +154,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The log grows faster than the snapshot is written."
-          action: "Raise Config.SnapshotWriteBytesPerSecond."
+          action: "Check the speed of the disk and of the state machine's WriteTo. Raise Config.SnapshotWriteBytesPerSecond if it is set."
       - alert: MillraceNodeRepaired
         expr: |
           time() - max_over_time(millrace_last_event_timestamp_seconds{event="rejoined"}[1d]) < 86400

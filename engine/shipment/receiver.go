@@ -26,6 +26,9 @@ type ReceiverConfig struct {
 	// the snapshot is complete or refused. Steps call both. Nil: always.
 	Admit func() bool
 	Ended func()
+	// Pace, if not nil, sets the rate at which chunks are written, for the sake of this node's log. The sender's window passes
+	// that rate on.
+	Pace *Pace
 	// Logger logs refused snapshots with the reason.
 	Logger *slog.Logger
 	// Drive runs the receiver, starting with the first chunk. Now is its clock.
@@ -60,6 +63,8 @@ type Receiver struct {
 	finished *snapshot.Info     // last complete one, until the next one starts
 	refused  codec.SnapshotID   // last one whose refusal was logged
 	waits    queuedChunk        // newest chunk that was not admitted; zero for none
+	throttle Throttle
+	owed     int // bytes that were written, and that the throttle has not granted yet
 }
 
 // queuedChunk is a chunk with the fields for its reply.
@@ -81,7 +86,11 @@ type Intake struct {
 
 // NewReceiver returns a receiver that waits for its first chunk.
 func NewReceiver(cfg ReceiverConfig) *Receiver {
-	return &Receiver{cfg: cfg}
+	r := &Receiver{cfg: cfg}
+	if cfg.Pace != nil {
+		r.throttle = cfg.Pace.Throttle(Receiving)
+	}
+	return r
 }
 
 // Take queues a chunk that came under the node's current vote, which the reply contains. It returns an error if the
@@ -165,6 +174,9 @@ func (r *Receiver) Close() {
 const idle = time.Hour
 
 func (r *Receiver) step() (again time.Duration, over bool) {
+	if wait := r.pay(); wait > 0 {
+		return wait, false
+	}
 	p, ok := r.next()
 	switch {
 	case ok && p.message.Kind == 0:
@@ -188,6 +200,21 @@ func (r *Receiver) step() (again time.Duration, over bool) {
 	return 0, true
 }
 
+// pay returns how long the next chunk must wait because of the previous one, which may be larger than this node's own chunks.
+func (r *Receiver) pay() time.Duration {
+	r.mu.Lock()
+	waiting := len(r.queue) > 0
+	r.mu.Unlock()
+	for waiting && r.owed > 0 {
+		n := min(r.owed, r.cfg.Pace.chunkBytes)
+		if wait := r.throttle.Wait(r.cfg.Now(), n); wait > 0 {
+			return wait
+		}
+		r.owed -= n
+	}
+	return 0
+}
+
 // next returns the next chunk, a zero queuedChunk if none waits, and false once the receiver is closed.
 func (r *Receiver) next() (p queuedChunk, ok bool) {
 	r.mu.Lock()
@@ -204,7 +231,12 @@ func (r *Receiver) next() (p queuedChunk, ok bool) {
 // take writes a chunk and replies. The acknowledged bytes may not be synced: a peer that loses power continues from
 // what its disk kept, and the file only counts once it is complete and durable.
 func (r *Receiver) take(p *queuedChunk) {
+	r.throttle.SetBusy(true)
 	held, err := r.write(p)
+	r.throttle.SetBusy(false)
+	if r.cfg.Pace != nil {
+		r.owed += len(p.chunk.Bytes)
+	}
 	if r.cfg.Ended != nil && (err != nil || held == p.chunk.ID.Size) {
 		r.cfg.Ended()
 	}

@@ -30,6 +30,8 @@ type SenderConfig struct {
 	WindowBytes int
 	// Limit is shared by all senders of a node. Its burst must be at least ChunkBytes. Nil for no limit.
 	Limit *rate.Limiter
+	// Pace, if not nil, sets the rate instead of Limit.
+	Pace *Pace
 	// RetryMin and RetryMax bound the time between two questions how much the peer holds. The sender asks at the start,
 	// after a broken connection, and when a reply takes twice as long as usual: the peer drops what it has no room for.
 	RetryMin, RetryMax time.Duration
@@ -72,7 +74,7 @@ type Sender struct {
 	// Owner: the steps.
 	file     File
 	now      time.Time
-	allowed  time.Time // when the limit allows the next chunk; zero before the sender has asked
+	throttle Throttle
 	sent     int64     // offset of the next chunk
 	asking   bool      // waits to learn how much the peer holds
 	nextAsk  time.Time // when to ask again
@@ -97,7 +99,10 @@ type Progress struct {
 // NewSender starts to send under a stream number.
 func NewSender(cfg SenderConfig, stream uint64) *Sender {
 	s := &Sender{cfg: cfg, stream: stream, asking: true, retry: cfg.RetryMin, now: cfg.Now()}
-	s.heard = s.now
+	s.heard, s.throttle = s.now, Fixed(cfg.Limit)
+	if cfg.Pace != nil {
+		s.throttle = cfg.Pace.Throttle(Sending)
+	}
 	s.progress = Progress{Began: s.now, Size: cfg.ID.Size}
 	s.running = cfg.Drive(s.step)
 	return s
@@ -168,9 +173,11 @@ func (s *Sender) step() (again time.Duration, over bool) {
 	var err error
 	if !stopped {
 		if again, err = s.send(); err == nil {
+			s.throttle.SetBusy(s.sent > s.heldNow())
 			return again, false
 		}
 	}
+	s.throttle.SetBusy(false)
 	if s.file != nil {
 		err = cmp.Or(err, s.file.Close())
 	}
@@ -254,14 +261,8 @@ func (s *Sender) ask() time.Duration {
 // chunk sends the next chunk, or returns how long the limit delays it.
 func (s *Sender) chunk() (again time.Duration, err error) {
 	n := int(min(int64(s.cfg.ChunkBytes), s.cfg.ID.Size-s.sent))
-	if s.cfg.Limit != nil {
-		if s.allowed.IsZero() {
-			s.allowed = s.now.Add(s.cfg.Limit.ReserveN(s.now, n).DelayFrom(s.now))
-		}
-		if wait := s.allowed.Sub(s.now); wait > 0 {
-			return wait, nil
-		}
-		s.allowed = time.Time{}
+	if wait := s.throttle.Wait(s.now, n); wait > 0 {
+		return wait, nil
 	}
 	const head = codec.DataHeaderSize + codec.SnapshotChunkHeaderSize
 	buf := codec.AppendSnapshotChunk(make([]byte, codec.DataHeaderSize, head+n), &codec.SnapshotChunk{ID: s.cfg.ID, Offset: s.sent})

@@ -95,6 +95,7 @@ type link struct {
 	inFlight int64                             // greatest number of sent bytes that were not acknowledged
 	sent     int64                             // end of the last chunk
 	asked    int
+	pace     *Pace // of the receiver
 	done     chan Arrival
 	ended    chan error
 }
@@ -142,7 +143,7 @@ func (l *link) up(packets []codec.Packet) {
 func (l *link) receive(s *side, queue int) *Receiver {
 	r := NewReceiver(ReceiverConfig{
 		Store: s.store, QueueBytesMax: queue, Send: l.up, Logger: slog.New(slog.NewTextHandler(l.t.Output(), nil)),
-		Complete: func(a Arrival) bool { l.done <- a; return true }, Drive: Go, Now: time.Now,
+		Complete: func(a Arrival) bool { l.done <- a; return true }, Drive: Go, Now: time.Now, Pace: l.pace,
 	})
 	l.mu.Lock()
 	l.receiver = r

@@ -28,6 +28,7 @@ const earlierEvents = 2500
 // earlier runs a cluster without faults that adds learners, and returns its disks by node.
 func (s *run) earlier(r *rand.Rand) map[codec.NodeID]*vfs.Mem {
 	e := newRun(Options{Seed: r.Uint64()}, s.shape)
+	defer e.endJobs()
 	e.isEarlier, e.shape.events = true, 200+r.IntN(earlierEvents)
 	e.begin()
 	e.loop(func() bool { return e.events >= e.shape.events })

@@ -102,6 +102,7 @@ type cluster struct {
 	groups  []*run
 	net     network
 	healing bool
+	jobs    []*task // that have begun and not ended
 	// lenient says that nodes break promises on purpose, so that only the end of the run is checked. givenUp says that
 	// the run was abandoned, because lost entries had been committed.
 	lenient, givenUp bool
@@ -155,6 +156,7 @@ func Run(opts Options) (result Result) {
 			g.shape.clients = min(g.shape.clients, n)
 		}
 	}
+	defer s.endJobs()
 	defer func() {
 		if p := recover(); p != nil {
 			s.record("panic: %v\n%s", p, ownFrames(debug.Stack()))

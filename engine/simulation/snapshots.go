@@ -38,6 +38,7 @@ type snapshotFiles struct {
 	rounds []func()    // to run in the next round
 	tasks  []*task
 	closed bool
+	yield  func(time.Duration) bool // suspends the job that is running
 
 	durable codec.Index          // last entry of the newest complete and durable snapshot, across lives
 	rotten  map[codec.LogID]bool // damaged on purpose, here or at their source
@@ -68,12 +69,26 @@ func (n *node) stateMachine() pipeline.StateMachine {
 // snapshotConfig returns the configuration of a node's snapshots.
 func (n *node) snapshotConfig(fs vfs.FS) snapshots.Config {
 	h := &n.s.shape
+	sendRate, writeRate := n.s.snapshotRates()
 	return snapshots.Config{
 		Node: n.id, Cluster: "simulation", Group: n.s.id, Witness: n.witness, FS: fs, Dir: snapshotFolder,
 		Policy: snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
 		Kept: 2, SentMax: h.snapshotsSent, Compression: h.compression, ChunkBytes: h.pieceBytes, WindowBytes: h.piecesSent * h.pieceBytes,
-		SendRate: h.sendRate, WriteRate: -1, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout, Spares: n.host,
+		SendRate: sendRate, WriteRate: writeRate, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout, Spares: n.host,
 	}
+}
+
+// snapshotRates returns the rates for sending and writing snapshots. Each adapts in a third of the runs. A tested state machine is
+// not limited.
+func (s *run) snapshotRates() (send, write int) {
+	send = s.shape.sendRate
+	if s.trial != nil {
+		return send, -1
+	}
+	if mix(s.seed, 0x5e4d)%3 == 0 {
+		send = 0
+	}
+	return send, []int{-1, 0, 100 << 10}[mix(s.seed, 0x3417e)%3]
 }
 
 func (n *node) openSnapshots(fs vfs.FS) error {
@@ -86,7 +101,7 @@ func (n *node) openSnapshots(fs vfs.FS) error {
 		cfg.Limits = n.host.snapshotLimits(&cfg)
 	}
 	k.Group, err = snapshots.Open(cfg, n.stateMachine(), snapshots.Env{
-		Send: k.send, Run: k.run, Drive: k.drive, Wake: n.wake, Tell: k.tell, Logger: n.logger(),
+		Send: k.send, Run: k.run, Sleep: k.sleep, Drive: k.drive, Wake: n.wake, Tell: k.tell, Logger: n.logger(),
 		Now: func() time.Time { return time.Unix(0, int64(n.clock.local(n.s.now))) },
 		Post: func(fn func()) bool {
 			if life != n.life || !n.up {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -20,11 +21,50 @@ type task struct {
 	step func() (again time.Duration, over bool)
 	at   int64 // time of the next step; 0 for none
 	over bool
+	stop func() // ends the coroutine of a job
 }
 
-// run runs a job once.
+// run runs a job as a coroutine: each call of [snapshotFiles.sleep] ends a step.
 func (k *snapshotFiles) run(job func()) {
-	k.begin(&task{step: func() (time.Duration, bool) { job(); return 0, true }})
+	s, t := k.n.s, &task{}
+	var next func() (time.Duration, bool)
+	t.step = func() (time.Duration, bool) {
+		if next == nil {
+			next, t.stop = iter.Pull(func(yield func(time.Duration) bool) {
+				k.yield = yield
+				job()
+			})
+			s.jobs = append(s.jobs, t)
+		}
+		again, sleeps := next()
+		if !sleeps {
+			s.jobs = slices.DeleteFunc(s.jobs, func(x *task) bool { return x == t })
+		}
+		return again, !sleeps
+	}
+	k.begin(t)
+}
+
+// sleep implements [snapshots.Env].Sleep. A tested state machine writes its state in one step, since it may hold a lock meanwhile.
+func (k *snapshotFiles) sleep(ctx context.Context, d time.Duration) error {
+	if k.n.s.trial != nil {
+		return nil
+	}
+	yield := k.yield
+	if !yield(d) {
+		return errDown
+	}
+	k.yield = yield
+	return context.Cause(ctx)
+}
+
+// endJobs ends the coroutines of the jobs that a crash or the end of the run has left asleep. They clean up after themselves, which
+// a crashed process does not, so this waits until the run is over.
+func (s *run) endJobs() {
+	s.opts.Trace = nil
+	for _, t := range s.jobs {
+		t.stop()
+	}
 }
 
 // drive is a [shipment.Driver].

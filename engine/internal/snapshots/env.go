@@ -1,14 +1,16 @@
 package snapshots
 
 import (
+	"context"
 	"log/slog"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/shipment"
 )
 
-// Env runs a group's work outside the rounds of its member. None of its functions may block.
+// Env runs a group's work outside the rounds of its member. None of its functions but Sleep may block.
 type Env struct {
 	// Send sends packets on the snapshot stream.
 	Send func([]codec.Packet)
@@ -16,6 +18,8 @@ type Env struct {
 	// be none.
 	Run  func(job func())
 	Post func(func()) bool
+	// Sleep lets a job wait for a time, which may be 0, and other work run meanwhile. It fails if the context ends.
+	Sleep func(context.Context, time.Duration) error
 	// Drive runs senders and the receiver.
 	Drive shipment.Driver
 	// Wake requests a round soon.

@@ -39,7 +39,7 @@ type Config struct {
 	Kept, SentMax                 int
 	Compression                   codec.Compression
 	ChunkBytes, WindowBytes       int
-	SendRate, WriteRate, ReadRate int // bytes per second; below 0 for no limit
+	SendRate, WriteRate, ReadRate int // bytes per second; below 0 for no limit; the first two adapt if 0
 	ElectionTimeoutMax            time.Duration
 	FreeStepBytes                 int                            // space of a deleted snapshot that is freed at once; 0 for all
 	Spares                        interface{ FreeSpares() bool } // see [snapshot.Config]
@@ -88,8 +88,7 @@ type Group struct {
 	dropping  bool           // the end of an abandoned state is proposed
 	adopts    bool           // the state machine can adopt a state of another log
 	receiver  *shipment.Receiver
-	arrived   *arrival // complete but not installed yet
-	limit     *rate.Limiter
+	arrived   *arrival   // complete but not installed yet
 	sends     []*sending // by peer, ascending
 	peers     []consensus.PeerStatus
 	outpaced  []codec.NodeID // peers that were reported as too slow, and still are
@@ -115,7 +114,10 @@ func (g *Group) size() int64 {
 }
 
 // Applied implements [replica.Snapshots].
-func (g *Group) Applied(meta codec.FrameMeta) { g.sizes.add(meta.Last(), meta.Size) }
+func (g *Group) Applied(meta codec.FrameMeta) {
+	g.sizes.add(meta.Last(), meta.Size)
+	g.limits.pace.Committed(int(meta.Count), meta.Size)
+}
 
 // Deliver sets the functions to run in the next round.
 func (g *Group) Deliver(mail []func()) { g.mail = mail }

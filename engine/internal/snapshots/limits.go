@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -23,17 +24,18 @@ type Limits struct {
 	Write, Restore, Send, Receive *slots.Slots
 	writeRate, sendRate           *rate.Limiter
 	readRate, freeRate            *rate.Limiter
-	outgrown                      atomic.Int32 // groups whose log outgrows a snapshot, so that there is no writeRate
+	pace                          *shipment.Pace // for the rates that adapt
+	outgrown                      atomic.Int32   // groups whose log outgrows a snapshot, so that writing has no limit
 }
 
 // NewLimits returns the limits for one group, or for several with the same rates.
 func NewLimits(c *Config) *Limits {
 	l := &Limits{
 		writeRate: limiter(c.WriteRate, c.ChunkBytes), sendRate: limiter(c.SendRate, c.ChunkBytes), readRate: limiter(c.ReadRate, c.ChunkBytes),
-		freeRate: rate.NewLimiter(rate.Inf, c.FreeStepBytes),
+		freeRate: rate.NewLimiter(rate.Inf, c.FreeStepBytes), pace: shipment.NewPace(c.ChunkBytes),
 	}
 	if c.WriteRate >= 0 {
-		l.freeRate.SetLimit(rate.Limit(max(c.WriteRate, c.FreeStepBytes)))
+		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.WriteRate, shipment.RateStart), c.FreeStepBytes)))
 	}
 	return l
 }
@@ -77,9 +79,43 @@ func (g *Group) received() {
 	g.receiving = nil
 }
 
-// limiter returns a limit in bytes per second, nil if that is below 0.
+// transferPace returns what sets the rate of sending and receiving, nil if that does not adapt.
+func (g *Group) transferPace() *shipment.Pace {
+	if g.cfg.SendRate != 0 {
+		return nil
+	}
+	return g.limits.pace
+}
+
+// writeThrottle returns a throttle for writing one snapshot.
+func (g *Group) writeThrottle() shipment.Throttle {
+	if g.cfg.WriteRate == 0 {
+		return g.limits.pace.Throttle(shipment.Writing)
+	}
+	return shipment.Fixed(g.limits.writeRate)
+}
+
+// writeRate returns the current limit for writing snapshots in bytes per second, 0 for none.
+func (g *Group) writeRate() int64 {
+	switch {
+	case g.limits.outgrown.Load() > 0 || g.cfg.WriteRate < 0:
+		return 0
+	case g.cfg.WriteRate == 0:
+		return g.limits.pace.Rate()
+	}
+	return int64(g.cfg.WriteRate)
+}
+
+// noteWritten lets old snapshots be freed as fast as a new one was written, if that rate adapts. Otherwise they would pile up.
+func (g *Group) noteWritten(bytes int64, took time.Duration) {
+	if g.cfg.WriteRate == 0 && bytes > int64(g.cfg.FreeStepBytes) && took > 0 {
+		g.limits.freeRate.SetLimit(rate.Limit(max(shipment.RateStart, float64(bytes)/took.Seconds())))
+	}
+}
+
+// limiter returns a fixed limit in bytes per second, nil unless that is above 0.
 func limiter(bytesPerSecond int, chunk int) *rate.Limiter {
-	if bytesPerSecond < 0 {
+	if bytesPerSecond <= 0 {
 		return nil
 	}
 	return rate.NewLimiter(rate.Limit(bytesPerSecond), max(chunk, bytesPerSecond/20))

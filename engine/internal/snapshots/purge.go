@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
@@ -48,10 +49,7 @@ func (g *Group) purgeBeyond(keep Keep, forPeers int64) {
 // keptForPeers returns the entry after which the log is kept for peers that need it, if the disk has room.
 func (g *Group) keptForPeers() codec.Index {
 	bytes := float64(max(keptForPeersBytesMin, keptForPeersRatio*g.size()))
-	if g.cfg.SendRate > 0 { // the time that this node's own rate limit costs is not the peer's fault
-		seconds := float64(g.size()) * float64(max(1, len(g.sends))) / float64(g.cfg.SendRate)
-		bytes = max(bytes, 2*seconds*g.interval.bytesPerSecond)
-	}
+	bytes = max(bytes, g.writtenWhileLimited())
 	// A transfer may have begun just before the newest snapshot was complete.
 	bound := min(g.sizes.behind(g.newest.Base.ID.Index, int64(min(bytes, 1<<62))), g.interval.from)
 	keptAfter := bound
@@ -61,6 +59,20 @@ func (g *Group) keptForPeers() codec.Index {
 		}
 	}
 	return keptAfter
+}
+
+// writtenWhileLimited returns how far the log may grow during the transfers only because of this node's own rate limit, with a
+// margin. That time is not the peers' fault.
+func (g *Group) writtenWhileLimited() float64 {
+	toSend := float64(g.size()) * float64(max(1, len(g.sends)))
+	switch {
+	case g.cfg.SendRate < 0:
+		return 0
+	case g.cfg.SendRate > 0:
+		return 2 * toSend / float64(g.cfg.SendRate) * g.interval.bytesPerSecond
+	}
+	// A rate that adapts has two floors. The one that follows the log is exact, so it needs less of a margin.
+	return toSend * min(2*g.interval.bytesPerSecond/shipment.RateMin, shipment.LogRatioMax+2)
 }
 
 // noteInterval is called before a newer snapshot replaces the newest one. marked is the size of the log up to it.

@@ -223,7 +223,8 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 	to := s.to.To
 	sc := shipment.SenderConfig{
 		Peer: to, Header: header, ID: info.ID(), ChunkBytes: g.cfg.ChunkBytes, WindowBytes: g.cfg.WindowBytes,
-		Limit: g.limit, RetryMin: shipRetryMin, RetryMax: shipRetryMax, SilenceMax: shipSilenceMax, Send: g.env.Send,
+		Limit: g.limits.sendRate, Pace: g.transferPace(),
+		RetryMin: shipRetryMin, RetryMax: shipRetryMax, SilenceMax: shipSilenceMax, Send: g.env.Send,
 		Open:  func() (shipment.File, error) { return g.store.OpenRaw(info) },
 		Ended: func(err error) { g.env.Post(func() { g.sendFailed(to, info, err) }) },
 		Drive: g.env.Drive, Now: g.env.Now,

@@ -27,7 +27,7 @@ func Open(cfg Config, sm pipeline.StateMachine, outside Env) (*Group, error) {
 	if g.limits = cfg.Limits; g.limits == nil {
 		g.limits = NewLimits(&cfg)
 	}
-	g.limit, g.readLimit = g.limits.sendRate, g.limits.readRate
+	g.readLimit = g.limits.readRate
 	if _, ok := sm.(pipeline.Snapshotter); ok {
 		if err := g.openStore(); err != nil {
 			return nil, err
@@ -36,7 +36,7 @@ func Open(cfg Config, sm pipeline.StateMachine, outside Env) (*Group, error) {
 	if g.store != nil || cfg.Witness {
 		g.receiver = shipment.NewReceiver(shipment.ReceiverConfig{
 			Store: g.store, QueueBytesMax: 4 * cfg.WindowBytes, Send: outside.Send, Complete: g.Complete, Logger: g.log, Drive: outside.Drive, Now: outside.Now,
-			Admit: g.mayReceive, Ended: g.received,
+			Admit: g.mayReceive, Ended: g.received, Pace: g.transferPace(),
 		})
 	}
 	return g, nil

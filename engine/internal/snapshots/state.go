@@ -38,10 +38,7 @@ func (g *Group) State() State {
 	s := State{
 		Newest: g.newest, LogBytes: g.sizes.total - g.marked, Taking: g.take.running != nil, Taken: g.taken, Failed: g.failed, Failure: g.failure,
 		Installed: g.installed, Installing: g.installing, RestoreBytes: g.restoreBytes, RestoredBytes: g.restored.Load(), Waiting: len(g.take.asks),
-		Outgrown: g.outgrown,
-	}
-	if g.limits.writeRate != nil && g.limits.outgrown.Load() == 0 {
-		s.WriteRate = int64(g.limits.writeRate.Limit())
+		Outgrown: g.outgrown, WriteRate: g.writeRate(),
 	}
 	if run := g.take.running; run != nil {
 		s.TakingBytes = run.written.Load()

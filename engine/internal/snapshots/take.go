@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/slots"
+	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/snapshot"
 )
@@ -200,14 +201,19 @@ func (g *Group) write(run *take, c *pipeline.CapturedShare) (snapshot.Info, erro
 	if c.Source == nil {
 		return w.Commit()
 	}
-	out := &endingWriter{ctx: g.ending, w: w, limits: g.limits, turn: run.turn, written: &run.written}
+	out := &pacedWriter{
+		endingWriter: endingWriter{ctx: g.ending, w: w, written: &run.written},
+		g:            g, turn: run.turn, throttle: g.writeThrottle(),
+	}
 	// A panic only fails this snapshot; the state itself is not affected.
 	at := c.Base.ID.Index
 	err = pipeline.Guard("WriteTo", at, at, func() error {
 		_, err := c.Source.WriteTo(out)
 		return err
 	})
-	if err = closeSource(err, c); out.err != nil {
+	err = closeSource(err, c)
+	out.end()
+	if out.err != nil {
 		return snapshot.Info{}, out.err // the source may have swallowed it
 	}
 	if err != nil {
@@ -222,37 +228,72 @@ func closeSource(before error, c *pipeline.CapturedShare) error {
 	return cmp.Or(before, pipeline.Guard("Close", at, at, c.Source.Close))
 }
 
-// endingWriter is a writer that stops with a context, obeys the limits, and remembers its error.
+// endingWriter is a writer that stops with a context, and remembers its error.
 type endingWriter struct {
-	ctx    context.Context
-	w      io.Writer
-	limits *Limits // nil for none
-	turn   *slots.Turn
-	err    error
+	ctx context.Context
+	w   io.Writer
+	err error
 
 	written *atomic.Int64
 }
 
-func (e *endingWriter) Write(p []byte) (written int, err error) {
-	for len(p) > 0 && e.err == nil {
-		e.turn.Has()
-		part := p
-		if l := e.limits; l != nil && l.writeRate != nil && l.outgrown.Load() == 0 {
-			part = p[:min(len(p), l.writeRate.Burst())]
-			e.err = l.writeRate.WaitN(e.ctx, len(part))
+func (e *endingWriter) Write(p []byte) (n int, err error) {
+	if e.err == nil && e.ctx.Err() != nil {
+		e.err = context.Cause(e.ctx)
+	}
+	if e.err == nil {
+		n, e.err = e.w.Write(p)
+		e.written.Add(int64(n))
+	}
+	return n, e.err
+}
+
+// pacedWriter writes a state within the group's limits. It waits after each chunk, so that small writes cost nothing.
+type pacedWriter struct {
+	endingWriter
+	g        *Group
+	turn     *slots.Turn
+	throttle shipment.Throttle
+	owed     int // bytes that were written, and that the throttle has not granted yet
+}
+
+func (w *pacedWriter) Write(p []byte) (written int, err error) {
+	for len(p) > 0 && w.err == nil {
+		w.turn.Has()
+		if w.owed == w.g.cfg.ChunkBytes {
+			w.err, w.owed = w.pay(), 0
 		}
-		if e.ctx.Err() != nil {
-			e.err = context.Cause(e.ctx)
-		}
-		if e.err == nil {
-			var n int
-			n, e.err = e.w.Write(part)
-			written += n
-			e.written.Add(int64(n))
-			p = p[n:]
+		room := w.g.cfg.ChunkBytes - w.owed
+		w.throttle.SetBusy(len(p) >= room) // only a full chunk goes to the disk
+		n, _ := w.endingWriter.Write(p[:min(len(p), room)])
+		w.throttle.SetBusy(false)
+		written, w.owed, p = written+n, w.owed+n, p[n:]
+	}
+	return written, w.err
+}
+
+// pay waits until the throttle grants what is owed.
+func (w *pacedWriter) pay() error {
+	for {
+		wait := w.delay()
+		if err := w.g.env.Sleep(w.ctx, wait); err != nil || wait == 0 {
+			return err
 		}
 	}
-	return written, e.err
+}
+
+func (w *pacedWriter) delay() time.Duration {
+	if w.g.limits.outgrown.Load() > 0 {
+		return 0
+	}
+	return w.throttle.Wait(w.g.env.Now(), w.owed)
+}
+
+// end counts the last bytes against the rate, so that it also holds for many small snapshots.
+func (w *pacedWriter) end() {
+	if w.err == nil {
+		w.err = w.pay()
+	}
 }
 
 // takeEnded handles a snapshot that is durable or has failed. Callers that need a newer one keep waiting.
@@ -268,6 +309,7 @@ func (g *Group) takeEnded(run *take, info snapshot.Info, err error) {
 		g.failure = nil
 		t.retry, t.backoff = 0, 0
 		g.env.Tell(event.Notice{Kind: event.SnapshotTaken, Snapshot: info.Base.ID, Bytes: info.Size})
+		g.noteWritten(info.Size, time.Duration(g.member.Now()-run.began))
 		g.noteDurable(info, run.marked)
 		return
 	}
