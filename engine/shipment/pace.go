@@ -93,7 +93,7 @@ type logMark struct {
 	frames, bytes, work int64
 }
 
-// NewPace returns a pace for workers that move at most chunkBytes at a time.
+// NewPace returns a pace for workers that usually move chunkBytes at a time.
 func NewPace(chunkBytes int) *Pace {
 	p := &Pace{chunkBytes: chunkBytes, rate: RateStart}
 	for i := range p.limits {
@@ -120,7 +120,9 @@ func (p *Pace) Rate() int64 {
 }
 
 // Throttle returns a throttle for one worker.
-func (p *Pace) Throttle(f Flow) Throttle { return Throttle{limit: p.limits[f], pace: p, flow: f} }
+func (p *Pace) Throttle(f Flow) Throttle {
+	return Throttle{limit: p.limits[f], burst: p.chunkBytes, pace: p, flow: f}
+}
 
 func (p *Pace) mark(now time.Time) logMark {
 	bytes := p.bytes.Load()
@@ -233,6 +235,7 @@ func (p *Pace) run(now logMark, bytesPerSecond float64, length time.Duration) {
 // Owner: its worker.
 type Throttle struct {
 	limit *rate.Limiter
+	burst int // bytes that limit always grants at once
 	pace  *Pace
 	flow  Flow
 
@@ -241,17 +244,23 @@ type Throttle struct {
 	busy     bool
 }
 
-// Fixed returns a throttle for one of the workers that share a limit, whose burst must be at least a chunk. Nil means no limit.
-func Fixed(limit *rate.Limiter) Throttle { return Throttle{limit: limit} }
+// Fixed returns a throttle for one of the workers that share a limit. Nil means no limit.
+func Fixed(limit *rate.Limiter) Throttle {
+	if limit == nil {
+		return Throttle{}
+	}
+	return Throttle{limit: limit, burst: limit.Burst()}
+}
 
-// Wait returns 0 if the worker may move so many bytes now, at most a chunk. Otherwise it returns when to ask again.
+// Wait returns 0 if the worker may move so many bytes now. Otherwise it returns when to ask again.
 func (t *Throttle) Wait(now time.Time, bytes int) time.Duration {
 	if t.limit == nil {
 		return 0
 	}
-	if bytes > t.reserved {
-		t.allowed = now.Add(t.limit.ReserveN(now, bytes-t.reserved).DelayFrom(now))
-		t.reserved = bytes
+	for t.reserved < bytes {
+		n := min(bytes-t.reserved, t.burst)
+		t.allowed = now.Add(t.limit.ReserveN(now, n).DelayFrom(now))
+		t.reserved += n
 	}
 	if wait := t.allowed.Sub(now); wait > 0 {
 		return wait

@@ -200,19 +200,19 @@ func (r *Receiver) step() (again time.Duration, over bool) {
 	return 0, true
 }
 
-// pay returns how long the next chunk must wait because of the previous one, which may be larger than this node's own chunks.
+// pay returns how long the next chunk must wait because of the previous one.
 func (r *Receiver) pay() time.Duration {
 	r.mu.Lock()
 	waiting := len(r.queue) > 0
 	r.mu.Unlock()
-	for waiting && r.owed > 0 {
-		n := min(r.owed, r.cfg.Pace.chunkBytes)
-		if wait := r.throttle.Wait(r.cfg.Now(), n); wait > 0 {
-			return wait
-		}
-		r.owed -= n
+	if !waiting || r.owed == 0 {
+		return 0
 	}
-	return 0
+	wait := r.throttle.Wait(r.cfg.Now(), r.owed)
+	if wait == 0 {
+		r.owed = 0
+	}
+	return wait
 }
 
 // next returns the next chunk, a zero queuedChunk if none waits, and false once the receiver is closed.
@@ -234,9 +234,7 @@ func (r *Receiver) take(p *queuedChunk) {
 	r.throttle.SetBusy(true)
 	held, err := r.write(p)
 	r.throttle.SetBusy(false)
-	if r.cfg.Pace != nil {
-		r.owed += len(p.chunk.Bytes)
-	}
+	r.owed += len(p.chunk.Bytes)
 	if r.cfg.Ended != nil && (err != nil || held == p.chunk.ID.Size) {
 		r.cfg.Ended()
 	}
