@@ -150,15 +150,18 @@ write acknowledged before it began fails the check, too.
 
 Without --rate, a client waits for its writes before it makes the next ones. With it, latency counts from the time when a write was due.
 
+With --deadline, each write of an open loop waits only that long, in each of its --attempts. Writes that are refused or late are then counted and do
+not fail the run. --capacity limits the state machines, so that a rate can be far above it on any machine. Both need the nodes in this process.
+
 Nodes run in this process; with --processes in a process each, reached over loopback; with --connect on any machine, started with "node". The
 last two measure writes over TCP to one group. Processor time and memory are those of all processes together, but with --connect of this one.
 
-Ceilings are left out with reads, events, several groups, and --connect. A run without its --event fails. Results with and without --cpuprofile or
---trace are different scenarios, since these slow the target a little.
+Ceilings are left out with reads, events, several groups, a capacity, and --connect. A run without its --event fails. Results with and without
+--cpuprofile or --trace are different scenarios, since these slow the target a little.
 
-Exit codes: 0 success; 1 a failed or incomplete safety check, no write answered, an event that did not happen, a figure beyond a --limit, in most
-rounds a target above its ceiling or an open-loop generator that fell behind, or a run that could not be made; 2 a bad flag, profile or value; 130
-ended early by ctrl-C, SIGTERM or a closed terminal, with nothing else wrong.
+Exit codes: 0 success; 1 a failed or incomplete safety check, no write answered (without --deadline), an event that did not happen, a figure beyond a
+--limit, in most rounds a target above its ceiling or an open-loop generator that fell behind, or a run that could not be made; 2 a bad flag,
+profile or value; 130 ended early by ctrl-C, SIGTERM or a closed terminal, with nothing else wrong.
 
 Results are always written, and only to new files. Data is kept below --out during the run; the next run removes the data of a killed one. All
 targets run with GOGC=400.
@@ -223,7 +226,11 @@ func profileValues() string {
 		if err != nil {
 			panic("BUG: a profile of the suite can't be read: " + err.Error())
 		}
-		all += profileLines(name, &plan, &defaults)
+		parts := plan.Parts()
+		all += profileLines(name, &parts[0], &defaults)
+		if len(parts) > 1 {
+			all += profileLines("  and also with", &parts[1], &parts[0])
+		}
 	}
 	return all
 }

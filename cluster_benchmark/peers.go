@@ -35,8 +35,10 @@ configuration of each library stands below the table and in the results.
 
 With --groups above 1, dragonboat is measured with as many Raft groups. Other libraries are left out.
 
+The libraries in Go are also measured with --rate, --capacity, --deadline and --event stall, as in the profile overload. Those in Rust are left out.
+
 Flags override the profile, but not its targets: unless --target names others, they are millrace, ceiling-handoff and, with --store wal,
-ceiling-disk.
+ceiling-disk. With a capacity there are no ceilings.
 
 With --processes=false,true, this engine is also measured with each node in a process of its own, and clients that reach the leader over TCP. Other
 libraries always have their nodes and clients in one process.
@@ -131,12 +133,33 @@ func (r *runner) needs(w io.Writer) error {
 	}
 	var names []string
 	for _, p := range setting.Choices("peer") {
-		if r.plan.Measures(p) && !slices.Contains(names, p.Program) {
+		if r.plan.Measures(p) && lacksAll(p.Name, r.scenarios) == nil && !slices.Contains(names, p.Program) {
 			names = append(names, p.Program)
 			fmt.Fprintln(w, p.Program)
 		}
 	}
 	return nil
+}
+
+// inRust lists the libraries whose programs have their own load generator, with a closed loop only.
+var inRust = []string{"openraft", "raft-rs"}
+
+// lacks returns an error that wraps [measure.ErrUnsupported] for a scenario that the program of a library could not even parse.
+func lacks(library string, s setting.Scenario) error {
+	if slices.Contains(inRust, library) && (s.Throttled() || s.Deadline > 0) {
+		return fmt.Errorf("%w: a capacity, a deadline or a stall: the programs in Rust have only a closed loop and state machines at full speed", measure.ErrUnsupported)
+	}
+	return nil
+}
+
+// lacksAll returns the error of lacks if there is one for every scenario. The program then need not be built.
+func lacksAll(library string, scenarios []setting.Scenario) (err error) {
+	for _, s := range scenarios {
+		if err = lacks(library, s); err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // absence returns the error of a measurement that gave no result.
@@ -159,7 +182,15 @@ func newPeersRunner(plan setting.Plan, out *output) (*runner, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
 	}
-	if len(plan.Targets) == 0 {
+	scenarios, err := plan.Scenarios()
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case len(plan.Targets) > 0:
+	case !slices.ContainsFunc(scenarios, func(s setting.Scenario) bool { return !s.Throttled() }): // ceilings have no state machines
+		plan.Targets = []string{setting.Millrace}
+	default:
 		plan.Targets = []string{setting.Millrace, setting.CeilingHandoff}
 		if plan.Store == setting.StoreWAL {
 			plan.Targets = append(plan.Targets, setting.CeilingDisk)
@@ -177,7 +208,7 @@ func newPeersRunner(plan setting.Plan, out *output) (*runner, error) {
 			continue
 		}
 		path, err := findProgram(filepath.Join(filepath.Dir(self), "peers"), p.Program)
-		if err != nil {
+		if err = cmp.Or(lacksAll(p.Name, scenarios), err); err != nil {
 			r.absent = append(r.absent, fmt.Errorf("%s: %w", p.Name, err))
 			continue
 		}
@@ -187,6 +218,9 @@ func newPeersRunner(plan setting.Plan, out *output) (*runner, error) {
 	r.make = func(ctx context.Context, q measure.Request) (*result.Result, error) {
 		if q.Scenario.Processes {
 			return r.here(ctx, q)
+		}
+		if err := lacks(q.Scenario.Target, q.Scenario); err != nil {
+			return nil, err
 		}
 		r.progress.Say(q.Label() + "  starting")
 		return commands[q.Scenario.Target].Measure(ctx, q, r.progress.Say)

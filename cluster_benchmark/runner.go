@@ -89,11 +89,14 @@ const (
 
 // estimate returns about how long the run takes.
 func (r *runner) estimate() (all time.Duration) {
-	for _, t := range r.plan.Targets {
-		warmup, duration := r.plan.Times(t)
-		all += warmup + duration + aroundMax
+	for _, s := range r.scenarios {
+		part := r.plan.PartOf(s)
+		for _, t := range r.plan.Targets {
+			warmup, duration := part.Times(t)
+			all += warmup + duration + aroundMax
+		}
 	}
-	return all * time.Duration(r.plan.Rounds*len(r.scenarios))
+	return all * time.Duration(r.plan.Rounds)
 }
 
 // open checks everything before the run and creates its files.
@@ -183,7 +186,7 @@ func (r *runner) round(ctx context.Context, s setting.Scenario, round int) error
 // until then is returned.
 func (r *runner) measure(ctx context.Context, s setting.Scenario, round int) (one *result.Result, err error) {
 	defer func() { err = errors.Join(err, r.out.data.Empty()) }()
-	warmup, duration := r.plan.Times(s.Target)
+	warmup, duration := r.plan.PartOf(s).Times(s.Target)
 	one, err = r.make(ctx, measure.Request{
 		Schema: measure.RequestSchema, Profile: r.plan.Profile, Round: round, Scenario: s, Warmup: warmup.Seconds(), Duration: duration.Seconds(),
 		Dir: r.out.data.Data(), GOGC: measure.GCPercent, Intervals: r.out.path("hlog") != "", Profiles: r.out.profiles(s, round),

@@ -22,7 +22,7 @@ const retryPause = 5 * time.Millisecond
 
 // client makes one call at a time.
 //
-// Owner: its goroutine, until it has ended.
+// Owner: its goroutine, until it has ended. With a deadline it has none, and the lock of [callers] guards its book.
 type client struct {
 	// Fields that each call uses are together at the start: with thousands of clients every cache line is a miss.
 	run         *Run

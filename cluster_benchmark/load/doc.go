@@ -16,6 +16,12 @@
 // In an open loop, writes become due at a given rate, whether or not earlier ones are answered. A free client takes a call that is due; of
 // those that have nothing to do, one watches the clock. All the time since a write was due is its latency.
 //
+// With a deadline, each write of an open loop has its own goroutine, so that nothing in the generator limits the load:
+//
+//	due --> Propose(ctx with the deadline) --+-- in time ------------------------> answered
+//	          ^                              +-- error, certainly not applied ---> refused, if all attempts were
+//	          +------ attempts are left -----+-- unknown outcome, or too late ---> late
+//
 // # Promises
 //
 //   - The clock of a write starts when the one before was answered, so that no time between two writes is missed.
@@ -23,6 +29,8 @@
 //     stall that lasts beyond it. In an open loop, writes that were due in the measured time and never issued are recorded with the time that
 //     they had waited.
 //   - A refused write of an open loop is tried again while its clock goes on. A write with an unknown outcome has failed and has no latency.
+//   - With a deadline, refused and late writes are counted ([result.Overload]) and are no errors. Only writes answered in time and within the
+//     measured time have a latency, which includes their earlier attempts.
 //   - The generator is measured too ([result.Generator]): how late it issued writes although a client was free.
 //   - The outcome of each write is in its client's [safety.Book]. A read must see every write that was acknowledged to any client of its group
 //     before the read began; violations are counted ([result.Reads].Stale).
@@ -41,6 +49,6 @@
 //
 // # Reading order
 //
-// load.go, a run from start to drain; client.go, the loops; open.go and pause_linux.go, when calls of an open loop are due; read.go;
-// histogram.go; errors.go.
+// load.go, a run from start to drain; client.go, the loops; open.go and pause_linux.go, when calls of an open loop are due; deadline.go;
+// read.go; histogram.go; errors.go.
 package load

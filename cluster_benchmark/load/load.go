@@ -25,7 +25,7 @@ type Proposer interface {
 type Source interface {
 	// Proposer returns the current proposer. After an error the client asks again a little later, or ends if the error wraps [ErrGone].
 	// It must not block for long. Each client asks for itself and makes one call at a time, except for those of ProposeAsync, so that a
-	// proposer may serve a single client.
+	// proposer may serve a single client. With a deadline, every attempt asks.
 	Proposer() (Proposer, error)
 }
 
@@ -45,6 +45,12 @@ type Config struct {
 	// Rate is the number of writes per second that become due in an open loop, with up to Clients calls outstanding. 0 is a closed loop.
 	Rate     float64
 	Arrivals string // with a rate, as in [setting.Scenario]
+	// Deadline, if above 0, gives each write of an open loop its own goroutine, and each of its Attempts this much time. Clients is then only
+	// the number of identities. Inflight and Batch must be 1, and the proposers must serve concurrent calls.
+	Deadline time.Duration
+	Attempts int
+	// Coarse uses the runtime's timer for an open loop. It may be a millisecond late, and takes less processor time than the kernel's.
+	Coarse bool
 	// ReadRatio is the part of the operations that are reads, from 0 to below 1. Above 0 the source must be a [ReadSource], and
 	// Inflight and Batch must be 1 and Rate 0.
 	ReadRatio float64
@@ -70,7 +76,8 @@ type Run struct {
 	stop                context.CancelFunc
 	writes              *latencies
 	reads               *latencies
-	schedule            *schedule // of an open loop, else nil
+	schedule            *schedule // of an open loop without a deadline, else nil
+	callers             *callers  // of an open loop with a deadline, else nil
 	clients             []*client
 }
 
@@ -95,7 +102,12 @@ func newGroups(source Source) []*group {
 }
 
 // Start starts the clients and, once all run, the clock.
-func Start(cfg Config, source Source) *Run { return start(cfg, source, newPauser) }
+func Start(cfg Config, source Source) *Run {
+	if cfg.Coarse {
+		return start(cfg, source, func() pauser { return sleeper{} })
+	}
+	return start(cfg, source, newPauser)
+}
 
 func start(cfg Config, source Source, newPauser func() pauser) *Run {
 	r := &Run{
@@ -107,19 +119,16 @@ func start(cfg Config, source Source, newPauser func() pauser) *Run {
 	}
 	begin := make(chan struct{})
 	var ready, ended sync.WaitGroup
-	for _, c := range r.clients {
+	for _, loop := range r.loops(newPauser) {
 		ready.Add(1)
-		// Goroutine: one client; ends with the run.
+		// Goroutine: one client, or the generator of all writes; ends with the run.
 		ended.Go(func() {
 			ready.Done()
 			<-begin
-			c.loop()
+			loop()
 		})
 	}
 	ready.Wait()
-	if cfg.Rate > 0 {
-		r.schedule = newSchedule(r, newPauser())
-	}
 	r.base = time.Now()
 	r.end.Store(int64(cfg.Warmup + cfg.Duration))
 	var stop, endWarm, endOver context.CancelFunc
@@ -138,6 +147,22 @@ func start(cfg Config, source Source, newPauser func() pauser) *Run {
 		r.stop()
 	}()
 	return r
+}
+
+// loops prepares the kind of load, and returns the functions that make it, a goroutine each.
+func (r *Run) loops(newPauser func() pauser) (all []func()) {
+	if r.cfg.Deadline > 0 {
+		r.callers = newCallers(r)
+		p := newPauser()
+		return []func(){func() { r.callers.generate(p) }}
+	}
+	if r.cfg.Rate > 0 {
+		r.schedule = newSchedule(r, newPauser())
+	}
+	for _, c := range r.clients {
+		all = append(all, c.loop)
+	}
+	return all
 }
 
 func (r *Run) now() int64 { return int64(time.Since(r.base)) }
@@ -208,6 +233,8 @@ type Measurement struct {
 	Books []*safety.Book
 	// Generator is nil in a closed loop.
 	Generator *result.Generator
+	// Overload is nil without a deadline.
+	Overload *result.Overload
 	// Reads is nil if there were none.
 	Reads *result.Reads
 }
@@ -225,6 +252,9 @@ func (r *Run) Measurement() Measurement {
 	m.Latency, m.Series = r.writes.finish(r.interval, m.Duration)
 	if r.schedule != nil {
 		m.Generator = r.schedule.finish(m.Latency)
+	}
+	if r.callers != nil {
+		r.callers.finish(&m)
 	}
 	return m
 }

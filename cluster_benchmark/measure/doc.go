@@ -23,6 +23,7 @@
 //   - What was measured is returned whatever happens after it, also if a measurement is ended early.
 //   - Before each measurement memory is given back to the system and the peak of resident memory begins anew.
 //   - Opening, draining, settling and what closing leaves unanswered are waited for at most half a minute each.
+//   - A capacity ends with the measured time, so that an overloaded target applies its backlog at once.
 //   - A request says everything that is measured, and is taken as a whole or refused. The answer is compared with it, since a program in another
 //     language may read it in its own way.
 //   - Exit codes: 0 with a result, which says itself if its figures can't be used; 1 when something failed; 2 when the request is wrong, or asks for
@@ -32,6 +33,6 @@
 //
 // # Reading order
 //
-// measure.go, from top to bottom; event.go; disturbance.go; progress.go, the live line. In another process: request.go; serve.go,
+// measure.go, from top to bottom; event.go; overload.go; disturbance.go; progress.go, the live line. In another process: request.go; serve.go,
 // the process that measures; command.go, the process that asks; errors.go.
 package measure

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
@@ -24,6 +25,10 @@ func (j *Job) play(t target.Target) (end func(*result.Result)) {
 	// Goroutine: plays the scenario's event; ends with the measured time.
 	go func() {
 		defer close(done)
+		if j.Scenario.Event == setting.EventStall {
+			events, err = target.Stall(ctx, result.Seconds(j.Duration), t.Replicas())
+			return
+		}
 		events, err = t.(target.Eventful).Play(ctx, result.Seconds(j.Duration))
 	}()
 	return func(one *result.Result) {

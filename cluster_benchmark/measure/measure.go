@@ -98,9 +98,11 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	begun := load.Start(load.Config{
 		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload,
 		Rate: s.Rate, Arrivals: s.Arrivals, Warmup: result.Seconds(j.Warmup), Duration: result.Seconds(j.Duration),
-		ReadRatio: s.ReadRatio, Intervals: j.Intervals, Interval: j.interval(),
+		ReadRatio: s.ReadRatio, Intervals: j.Intervals, Interval: j.interval(), Deadline: time.Duration(s.Deadline), Attempts: s.Attempts,
+		Coarse: s.Capacity > 0, // the state machines sleep in milliseconds too
 	}, t)
 	readErr := j.observe(ctx, begun, t, one)
+	release(t, s)
 	j.Progress.Say(j.Label() + "  checking")
 	finished, err := finish(begun, t, one)
 	if err != nil {
@@ -127,7 +129,7 @@ func (j *Job) newResult() *result.Result {
 	return one
 }
 
-// supports returns an error that wraps [target.ErrUnsupported] if the target lacks the reads, events or groups of the scenario.
+// supports returns an error that wraps [target.ErrUnsupported] if the target lacks the reads, events, groups or state machines of the scenario.
 func supports(t target.Target, s setting.Scenario) error {
 	if _, ok := t.(load.GroupSource); s.Groups > 1 && !ok {
 		return fmt.Errorf("%d groups: %w", s.Groups, target.ErrUnsupported)
@@ -135,7 +137,10 @@ func supports(t target.Target, s setting.Scenario) error {
 	if _, ok := t.(load.ReadSource); s.ReadRatio > 0 && !ok {
 		return fmt.Errorf("%g %% %s reads: %w", 100*s.ReadRatio, s.Read, target.ErrUnsupported)
 	}
-	if _, ok := t.(target.Eventful); s.Event != "" && !ok {
+	if s.Throttled() && throttled(t, s) == nil {
+		return fmt.Errorf("a capacity or a stall, which need state machines: %w", target.ErrUnsupported)
+	}
+	if _, ok := t.(target.Eventful); s.Event != "" && s.Event != setting.EventStall && !ok {
 		return fmt.Errorf("event %s: %w", s.Event, target.ErrUnsupported)
 	}
 	return nil
@@ -154,8 +159,12 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 		return err
 	}
 	before := read(t)
+	applied := countApplied(t, j.Scenario)
 	endEvent := j.play(t)
 	j.Progress.watch(j.Label()+"  measure", begun, warmup, warmup+duration, begun.Over())
+	if j.Scenario.Deadline > 0 {
+		one.Overload = &result.Overload{Applied: applied()}
+	}
 	after := read(t)
 	one.Interrupted = ctx.Err() != nil
 	profiled := stopProfiles(one)
@@ -233,6 +242,10 @@ func finish(begun *load.Run, t target.Target, one *result.Result) (finished bool
 	one.Duration = m.Duration.Seconds()
 	one.Ops, one.Errors, one.Histogram = m.Ops, m.Errors, result.Encode(m.Latency)
 	one.Latency, one.Series, one.Generator, one.Reads = result.NewLatency(m.Latency), m.Series, m.Generator, m.Reads
+	if m.Overload != nil && one.Overload != nil {
+		m.Overload.Applied = one.Overload.Applied
+	}
+	one.Overload = m.Overload
 	one.SetStretches()
 	if m.FirstError != nil {
 		one.FirstError = m.FirstError.Error()
@@ -253,6 +266,10 @@ func finish(begun *load.Run, t target.Target, one *result.Result) (finished bool
 // useless says why figures tell nothing about the target, "" if they do.
 func useless(one *result.Result) string {
 	switch g := one.Generator; {
+	case one.Overload != nil && g.Behind:
+		return fmt.Sprintf("%s: %d of %d puts that were due were not issued within half of their deadline, want at most %g %%",
+			result.GeneratorBehind, g.Short, g.Offered, load.ShortMax*100)
+	case one.Overload != nil && g.Offered > 0: // that nothing is answered in time is a finding about the target
 	case one.Ops == 0:
 		return "no put was answered in the measured time"
 	case g != nil && g.Behind:

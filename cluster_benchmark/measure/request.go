@@ -31,7 +31,11 @@ type Request struct {
 
 // Label names a measurement on the live line.
 func (q *Request) Label() string {
-	return fmt.Sprintf("%s  %s  round %d", q.Scenario.Target, setting.Plural(q.Scenario.Clients, "client"), q.Round)
+	load := setting.Plural(q.Scenario.Clients, "client")
+	if q.Scenario.Deadline > 0 { // the number of clients says nothing then
+		load = setting.Count(q.Scenario.Rate) + " put/s due"
+	}
+	return fmt.Sprintf("%s  %s  round %d", q.Scenario.Target, load, q.Round)
 }
 
 // key identifies the result. walBackend is another library's log; this engine's is in the scenario.

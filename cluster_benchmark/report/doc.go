@@ -31,6 +31,6 @@
 //
 // # Reading order
 //
-// figure.go and table.go, the tables of a run; notes.go, its remarks; share.go and judge.go, verdicts; compare.go; page.go, the page on
+// figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks; share.go and judge.go, verdicts; compare.go; page.go, the page on
 // results; html.go, what any page has. browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,6 +118,8 @@ func (f *Figure) of(g *result.Group) string {
 // latency returns microseconds with three significant digits and a fitting unit.
 func latency(us float64) string {
 	switch { // by what is left of it after rounding
+	case math.IsInf(us, 1): // the recovery after a stall
+		return "never"
 	case us >= 999.5e3:
 		return significant(us/1e6) + " s"
 	case us >= 999.5:

@@ -29,7 +29,7 @@ type Side struct {
 
 // spread returns half the range of the rounds in percent of their median, "" with one round.
 func (s Side) spread() string {
-	if s.Rounds < 2 || s.Median == 0 {
+	if s.Rounds < 2 || s.Median == 0 || math.IsInf(s.High, 1) {
 		return ""
 	}
 	return fmt.Sprintf("±%.0f %%", 50*(s.High-s.Low)/s.Median)
@@ -219,7 +219,8 @@ func (l *Limit) Beyond(letter string, results []result.Result) (lines []string, 
 	measured := false
 	for _, g := range result.Groups(results) {
 		median := result.Median(l.Figure.Rounds(&g))
-		if g.Key.Target != setting.Millrace || median == 0 {
+		collapsed := g.Key.Deadline > 0 && l.Figure.field == "put_per_s" // 0 is then a figure, not a missing one
+		if g.Key.Target != setting.Millrace || median == 0 && !collapsed {
 			continue
 		}
 		measured = true

@@ -92,7 +92,14 @@ func remark(results []result.Result, say func(text, of string)) {
 				say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
 			}
 			for k := range r.Events {
-				say("Events under load; a leader's kill is over with the next acknowledged write, other events once the node has caught up", round+describeEvent(&r.Events[k]))
+				about := "Events under load; a leader's kill is over with the next acknowledged write, other events once the node has caught up"
+				if r.Event == setting.EventStall {
+					about = "Stalls of all state machines; the recovery lasts from the end of the stall until 90 % of the full rate is answered for good"
+				}
+				say(about, round+describeEvent(&r.Events[k]))
+			}
+			if o := r.Overload; o != nil && o.Refused > 0 && o.FirstRefused != "" {
+				say("Refused writes, and the first error", fmt.Sprintf("%sp50 after %s: %s", round, latency(o.RefusedAfter.P50), o.FirstRefused))
 			}
 			reads := cmp.Or(r.Reads, &result.Reads{})
 			for _, f := range []struct {
@@ -114,10 +121,12 @@ func remark(results []result.Result, say func(text, of string)) {
 			if part := float64(gen.Waited) / float64(gen.Offered); part >= waitedNoted {
 				say("Writes that had to wait for a free client: the target was saturated, or there were too few clients", fmt.Sprintf("%s: %.0f %%", name, 100*part))
 			}
-			if gen.Unissued > 0 && !r.Interrupted {
+			if gen.Unissued > 0 && r.Overload != nil {
+				say("Writes never issued, because the load generator was later than their deadline", name+": "+setting.Count(gen.Unissued))
+			} else if gen.Unissued > 0 && !r.Interrupted {
 				say("Writes never issued; their latency counts only the time that they had waited by the end", name+": "+setting.Count(gen.Unissued))
 			}
-			if gen.Late99 > lateNoted*r.Latency.P99 {
+			if r.Ops > 0 && gen.Late99 > lateNoted*r.Latency.P99 {
 				say("Much of p99 is the load generator's own delay: other work, or the target, kept this machine busy", name+": "+latency(gen.Late99)+" of "+latency(r.Latency.P99))
 			}
 		}
@@ -187,6 +196,7 @@ func settings(groups []result.Group) (all []string) {
 // Safe says what successful safety checks have proven; nothing if one failed.
 func Safe(results []result.Result) []string {
 	var checks, acknowledged, unknown, read uint64
+	refused := false
 	for i := range results {
 		r := &results[i]
 		if r.Safety == nil {
@@ -198,6 +208,7 @@ func Safe(results []result.Result) []string {
 		checks++
 		acknowledged += r.Safety.Acknowledged
 		unknown += r.Safety.Unknown
+		refused = refused || r.Overload != nil && r.Overload.Refused > 0
 		if r.Reads != nil {
 			read += r.Reads.Ops
 		}
@@ -209,6 +220,9 @@ func Safe(results []result.Result) []string {
 		setting.Count(acknowledged), setting.Plural(checks, "check"))}
 	if unknown > 0 {
 		said = append(said, fmt.Sprintf("%s without an answer: each was applied once on every node, or on none.", setting.Plural(unknown, "write")))
+	}
+	if refused {
+		said = append(said, "No refused write was applied on any node.")
 	}
 	if read > 0 {
 		said = append(said, fmt.Sprintf("%s: none missed a write that was acknowledged before the read began.", setting.Plural(read, "read")))
@@ -241,7 +255,7 @@ func knees(groups []result.Group, say func(text, of string)) {
 	families := map[result.Key][]result.Group{}
 	family := func(g result.Group) result.Key { g.Key.Rate = 0; return g.Key }
 	for _, g := range groups {
-		if g.Key.Rate > 0 {
+		if g.Key.Rate > 0 && g.Key.Deadline == 0 { // a deadline keeps the latency from running away
 			families[family(g)] = append(families[family(g)], g)
 		}
 	}

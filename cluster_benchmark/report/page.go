@@ -78,7 +78,7 @@ func newPage(sources []Source) *page {
 	}
 	p.Notes = Notes(sources...)
 	p.head(sources, same)
-	for _, t := range tables(groups) {
+	for _, t := range append(tables(groups), overloadTable(groups)) {
 		for i := range t.Rows {
 			t.Rows[i].Run = p.Runs[t.Rows[i].group]
 		}
@@ -160,7 +160,7 @@ type data struct {
 	Axis []float64 `json:"axis"`
 	Runs []drawn   `json:"runs"`
 	// What there is to draw of any run.
-	Curves, Reads, Series, Events bool `json:"-"`
+	Curves, Reads, Series, Events, Overload, Stall bool `json:"-"`
 }
 
 // drawn is a run with the medians of its rounds, its curves over all of them and, over time, the round whose put/s is in the middle.
@@ -179,6 +179,8 @@ type drawn struct {
 	Max      []*float64          `json:"max"`
 	// Events are from when to when something was done to the cluster.
 	Events [][2]float64 `json:"events"`
+	// Overload is nil without a deadline.
+	Overload *overloaded `json:"overload,omitempty"`
 }
 
 // value is that of a setting.
@@ -213,6 +215,9 @@ func (p *page) charts(groups []result.Group) (d data) {
 		one.Curve = curve(g.Rounds, d.Axis, func(r *result.Result) string { return r.Histogram })
 		one.Reads = curve(g.Rounds, d.Axis, func(r *result.Result) string { return cmp.Or(r.Reads, &result.Reads{}).Histogram })
 		one.overTime(g.Rounds)
+		if one.Overload = newOverloaded(g); one.Overload != nil {
+			d.Overload, d.Stall = d.Overload || g.Key.Event == "", d.Stall || one.Overload.Stall
+		}
 		d.Curves, d.Reads = d.Curves || one.Curve != nil, d.Reads || one.Reads != nil
 		d.Series, d.Events = d.Series || len(one.T) > 0, d.Events || len(one.Events) > 0
 		d.Runs = append(d.Runs, one)

@@ -115,15 +115,17 @@ func Print(w io.Writer, results []result.Result, all bool) {
 		}
 	}
 	fmt.Fprintf(w, "%s: %s\n%s\n\n", results[0].Profile, strings.Join(append(targets, same...), ", "), describe(&results[0]))
-	for _, t := range tables(groups) {
-		if len(t.Rows) == 0 || !all && (t.ID == "stages" || t.ID == "work") {
+	overload := overloadTable(groups)
+	for _, t := range append([]*Table{overload}, tables(groups)...) {
+		repeated := t.ID == "summary" && len(overload.Rows) == len(groups)
+		if len(t.Rows) == 0 || !all && (t.ID == "stages" || t.ID == "work" || repeated) {
 			continue
 		}
 		for i := range t.Rows {
 			t.Rows[i].Name = names[t.Rows[i].group]
 		}
 		t.Print(w, all)
-		if t.ID == "stages" || t.ID == "work" {
+		if t.ID == "stages" || t.ID == "work" || t == overload {
 			fmt.Fprintln(w, t.About)
 		}
 		fmt.Fprintln(w)

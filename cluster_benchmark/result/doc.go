@@ -10,7 +10,8 @@
 //
 //   - While "schema" is 1, fields are only added, never renamed. Files with another schema are refused.
 //   - Tools may reformat files: results on several lines or in a list, UTF-16 with a byte order mark, gzip or zstd.
-//   - CSV has a header and a line per result, with units in the column names. Columns are only added, at the end.
+//   - CSV has a header and a line per result, with units in the column names. Columns are only added, at the end. Those of
+//     overload are there only if a result has a capacity, a deadline or a stall.
 //   - In Go's benchmark format, versions are in comments, so that benchstat compares across them; machines are in configuration lines.
 //
 // # Figures
@@ -18,6 +19,7 @@
 //   - Latencies are in microseconds and cover answered operations only. Histograms have nanoseconds, see [Encode]; they include writes
 //     answered after the measured time, while "ops" and "series" count those answered within it.
 //   - In an open loop (rate above 0), latency counts from the time when a write was due.
+//   - With a deadline, "ops", "put_per_s" and the latencies cover only writes answered in time. "overload" counts the others, which are no "errors".
 //   - "stages_us" has the time that a random sample of writes spent in each stage, as defined by package engine.
 //   - cpu_s, wal_bytes, wal_syncs and frames are differences between two readings, one at each end of the measured time. On a
 //     busy machine a reading may be late, so rates divide by counted_s, the time between the readings.
@@ -36,6 +38,6 @@
 //
 // # Reading order
 //
-// result.go, the line, with the fields of [setting.Scenario]; histogram.go; event.go; file.go; group.go, rounds and medians; ratio.go, ratios within
+// result.go, the line, with the fields of [setting.Scenario]; histogram.go; event.go; overload.go; file.go; group.go, rounds and medians; ratio.go, ratios within
 // a round; disturbance.go; field.go, with CSV, benchfmt.go and hgrm.go, files for other tools; build.go and machine.go.
 package result

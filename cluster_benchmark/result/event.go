@@ -1,5 +1,7 @@
 package result
 
+import "github.com/millrace/millrace/cluster_benchmark/setting"
+
 // Learner is the kind of event in which a node joins under load.
 const Learner = "learner"
 
@@ -12,11 +14,11 @@ type Event struct {
 	// Node is the affected node; 0 means all.
 	Node uint64 `json:"node,omitempty"`
 	// Took is the duration in milliseconds: until the last snapshot was written, the follower's disk was back to normal, a new
-	// leader was seen to answer, or a learner had caught up.
+	// leader was seen to answer, or a learner had caught up, or the state machines went on.
 	Took float64 `json:"took_ms,omitempty"`
 	// Recovery is the time to recover, in milliseconds: from the leader's kill to the next acknowledged write, from the end of
-	// a follower's slowness until it had everything that the leader had at that moment, or from a learner's start until it had
-	// caught up.
+	// a follower's slowness until it had everything that the leader had at that moment, from a learner's start until it had
+	// caught up, or from the end of a stall until the full rate was answered again.
 	Recovery float64 `json:"recovery_ms,omitempty"`
 	// Rejoined is the time, in milliseconds, from a killed node's restart until it had applied everything committed by the
 	// restart.
@@ -47,7 +49,8 @@ type Stretch struct {
 
 // SetStretches sets Before, During and After of each event from the series. It uses only intervals that lie entirely within a
 // stretch, because the interval in which a leader returns includes all writes that waited for it. An event too short to
-// contain an interval uses those that it overlaps. An event with Took 0 lasted beyond the measured time.
+// contain an interval uses those that it overlaps. An event with Took 0 lasted beyond the measured time. It also sets the Recovery
+// of a stall.
 func (r *Result) SetStretches() {
 	for i := range r.Events {
 		e := &r.Events[i]
@@ -68,6 +71,9 @@ func (r *Result) SetStretches() {
 			e.During = r.stretch(func(begin, until float64) bool { return begin < end && until > e.At })
 		}
 		e.After = r.stretch(func(begin, until float64) bool { return begin >= end && until <= to })
+		if e.Kind == setting.EventStall {
+			r.setRecovery(e)
+		}
 	}
 }
 

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // derived has the figures that are calculated from several fields, by the names under which text formats and tables know them.
@@ -20,8 +23,12 @@ var derived = map[string]func(*Result) float64{
 	"wal_syncs_per_s":     func(r *Result) float64 { return ratio(float64(r.WALSyncs), r.counted()) }, // of all nodes together
 	"loop_rounds_per_put": func(r *Result) float64 { return ratio(ratio(float64(r.LoopRounds), r.counted()), r.PutPerS) },
 	"loop_wakes_per_put":  func(r *Result) float64 { return ratio(ratio(float64(r.LoopWakes), r.counted()), r.PutPerS) },
-	"recovery_us":         func(r *Result) float64 { return 1e3 * r.Recovery() },
+	"recovery_us":         (*Result).recoveryMicros,
 	"answered_ratio":      (*Result).answered,
+	"offered_per_s":       perSecond(func(o *Overload) uint64 { return o.Offered }),
+	"refused_per_s":       perSecond(func(o *Overload) uint64 { return o.Refused }),
+	"late_per_s":          perSecond(func(o *Overload) uint64 { return o.Late }),
+	"applied_per_s":       perSecond(func(o *Overload) uint64 { return o.Applied }),
 }
 
 // Value returns a figure by its name in the line, as "latency_us.p99", or in derived; 0 where there is none.
@@ -75,6 +82,8 @@ func (r *Result) text(name string) string {
 	switch value := v.Interface().(type) {
 	case time.Time:
 		return value.UTC().Format(time.RFC3339)
+	case setting.Seconds:
+		return number(time.Duration(value).Seconds())
 	case float64:
 		return number(value)
 	}
@@ -124,7 +133,7 @@ func (r *Result) known(names string) (list []Condition) {
 // Names of the fields that describe a scenario, and a build.
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
-		gomaxprocs_set profiling`
+		gomaxprocs_set profiling capacity deadline_s attempts`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -150,10 +159,17 @@ var columns = strings.Fields(`run profile target round started version commit mo
 	os=machine.os arch=machine.arch cpu=machine.cpu cores=machine.cores memory_bytes=machine.memory_bytes kernel=machine.kernel filesystem=machine.filesystem
 	of_ceiling_wake=ceiling_ratio.ceiling-wake gomaxprocs_set profiling loop_rounds_per_put loop_wakes_per_put wal_prepared_bytes snapshot_interval_bytes`)
 
+// overloadColumns follow if a result has a capacity, a deadline or a stall. The recovery is +Inf if there was none after a stall.
+var overloadColumns = strings.Fields(`capacity_put_per_s=capacity deadline_s attempts offered_per_s refused_per_s late_per_s applied_per_s recovery_us`)
+
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
+	all := columns
+	if slices.ContainsFunc(results, func(r Result) bool { return r.Throttled() || r.Deadline > 0 }) {
+		all = slices.Concat(columns, overloadColumns)
+	}
 	lines := make([][]string, len(results)+1)
-	for _, column := range columns {
+	for _, column := range all {
 		name, field, _ := strings.Cut(column, "=")
 		lines[0] = append(lines[0], name)
 		for i := range results {

@@ -29,19 +29,25 @@ func MedianRatio(of, to []Result, figure func(*Result) float64) (value float64, 
 		k := key{of[i].Run, of[i].Round}
 		base, both := bases[k]
 		delete(bases, k) // a file may have another run without a name
-		if paired = paired || both; base > 0 {
+		if paired = paired || both; usable(base, figure(&of[i])) {
 			ratios = append(ratios, figure(&of[i])/base)
 		}
 	}
 	switch {
 	case !paired:
-		base := medianOf(to, figure)
-		return ratio(medianOf(of, figure), base), base > 0
+		base, value := medianOf(to, figure), medianOf(of, figure)
+		if !usable(base, value) {
+			return 0, false
+		}
+		return value / base, true
 	case len(ratios) == 0:
 		return 0, false
 	}
 	return Median(ratios), true
 }
+
+// usable reports whether two figures have a ratio. The recovery after a stall can be infinite.
+func usable(base, value float64) bool { return base > 0 && !math.IsInf(base+value, 0) }
 
 func medianOf(rounds []Result, figure func(*Result) float64) float64 {
 	values := make([]float64, len(rounds))

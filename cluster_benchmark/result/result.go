@@ -23,6 +23,10 @@ type Interval struct {
 	P50 float64 `json:"p50"`
 	P99 float64 `json:"p99"`
 	Max float64 `json:"max"`
+	// Offered, Refused and Late count writes with a deadline, as [Overload] does.
+	Offered uint64 `json:"offered,omitempty"`
+	Refused uint64 `json:"refused,omitempty"`
+	Late    uint64 `json:"late,omitempty"`
 	// Histogram is for [WriteHLog], encoded like the result's histogram. It is "" unless requested, and never in a results
 	// file.
 	Histogram string `json:"histogram,omitempty"`
@@ -39,7 +43,8 @@ type Generator struct {
 	Waited uint64 `json:"waited"`
 	// Unissued counts writes that were given up, or left over when the run was interrupted.
 	Unissued uint64 `json:"unissued"`
-	// Short counts writes that were not issued within the measured time although a client was free.
+	// Short counts writes that were not issued within the measured time although a client was free or, with a deadline, within its
+	// first half.
 	Short uint64 `json:"-"`
 	// Behind reports that the generator could not keep up. The result is then invalid, unless the other rounds show that the
 	// machine was disturbed: see [FindDisturbed].
@@ -126,6 +131,8 @@ type Result struct {
 	Latency    Latency `json:"latency_us"`
 	// Generator is nil in a closed loop.
 	Generator *Generator `json:"generator,omitempty"`
+	// Overload is nil without a deadline.
+	Overload *Overload `json:"overload,omitempty"`
 	// Reads is nil if there were no reads.
 	Reads *Reads `json:"reads,omitempty"`
 	// Events has the events in the measured time, in order of their start.

@@ -48,6 +48,6 @@
 //
 // # Reading order
 //
-// identity.go, the identity of a write; serials.go, sets of serials; book.go and machine.go, the two sides; encoding.go, snapshots, and machines of other
-// processes and runs; check.go; history.go.
+// identity.go, the identity of a write; serials.go, sets of serials; book.go and machine.go, the two sides; pace.go, a slow machine; encoding.go,
+// snapshots, and machines of other processes and runs; check.go; history.go.
 package safety

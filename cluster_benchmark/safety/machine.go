@@ -22,6 +22,8 @@ type Machine struct {
 	state
 	published atomic.Uint64 // last, for others
 
+	pace *pace // nil unless it is throttled
+
 	name string                           // for the verdict; "" for the number in its order
 	told func(client, serial uint64) bool // whether sum has a write; nil: it has all
 }
@@ -61,6 +63,19 @@ func newState(clients, payload, group, groups int) state {
 
 // Apply records a batch. It never fails: [Check] reports what is wrong at the end.
 func (m *Machine) Apply(entries []pipeline.Entry, _ []pipeline.Result) error {
+	if m.pace == nil {
+		m.record(entries)
+		return nil
+	}
+	for len(entries) > 0 {
+		n := m.pace.admit(len(entries))
+		m.record(entries[:n])
+		entries = entries[n:]
+	}
+	return nil
+}
+
+func (m *Machine) record(entries []pipeline.Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range entries {
@@ -71,7 +86,6 @@ func (m *Machine) Apply(entries []pipeline.Entry, _ []pipeline.Result) error {
 		}
 	}
 	m.published.Store(uint64(m.last))
-	return nil
 }
 
 func (m *Machine) apply(e *pipeline.Entry) {
@@ -122,6 +136,13 @@ func (m *Machine) violate(what string) {
 	if m.violation == "" {
 		m.violation = what
 	}
+}
+
+// Entries returns the number of applied entries. Any goroutine may call it.
+func (m *Machine) Entries() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.applied
 }
 
 // Last returns the index of the last applied entry. Any goroutine may call it.

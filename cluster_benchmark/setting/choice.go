@@ -3,6 +3,7 @@ package setting
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/wal"
 )
@@ -68,7 +69,11 @@ const (
 	EventSnapshot     = "snapshot"
 	EventSlowFollower = "slow-follower"
 	EventLeaderKill   = "leader-kill"
+	EventStall        = "stall"
 )
+
+// StallTime is how long the state machines pause in the event stall.
+const StallTime = 3 * time.Second
 
 // choices has the values of the settings that take names, in the order in which they are shown.
 var choices = map[string][]Choice{
@@ -101,6 +106,7 @@ var choices = map[string][]Choice{
 		{Name: EventSnapshot, About: "all nodes take two snapshots; half-way a new node joins and receives one"},
 		{Name: EventSlowFollower, About: "a follower's disk is slow for half of the measured time"},
 		{Name: EventLeaderKill, About: "the leader is killed, and restarted once another node leads"},
+		{Name: EventStall, About: "all state machines pause once for " + StallTime.String()},
 	},
 	"peer": {
 		{"etcd", "etcd/raft 3.6 with etcd's write-ahead log", "etcd"},

@@ -23,5 +23,5 @@
 // # Reading order
 //
 // plan.go, the settings and what a run does; scenario.go, one combination of them, and how it is said; rule.go, how one is read; choice.go, names;
-// yaml.go, a mapping, and a profile in one; file.go; errors.go.
+// yaml.go, a mapping, and a profile in one; also.go, scenarios that a profile adds to its sweep; file.go; errors.go.
 package setting

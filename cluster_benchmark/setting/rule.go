@@ -86,7 +86,7 @@ func newRule(f reflect.StructField) Rule {
 // Key returns the setting's name in a profile.
 func (r *Rule) Key() string { return strings.ReplaceAll(r.Name, "-", "_") }
 
-// Set sets the values in a plan. It returns a [ValueError] for an invalid one.
+// Set sets the values in a plan, for all of its [Plan.Parts]. It returns a [ValueError] for an invalid one.
 func (r *Rule) Set(p *Plan, texts ...string) error {
 	text := strings.Join(texts, ",")
 	if r.List && isThousands(text) {
@@ -104,6 +104,7 @@ func (r *Rule) Set(p *Plan, texts ...string) error {
 	if len(values) == 0 || len(values) > 1 && !r.List {
 		return &ValueError{Setting: r.Name, Value: text, Want: r.Wants}
 	}
+	p.share(r.Name)
 	field := reflect.ValueOf(p).Elem().Field(r.field)
 	if !r.List {
 		field.Set(reflect.ValueOf(values[0]))

@@ -1,10 +1,13 @@
 package setting
 
 import (
+	"encoding/json"
 	"fmt"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Scenario is one combination of a plan's settings on one target. It identifies comparable results: those with equal scenarios differ only in
@@ -17,8 +20,11 @@ type Scenario struct {
 	Inflight   int     `json:"inflight"`
 	Batch      int     `json:"batch"`
 	Payload    int     `json:"payload_bytes"`
-	Rate       float64 `json:"rate"`               // writes due per second, 0 in a closed loop
-	Arrivals   string  `json:"arrivals,omitempty"` // with a rate
+	Rate       float64 `json:"rate"`                 // writes due per second, 0 in a closed loop
+	Arrivals   string  `json:"arrivals,omitempty"`   // with a rate
+	Capacity   int     `json:"capacity,omitempty"`   // writes per second that a state machine applies, 0 without a limit
+	Deadline   Seconds `json:"deadline_s,omitempty"` // of each attempt of a write, 0 for none
+	Attempts   int     `json:"attempts,omitempty"`   // with a deadline
 	Store      string  `json:"store"`
 	WALBackend string  `json:"wal_backend"` // of this engine, or another library's; "" without a log in files
 	Net        string  `json:"net"`
@@ -34,6 +40,29 @@ type Scenario struct {
 	// NoStages is not part of a result, since the measurement of stages has no visible cost.
 	NoStages bool `json:"no_stages,omitempty"`
 }
+
+// Seconds is a time that JSON has as a number of seconds.
+type Seconds time.Duration
+
+// String returns the time with its unit.
+func (s Seconds) String() string { return time.Duration(s).String() }
+
+// MarshalJSON implements [json.Marshaler].
+func (s Seconds) MarshalJSON() ([]byte, error) { return json.Marshal(time.Duration(s).Seconds()) }
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (s *Seconds) UnmarshalJSON(text []byte) error {
+	var seconds float64
+	err := json.Unmarshal(text, &seconds)
+	*s = Seconds(math.Round(seconds * float64(time.Second)))
+	return err
+}
+
+// Throttled reports whether the state machines are slowed down, by a capacity or a stall.
+func (s *Scenario) Throttled() bool { return s.Capacity > 0 || s.Event == EventStall }
+
+// TotalCapacity returns the writes per second that the state machines of all groups can apply, 0 without a limit.
+func (s *Scenario) TotalCapacity() float64 { return float64(s.Capacity * max(1, s.Groups)) }
 
 // Dimension is a part of a [Scenario] by which scenarios can differ.
 type Dimension struct {
@@ -56,6 +85,7 @@ var Dimensions = []Dimension{
 	{"net", "net %", "no net", "Net"}, {TitleWhere, "%", "one process", "Processes Connect"}, {"clients", "% clients", "no clients", "Clients"},
 	{"inflight", "% in flight each", "no inflight", "Inflight"}, {"batch", "batch %", "no batch", "Batch"}, {"payload", "payload %", "", "Payload"},
 	{"due/s", "% put/s due", "no due/s", "Rate Arrivals"}, {"arrivals", "% arrivals", "no arrivals", "Arrivals"}, {"reads", "% reads", "no reads", "ReadRatio Read"},
+	{"capacity", "capacity % put/s", "no capacity", "Capacity"}, {"deadline", "deadline %", "no deadline", "Deadline"}, {"attempts", "% attempts", "no attempts", "Attempts"},
 	{"event", "event %", "no event", "Event"}, {"profiling", "profiling %", "no profiling", "Profiling"}, {"GOMAXPROCS", "GOMAXPROCS %", "GOMAXPROCS by default", "Procs"},
 	{TitleWALBackend, "wal-backend %", "no wal-backend", "WALBackend"}, {TitleTarget, "%", "", "Target WALBackend"},
 }
@@ -79,6 +109,8 @@ func (d *Dimension) Of(s *Scenario) string {
 		return strconv.FormatFloat(100*s.ReadRatio, 'f', -1, 64) + " % " + s.Read
 	case name == "Rate":
 		return Count(s.Rate)
+	case name == "Capacity":
+		return Count(s.Capacity)
 	default:
 		return fmt.Sprint(v.Interface())
 	}
@@ -89,6 +121,9 @@ func (d *Dimension) Number(s *Scenario) (number float64, ok bool) {
 	v, name := d.value(s)
 	if of := reflect.TypeFor[float64](); v.CanConvert(of) {
 		number = v.Convert(of).Float()
+	}
+	if name == "Deadline" {
+		number = time.Duration(s.Deadline).Seconds()
 	}
 	return number, number != 0 || name == "Payload" || name == "ReadRatio"
 }

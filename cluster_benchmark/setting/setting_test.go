@@ -317,20 +317,22 @@ func TestTextIsWhatWasSet(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again := Plan{Profile: name}
-		for _, r := range Rules() {
-			if err := r.SetText(&again, r.Text(&plan)); err != nil {
-				t.Errorf("%s: %v", name, err)
+		for _, part := range plan.Parts() {
+			again := Plan{Profile: name}
+			for _, r := range Rules() {
+				if err := r.SetText(&again, r.Text(&part)); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
 			}
-		}
-		if !reflect.DeepEqual(again, plan) {
-			t.Errorf("plan is %+v\nagain   %+v", plan, again)
+			if !reflect.DeepEqual(again, part) {
+				t.Errorf("plan is %+v\nagain   %+v", part, again)
+			}
 		}
 	}
 }
 
 func TestProfileErrorsNameTheLine(t *testing.T) {
-	known := "target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, processes, gomaxprocs, stages, rounds, about"
+	known := "target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, processes, gomaxprocs, stages, rounds, about, also"
 	for _, c := range []struct{ yaml, want string }{
 		{"nodes: 3\ncleints: 4\n", `p.yaml:2: unknown key "cleints", known: ` + known},
 		{"nodes: 3\nceiling-duration: 4s\n", `p.yaml:2: unknown key "ceiling-duration", known: ` + known},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -171,7 +172,8 @@ func syntaxError(file string, text []byte, err error) error {
 }
 
 // ParseProfile parses a profile: a YAML mapping from settings to a value or, for a sweep, a list of values. Other settings have their
-// defaults. file is the name for errors, profile the name of the plan. Every error is a [FileError].
+// defaults. A mapping under the key "also" adds the scenarios that result from changing these settings. file is the name for errors,
+// profile the name of the plan. Every error is a [FileError].
 func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	p := Defaults()
 	p.Profile = profile
@@ -180,10 +182,16 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	for _, r := range rules {
 		known = append(known, r.Key())
 	}
-	err := YAML(file, data, func(key string, v Value) error {
+	var also map[string][]string
+	alsoLines := map[string]int{}
+	err := YAML(file, data, func(key string, v Value) (err error) {
+		if key == alsoKey {
+			also, err = parseAlso(v, alsoLines)
+			return err
+		}
 		i := slices.Index(known, key)
 		if i < 0 {
-			return fmt.Errorf("unknown key %s, known: %s", brief.Quote(key), strings.Join(known, ", "))
+			return fmt.Errorf("unknown key %s, known: %s, %s", brief.Quote(key), strings.Join(known, ", "), alsoKey)
 		}
 		lines[rules[i].Name] = v.Line
 		return rules[i].setValue(&p, v)
@@ -191,6 +199,11 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
+	if _, err := p.Scenarios(); err != nil {
+		return Plan{}, InFile(file, lines, err)
+	}
+	p.also = also
+	maps.Copy(lines, alsoLines)
 	if _, err := p.Scenarios(); err != nil {
 		return Plan{}, InFile(file, lines, err)
 	}

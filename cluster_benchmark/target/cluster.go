@@ -78,7 +78,7 @@ func (c *cluster) prepareTLS() (err error) {
 // open starts a node, which listens on an address if it listens at all.
 func (c *cluster) open(id codec.NodeID, listen string) (member, error) {
 	s := c.scenario
-	m := member{machine: safety.NewMachine(s.Clients, s.Payload)}
+	m := member{machine: NewMachine(s, 0)}
 	cfg, err := c.configure(id, listen)
 	if err != nil {
 		return m, err

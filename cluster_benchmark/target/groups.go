@@ -120,7 +120,7 @@ func (h *hosts) open(node int) error {
 	}
 	h.hosts = append(h.hosts, host)
 	return h.each(func(i int, c *cluster) error {
-		machine := safety.NewGroupMachine(s.Clients, s.Payload, i, s.Groups)
+		machine := NewMachine(s, i)
 		raft, err := host.Open(codec.GroupID(i+1), engine.GroupConfig{}, machine)
 		c.members[node] = member{Actor: Actor{node: raft}, machine: machine}
 		return err

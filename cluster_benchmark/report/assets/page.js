@@ -153,13 +153,13 @@
   };
 
   // bands shows when something was done to the cluster of a run.
-  const bands = u => {
-    drawn().forEach(run => run.events.forEach(([from, to]) => {
+  const bands = (u, runs) => {
+    runs.forEach(run => run.events.forEach(([from, to]) => {
       const { left, top, width, height } = u.bbox, end = left + width;
       const begin = Math.min(end, Math.max(left, u.valToPos(from, "x", true)));
       const over = Math.min(end, Math.max(begin + 2 * devicePixelRatio, u.valToPos(to, "x", true)));
       u.ctx.save();
-      u.ctx.fillStyle = color(run);
+      u.ctx.fillStyle = run.color == null ? css("--dim") : color(run);
       u.ctx.globalAlpha = .14;
       u.ctx.fillRect(begin, top, over - begin, height);
       u.ctx.globalAlpha = .6;
@@ -189,7 +189,7 @@
     // 2: a gap of one run reaches over the places on the axis that only others have.
     const joined = runs.length ? uPlot.join(runs.map(run => [run.t, run[field]]), runs.map(() => [0, 2])) : [[]];
     chart(id, joined[0], joined.slice(1), {
-      scales: { x: { time: false }, y: y.scale }, hooks: { drawClear: [bands] },
+      scales: { x: { time: false }, y: y.scale }, hooks: { drawClear: [u => bands(u, drawn())] },
       axes: [{ ...axis((u, ticks) => ticks.map(v => digits(v) + " s")), space: 80 }, { ...axis((u, ticks) => ticks.map(tick)), size: 64, ...y.axis }],
       series: [{ label: "time", value: (u, v) => v == null ? "–" : v.toFixed(1) + " s" }, ...runs.map(run => series(run, (u, v) => value(v)))],
     });
@@ -241,9 +241,62 @@
     say(null);
   };
 
+  // ideal is the thin line of what can be answered at best.
+  const ideal = label => ({ label, value: (u, v) => rate(v), stroke: css("--dim"), width: 1, points: { show: false } });
+  const rates = { ...axis((u, ticks) => ticks.map(short)), size: 64 };
+
+  // overload draws the writes answered in time by the offered rate, with a line for each target and file whose other settings are the same.
+  const overload = () => {
+    const runs = data.runs.filter(run => run.overload && !run.events.length), families = new Map();
+    if (!runs.length) return;
+    for (const run of runs.toSorted((a, b) => a.overload.due - b.overload.due)) {
+      const line = { letter: run.letter, target: run.target, others: others(run, "due/s") }, key = JSON.stringify(line);
+      if (!families.has(key)) families.set(key, { ...line, x: [], y: [] });
+      families.get(key).x.push(run.overload.due);
+      families.get(key).y.push(run.medians.rate);
+    }
+    const lines = [...families.values()], capacities = unique(runs.map(run => run.overload.capacity));
+    if (unique(lines.map(line => line.others)).length === 1) lines.forEach(line => line.others = "");
+    mark(lines);
+    const all = unique(lines.flatMap(line => line.x)).sort((a, b) => a - b), from = all[0] / 1.1, to = all.at(-1) * 1.1;
+    const bends = unique([...all, ...capacities.filter(c => c > from && c < to)]).sort((a, b) => a - b);
+    const joined = uPlot.join([...capacities.map(c => [bends, bends.map(x => Math.min(x, c || x))]), ...lines.map(line => [line.x, line.y])]);
+    const times = v => capacities.length === 1 && capacities[0] ? ` (${digits(v / capacities[0])}×)` : "";
+    const place = v => Math.log(v / from) / Math.log(to / from);
+    chart("chart-overload", joined[0], joined.slice(1), {
+      scales: { x: { time: false, distr: 3, range: [from, to] }, y: upwards },
+      axes: [{ ...axis((u, ticks) => ticks.map(v => short(v) + times(v))), splits: u => apart(all, place, 84 / (u.width - 100)) }, rates],
+      series: [
+        { label: "offered", value: (u, v) => v == null ? "–" : rate(v) + times(v) }, ...capacities.map(() => ideal("at best")),
+        ...lines.map(line => ({ ...series(line, (u, v) => rate(v)), points: { show: true, size: 6, fill: color(line) } })),
+      ],
+    });
+  };
+
+  // stall draws the writes answered in time over time, for all runs with a stall.
+  const stall = () => {
+    const runs = data.runs.filter(run => run.overload?.stall && run.t).map(run => ({ ...run }));
+    if (!runs.length) return;
+    if (unique(runs.map(run => run.others)).length === 1) runs.forEach(run => run.others = "");
+    mark(runs);
+    const full = unique(runs.map(({ overload: { due, capacity } }) => Math.min(due, capacity || due)));
+    const [x, ...ys] = uPlot.join(runs.map(run => [run.t, run.ops]));
+    const pauses = [...new Map(runs.map(run => [run.events.flat().map(s => s.toFixed(1)).join(), { events: run.events }])).values()];
+    chart("chart-stall", x, [...full.map(v => x.map(() => v)), ...ys], {
+      scales: { x: { time: false }, y: upwards }, hooks: { drawClear: [u => bands(u, pauses)] },
+      axes: [{ ...axis((u, ticks) => ticks.map(v => digits(v) + " s")), space: 80 }, rates],
+      series: [
+        { label: "time", value: (u, v) => v == null ? "–" : v.toFixed(1) + " s" }, ...full.map(() => ideal("full rate")),
+        ...runs.map(run => series(run, (u, v) => rate(v))),
+      ],
+    });
+  };
+
   const draw = () => {
     plots.forEach(u => u.destroy());
     plots = [];
+    overload();
+    stall();
     if (sweeps.length) against(sweeps[sweep]);
     percentiles("chart-percentiles", "curve");
     percentiles("chart-reads", "reads");

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
@@ -38,6 +39,33 @@ func Form(t *testing.T, open Open, s setting.Scenario, logCounts bool) {
 	}
 	t.Logf("%.0f put/s, %+v, %.0f puts a frame, %d syncs; %d errors, the first: %s", // a machine that stalls for a second triggers an election
 		one.PutPerS, one.Latency, one.EntriesPerFrame, one.WALSyncs, one.Errors, one.FirstError)
+}
+
+// Overload offers a target a hundred times its capacity, with deadlines. Writes must fail to be answered, and the safety check must hold once
+// the backlog is applied.
+func Overload(t *testing.T, open Open) {
+	t.Helper()
+	s := setting.Scenario{
+		Nodes: 3, Groups: 1, Clients: 4, Inflight: 1, Batch: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc,
+		Rate: 2000, Capacity: 20, Deadline: setting.Seconds(200 * time.Millisecond), Attempts: 2,
+	}
+	j := measure.Job{Request: measure.Request{Scenario: s, GOGC: measure.GCPercent}, Target: measure.Target{Open: open}, Progress: &measure.Progress{}}
+	for j.Duration = 0.6; j.Duration < 60; j.Duration *= 2 { // on a busy machine, even the first write may be late
+		j.Dir = t.TempDir()
+		one, err := j.Run(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(one.Safety.Reasons) > 0 {
+			t.Fatalf("%+v", one.Safety)
+		}
+		if o := one.Overload; one.Safety.OK && o.Refused+o.Late > 0 {
+			return
+		}
+		t.Logf("%+v, %+v", one.Overload, one.Safety)
+		j.Scenario.Deadline *= 2
+	}
+	t.Error("no run was overloaded and proven safe")
 }
 
 // CloseWithWritesInFlight closes a target while it is written to: each write must get a result or an error. isRefusal accepts the library's own

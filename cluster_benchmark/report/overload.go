@@ -1,0 +1,83 @@
+package report
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+)
+
+// overloadAbout explains the table of overload. The line breaks are for terminals.
+const overloadAbout = `Load is the rate as a multiple of the capacity. Answered writes succeeded within their deadline; p50 and p99 are theirs.
+Refused writes were certainly not applied. Late ones had no answer in time, and may have been applied.
+A write counts once, when it ends. Applied entries beyond the answered ones were work for callers who had left.`
+
+// overloadTable returns the outcomes of the writes in the groups with a deadline. It has no rows if there are none.
+func overloadTable(groups []result.Group) *Table {
+	t := &Table{ID: "overload", Title: "Answered against offered", About: overloadAbout}
+	type column struct {
+		Column
+		text func(*result.Group) string
+	}
+	count := func(field string) func(*result.Group) string {
+		return func(g *result.Group) string { return setting.Count(g.Value(field)) }
+	}
+	ofCapacity := func(g *result.Group, perS float64) string {
+		if g.Key.Capacity == 0 {
+			return ""
+		}
+		return ratioText(perS / g.Key.TotalCapacity())
+	}
+	percentile := func(name string) column {
+		f := &Figure{field: "latency_us." + name, text: latency}
+		return column{Column{Title: name}, f.of}
+	}
+	columns := []column{
+		{Column{Title: "load"}, func(g *result.Group) string { return ofCapacity(g, g.Key.Rate) }},
+		{Column{Title: "offered/s"}, count("offered_per_s")},
+		{Column{Title: "answered/s"}, count("put_per_s")},
+		{Column{Title: "of capacity"}, func(g *result.Group) string { return ofCapacity(g, g.Value("put_per_s")) }},
+		{Column{Title: "refused/s"}, count("refused_per_s")},
+		{Column{Title: "late/s"}, count("late_per_s")},
+		{Column{Title: "applied/s"}, count("applied_per_s")},
+		percentile("p50"), percentile("p99"),
+		{Column{Title: recovery.Name}, func(g *result.Group) string {
+			if g.Key.Event == "" {
+				return ""
+			}
+			return recovery.of(g)
+		}},
+	}
+	columns = slices.DeleteFunc(columns, func(c column) bool {
+		return !slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Deadline > 0 && c.text(&g) != "" })
+	})
+	for _, c := range columns {
+		t.Columns = append(t.Columns, c.Column)
+	}
+	for i := range groups {
+		if groups[i].Key.Deadline == 0 {
+			continue
+		}
+		row := Row{group: i}
+		for _, c := range columns {
+			row.Cells = append(row.Cells, Cell{Text: c.text(&groups[i]), Strong: c.Title == "answered/s"})
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// overloaded has what the charts of overload need to know about a run. Rates are writes per second.
+type overloaded struct {
+	Due      float64 `json:"due"`
+	Capacity float64 `json:"capacity"` // of all groups, 0 without a limit
+	Stall    bool    `json:"stall"`
+}
+
+// newOverloaded returns nil for a group without a deadline.
+func newOverloaded(g *result.Group) *overloaded {
+	if g.Key.Deadline == 0 {
+		return nil
+	}
+	return &overloaded{Due: g.Key.Rate, Capacity: g.Key.TotalCapacity(), Stall: g.Key.Event == setting.EventStall}
+}
