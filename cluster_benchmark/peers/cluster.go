@@ -64,7 +64,7 @@ type Machine struct {
 
 // NewMachine returns the machine of a group, counted from 0.
 func NewMachine(s setting.Scenario, group int) *Machine {
-	return &Machine{Machine: safety.NewGroupMachine(s.Clients, s.Payload, group, max(1, s.Groups))}
+	return &Machine{Machine: target.NewMachine(s, group)}
 }
 
 // Replica implements [target.Node].

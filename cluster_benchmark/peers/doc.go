@@ -15,6 +15,8 @@
 //   - All targets have the same clients and the same state machine. A result carries the log ID of its entry, which the safety check compares on
 //     all replicas.
 //   - Errors distinguish writes that were certainly not proposed from those with an unknown outcome.
+//   - A caller with a deadline leaves when it has passed. Each library gets that deadline where its API takes one, and keeps its usual limits: none
+//     is fitted to the capacity or the deadline of a scenario, and neither is any of this engine's.
 //   - Frames are the batches passed to the first node's state machine.
 //   - Close refuses new requests, answers all others and leaves no goroutine.
 package peers

@@ -20,7 +20,7 @@ const (
 
 // Futures are the writes of a library in Go that returns a future for each. It implements [load.Proposer].
 type Futures[F any] struct {
-	begin   func(data []byte) (F, error)
+	begin   func(data []byte, timeout time.Duration) (F, error)
 	finish  func(F) (pipeline.Result, error)
 	closed  atomic.Bool
 	pending atomic.Int64  // writes without an answer
@@ -34,9 +34,9 @@ type waiting[F any] struct {
 	answer func(pipeline.Result, error)
 }
 
-// NewFutures returns the writes of a node. begin proposes one; an error means that nothing was proposed, and [pipeline.ErrBusy] that there is
-// no room yet. finish waits for the result.
-func NewFutures[F any](begin func(data []byte) (F, error), finish func(F) (pipeline.Result, error)) *Futures[F] {
+// NewFutures returns the writes of a node. begin proposes one, with the time that its caller has left, or 0 without a deadline. An error
+// means that nothing was proposed, and [pipeline.ErrBusy] that there is no room yet. finish waits for the result.
+func NewFutures[F any](begin func(data []byte, timeout time.Duration) (F, error), finish func(F) (pipeline.Result, error)) *Futures[F] {
 	f := &Futures[F]{begin: begin, finish: finish, room: make(chan struct{}), waiting: make(chan waiting[F], asyncMax)}
 	// Goroutine: answers asynchronous writes; ended by Close.
 	go func() { // in the order in which the library accepted them
@@ -47,17 +47,21 @@ func NewFutures[F any](begin func(data []byte) (F, error), finish func(F) (pipel
 	return f
 }
 
-// propose passes a write to the library, once that has room.
+// propose passes a write to the library, once that has room. A caller with a deadline gets the library's refusal instead of waiting.
 func (f *Futures[F]) propose(ctx context.Context, data []byte) (future F, err error) {
 	f.pending.Add(1)
+	timeout := time.Duration(0)
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = max(time.Until(deadline), time.Nanosecond)
+	}
 	for {
 		if err = ctx.Err(); f.closed.Load() {
 			err = pipeline.ErrStopped
 		}
 		if err == nil {
-			future, err = f.begin(data)
+			future, err = f.begin(data, timeout)
 		}
-		if !errors.Is(err, pipeline.ErrBusy) {
+		if timeout > 0 || !errors.Is(err, pipeline.ErrBusy) {
 			break
 		}
 		select {
@@ -82,13 +86,35 @@ func (f *Futures[F]) await(future F) (pipeline.Result, error) {
 	return result, err
 }
 
-// Propose writes data and waits for the result. It ignores ctx once the library has accepted the write.
+// Propose writes data and waits for the result. Once the library has accepted the write, only a context with a deadline ends the
+// wait, with an unknown outcome.
 func (f *Futures[F]) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
 	future, err := f.propose(ctx, data)
 	if err != nil {
 		return pipeline.Result{}, err
 	}
+	if _, ok := ctx.Deadline(); ok {
+		return f.awaitUntil(ctx, future)
+	}
 	return f.await(future)
+}
+
+// awaitUntil is await for a caller that leaves when ctx ends.
+func (f *Futures[F]) awaitUntil(ctx context.Context, future F) (pipeline.Result, error) {
+	var result pipeline.Result
+	var err error
+	done := make(chan struct{})
+	// Goroutine: waits for a future, which takes no context; ends with the library's answer, which Close awaits.
+	go func() {
+		defer close(done)
+		result, err = f.await(future)
+	}()
+	select {
+	case <-done:
+		return result, err
+	case <-ctx.Done():
+		return pipeline.Result{}, &pipeline.UnknownError{Cause: ctx.Err()}
+	}
 }
 
 // ProposeAsync writes data and passes the result to answer on another goroutine.

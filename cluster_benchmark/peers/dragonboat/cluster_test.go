@@ -258,3 +258,9 @@ func TestLogIsCutByItself(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOverload(t *testing.T) {
+	targettest.Overload(t, func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
+		return open(ctx, tanLog, s, dir)
+	})
+}

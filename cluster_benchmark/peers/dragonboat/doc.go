@@ -22,6 +22,8 @@
 //     nothing. With 16 groups on two processors, two or sixteen workers took as much processor time for a write or more.
 //   - A full queue (ErrSystemBusy, at 2,048 writes not yet taken by the step worker) is back pressure: the caller retries
 //     once another write's answer makes room.
+//   - Callers with a deadline pass the time that they have left as the timeout, as SyncPropose does, and ErrSystemBusy refuses
+//     their write. MaxInMemLogSize is off, its default: it is meant to bound memory, and these backlogs are small.
 //   - TCP uses the library's transport without TLS. In-process scenarios use its plugin that sends encoded messages
 //     through channels; it has no transport that avoids encoding.
 //   - Durable scenarios sync the log engine's files once per step worker round; messages to followers leave before the

@@ -27,7 +27,7 @@ func with(l logEngine) measure.Target {
 		Name:    "dragonboat-" + string(l),
 		Library: measure.Library(libraries...),
 		Configuration: "log in " + string(l) + ", in memory on the library's MemFS; NoOP session, concurrent state machine, a worker per stage, " +
-			"own TCP transport or its channels, ticks of 10 ms, ErrSystemBusy waited out",
+			"own TCP transport or its channels, ticks of 10 ms, ErrSystemBusy waited out; with a deadline, that is the timeout and ErrSystemBusy a refusal",
 		WALBackend: string(l),
 		Open: func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
 			return open(ctx, l, s, dir)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -16,7 +17,7 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// answerTimeout is how long the library waits for a write's result.
+// answerTimeout is how long the library waits for the result of a write without a deadline.
 const answerTimeout = 10 * time.Second
 
 // errDropped means that the library dropped the write before appending it, because there was no leader.
@@ -55,8 +56,8 @@ func (n *node) Read(ctx context.Context) (codec.Index, error) {
 }
 
 // begin passes a write to the library, which copies it.
-func (n *node) begin(data []byte) (*dragonboat.RequestState, error) {
-	request, err := n.host.Propose(n.session, data, answerTimeout)
+func (n *node) begin(data []byte, timeout time.Duration) (*dragonboat.RequestState, error) {
+	request, err := n.host.Propose(n.session, data, cmp.Or(timeout, answerTimeout))
 	if errors.Is(err, dragonboat.ErrSystemBusy) {
 		err = pipeline.ErrBusy // its queue is full
 	}

@@ -88,6 +88,15 @@ func (c *cluster) everyone() uint64 {
 	return applied
 }
 
+// Proposer returns the leader, behind the limit of etcd's server if its state machine is slow.
+func (c *cluster) Proposer() (load.Proposer, error) {
+	n, err := c.Leader()
+	if err == nil && n.applier != nil {
+		return limited{n}, nil
+	}
+	return n, err
+}
+
 // Reader implements [load.ReadSource]: all clients read from the leader.
 func (c *cluster) Reader(int) (load.Reader, error) { return c.Leader() }
 

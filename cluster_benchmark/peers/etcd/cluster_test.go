@@ -146,3 +146,7 @@ func TestWALFails(t *testing.T) {
 		t.Errorf("close: %v, want that the file is closed", err)
 	}
 }
+
+func TestOverload(t *testing.T) {
+	targettest.Overload(t, open)
+}

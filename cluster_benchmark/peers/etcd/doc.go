@@ -32,6 +32,8 @@
 //     off: clients find the leader.
 //   - The in-memory log is raft's MemoryStorage. Entries that all nodes have applied are compacted and released in the
 //     WAL, which keeps its last five files, as in etcd.
+//   - With a capacity or a stall, the driver does what etcd's server does about a slow state machine: it applies on another
+//     goroutine, and refuses writes with a deadline while more than 5,000 committed entries are not applied.
 //
 // # Promises
 //
@@ -58,6 +60,6 @@
 //
 // # Reading order
 //
-// main.go; cluster.go, the target; node.go, its driver; reads.go; storage.go; network.go. words_3_6.go and words_3_7.go
-// hold the differences between the versions.
+// main.go; cluster.go, the target; node.go, its driver; applier.go; reads.go; storage.go; network.go. words_3_6.go and
+// words_3_7.go hold the differences between the versions.
 package main

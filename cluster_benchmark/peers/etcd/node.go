@@ -41,6 +41,7 @@ type node struct {
 	leading atomic.Bool
 	applied atomic.Uint64
 	reads   reads
+	applier *applier // nil unless the state machine is slow
 
 	// Owner: the driver.
 	raw     *raft.RawNode
@@ -65,6 +66,9 @@ type proposed struct {
 
 func newNode(id uint64, log *storage, machine *peers.Machine, reading raft.ReadOnlyOption) (*node, error) {
 	n := &node{queue: newQueue(), id: id, log: log, Machine: machine, done: make(chan struct{})}
+	if machine.Throttled() {
+		n.applier = newApplier()
+	}
 	n.reads.open.Store(newRound())
 	n.reads.most = questionsInMemory
 	if log.wal != nil {
@@ -101,6 +105,9 @@ func (n *node) Running() bool {
 // one Ready then carries hundreds of entries instead of a handful.
 func (n *node) run(campaign bool) {
 	defer close(n.done)
+	if n.applier != nil {
+		defer n.applier.start(n)()
+	}
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	err := error(nil)
@@ -130,6 +137,12 @@ func (n *node) turn() error {
 	for i := range n.inputs {
 		// An error means that the message arrived too late to matter, which is normal on a network.
 		_ = n.raw.Step(n.inputs[i])
+	}
+	if n.applier != nil {
+		if err := n.finish(n.applier.take()); err != nil {
+			return err
+		}
+		n.answerReads()
 	}
 	n.propose()
 	n.ask()
@@ -225,17 +238,31 @@ func (n *node) send(messages []message, early bool) {
 	}
 }
 
-// apply applies committed entries to the state machine and answers their writes.
+// apply applies committed entries to the state machine and answers their writes, or leaves them to the applier.
 func (n *node) apply(entries []entry) error {
-	if len(entries) == 0 {
+	if n.applier != nil {
+		n.applier.add(entries)
 		return nil
 	}
+	n.execute(entries)
+	return n.finish(entries)
+}
+
+// execute passes entries to the state machine.
+func (n *node) execute(entries []entry) {
 	for _, e := range entries {
 		if e.Data != nil {
 			n.Add(termOf(e), indexOf(e), e.Data)
 		}
 	}
 	n.Flush()
+}
+
+// finish answers the writes of applied entries and compacts the log.
+func (n *node) finish(entries []entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
 	for _, e := range entries {
 		if e.Data != nil {
 			n.answer(termOf(e), indexOf(e))

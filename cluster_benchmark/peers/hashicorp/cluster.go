@@ -161,9 +161,10 @@ func (n *node) Read(context.Context) (codec.Index, error) {
 	return n.Last(), err
 }
 
-// apply passes a write to the library, which retains its input, while the caller reuses data.
-func (n *node) apply(data []byte) (raft.ApplyFuture, error) {
-	return n.raft.Apply(bytes.Clone(data), 0), nil
+// apply passes a write to the library, which retains its input, while the caller reuses data. The timeout limits the wait for
+// room in the library's queue.
+func (n *node) apply(data []byte, timeout time.Duration) (raft.ApplyFuture, error) {
+	return n.raft.Apply(bytes.Clone(data), timeout), nil
 }
 
 // finish waits for a write's result.
@@ -171,7 +172,7 @@ func finish(future raft.ApplyFuture) (pipeline.Result, error) {
 	switch err := future.Error(); {
 	case err == nil:
 		return pipeline.Result{LogID: peers.LogID(future.Response().(uint64), future.Index())}, nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
 		return pipeline.Result{}, err // refused before it was appended
 	default:
 		return pipeline.Result{}, &pipeline.UnknownError{Cause: err}

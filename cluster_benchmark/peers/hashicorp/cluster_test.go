@@ -120,3 +120,7 @@ func TestLogIsCut(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestOverload(t *testing.T) {
+	targettest.Overload(t, open)
+}

@@ -12,7 +12,8 @@
 //   - BatchApplyCh is on and MaxAppendEntries is 1024: the leader's loop takes up to about a thousand writes at once,
 //     stores them with one call and sends them in one append.
 //   - The state machine is a BatchingFSM.
-//   - Clients call Apply without a timeout, which saves a timer per write.
+//   - Clients call Apply without a timeout, which saves a timer per write. Callers with a deadline pass the time that they
+//     have left, so that ErrEnqueueTimeout refuses a write that found no room. The library has no other limit for its backlog.
 //   - TCP uses the library's NetworkTransport with its default pipelining of two calls in flight, which its authors
 //     recommend. In-process scenarios use its InmemTransport.
 //   - Durable scenarios use raft-wal behind a LogCache of 16,384 entries, so that replicators don't read files.

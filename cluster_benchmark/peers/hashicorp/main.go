@@ -6,7 +6,7 @@ func main() {
 	measure.Main(measure.Peer{Targets: []measure.Target{{
 		Name:          "hashicorp",
 		Library:       measure.Library("github.com/hashicorp/raft", "github.com/hashicorp/raft-wal"),
-		Configuration: "BatchApplyCh, MaxAppendEntries 1024, BatchingFSM, NetworkTransport with 2 calls in flight or InmemTransport, raft-wal behind a LogCache of 16384 or InmemStore",
+		Configuration: "BatchApplyCh, MaxAppendEntries 1024, BatchingFSM, NetworkTransport with 2 calls in flight or InmemTransport, raft-wal behind a LogCache of 16384 or InmemStore; a deadline is the timeout of Apply",
 		WALBackend:    "raft-wal",
 		Open:          open,
 	}}})
