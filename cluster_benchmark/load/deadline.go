@@ -121,9 +121,7 @@ func (c *callers) noteDelay(due int64) {
 // attempt makes one blocking call, with a deadline on the run's clock. Each attempt has its own serial, so that the safety check can hold the
 // target to the error of each.
 func (c *callers) attempt(client *client, payload []byte, deadline int64) outcome {
-	ctx, cancel := context.WithDeadline(context.Background(), c.run.base.Add(time.Duration(deadline)))
-	defer cancel()
-	proposer, err := c.find(ctx, client)
+	proposer, err := c.find(client, deadline)
 	if err != nil {
 		return c.failed(refused, err)
 	}
@@ -134,6 +132,8 @@ func (c *callers) attempt(client *client, payload []byte, deadline int64) outcom
 	}
 	c.mu.Unlock()
 
+	ctx, cancel := context.WithDeadline(context.Background(), c.run.base.Add(time.Duration(deadline)))
+	defer cancel()
 	answer, err := proposer.Propose(ctx, payload)
 	inTime := c.run.now() <= deadline
 
@@ -155,15 +155,15 @@ func (c *callers) attempt(client *client, payload []byte, deadline int64) outcom
 	return c.failed(refused, err)
 }
 
-// find asks for a proposer until there is one, or ctx or the load ends.
-func (c *callers) find(ctx context.Context, client *client) (Proposer, error) {
+// find asks for a proposer until there is one, or the deadline has passed, or the load ends.
+func (c *callers) find(client *client, deadline int64) (Proposer, error) {
 	for {
 		proposer, err := client.group.source.Proposer()
 		if errors.Is(err, ErrGone) {
 			c.gone.Store(true)
 			return nil, err
 		}
-		if err == nil || !client.pause() || ctx.Err() != nil {
+		if err == nil || !client.pause() || c.run.now() >= deadline {
 			return proposer, err
 		}
 	}

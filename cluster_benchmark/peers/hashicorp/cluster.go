@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -164,7 +165,13 @@ func (n *node) Read(context.Context) (codec.Index, error) {
 // apply passes a write to the library, which retains its input, while the caller reuses data. The timeout limits the wait for
 // room in the library's queue.
 func (n *node) apply(data []byte, timeout time.Duration) (raft.ApplyFuture, error) {
-	return n.raft.Apply(bytes.Clone(data), timeout), nil
+	future := n.raft.Apply(bytes.Clone(data), timeout)
+	// A future that is no pointer only carries an error. The library offers no other way to see that without blocking, and a caller whose
+	// deadline has just passed must learn that its write was refused.
+	if timeout > 0 && reflect.TypeOf(future).Kind() != reflect.Pointer {
+		return nil, future.Error()
+	}
+	return future, nil
 }
 
 // finish waits for a write's result.
@@ -172,7 +179,7 @@ func finish(future raft.ApplyFuture) (pipeline.Result, error) {
 	switch err := future.Error(); {
 	case err == nil:
 		return pipeline.Result{LogID: peers.LogID(future.Response().(uint64), future.Index())}, nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return pipeline.Result{}, err // refused before it was appended
 	default:
 		return pipeline.Result{}, &pipeline.UnknownError{Cause: err}

@@ -124,3 +124,25 @@ func TestLogIsCut(t *testing.T) {
 func TestOverload(t *testing.T) {
 	targettest.Overload(t, open)
 }
+
+// TestEnqueueTimeoutIsARefusal stalls the state machine until the library's queues are full.
+func TestEnqueueTimeoutIsARefusal(t *testing.T) {
+	s := setting.Scenario{Nodes: 1, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc, Event: setting.EventStall}
+	opened, err := open(t.Context(), s, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := opened.(*cluster)
+	n := c.Nodes[0]
+	n.Stall(time.Now().Add(time.Hour))
+	for tries := 0; err == nil && tries < 1_000_000; tries++ {
+		_, err = n.apply(nil, time.Millisecond)
+	}
+	if !errors.Is(err, raft.ErrEnqueueTimeout) {
+		t.Errorf("%v, want %v without waiting for a future", err, raft.ErrEnqueueTimeout)
+	}
+	n.Release()
+	if err := c.Close(); err != nil {
+		t.Error(err)
+	}
+}
