@@ -45,7 +45,7 @@ func TestBadArguments(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --payload, --rate, --arrivals, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --net, --processes, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
+	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --payload, --rate, --arrivals, --capacity, --deadline, --attempts, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --net, --processes, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
 	peersFlags := strings.Replace(flags, "--connect, --identity", "--peer", 1)
 	peersFlags = strings.Replace(peersFlags, "--limit, --save-baseline", "--programs", 1)
 	own := loopback.Address(t) // nothing is to connect to it
@@ -58,11 +58,11 @@ func TestBadArguments(t *testing.T) {
 		{"--duration 1s", "--duration: a flag without a command, want one before it, as in: run quick --duration"},
 		{"list all", "list all: want no argument"},
 		{"list --clients 1", `--clients: unknown flag of "list", want one of --help`},
-		{"run", "run: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, or a path to a YAML file"},
-		{"run quick durable", "run quick durable: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, or a path to a YAML file"},
-		{"run slow", `unknown profile "slow", known: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, or a path to a YAML file`},
-		{"run ./no.yaml", "profile ./no.yaml: no such file or directory, want a YAML file or one of quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups"},
-		{"run " + profile, profile + `:2: unknown key "cleints", known: target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, processes, gomaxprocs, stages, rounds, about`},
+		{"run", "run: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file"},
+		{"run quick durable", "run quick durable: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file"},
+		{"run slow", `unknown profile "slow", known: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file`},
+		{"run ./no.yaml", "profile ./no.yaml: no such file or directory, want a YAML file or one of quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload"},
+		{"run " + profile, profile + `:2: unknown key "cleints", known: target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, processes, gomaxprocs, stages, rounds, about, also`},
 		{"run quick --rate 0.5", "--rate 0.5: want different integers from 0 to 10000000, separated by commas"},
 		{"run quick --rate 10,000", "--rate 10,000: want 10000, since commas separate the values of a list"},
 		{"run quick --arrivals constant", "--arrivals constant: want a rate beside it, which is 0"},
@@ -73,7 +73,7 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --read lease", "--read lease: want a read-ratio beside it, which is 0"},
 		{"run quick --wal-backend bolt", "--wal-backend bolt: want direct or tidwall"},
 		{"run minimized --wal-backend tidwall", "--wal-backend tidwall: want store wal beside it, which is memory"},
-		{"run quick --event fire", "--event fire: want different names out of none, snapshot, slow-follower, leader-kill, separated by commas"},
+		{"run quick --event fire", "--event fire: want different names out of none, snapshot, slow-follower, leader-kill, stall, separated by commas"},
 		{"run quick --event leader-kill --store memory", "--store memory: want wal beside event leader-kill, since a node that forgets its log can't come back"},
 		{"run quick --event leader-kill --duration 2s", "--duration 2s: want at least 6s beside event leader-kill, which takes its time"},
 		{"run leader-kill --processes --store memory", "--store memory: want wal beside event leader-kill, since a node that forgets its log can't come back"},
@@ -109,8 +109,8 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --json=", `--json "": want a file that can be written, or - for standard output`},
 		{"run quick --hgrm=", `--hgrm "": want a file that can be written`},
 		{"run quick --out=", `--out "": want a directory that can be written to`},
-		{"peers quick durable", "peers quick durable: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, or a path to a YAML file"},
-		{"peers slow", `unknown profile "slow", known: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, or a path to a YAML file`},
+		{"peers quick durable", "peers quick durable: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file"},
+		{"peers slow", `unknown profile "slow", known: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file`},
 		{"peers --peer raft", "--peer raft: want different names out of etcd, etcd-new, hashicorp, dragonboat-tan, dragonboat-pebble, openraft, raft-rs, separated by commas"},
 		{"peers --clients 0", "--clients 0: want different integers from 1 to 65536, separated by commas"},
 		{"peers --out " + file, "--out " + file + ": not a directory, want a directory that can be written to"},
