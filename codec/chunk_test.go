@@ -16,6 +16,8 @@ func sampleChunks() []named[SnapshotChunk] {
 		{"bytes", SnapshotChunk{ID: id, Offset: 0x0102030405060708 - 5, Bytes: []byte("state")}},
 		{"question", SnapshotChunk{ID: id}},
 		{"base", SnapshotChunk{ID: SnapshotID{Log: bases[3].value.ID}, Base: &bases[3].value}},
+		{"draft", SnapshotChunk{ID: SnapshotID{Log: log}, Offset: 1 << 40, Bytes: []byte("state"), Draft: 0x1112131415161718}},
+		{"draft-complete", SnapshotChunk{ID: id, Offset: 7, Bytes: []byte("state"), Draft: 0x1112131415161718}},
 	}
 }
 
@@ -47,7 +49,12 @@ func TestSnapshotChunkRefused(t *testing.T) {
 		want error
 	}{
 		"nothing":               {nil, log, ErrCorrupt},
-		"a later version":       {encoded(0, func(b []byte) []byte { b[0]++; return b }), log, ErrVersion},
+		"a later version":       {encoded(0, func(b []byte) []byte { b[0] = 3; return b }), log, ErrVersion},
+		"a draft of 0":          {encoded(4, func(b []byte) []byte { le.PutUint64(b[50:], 0); return b }), log, ErrCorrupt},
+		"a draft cut short":     {encoded(3, func(b []byte) []byte { return b[:SnapshotChunkHeaderSize2-1] }), log, ErrCorrupt},
+		"a draft with a base":   {encoded(3, func(b []byte) []byte { b[1] = 1; return b }), log, ErrCorrupt},
+		"a hash without a size": {encoded(3, func(b []byte) []byte { b[10] = 1; return b }), log, ErrCorrupt},
+		"a draft's end too far": {encoded(3, func(b []byte) []byte { le.PutUint64(b[42:], 1<<63-2); return b }), log, ErrCorrupt},
 		"an unknown flag":       {encoded(0, func(b []byte) []byte { b[1] = 2; return b }), log, ErrCorrupt},
 		"cut in its header":     {encoded(0, func(b []byte) []byte { return b[:SnapshotChunkHeaderSize-1] }), log, ErrCorrupt},
 		"no size":               {encoded(1, func(b []byte) []byte { le.PutUint64(b[2:], 0); return b }), log, ErrCorrupt},

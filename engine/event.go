@@ -295,7 +295,8 @@ type SnapshotTaken struct {
 // SnapshotFailed: a snapshot failed. The node will try again.
 type SnapshotFailed struct{ Cause error }
 
-// SnapshotSendStarted: this leader began to send its snapshot to a peer.
+// SnapshotSendStarted: this leader began to send its snapshot to a peer. Bytes is 0 if the snapshot
+// is still being written.
 type SnapshotSendStarted struct {
 	Peer     NodeID
 	Snapshot LogID

@@ -279,7 +279,7 @@ type ShipmentMetrics struct {
 	Peer     NodeID // the other node
 	Snapshot LogID
 	Began    time.Time
-	Bytes    int64 // size of the file
+	Bytes    int64 // size of the file; while the leader still writes it, the size so far
 	Held     int64 // written by the receiver
 	Moved    int64 // sent or received since Began, including repeated ones
 	Again    int64 // sent again
@@ -302,7 +302,7 @@ func snapshotMetrics(s *consensus.Status, g snapshots.State) SnapshotMetrics {
 	}
 	if in := &g.Received; in.From != 0 {
 		m.Receiving = ShipmentMetrics{
-			Peer: in.From, Snapshot: in.ID.Log, Began: in.Began, Bytes: in.ID.Size, Held: in.Held, Moved: in.Bytes,
+			Peer: in.From, Snapshot: in.ID.Log, Began: in.Began, Bytes: max(in.ID.Size, in.Held), Held: in.Held, Moved: in.Bytes,
 		}
 		m.Receiving.rate()
 	}

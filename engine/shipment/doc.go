@@ -11,6 +11,13 @@
 //	   '-- stopped when the leader's core has heard          Config.Complete --> round: InputInstall
 //	       from the follower that it is installed
 //
+// # Drafts
+//
+// A sender may begin while the snapshot is still being written. Such a draft has no size and hash, so its chunks carry a number
+// instead, and the receiver keeps them in a temporary file. The sender holds the footer back until its own file is durable. From
+// then on the chunks carry the ID as well, the receiver renames its file, and the transfer is like any other. If the receiver
+// restarts or the leader changes before that, the transfer starts again.
+//
 // # Guarantees
 //
 //   - Memory does not depend on the size of the state: a sender holds one chunk, and a window bounds the bytes on their way. They count until the

@@ -12,5 +12,8 @@ var ErrDamaged = errors.New("the snapshot failed verification")
 // ErrSuperseded is wrapped by the error of a sender whose peer follows a greater vote.
 var ErrSuperseded = errors.New("the peer follows another leader")
 
+// ErrAbandoned is wrapped by the error of a sender whose snapshot failed while it was written. The peer is not to blame.
+var ErrAbandoned = errors.New("the snapshot was not completed")
+
 // ErrSilent is wrapped by the error of a sender whose peer has not answered for [SenderConfig.SilenceMax].
 var ErrSilent = errors.New("the peer does not answer")

@@ -61,6 +61,8 @@ type Receiver struct {
 	// Owner: the steps.
 	in       *snapshot.Receiver // incomplete snapshot, nil for none
 	finished *snapshot.Info     // last complete one, until the next one starts
+	draft    draftName          // of the newest snapshot that was begun; zero if it had none
+	draftID  codec.SnapshotID   // of that draft, only its log ID until a chunk has told the rest
 	refused  codec.SnapshotID   // last one whose refusal was logged
 	waits    queuedChunk        // newest chunk that was not admitted; zero for none
 	throttle Throttle
@@ -75,9 +77,27 @@ type queuedChunk struct {
 	vote    codec.Vote
 }
 
+// draftName identifies a snapshot whose size and hash may be unknown.
+type draftName struct {
+	peer  codec.NodeID
+	log   codec.LogID
+	draft uint64
+}
+
+// draftName returns the name of the chunk's draft, zero for none.
+func (p *queuedChunk) draftName() draftName {
+	if p.chunk.Draft == 0 {
+		return draftName{}
+	}
+	return draftName{p.peer, p.chunk.ID.Log, p.chunk.Draft}
+}
+
+// isDraft reports whether the chunk's snapshot has no size and hash yet.
+func (p *queuedChunk) isDraft() bool { return p.chunk.Draft != 0 && p.chunk.ID.Size == 0 }
+
 // Intake is the progress of a snapshot that is being received.
 type Intake struct {
-	ID    codec.SnapshotID // zero if none is
+	ID    codec.SnapshotID // zero if none is; only the log ID while its sender is still writing it
 	From  codec.NodeID
 	Began time.Time
 	Held  int64 // bytes of the file
@@ -158,8 +178,8 @@ func (r *Receiver) Dropped() uint64 {
 	return r.dropped
 }
 
-// Close stops the receiver and waits for its last step. An incomplete snapshot stays on disk. Close must be called from
-// the same goroutine as Take.
+// Close stops the receiver and waits for its last step. An incomplete snapshot stays on disk, unless it is a draft. Close
+// must be called from the same goroutine as Take.
 func (r *Receiver) Close() {
 	r.mu.Lock()
 	r.closed, r.queue, r.bytes = true, nil, 0
@@ -178,6 +198,9 @@ func (r *Receiver) step() (again time.Duration, over bool) {
 		return wait, false
 	}
 	p, ok := r.next()
+	if p.isDraft() && p.draftName() == r.draft {
+		p.chunk.ID = r.draftID // a late chunk must not start the draft again
+	}
 	switch {
 	case ok && p.message.Kind == 0:
 		if p = r.waits; p.message.Kind == 0 || r.mustWait(&p) {
@@ -235,7 +258,8 @@ func (r *Receiver) take(p *queuedChunk) {
 	held, err := r.write(p)
 	r.throttle.SetBusy(false)
 	r.owed += len(p.chunk.Bytes)
-	if r.cfg.Ended != nil && (err != nil || held == p.chunk.ID.Size) {
+	complete := held == p.chunk.ID.Size && !p.isDraft()
+	if r.cfg.Ended != nil && (err != nil || complete) {
 		r.cfg.Ended()
 	}
 	if err != nil {
@@ -245,14 +269,14 @@ func (r *Receiver) take(p *queuedChunk) {
 		}
 		// An unknown version may be a damaged byte on the sender's disk, so the sender should verify its copy.
 		if errors.Is(err, codec.ErrCorrupt) || errors.Is(err, codec.ErrVersion) {
-			held = p.chunk.ID.Size
+			held = max(held, p.chunk.ID.Size)
 		}
 		r.cfg.Send([]codec.Packet{reply(p, codec.StatusRefused, held)})
 		return
 	}
 	r.note(p, held)
 	r.cfg.Send([]codec.Packet{reply(p, codec.StatusOK, held)})
-	if held < p.chunk.ID.Size {
+	if !complete {
 		return
 	}
 	arrival := Arrival{Peer: p.peer, Message: p.message}
@@ -279,7 +303,7 @@ func (r *Receiver) mustWait(p *queuedChunk) bool {
 // askAgain sends a reply to a chunk that must wait. It answers none of the sender's questions, but shows that this node is alive.
 func (r *Receiver) askAgain(p *queuedChunk) {
 	held := int64(0)
-	if r.in != nil && r.in.ID() == p.chunk.ID {
+	if r.continues(p) {
 		held = r.in.Offset()
 	}
 	wait := reply(p, codec.StatusOK, held)
@@ -300,14 +324,14 @@ func (r *Receiver) write(p *queuedChunk) (held int64, err error) {
 		return 0, errors.New("this node is a witness and does not accept a state")
 	case r.finished != nil && r.finished.ID() == id:
 		return id.Size, nil
-	case r.in == nil || r.in.ID() != id:
-		// This also ends the previous snapshot.
-		if r.in, err = r.cfg.Store.Receive(id); err != nil {
-			r.in = nil
-			return 0, err
-		}
-		r.finished = nil
-		r.begin(p, r.in.Offset())
+	case !r.continues(p):
+		err = r.begin(p)
+	case r.in.ID() != id:
+		err = r.identify(id)
+	}
+	if err != nil {
+		r.in = nil
+		return 0, err
 	}
 	held = r.in.Offset()
 	if bytes := p.chunk.Bytes; p.chunk.Offset <= held && p.chunk.Offset+int64(len(bytes)) > held {
@@ -317,7 +341,7 @@ func (r *Receiver) write(p *queuedChunk) (held int64, err error) {
 		}
 		held = r.in.Offset()
 	}
-	if held < id.Size {
+	if held < id.Size || p.isDraft() {
 		return held, nil
 	}
 	in := r.in
@@ -329,11 +353,48 @@ func (r *Receiver) write(p *queuedChunk) (held int64, err error) {
 	return held, err
 }
 
-func (r *Receiver) begin(p *queuedChunk, held int64) {
+// continues reports whether a chunk belongs to the incomplete snapshot.
+func (r *Receiver) continues(p *queuedChunk) bool {
+	switch {
+	case r.in == nil:
+		return false
+	case r.in.ID().Size == 0:
+		return p.draftName() == r.draft
+	}
+	return r.in.ID() == p.chunk.ID
+}
+
+// identify gives the incomplete snapshot the ID that its sender has learned.
+func (r *Receiver) identify(id codec.SnapshotID) error {
+	r.draftID = id
+	r.mu.Lock()
+	r.progress.ID = id
+	r.mu.Unlock()
+	return r.in.Identify(id)
+}
+
+// begin starts to receive the chunk's snapshot, which ends the previous one.
+func (r *Receiver) begin(p *queuedChunk) (err error) {
+	if r.in != nil && r.in.ID().Size == 0 { // the store would keep the draft if it has the new snapshot already
+		if err := r.in.Abort(); err != nil {
+			return err
+		}
+	}
+	if p.isDraft() {
+		r.in, err = r.cfg.Store.ReceiveDraft(p.chunk.ID.Log)
+	} else {
+		r.in, err = r.cfg.Store.Receive(p.chunk.ID)
+	}
+	if err != nil {
+		return err
+	}
+	r.finished, r.draft, r.draftID = nil, p.draftName(), p.chunk.ID
+	held := r.in.Offset()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progress = Intake{ID: p.chunk.ID, From: p.peer, Began: r.cfg.Now(), Held: held}
 	r.cfg.Logger.Info("receiving snapshot", "peer", p.peer, "snapshot", p.message.Log, "bytes", p.chunk.ID.Size, "held", held)
+	return nil
 }
 
 func (r *Receiver) note(p *queuedChunk, held int64) {

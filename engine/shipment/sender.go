@@ -21,6 +21,10 @@ type SenderConfig struct {
 	// ID identifies the snapshot, and Open opens its file. A step calls Open, and a later one closes the file.
 	ID   codec.SnapshotID
 	Open func() (File, error)
+	// Draft, if not 0, is the [codec.SnapshotChunk].Draft of all chunks. ID may then have only its log ID, and Written reports the
+	// progress of the writer, as [snapshot.Draft.Written] does. Open is called again once the snapshot is complete.
+	Draft   uint64
+	Written func() (bytes int64, id codec.SnapshotID, err error)
 	// Base is sent alone, without a file, to a witness, which has no state. ID then has only its log ID, and Open is
 	// nil. Nil for other peers.
 	Base *codec.LogBase
@@ -63,6 +67,7 @@ type Sender struct {
 
 	mu       sync.Mutex
 	stopped  bool
+	id       codec.SnapshotID // only its log ID while the snapshot is written; the steps change it
 	stream   uint64
 	broken   bool  // packets on the stream may be lost
 	replied  bool  // since the last step
@@ -75,6 +80,7 @@ type Sender struct {
 	file     File
 	now      time.Time
 	throttle Throttle
+	readable int64     // bytes of the file
 	sent     int64     // offset of the next chunk
 	asking   bool      // waits to learn how much the peer holds
 	nextAsk  time.Time // when to ask again
@@ -90,7 +96,7 @@ type Sender struct {
 // Progress is the progress of a [Sender].
 type Progress struct {
 	Began time.Time
-	Size  int64 // of the file
+	Size  int64 // of the file, so far if it is still being written
 	Held  int64 // by the peer, according to its last reply
 	Sent  int64 // sent bytes of the file, including repeated ones
 	Again int64 // repeated bytes
@@ -98,7 +104,7 @@ type Progress struct {
 
 // NewSender starts to send under a stream number.
 func NewSender(cfg SenderConfig, stream uint64) *Sender {
-	s := &Sender{cfg: cfg, stream: stream, asking: true, retry: cfg.RetryMin, now: cfg.Now()}
+	s := &Sender{cfg: cfg, id: cfg.ID, readable: cfg.ID.Size, stream: stream, asking: true, retry: cfg.RetryMin, now: cfg.Now()}
 	s.heard, s.throttle = s.now, Fixed(cfg.Limit)
 	if cfg.Pace != nil {
 		s.throttle = cfg.Pace.Throttle(Sending)
@@ -132,15 +138,15 @@ func (s *Sender) Reply(m *codec.Message) {
 	switch {
 	case m.Status == codec.StatusOK:
 		s.replied = true
-		s.held, s.stamp = min(int64(m.Commit), s.cfg.ID.Size), m.Stamp
+		s.held, s.stamp = int64(min(m.Commit, codec.Index(s.progress.Size))), m.Stamp
 		s.progress.Held = s.held
 	case m.Vote.Leader.Compare(s.cfg.Header.Vote.Leader) > 0:
 		s.refusal = fmt.Errorf("%w: %v", ErrSuperseded, m.Vote)
 	case m.Vote != s.cfg.Header.Vote: // it does not follow this leader yet
-	case int64(m.Commit) >= s.cfg.ID.Size && s.cfg.Base == nil:
+	case int64(m.Commit) >= s.id.Size && s.id.Size > 0:
 		s.refusal = fmt.Errorf("%w: %w", ErrRefused, ErrDamaged)
 	default:
-		s.refusal = fmt.Errorf("%w at %d of %d bytes", ErrRefused, m.Commit, s.cfg.ID.Size)
+		s.refusal = fmt.Errorf("%w at %d of %d bytes", ErrRefused, m.Commit, s.progress.Size)
 	}
 	s.mu.Unlock()
 	s.running.Wake()
@@ -188,10 +194,13 @@ func (s *Sender) step() (again time.Duration, over bool) {
 }
 
 func (s *Sender) send() (again time.Duration, err error) {
+	if err := s.followWriter(); err != nil {
+		return 0, err
+	}
 	if s.file == nil && s.cfg.Base == nil {
 		file, err := s.cfg.Open()
 		if err != nil {
-			return 0, err
+			return 0, s.fileError(err)
 		}
 		s.file = file
 	}
@@ -200,10 +209,47 @@ func (s *Sender) send() (again time.Duration, err error) {
 		return 0, err
 	}
 	wait := s.ask()
-	if s.asking || s.sent >= s.cfg.ID.Size || s.sent-s.heldNow() >= int64(s.cfg.WindowBytes) {
+	switch {
+	case s.asking || s.sent-s.heldNow() >= int64(s.cfg.WindowBytes):
 		return wait, nil
+	case s.sent < s.readable:
+		return s.chunk()
+	case s.isDraft():
+		return min(wait, pollEvery), nil
 	}
-	return s.chunk()
+	return wait, nil
+}
+
+// isDraft reports whether the snapshot is still being written, as far as the sender knows.
+func (s *Sender) isDraft() bool { return s.cfg.Draft != 0 && s.id.Size == 0 }
+
+// followWriter finds out how much of a draft can be sent. Once it is complete, its file is closed: opening it again keeps it from
+// being deleted.
+func (s *Sender) followWriter() error {
+	if !s.isDraft() {
+		return nil
+	}
+	bytes, id, err := s.cfg.Written()
+	if err != nil {
+		return s.fileError(err)
+	}
+	s.mu.Lock()
+	s.readable, s.progress.Size = bytes, bytes
+	s.id = cmp.Or(id, s.id)
+	s.mu.Unlock()
+	if file := s.file; file != nil && !s.isDraft() {
+		s.file = nil
+		return file.Close()
+	}
+	return nil
+}
+
+// fileError returns the sender's error for one of its file. That of a draft may be gone before its writer knows.
+func (s *Sender) fileError(err error) error {
+	if s.isDraft() {
+		return fmt.Errorf("%w: %w", ErrAbandoned, err)
+	}
+	return err
 }
 
 func (s *Sender) heldNow() int64 {
@@ -251,7 +297,7 @@ func (s *Sender) ask() time.Duration {
 		return wait
 	}
 	s.asking = s.cfg.Base == nil
-	chunk := codec.SnapshotChunk{ID: s.cfg.ID, Base: s.cfg.Base}
+	chunk := codec.SnapshotChunk{ID: s.id, Base: s.cfg.Base, Draft: s.cfg.Draft}
 	s.put(codec.AppendSnapshotChunk(make([]byte, codec.DataHeaderSize), &chunk))
 	s.nextAsk = s.now.Add(s.retry)
 	s.retry = min(2*s.retry, s.cfg.RetryMax)
@@ -260,15 +306,16 @@ func (s *Sender) ask() time.Duration {
 
 // chunk sends the next chunk, or returns how long the limit delays it.
 func (s *Sender) chunk() (again time.Duration, err error) {
-	n := int(min(int64(s.cfg.ChunkBytes), s.cfg.ID.Size-s.sent))
+	n := int(min(int64(s.cfg.ChunkBytes), s.readable-s.sent))
 	if wait := s.throttle.Wait(s.now, n); wait > 0 {
 		return wait, nil
 	}
-	const head = codec.DataHeaderSize + codec.SnapshotChunkHeaderSize
-	buf := codec.AppendSnapshotChunk(make([]byte, codec.DataHeaderSize, head+n), &codec.SnapshotChunk{ID: s.cfg.ID, Offset: s.sent})
+	buf := make([]byte, codec.DataHeaderSize, codec.DataHeaderSize+codec.SnapshotChunkHeaderSize2+n)
+	buf = codec.AppendSnapshotChunk(buf, &codec.SnapshotChunk{ID: s.id, Offset: s.sent, Draft: s.cfg.Draft})
+	head := len(buf)
 	buf = buf[:head+n]
 	if read, err := s.file.ReadAt(buf[head:], s.sent); read < n {
-		return 0, fmt.Errorf("reading %d bytes at %d of snapshot %v: %w", n, s.sent, s.cfg.ID.Log, err)
+		return 0, s.fileError(fmt.Errorf("reading %d bytes at %d of snapshot %v: %w", n, s.sent, s.id.Log, err))
 	}
 	s.now = s.cfg.Now()
 	s.put(buf)

@@ -82,6 +82,7 @@
 //	host.go                   a process with its directory from start to crash
 //	life.go, node.go, apply.go   a member of a group on such a host, its rounds, its state machine
 //	snapshots.go, tasks.go    snapshot files, and work that runs beside a member's rounds
+//	drafts.go                 snapshots that are sent while they are written
 //	entrytime.go              wall clocks, their faults, and the checks for the time of entries
 //	levels.go                 nodes of several protocol levels, and with different settings for leases
 //	tested.go                 a user's state machine beside that

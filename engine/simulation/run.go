@@ -53,6 +53,8 @@ type Result struct {
 	// Shipped are started snapshot transfers, Pieces the parts sent, Installs snapshots loaded into a running state
 	// machine.
 	Shipped, Pieces, Installs int
+	// Drafted are the parts received of snapshots that were sent while they were written.
+	Drafted int
 	// Forwards are forwarded proposals, Requests are administrative requests that take more than a step, Removals are
 	// nodes that learned of their removal.
 	Forwards, Requests, Removals int
@@ -129,7 +131,7 @@ type run struct {
 	oldLives, raises                                                        int
 	outlasted, healedLogs                                                   int
 	replaced, informed, foreign, outrun                                     int
-	snapshots, purges, jumps, installs                                      int
+	snapshots, purges, jumps, installs, drafted                             int
 	transfersBegun, pieces, cuts, moved, reclaimed, crowded, diverged       int
 	reopened, forgotten, returned, succeeded                                int
 }
@@ -203,7 +205,7 @@ func (s *run) result() *Result {
 		Changes: len(s.check.memberships), Transfers: s.transfers, Meanwhile: s.meanwhile, Restores: s.restores, Rises: s.rises, Refusals: s.refusals,
 		Strangers: s.earlierNodes, Replaced: s.replaced, ToldBack: s.informed, Foreign: s.foreign, Outrun: s.outrun, Snapshots: s.snapshots, Purges: s.purges, Jumps: s.jumps,
 		OldLives: s.oldLives, Raises: s.raises, Outlasted: s.outlasted, Healed: s.healedLogs, Cuts: s.cuts, Crowded: s.crowded, Moved: s.moved, Reclaimed: s.reclaimed,
-		Shipped: s.transfersBegun, Pieces: s.pieces, Installs: s.installs,
+		Shipped: s.transfersBegun, Pieces: s.pieces, Installs: s.installs, Drafted: s.drafted,
 		Forwards: s.workload.forwards, Requests: s.admin.requests, Removals: s.removals,
 		Sessions: s.workload.sessions, Repeats: s.workload.repeats, Expired: s.workload.expired,
 		Reads: s.workload.reads, LeaseReads: s.workload.leaseReads, Diverged: s.diverged, Reopened: s.reopened, Forgotten: s.forgotten, Returned: s.returned, Succeeded: s.succeeded,
@@ -230,6 +232,7 @@ func (r *Result) add(o *Result) {
 	r.Purges += o.Purges
 	r.Jumps += o.Jumps
 	r.Shipped += o.Shipped
+	r.Drafted += o.Drafted
 	r.Pieces += o.Pieces
 	r.Installs += o.Installs
 	r.Reads += o.Reads

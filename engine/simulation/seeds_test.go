@@ -75,13 +75,13 @@ func (s *summary) occurrences() string {
 		"damaged logs refused %d, connections of wiped nodes refused %d, proposals repeated %d, of those applied twice %d, "+
 		"runs abandoned after data was lost on purpose %d; "+
 		"proposals forwarded %d, requests of more than a step %d, nodes that learned of their removal %d; "+
-		"logs truncated %d, records moved in them %d, files reclaimed %d; snapshots taken %d, sent %d in %d pieces, installed %d, logs purged %d, logs replaced by a snapshot %d; "+
+		"logs truncated %d, records moved in them %d, files reclaimed %d; snapshots taken %d, sent %d in %d pieces, %d of those as drafts, installed %d, logs purged %d, logs replaced by a snapshot %d; "+
 		"reads %d, by a lease %d; sessions opened %d, commands repeated in them %d, expired %d; nodes stopped for their state machine %d; "+
 		"imported states replaced %d, nodes told of an older disk %d, leaderships resumed without their newest entries %d, refusals of another log or cluster %d; "+
 		"groups opened again on a running host %d, removed from one %d, returned to it %d; lost members replaced at their address %d; "+
 		"acknowledged entries that a quorum's disks lost %d, damaged logs healed by their leader %d; lives at protocol level 1 %d, levels raised %d",
 		t.Changes, t.Transfers, t.Meanwhile, t.Restores, t.Rises, t.Refusals, t.Strangers, t.Retried, t.Twice, s.given,
-		t.Forwards, t.Requests, t.Removals, t.Cuts, t.Moved, t.Reclaimed, t.Snapshots, t.Shipped, t.Pieces, t.Installs, t.Purges, t.Jumps, t.Reads, t.LeaseReads, t.Sessions, t.Repeats, t.Expired, t.Diverged,
+		t.Forwards, t.Requests, t.Removals, t.Cuts, t.Moved, t.Reclaimed, t.Snapshots, t.Shipped, t.Pieces, t.Drafted, t.Installs, t.Purges, t.Jumps, t.Reads, t.LeaseReads, t.Sessions, t.Repeats, t.Expired, t.Diverged,
 		t.Replaced, t.ToldBack, t.Outrun, t.Foreign, t.Reopened, t.Forgotten, t.Returned, t.Succeeded, t.Outlasted, t.Healed, t.OldLives, t.Raises)
 }
 

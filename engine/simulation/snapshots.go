@@ -38,6 +38,8 @@ type snapshotFiles struct {
 	rounds []func()    // to run in the next round
 	tasks  []*task
 	closed bool
+	failed bool // a snapshot has, in this round
+	drafts drafts
 	yield  func(time.Duration) bool // suspends the job that is running
 
 	durable codec.Index          // last entry of the newest complete and durable snapshot, across lives
@@ -94,6 +96,7 @@ func (s *run) snapshotRates() (send, write int) {
 func (n *node) openSnapshots(fs vfs.FS) error {
 	k := &n.snaps
 	k.rounds, k.tasks, k.greedy, k.closed = nil, nil, false, false
+	k.drafts.asked = map[codec.NodeID]freshAsk{}
 	life := n.life
 	var err error
 	cfg := n.snapshotConfig(fs)
@@ -166,11 +169,14 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 		s.note(32, uint64(n.id), uint64(e.Snapshot.Index))
 		k.greedy = n.rng.IntN(4) == 0 || k.greedy
 	case notice.SnapshotFailed:
+		k.failed = true
 		if !diskFault(e.Err) {
 			s.violate("node %d can't take a snapshot: %v", n.id, e.Err)
 		}
 	case notice.SnapshotSendStarted:
 		s.transfersBegun++
+	case notice.SnapshotSendEnded:
+		k.checkSendEnded(&e)
 	case notice.StateRestored:
 		k.replaces(e.Snapshot)
 	}
@@ -208,12 +214,15 @@ func (k *snapshotFiles) Install(base *codec.LogBase) {
 // Wanted implements [replica.Snapshots]. The end of the transfer is acknowledged like an append.
 func (k *snapshotFiles) Wanted(q consensus.SnapshotSend) {
 	k.n.pipe(q.To, q.Stream)
+	q.AtLeast = k.fresh(&q)
 	k.Group.Wanted(q)
 }
 
 // Round implements [replica.Snapshots]. Some nodes purge everything possible, regardless of their policy.
 func (k *snapshotFiles) Round() {
+	k.drafts.hadLevel3 = k.drafts.hadLevel3 || k.n.level >= codec.Level3
 	k.Group.Round()
+	k.checkDrafts()
 	if k.greedy && k.n.alive() {
 		k.greedy = false
 		purge := replica.Purge{Caller: k.n.ask(func(pipeline.Result, error) {}), Index: k.n.status.LastLog.Index}

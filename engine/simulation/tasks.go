@@ -51,7 +51,7 @@ func (k *snapshotFiles) sleep(ctx context.Context, d time.Duration) error {
 		return nil
 	}
 	yield := k.yield
-	if !yield(d) {
+	if !yield(d + k.chunkTime()) {
 		return errDown
 	}
 	k.yield = yield

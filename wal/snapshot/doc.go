@@ -22,13 +22,13 @@
 // state chunks.
 //
 // A snapshot is identified by its last log ID, its size and its hash. Nodes transfer the file unchanged, so a receiver can
-// pass it on.
+// pass it on. A transfer may begin while the file is still a [Draft], whose size and hash are unknown; see [Store.ReceiveDraft].
 //
 // # Files in the directory
 //
 //	<index>-<term>-<node>-<hash>.snapshot       a complete and durable snapshot
 //	<index>-<term>-<node>-<size>-<hash>.part    an interrupted transfer that can continue; at most one
-//	<number>.TEMP                               unfinished, or being deleted; removed by Open
+//	<number>.TEMP                               unfinished, a received draft, or being deleted; removed by Open
 //	<snapshot>.<number>.broken                  a damaged snapshot, kept for inspection
 //
 // Do not read these files while the store is open, because deleted snapshots are truncated step by step. Use [Store.Export]
@@ -39,7 +39,7 @@
 //   - Crashes: a file with a final name is complete and durable. It is written under a temporary name, synced, renamed, and
 //     the directory synced. A crash at any time leaves the old snapshots, with or without the new one.
 //   - Integrity: readers verify each chunk before they return its data, and return [io.EOF] only after the hash of the whole
-//     file matched. Open verifies headers and footers; [Store.Verify] verifies everything.
+//     file matched, then or when this store received it. Open verifies headers and footers; [Store.Verify] verifies everything.
 //   - Memory: readers, writers and receivers hold a few chunks, however large the state. Only the sessions are read as a
 //     whole. All sizes are checked before memory is allocated.
 //   - Errors: a failed write, for example on a full disk, leaves no file behind and does not affect existing snapshots.
@@ -50,5 +50,5 @@
 // # Reading the code
 //
 // format.go has the layout, walk.go verifies a file element by element. Then names.go, store.go, unfinished.go, writer.go, reader.go,
-// receiver.go, free.go, closed.go, export.go, past.go.
+// receiver.go, draft.go, free.go, closed.go, export.go, past.go.
 package snapshot

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"os"
 
@@ -118,7 +119,11 @@ func (s *Store) open(info Info, verifyOnly bool) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
-	r, err := openReader(f, info.ID(), verifyOnly)
+	w := newWalk()
+	if !verifyOnly && s.wasReceived(info.ID()) {
+		w.sha.Hash = knownHash{sum: info.Hash}
+	}
+	r, err := openReader(f, info.ID(), verifyOnly, w)
 	if err != nil {
 		release()
 		return nil, fmt.Errorf("snapshot: read %s: %w", s.path(snapshotName(info.ID())), errors.Join(err, f.Close()))
@@ -126,6 +131,23 @@ func (s *Store) open(info Info, verifyOnly bool) (*Reader, error) {
 	r.release = release
 	return r, nil
 }
+
+func (s *Store) wasReceived(id codec.SnapshotID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f := s.find(id)
+	return f != nil && f.received
+}
+
+// knownHash stands in for the hash of a file that was just received. Computing it again would take about as long as the transfer,
+// and the checksums of the chunks find any damage since then.
+type knownHash struct {
+	hash.Hash // nil; a walk needs only the methods below
+	sum       codec.SnapshotHash
+}
+
+func (knownHash) Write(p []byte) (int, error) { return len(p), nil }
+func (k knownHash) Sum(b []byte) []byte       { return append(b, k.sum[:]...) }
 
 func (s *Store) openPinned(info Info) (vfs.File, func(), error) {
 	release, err := s.pin(info)
@@ -141,14 +163,16 @@ func (s *Store) openPinned(info Info) (vfs.File, func(), error) {
 }
 
 // newReader reads a file up to its state. want is the expected snapshot; zero accepts any.
-func newReader(f vfs.File, want codec.SnapshotID) (*Reader, error) { return openReader(f, want, false) }
+func newReader(f vfs.File, want codec.SnapshotID) (*Reader, error) {
+	return openReader(f, want, false, newWalk())
+}
 
-func openReader(f vfs.File, want codec.SnapshotID, verifyOnly bool) (*Reader, error) {
+func openReader(f vfs.File, want codec.SnapshotID, verifyOnly bool, w walk) (*Reader, error) {
 	e, err := readEnds(f)
 	if err != nil {
 		return nil, err
 	}
-	r := &Reader{file: f, info: describe(&e.header, &e.footer), cluster: e.header.cluster, group: e.header.group, walk: newWalk(), verifyOnly: verifyOnly}
+	r := &Reader{file: f, info: describe(&e.header, &e.footer), cluster: e.header.cluster, group: e.header.group, walk: w, verifyOnly: verifyOnly}
 	if want != (codec.SnapshotID{}) && r.info.ID() != want {
 		return nil, fmt.Errorf("file contains snapshot %v, want %v: %w", r.info.ID(), want, codec.ErrCorrupt)
 	}
@@ -265,7 +289,7 @@ func (s *Store) OpenRaw(info Info) (*Raw, error) {
 	return &Raw{info, f, release}, nil
 }
 
-// Info returns the description of the snapshot.
+// Info returns the description of the snapshot, which is zero if it was a [Draft] when it was opened.
 func (r *Raw) Info() Info { return r.info }
 
 // ReadAt implements [io.ReaderAt].

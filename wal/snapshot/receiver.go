@@ -1,8 +1,10 @@
 package snapshot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"sync"
 
@@ -15,8 +17,9 @@ import (
 // Owner: none; mu guards everything, because the store can end a receiver that is in use. Lock it after the store's names.
 type Receiver struct {
 	store *Store
-	id    codec.SnapshotID
-	held  *Info // set if the store already has the snapshot; the fields below are then unused
+	id    codec.SnapshotID // only its log ID while it is that of a draft; changed with names and mu locked
+	temp  string           // name of the file of a draft, otherwise empty; changed together with id
+	held  *Info            // set if the store already has the snapshot; the fields below are then unused
 
 	mu      sync.Mutex
 	file    *unfinished // nil once closed
@@ -77,10 +80,12 @@ func (s *Store) dropPart(r *Receiver, part codec.SnapshotID) error {
 	s.receiver, s.part = nil, codec.SnapshotID{}
 	s.mu.Unlock()
 	var err error
+	name := partName(part)
 	if r != nil {
+		name = cmp.Or(r.temp, name)
 		err = r.end(fmt.Errorf("replaced by another transfer: %w", ErrClosed))
 	}
-	return errors.Join(err, s.remove(partName(part), "transfer ended"))
+	return errors.Join(err, s.remove(name, "transfer ended"))
 }
 
 // resume verifies the existing part of the file and truncates the rest. It also rewrites that part: if an earlier sync
@@ -159,7 +164,10 @@ func (r *Receiver) at() int64 {
 	return r.walk.pos + int64(len(r.pending))
 }
 
-// ID returns the ID of the snapshot being received.
+// sizeMax returns the size of the file, which has no bound while it is a draft.
+func (r *Receiver) sizeMax() int64 { return cmp.Or(r.id.Size, math.MaxInt64) }
+
+// ID returns the ID of the snapshot being received. That of a draft has only its log ID.
 func (r *Receiver) ID() codec.SnapshotID { return r.id }
 
 // Write adds the next part of the file. If it does not start at [Receiver.Offset], or exceeds the size of the file, Write
@@ -189,8 +197,8 @@ func (r *Receiver) write(offset int64, p []byte) error {
 	switch {
 	case r.err != nil:
 		return r.err
-	case offset != at || int64(len(p)) > r.id.Size-at:
-		return fmt.Errorf("got %d bytes at offset %d, want at most %d at %d: %w", len(p), offset, r.id.Size-at, at, ErrOffset)
+	case offset != at || int64(len(p)) > r.sizeMax()-at:
+		return fmt.Errorf("got %d bytes at offset %d, want at most %d at %d: %w", len(p), offset, r.sizeMax()-at, at, ErrOffset)
 	case len(p) == 0:
 		return nil
 	}
@@ -208,7 +216,7 @@ func (r *Receiver) piece(p []byte) error {
 		n, err := r.walk.size(rest)
 		switch {
 		case err == codec.ErrShort:
-		case err == nil && int64(n) > r.id.Size-r.walk.pos:
+		case err == nil && int64(n) > r.sizeMax()-r.walk.pos:
 			return fmt.Errorf("element of %d bytes at offset %d exceeds the file size %d: %w", n, r.walk.pos, r.id.Size, codec.ErrCorrupt)
 		case err == nil && n <= len(rest):
 			if err := r.take(rest[:n]); err != nil {
@@ -255,13 +263,18 @@ func (r *Receiver) Finish() (Info, error) {
 	s.mu.Unlock()
 	info := r.walk.info()
 	if err == nil {
-		err = s.installHolding(partName(r.id), info)
+		err = s.install(partName(r.id), info)
 	} else if mine {
-		err = errors.Join(err, s.remove(partName(r.id), "transfer ended"))
+		err = errors.Join(err, s.remove(cmp.Or(r.temp, partName(r.id)), "transfer ended"))
 	}
 	if err != nil {
 		return Info{}, fmt.Errorf("snapshot: receive %v: %w", r.id.Log, err)
 	}
+	s.mu.Lock()
+	if f := s.find(r.id); f != nil {
+		f.received = true
+	}
+	s.mu.Unlock()
 	return info, nil
 }
 
@@ -286,7 +299,7 @@ func (r *Receiver) finishHeld() (Info, error) {
 	return *r.held, nil
 }
 
-// Close ends the transfer but keeps the data, so that [Store.Receive] can continue it.
+// Close ends the transfer but keeps the data, so that [Store.Receive] can continue it. It deletes the data of a draft.
 func (r *Receiver) Close() error { return r.stop(false) }
 
 // Abort ends the transfer and deletes its data.
@@ -307,7 +320,7 @@ func (r *Receiver) stop(remove bool) error {
 		s.receiver = nil
 	}
 	s.mu.Unlock()
-	if mine && remove {
+	if mine && (remove || r.temp != "") {
 		return s.dropPart(r, r.id)
 	}
 	return r.end(ErrClosed)

@@ -58,6 +58,8 @@ func (i Info) compare(o Info) int {
 type file struct {
 	info Info
 	pins int // number of readers and senders; a pinned file is not deleted
+	// received says that this store verified the file's hash as it arrived.
+	received bool
 }
 
 // Store manages the snapshots of a group. It is safe for concurrent use.
@@ -315,14 +317,8 @@ func (s *Store) find(id codec.SnapshotID) *file {
 }
 
 // install renames a complete and synced file to its final name and makes that durable. If it fails, it deletes the file.
+// The caller holds names.
 func (s *Store) install(temp string, info Info) error {
-	s.names.Lock()
-	defer s.names.Unlock()
-	return s.installHolding(temp, info)
-}
-
-// installHolding is install for callers that hold names.
-func (s *Store) installHolding(temp string, info Info) error {
 	s.mu.Lock()
 	closed, held := s.closed, s.find(info.ID()) != nil
 	s.mu.Unlock()

@@ -46,6 +46,7 @@ type Writer struct {
 	store  *Store
 	temp   string      // temporary file name
 	file   *unfinished // nil once closed
+	draft  *Draft
 	past   codec.Past
 	header header
 	footer footer
@@ -72,7 +73,7 @@ func (s *Store) Create(meta Meta) (*Writer, error) {
 	if closed {
 		return nil, fmt.Errorf("snapshot: %w", ErrClosed)
 	}
-	w := &Writer{store: s, temp: temp, past: meta.Past, walk: newWalk(), header: header{
+	w := &Writer{store: s, temp: temp, draft: &Draft{store: s, temp: temp}, past: meta.Past, walk: newWalk(), header: header{
 		cluster: s.cfg.Cluster, group: s.cfg.Group, base: meta.Base, stateless: meta.Stateless,
 		sessionsBytes: size, chunkBytes: s.cfg.ChunkBytes,
 	}}
@@ -182,6 +183,8 @@ func (w *Writer) put(b []byte) {
 	}
 	if _, err := w.file.WriteAt(b, at); err != nil {
 		w.fail(err)
+	} else if !w.walk.ended {
+		w.draft.grow(w.walk.pos)
 	}
 }
 
@@ -191,6 +194,7 @@ func (w *Writer) fail(err error) {
 	if w.file == nil {
 		return
 	}
+	w.draft.end(Info{}, w.err)
 	closeErr := w.file.Close()
 	w.file = nil
 	w.err = errors.Join(w.err, closeErr, w.store.remove(w.temp, "unfinished"))
@@ -217,11 +221,14 @@ func (w *Writer) Commit() (Info, error) {
 	w.file = nil
 	info := w.walk.info()
 	info.Past = w.past
+	w.store.names.Lock()
 	if err != nil {
 		err = errors.Join(err, w.store.remove(w.temp, "unfinished"))
 	} else {
 		err = w.store.install(w.temp, info)
 	}
+	w.draft.end(info, err)
+	w.store.names.Unlock()
 	if w.err = fmt.Errorf("snapshot: commit of %v: %w", w.header.base.ID, ErrClosed); err != nil {
 		w.err = fmt.Errorf("snapshot: commit of %v: %w", w.header.base.ID, err)
 		return Info{}, w.err

@@ -18,7 +18,7 @@
 //   - space.go: what the group gives up on a full disk, for package space
 //   - heal.go: purging entries that the log can't read
 //   - limits.go: what the groups of a host share, with package slots
-//   - send.go, receive.go: sending and receiving
+//   - send.go, receive.go: sending and receiving; draft.go: sending a snapshot while it is written
 //   - entry.go, collect.go, restore.go: states that are restored into a running cluster through the log
 //   - state.go: progress for status and metrics
 package snapshots

@@ -12,5 +12,8 @@ var (
 // errRestoring is why no snapshot was taken at an entry. The next one is taken after the restore.
 var errRestoring = errors.New("a state is being restored")
 
+// errReconnected is why a sender was replaced by another one.
+var errReconnected = errors.New("the connection to the peer broke; sending continues once its version is known again")
+
 // errOtherCluster is why a received snapshot is not kept.
 var errOtherCluster = errors.New("its membership has other data directories for the same node IDs, so it belongs to another cluster")

@@ -33,7 +33,8 @@ type sending struct {
 	to      consensus.SnapshotSend // newest request of the core
 	asked   consensus.Instant      // start of the wait for its turn
 	sender  *shipment.Sender       // nil while it waits for its turn, a snapshot or a retry
-	info    snapshot.Info          // what it sends
+	info    snapshot.Info          // what it sends; without size and hash while that is written
+	draft   *draft                 // of info, if the peer got its start while it was written
 	turn    *slots.Turn            // nil once the peer holds everything
 	held    int64                  // by the peer, as of the last round
 	retry   consensus.Instant      // not before this
@@ -68,11 +69,12 @@ func (g *Group) Wanted(w consensus.SnapshotSend) {
 		s = &sending{asked: g.member.Now()}
 		g.sends = slices.Insert(g.sends, at, s)
 	}
+	otherKind := w.MetadataOnly != s.to.MetadataOnly
 	s.to = w
 	if s.sender == nil {
 		return
 	}
-	if s.info.Base.ID.Index < w.AtLeast || w.MetadataOnly != (s.info.Size == 0) || s.sender.Vote() != g.member.Status().Vote {
+	if s.info.Base.ID.Index < w.AtLeast || otherKind || s.sender.Vote() != g.member.Status().Vote {
 		s.stop()
 		return
 	}
@@ -97,6 +99,7 @@ func (g *Group) sendRound() {
 		case s.sender != nil && s.sender.Vote() != g.member.Status().Vote:
 			s.stop()
 		}
+		g.checkDraftLevel(s)
 		s.voter = g.peers[i].Voter
 		s.alive = g.peers[i].LastAnswer.Add(g.cfg.ElectionTimeoutMax) > now
 		g.noteHeld(s)
@@ -115,7 +118,7 @@ func (g *Group) noteHeld(s *sending) {
 		return
 	}
 	switch held := s.sender.Progress().Held; {
-	case held >= s.info.Size:
+	case held >= s.info.Size && s.info.Size > 0:
 		s.turn.End()
 		s.turn = nil
 	case held != s.held:
@@ -162,7 +165,11 @@ func (g *Group) startSending() {
 	for _, s := range waiting {
 		info, ok := g.sendable(s)
 		if !ok {
-			continue // takeRound takes one
+			d := g.draftFor(s)
+			if d == nil {
+				continue // takeRound takes one
+			}
+			info = d.info
 		}
 		if running >= g.cfg.SentMax {
 			if !g.takeTurn() {
@@ -221,38 +228,46 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 	}
 	s.info = info
 	to := s.to.To
+	var sender *shipment.Sender
+	ended := func(err error) {
+		if s.sender == sender { // it may have been stopped meanwhile
+			g.sendFailed(s, err)
+		}
+	}
 	sc := shipment.SenderConfig{
 		Peer: to, Header: header, ID: info.ID(), ChunkBytes: g.cfg.ChunkBytes, WindowBytes: g.cfg.WindowBytes,
 		Limit: g.limits.sendRate, Pace: g.transferPace(),
 		RetryMin: shipRetryMin, RetryMax: shipRetryMax, SilenceMax: shipSilenceMax, Send: g.env.Send,
 		Open:  func() (shipment.File, error) { return g.store.OpenRaw(info) },
-		Ended: func(err error) { g.env.Post(func() { g.sendFailed(to, info, err) }) },
+		Ended: func(err error) { g.env.Post(func() { ended(err) }) },
 		Drive: g.env.Drive, Now: g.env.Now,
 	}
 	if s.to.MetadataOnly {
 		sc.ID, sc.Base, sc.Open = codec.SnapshotID{Log: info.Base.ID}, &info.Base, nil
 	}
+	g.useDraft(s, &sc)
 	past := info.Past
 	if past.Origin == 0 {
 		past = g.member.DigestAt(info.Base.ID.Index)
 	}
 	g.member.SendSnapshotDigest(to, info.Base.ID, past)
-	s.sender, s.told = shipment.NewSender(sc, s.to.Stream), g.member.Now()
+	sender = shipment.NewSender(sc, s.to.Stream)
+	s.sender, s.told = sender, g.member.Now()
 	g.env.Tell(event.Notice{Kind: event.SnapshotSendStarted, Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
 }
 
 // sendFailed handles a sender that ended early. The core decides when the peer gets another snapshot.
-func (g *Group) sendFailed(to codec.NodeID, info snapshot.Info, err error) {
-	s, _ := g.findSend(to)
-	if s == nil || s.sender == nil || s.info.ID() != info.ID() {
-		return // it was stopped meanwhile
-	}
+func (g *Group) sendFailed(s *sending, err error) {
+	to, info := s.to.To, s.info
 	g.log.Warn("snapshot sending failed", "peer", to, "snapshot", info.Base.ID, "held", s.sender.Progress().Held, "error", err)
 	g.env.Tell(event.Notice{Kind: event.SnapshotSendEnded, Peer: to, Snapshot: info.Base.ID, Err: err})
 	s.stop()
 	s.backoff = min(max(2*s.backoff, sendRetryMin), sendRetryMax)
 	s.retry = g.member.Now().Add(s.backoff)
 	s.asked = g.member.Now() // after the others
+	if errors.Is(err, shipment.ErrAbandoned) {
+		return // the core would count it against the peer, and in the end stop keeping the log for it
+	}
 	if errors.Is(err, shipment.ErrDamaged) || errors.Is(err, codec.ErrCorrupt) {
 		g.suspect(info)
 	}

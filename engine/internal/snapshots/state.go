@@ -30,6 +30,7 @@ type State struct {
 type SendState struct {
 	Peer     codec.NodeID
 	Snapshot codec.LogID
+	Draft    bool              // it is still being written
 	Progress shipment.Progress // zero while it waits for its turn
 }
 
@@ -53,6 +54,7 @@ func (g *Group) State() State {
 		x := SendState{Peer: out.to.To}
 		if out.sender != nil {
 			x.Snapshot, x.Progress = out.info.Base.ID, out.sender.Progress()
+			x.Draft = out.draft != nil && out.info.Size == 0
 		}
 		s.Sending = append(s.Sending, x)
 	}

@@ -35,6 +35,7 @@ type taking struct {
 	turn    *slots.Turn // to take the next one
 	asked   int64       // bytes of the log when it got in line
 	asks    []ask
+	drafts  uint64            // number of the newest draft
 	retry   consensus.Instant // earliest retry after a failure
 	backoff consensus.Instant // wait after the next failure, as a duration
 }
@@ -47,6 +48,7 @@ type take struct {
 	past   codec.Past  // log digest of that entry
 	turn   *slots.Turn
 	began  consensus.Instant
+	draft  *draft // nil until its file exists, and without the state
 
 	written atomic.Int64 // bytes of the state so far
 }
@@ -201,6 +203,8 @@ func (g *Group) write(run *take, c *pipeline.CapturedShare) (snapshot.Info, erro
 	if c.Source == nil {
 		return w.Commit()
 	}
+	begun := snapshot.Info{Base: meta.Base, Past: meta.Past}
+	g.env.Post(func() { g.offerDraft(run, w.Draft(), begun) })
 	out := &pacedWriter{
 		endingWriter: endingWriter{ctx: g.ending, w: w, written: &run.written},
 		g:            g, turn: run.turn, throttle: g.writeThrottle(),
@@ -301,6 +305,7 @@ func (g *Group) takeEnded(run *take, info snapshot.Info, err error) {
 	t := &g.take
 	t.running = nil
 	run.turn.End()
+	g.endDraft(run.draft, info, err)
 	if errors.Is(err, errRestoring) {
 		return
 	}
