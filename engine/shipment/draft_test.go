@@ -25,18 +25,21 @@ type writing struct {
 	s        *Sender
 	w        *snapshot.Writer
 	state    []byte
+	sleep    func(time.Duration) // in virtual time
 }
 
-// startWriting returns when the receiver has the first half of a state.
-func startWriting(t *testing.T) *writing {
-	x := &writing{t: t, from: openSide(t, vfs.NewMem()), to: openSide(t, vfs.NewMem()), l: newLink(t)}
-	x.r = x.l.receive(x.to, mib)
-	x.begin(1)
-	t.Cleanup(func() {
-		x.s.end()
-		x.r.Close()
+// whileWriting runs a test once the receiver has the first half of a state.
+func whileWriting(t *testing.T, test func(*testing.T, *writing)) {
+	synctest.Test(t, func(t *testing.T) {
+		x := &writing{t: t, from: openSide(t, vfs.NewMem()), to: openSide(t, vfs.NewMem()), l: newLink(t), sleep: time.Sleep}
+		x.r = x.l.receive(x.to, mib)
+		defer func() {
+			x.s.end()
+			x.r.Close()
+		}()
+		x.begin(1)
+		test(t, x)
 	})
-	return x
 }
 
 // begin starts a draft whose content depends on its number.
@@ -65,7 +68,7 @@ func (x *writing) write(b []byte) {
 	if _, err := x.w.Write(b); err != nil {
 		x.t.Fatal(err)
 	}
-	time.Sleep(time.Second)
+	x.sleep(time.Second)
 	if len(x.l.done) > 0 {
 		x.t.Fatal("the snapshot has arrived before it is complete")
 	}
@@ -117,10 +120,9 @@ func (x *writing) restartReceiver() {
 }
 
 func TestDraftIsSentOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := startWriting(t)
+	whileWriting(t, func(t *testing.T, x *writing) {
 		x.wantFiles(".TEMP")
-		time.Sleep(time.Minute) // a writer may take longer than a peer may be silent
+		x.sleep(time.Minute) // a writer may take longer than a peer may be silent
 		info := x.commit()
 		x.arrives(info)
 		if p, in := x.s.Progress(), x.r.Intake(); p.Sent != info.Size || p.Size != info.Size || in.ID != info.ID() || in.Bytes != info.Size {
@@ -140,8 +142,7 @@ func TestDraftIsSentOnce(t *testing.T) {
 
 // TestDraftsDoNotMix: a write fails, and the next one has other bytes for the same log ID.
 func TestDraftsDoNotMix(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := startWriting(t)
+	whileWriting(t, func(t *testing.T, x *writing) {
 		x.w.Abort()
 		if err := <-x.l.ended; !errors.Is(err, ErrAbandoned) {
 			t.Fatalf("the sender ends with %v, want %v", err, ErrAbandoned)
@@ -153,8 +154,7 @@ func TestDraftsDoNotMix(t *testing.T) {
 
 // TestDraftIsCompletedDuringABreak: the next sender knows the ID from its start, and continues.
 func TestDraftIsCompletedDuringABreak(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := startWriting(t)
+	whileWriting(t, func(t *testing.T, x *writing) {
 		x.s.end()
 		info := x.commit()
 		x.send(1, info.ID())
@@ -167,8 +167,7 @@ func TestDraftIsCompletedDuringABreak(t *testing.T) {
 
 // TestDraftGivesWayToAnOlderSender: a new leader of an older version sends its own snapshot.
 func TestDraftGivesWayToAnOlderSender(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := startWriting(t)
+	whileWriting(t, func(t *testing.T, x *writing) {
 		x.s.end()
 		other := openSide(t, vfs.NewMem())
 		info, state := other.take(t, atStep, 3*halfBytes, 1)
@@ -178,8 +177,7 @@ func TestDraftGivesWayToAnOlderSender(t *testing.T) {
 }
 
 func TestReceiverOfADraftRestarts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := startWriting(t)
+	whileWriting(t, func(t *testing.T, x *writing) {
 		x.r.Close()
 		x.wantFiles()
 		x.restartReceiver()
@@ -189,11 +187,10 @@ func TestReceiverOfADraftRestarts(t *testing.T) {
 
 // TestIdentifiedDraftOutlastsARestart, and can be completed in the format of older versions.
 func TestIdentifiedDraftOutlastsARestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := startWriting(t)
+	whileWriting(t, func(t *testing.T, x *writing) {
 		x.pass(func(c *codec.SnapshotChunk) bool { return len(c.Bytes) == 0 })
 		info := x.commit()
-		time.Sleep(2 * time.Second)
+		x.sleep(2 * time.Second)
 		x.s.end()
 		x.restartReceiver()
 		x.wantFiles(".part")
@@ -208,8 +205,7 @@ func TestIdentifiedDraftOutlastsARestart(t *testing.T) {
 
 // TestDraftOnAFullDisk: the log takes the draft's space on one side.
 func TestDraftOnAFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := startWriting(t)
+	whileWriting(t, func(t *testing.T, x *writing) {
 		x.to.store.GiveWay()
 		x.write(x.state[:chunkBytes])
 		if err := <-x.l.ended; !errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged) {

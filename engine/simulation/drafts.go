@@ -2,11 +2,13 @@ package simulation
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	notice "github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/shipment"
 )
 
@@ -50,6 +52,14 @@ func (k *snapshotFiles) chunkTime() time.Duration {
 		return 0
 	}
 	return time.Duration(n.rng.Int64N(int64(n.s.shape.timeout / 3)))
+}
+
+// failsDraft reports whether the disk fails the snapshot that is being written, which other faults rarely do while it is sent. It fails
+// only the first one in a life, because the wait after each failure grows.
+func (k *snapshotFiles) failsDraft() bool {
+	s, state := k.n.s, k.State()
+	sent := slices.ContainsFunc(state.Sending, func(out snapshots.SendState) bool { return out.Draft })
+	return sent && state.Failed == 0 && !s.healing && s.faults.on[ClassNoSpace] && k.n.rng.IntN(4) == 0
 }
 
 // Chunk implements [replica.Snapshots]. A node below level 3 can't read the chunks of a draft. It may only get some that were meant

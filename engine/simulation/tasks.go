@@ -55,6 +55,9 @@ func (k *snapshotFiles) sleep(ctx context.Context, d time.Duration) error {
 		return errDown
 	}
 	k.yield = yield
+	if k.failsDraft() {
+		return syscall.ENOSPC
+	}
 	return context.Cause(ctx)
 }
 
