@@ -104,7 +104,7 @@ func (c *Config) snapshots(group codec.GroupID) snapshots.Config {
 		Policy: snapshots.Policy(c.Snapshot), Keep: snapshots.Keep(c.Keep), Kept: c.SnapshotsKept, SentMax: c.SnapshotsSentMax,
 		Compression: c.SnapshotCompression, ChunkBytes: c.SnapshotChunkBytes, WindowBytes: c.SnapshotWindowBytes,
 		SendRate: c.SnapshotBytesPerSecond, WriteRate: c.SnapshotWriteBytesPerSecond, ReadRate: c.SnapshotReadBytesPerSecond,
-		ElectionTimeoutMax: c.ElectionTimeoutMax, FreeStepBytes: freeStepBytes,
+		ElectionTimeoutMax: c.ElectionTimeoutMax, FreeStepBytes: freeStepBytes, SyncsInBackground: true,
 	}
 	s.FS, s.Dir = c.snapshotPlace()
 	if c.SnapshotDir != "" {

@@ -55,6 +55,9 @@ type Config struct {
 	// reports whether there were any. It is called while a snapshot finds too little free space, and may call
 	// [Store.FreeDeleted] and [Store.DeleteBefore]. Default: nil.
 	Spares interface{ FreeSpares() bool }
+	// SyncsInBackground lets writers and receivers go on with the next few megabytes while a goroutine syncs the previous ones, so
+	// that the disk and the hash work at the same time. Default: they wait for each sync, and the store starts no goroutine.
+	SyncsInBackground bool
 	// SettledLater means that the caller calls [Store.Settle] once it knows whether the last process crashed, which saves
 	// syncing the directory if it did not. Default: Open does that, and assumes a crash.
 	SettledLater bool

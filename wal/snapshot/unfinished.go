@@ -26,8 +26,9 @@ const (
 type unfinished struct {
 	vfs.File
 	store    *Store
-	size     int64 // expected at the end, 0 if unknown
-	unsynced int64 // Owner: the caller of WriteAt
+	size     int64      // expected at the end, 0 if unknown
+	unsynced int64      // Owner: the caller of WriteAt
+	syncing  chan error // result of the sync in the background, nil for none; same owner
 
 	mu   sync.Mutex // held while the file is written or truncated
 	gone bool       // it gave way
@@ -99,10 +100,34 @@ func (u *unfinished) WriteAt(b []byte, at int64) (n int, err error) {
 		return n, err
 	}
 	u.unsynced = 0
-	if err = u.File.Sync(); err == nil {
+	if err = u.startSync(); err == nil {
 		err = u.store.checkRoom(syncBytes, u.size-at-int64(n))
 	}
 	return n, err
+}
+
+// startSync syncs what is written, in the background if that is configured. Its error then comes from the next call, or from finish.
+func (u *unfinished) startSync() error {
+	if !u.store.cfg.SyncsInBackground {
+		return u.File.Sync()
+	}
+	if err := u.awaitSync(); err != nil {
+		return err
+	}
+	result := make(chan error, 1)
+	u.syncing = result
+	// Goroutine: syncs the file once; awaited by the next sync, by finish, or by Close.
+	go func() { result <- u.File.Sync() }()
+	return nil
+}
+
+func (u *unfinished) awaitSync() error {
+	if u.syncing == nil {
+		return nil
+	}
+	err := <-u.syncing
+	u.syncing = nil
+	return err
 }
 
 func (u *unfinished) write(b []byte, at int64) (int, error) {
@@ -116,6 +141,9 @@ func (u *unfinished) write(b []byte, at int64) (int, error) {
 
 // finish makes the complete file durable. After that, it does not give way any more.
 func (u *unfinished) finish() error {
+	if err := u.awaitSync(); err != nil { // a later sync would not report it again
+		return err
+	}
 	if err := u.File.Sync(); err != nil {
 		return err
 	}
@@ -130,13 +158,14 @@ func (u *unfinished) finish() error {
 
 // Close implements [vfs.File].
 func (u *unfinished) Close() error {
+	synced := u.awaitSync()
 	u.store.mu.Lock()
 	u.store.unfinished = slices.DeleteFunc(u.store.unfinished, func(o *unfinished) bool { return o == u })
 	u.store.mu.Unlock()
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.over = true
-	return u.File.Close()
+	return errors.Join(synced, u.File.Close())
 }
 
 func (u *unfinished) giveWay() (freed bool) {

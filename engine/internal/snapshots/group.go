@@ -43,6 +43,7 @@ type Config struct {
 	ElectionTimeoutMax            time.Duration
 	FreeStepBytes                 int                            // space of a deleted snapshot that is freed at once; 0 for all
 	Spares                        interface{ FreeSpares() bool } // see [snapshot.Config]
+	SyncsInBackground             bool                           // the same
 
 	Limits *Limits // shared by the groups of a host; nil for a group of its own
 }
