@@ -21,12 +21,19 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// ErrBusy is returned when a limit is reached, by calls that don't wait. Nothing was proposed; try
-// again later.
+// ErrBusy is returned when a limit is reached, by calls that don't wait or that could not wait for
+// long enough. Nothing was proposed; try again later.
 var ErrBusy = pipeline.ErrBusy
 
 // BusyError is an [ErrBusy] that names the limit.
 type BusyError = pipeline.BusyError
+
+// OverloadError is an [ErrBusy] for a write that can't be answered before its context's deadline,
+// because the leader has more writes than it can handle. Nothing was proposed. Pass the refusal on
+// to the client, or retry after a delay; see "Overload" in the package's guide.
+//
+// Its fields are the time that the write was expected to take (Needs), and the time that it had Left.
+type OverloadError = pipeline.OverloadError
 
 // ErrStopped is wrapped by errors of calls after [Raft.Close], or after the node stopped itself
 // (see [Raft.Err]).
@@ -451,7 +458,7 @@ func ownMeaning(err error) (m meaning, known bool) {
 		return meaning{ClassDone, FateDone}, true
 	case *UnknownError, *OpenCommandError, *SessionExpiredError, *SessionAnsweredError, *TransferError, *DiskStallError, *ApplyStallError:
 		return meaning{ClassUnknown, FateUnknown}, true
-	case *BusyError, *BehindError, *StagedError, *QuorumError, *LagError:
+	case *BusyError, *OverloadError, *BehindError, *StagedError, *QuorumError, *LagError:
 		return meaning{ClassRetry, FateNotDone}, true
 	case *NotLeaderError:
 		return meaning{ClassLeader, FateNotDone}, true

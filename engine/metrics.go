@@ -28,6 +28,8 @@ type Metrics struct {
 	Loop LoopCounts
 	// Refused counts rejected proposals, which had no effect.
 	Refused Refusals
+	// Admission describes the writes that wait in front of the log.
+	Admission Admission
 	// Bounds are the limits of Queues, from the node's [Config].
 	Bounds Bounds
 
@@ -99,11 +101,11 @@ type LogPointers struct {
 type Queues struct {
 	IntakeBytes      int // proposals that wait to be appended; up to IntakeBytesMax
 	ReceiveBytes     int // received packets that wait to be processed; up to ReceiveBytesMax
-	UncommittedBytes int // proposed by this leader and not yet committed, with 128 bytes for each entry's caller
+	UncommittedBytes int // accepted by this leader and not yet committed, with 192 bytes for each entry's caller
 	UnflushedBytes   int // written to this node's log and not yet durable
 	UnappliedBytes   int // UncommittedBytes, and committed entries that are not yet applied; up to UnappliedBytesMax
 	ForwardedBytes   int // forwarded by this node and not yet answered; up to ForwardBytesMax
-	TakenBytes       int // forwarded to this node and not yet answered; up to ForwardBytesMax
+	TakenBytes       int // forwarded to this node and not yet answered; up to ForwardBytesMax for each peer
 }
 
 // Refusals counts rejected proposals by cause. A proposal that the node rejected and then forwarded
@@ -112,8 +114,29 @@ type Refusals struct {
 	NotLeader   uint64 // with a [NotLeaderError]
 	Leadership  uint64 // with a [LeadershipError]
 	IntakeFull  uint64 // beyond IntakeBytesMax: with a [BusyError], or because the context ended while waiting for room
-	ForwardFull uint64 // beyond ForwardBytesMax, with a [BusyError]
+	ForwardFull uint64 // of a peer, beyond ForwardBytesMax; the peer sends them again, unless its protocol level is below 3
 	TooLarge    uint64 // with an error that wraps [ErrTooLarge]
+	Overload    uint64 // with an [OverloadError], because their deadline could not be met
+	Abandoned   uint64 // because their callers left while they waited for admission
+}
+
+// Admission describes how a leader keeps its backlog short; see "Overload" in the package's guide.
+type Admission struct {
+	// WindowBytes is how much the leader allows between its log and its state machine, with 192
+	// bytes for each entry. It follows the measured speed, and is 0 on other nodes.
+	WindowBytes int
+	// Overloaded means that the leader refuses writes whose deadline can't be met.
+	Overloaded bool
+	// Waiting is the number of blocking and forwarded calls that wait for admission, and OldestWait
+	// how long the first of them has.
+	Waiting    int
+	OldestWait time.Duration
+	// Delayed counts the calls that were admitted after a wait, and Delay is the sum of their waits.
+	Delayed uint64
+	Delay   time.Duration
+	// DeferredBytes is the part of [Queues].UncommittedBytes that is not in the log yet: proposals
+	// of [Raft.ProposeAsync] that wait for admission.
+	DeferredBytes int
 }
 
 // Bounds are fields of [Config], with their defaults applied.
@@ -180,7 +203,7 @@ type refusedCounts struct{ notLeader, tooLarge atomic.Uint64 }
 func (r *refusedCounts) read(in pipeline.Refused, member *replica.Refusals) Refusals {
 	return Refusals{
 		NotLeader: r.notLeader.Load() + member.NotLeader, Leadership: member.Leadership, IntakeFull: in.Full, ForwardFull: member.ForwardFull,
-		TooLarge: r.tooLarge.Load() + in.TooLarge,
+		TooLarge: r.tooLarge.Load() + in.TooLarge, Overload: in.Overload, Abandoned: in.Abandoned,
 	}
 }
 
@@ -226,6 +249,11 @@ func (l *loop) collect() Metrics {
 		Refused:    l.raft.refused.read(l.intake.Refused(), &g.Refusals),
 		Bounds:     l.cfg.bounds(),
 		Membership: l.sharedMembership(), Snapshots: snapshotMetrics(&s, l.snapshots.State()),
+	}
+	line := l.intake.Line()
+	m.Admission = Admission{
+		WindowBytes: g.WindowBytes, Overloaded: g.Overloaded, Waiting: line.Calls, OldestWait: line.Oldest,
+		Delayed: line.Admitted, Delay: line.Waited, DeferredBytes: g.DeferredBytes,
 	}
 	if m.LeaderHeard = m.Leader != 0 && core.HearsLeader(now); !m.LeaderHeard {
 		m.Absent = l.member.Absent()

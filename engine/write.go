@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/fault"
@@ -220,6 +221,9 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 		Caller: c, Proposal: pipeline.Proposal{Data: append([]byte(nil), p.Data...), Kind: kind, IfLeader: p.IfLeader, Observe: t.observe()}, Claim: sent.claim, Release: sent.release,
 		Parent: t.parent(), TraceState: t.state(),
 	}
+	if deadline, ok := ctx.Deadline(); ok {
+		f.Timeout = max(1, time.Until(deadline))
+	}
 	if !r.box.Ask(f) {
 		return Result{}, r.stoppedErr()
 	}
@@ -257,7 +261,12 @@ func (r *Raft) awaitForward(ctx context.Context, c *caller, f *replica.Forward, 
 		return Result{}, r.stoppedErr()
 	}
 	if sent.withdraw() {
-		err := pipeline.EndedWaiting(ctx, r.standing.Load().Awaits())
+		now := r.standing.Load()
+		what := now.Awaits()
+		if now.Leader.ID != 0 {
+			what = fmt.Sprintf("the leader, node %d, to accept a proposal", now.Leader.ID)
+		}
+		err := pipeline.EndedWaiting(ctx, what)
 		r.box.PostMember(func(m *replica.Mail) { m.Abandon(f, err) })
 		return Result{}, err
 	}

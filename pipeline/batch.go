@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"encoding/binary"
 	"slices"
 	"sync"
 	"time"
@@ -58,6 +59,7 @@ type Batch struct {
 	ordered bool // one of the waiters is
 	notices []notice
 	traces  Traces
+	traced  []int // the entry of each trace
 }
 
 type notice struct {
@@ -94,8 +96,8 @@ func (b *Batch) Bytes() int { return len(b.buf) }
 // cost returns the bytes that the batch counts for while its callers wait; once sealed, without its frame.
 func (b *Batch) cost() int { return len(b.buf) + b.entries*EntryOverhead }
 
-// counted returns the bytes that the batch counts for in an [Intake].
-func (b *Batch) counted() int { return b.data + b.entries*EntryOverhead }
+// Counted returns the bytes that the batch counts for in an [Intake]: its data, and [EntryOverhead] for each entry.
+func (b *Batch) Counted() int { return b.data + b.entries*EntryOverhead }
 
 // Kind returns the kind of every entry.
 func (b *Batch) Kind() codec.EntryKind { return b.attrs.kind }
@@ -153,8 +155,44 @@ func (b *Batch) addCaller(w waiter, trace *Trace, committed func(codec.LogID)) {
 		b.notices = append(b.notices, notice{b.entries - 1, committed})
 	}
 	if trace != nil {
-		b.traces = append(b.traces, trace)
+		b.traces, b.traced = append(b.traces, trace), append(b.traced, b.entries-1)
 	}
+}
+
+// Split moves the first calls of an unsealed batch to a new one, until that counts for at least so many bytes, and
+// returns it. It returns the batch itself if nothing would be left.
+func (b *Batch) Split(bytes int) *Batch {
+	calls, entries, data, end := 0, 0, 0, codec.FrameHeaderSize
+	for ; calls < len(b.waiters) && (calls == 0 || data+entries*EntryOverhead < bytes); calls++ {
+		for range b.waiters[calls].entries {
+			size, n := binary.Uvarint(b.buf[end:]) // see [codec.AppendEntry]
+			entries, data, end = entries+1, data+int(size), end+n+int(size)
+		}
+	}
+	if calls == len(b.waiters) {
+		return b
+	}
+	head := newBatch(b.attrs, end)
+	head.buf = append(head.buf, b.buf[codec.FrameHeaderSize:end]...)
+	head.entries, head.data, head.ordered = entries, data, b.ordered
+	head.waiters = append(head.waiters, b.waiters[:calls]...)
+	b.buf, b.waiters = slices.Delete(b.buf, codec.FrameHeaderSize, end), slices.Delete(b.waiters, 0, calls)
+	b.entries, b.data = b.entries-entries, b.data-data
+
+	for len(b.notices) > 0 && b.notices[0].entry < entries {
+		head.notices, b.notices = append(head.notices, b.notices[0]), b.notices[1:]
+	}
+	for i := range b.notices {
+		b.notices[i].entry -= entries
+	}
+	for len(b.traced) > 0 && b.traced[0] < entries {
+		head.traces, head.traced = append(head.traces, b.traces[0]), append(head.traced, b.traced[0])
+		b.traces, b.traced = b.traces[1:], b.traced[1:]
+	}
+	for i := range b.traced {
+		b.traced[i] -= entries
+	}
+	return head
 }
 
 // Answer gives every caller its results, one per entry in order, and ends the batch.
@@ -208,7 +246,7 @@ func (b *Batch) Fail(err error) {
 
 func (b *Batch) free() {
 	clear(b.waiters)
-	b.ordered = false
+	b.ordered, b.traced = false, nil
 	b.buf, b.entries, b.data, b.waiters, b.notices, b.traces = nil, 0, 0, b.waiters[:0], nil, nil
 	batches.Put(b)
 }

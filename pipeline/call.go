@@ -51,25 +51,30 @@ func (c *call) release() {
 	c.pool.pool.Put(c)
 }
 
-// wait blocks until the call is complete or the context ends. After an error the call is never reused.
-func (c *call) wait(ctx context.Context) error {
+// wait blocks until the call is complete, or returns false when the context ends.
+func (c *call) wait(ctx context.Context) bool {
 	if ctx.Done() == nil {
 		<-c.done
 		c.woken()
-		return nil
+		return true
 	}
 	select {
 	case <-c.done:
 		c.woken()
-		return nil
+		return true
 	case <-ctx.Done():
+		return false
 	}
+}
+
+// isComplete is wait without blocking.
+func (c *call) isComplete() bool {
 	select {
-	case <-c.done: // both became ready at the same time
+	case <-c.done:
 		c.woken()
-		return nil
+		return true
 	default:
-		return &UnknownError{Cause: EndedWaiting(ctx, "a proposal to be committed and applied")}
+		return false
 	}
 }
 
@@ -77,15 +82,6 @@ func (c *call) woken() {
 	if c.trace != nil {
 		c.trace.pass(StageAnswer, time.Now())
 	}
-}
-
-func (c *call) waitOne(ctx context.Context) (Result, error) {
-	if err := c.wait(ctx); err != nil {
-		return Result{}, err
-	}
-	result, err := c.one[0], c.err
-	c.release()
-	return result, err
 }
 
 func (c *call) answer(results []Result) {

@@ -5,11 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 )
 
-// ErrBusy is matched by every [BusyError], and wrapped by other errors: something is full or not ready yet, and the
+// ErrBusy is matched by every [BusyError] and [OverloadError], and wrapped by other errors: something is full or not ready yet, and the
 // call had no effect. Try again later, or use a call that waits.
 var ErrBusy = errors.New("busy")
 
@@ -26,6 +27,26 @@ func (e *BusyError) Error() string {
 
 // Is reports that the error is [ErrBusy].
 func (e *BusyError) Is(target error) bool { return target == ErrBusy }
+
+// OverloadError is returned for a write that can't be answered before its deadline, because the leader has more
+// writes than it can handle. Nothing was proposed.
+type OverloadError struct {
+	// Needs is how long the write was expected to take, and Left the time until its deadline. Both are 0 if it
+	// waited in vain.
+	Needs, Left time.Duration
+}
+
+// Error gives both times.
+func (e *OverloadError) Error() string {
+	if e.Needs == 0 {
+		return "the leader is overloaded, and had no room for the write before its deadline: busy"
+	}
+	return fmt.Sprintf("the leader is overloaded: the write would take about %v, and its deadline is in %v: busy",
+		e.Needs.Round(time.Millisecond), e.Left.Round(time.Millisecond))
+}
+
+// Is reports that the error is [ErrBusy].
+func (e *OverloadError) Is(target error) bool { return target == ErrBusy }
 
 // ErrStopped is returned, or wrapped, after the node was closed or stopped because of an error. The call had no
 // effect unless an [UnknownError] wraps it.

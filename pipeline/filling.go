@@ -14,25 +14,46 @@ type attrs struct {
 
 var plain = attrs{kind: codec.EntryNormal}
 
+// refusable reports whether overload is a reason to refuse such entries. A restore would have to start again.
+func (a attrs) refusable() bool { return a.kind != codec.EntryRestore }
+
+// entries describes the entries of one call. Their data is passed beside it, so that it can stay on the caller's stack.
+type entries struct {
+	waiter    waiter
+	attrs     attrs
+	trace     *Trace
+	committed func(codec.LogID)
+	count     int
+	bytes     int // with [EntryOverhead] for each
+}
+
 // overtakenMax is how many batches a call may overtake. It bounds the search, which holds the [Intake]'s lock.
 const overtakenMax = 4
 
 // filling sorts the entries of calls into batches.
 type filling struct {
-	open   *Batch   // the newest one; nil when it was taken
-	closed []*Batch // those before it, oldest first
-	hint   int      // capacity of the next batch's buffer
+	open          *Batch   // the newest one; nil when it was taken
+	closed        []*Batch // those before it, oldest first
+	hint, hintMax int      // capacity of the next batch's buffer, and its limit
+	bytes         int      // of all batches, with [EntryOverhead] for each entry
+	// portion is the size, counted like bytes, from which a batch accepts no further call; 0 for no limit.
+	portion int
 }
 
 // add appends a call's entries to the open batch, after closing that if it is full or has other attrs.
-func (f *filling) add(cfg *IntakeConfig, w waiter, t attrs, trace *Trace, committed func(codec.LogID), datas [][]byte) {
-	if f.open != nil && f.open.attrs != t {
-		if b := f.earlier(t); b != nil && len(datas) == 1 && b.hasRoom(cfg, datas[0]) {
+func (f *filling) add(cfg *IntakeConfig, e *entries, datas [][]byte) {
+	w := e.waiter
+	f.bytes += e.bytes
+	if f.open != nil && f.open.attrs != e.attrs {
+		if b := f.earlier(e.attrs); b != nil && len(datas) == 1 && f.accepts(b) && b.hasRoom(cfg, datas[0]) {
 			b.add(datas[0])
 			w.entries = 1
-			b.addCaller(w, trace, committed)
+			b.addCaller(w, e.trace, e.committed)
 			return
 		}
+		f.close()
+	}
+	if f.open != nil && !f.accepts(f.open) {
 		f.close()
 	}
 	for _, data := range datas {
@@ -44,17 +65,50 @@ func (f *filling) add(cfg *IntakeConfig, w waiter, t attrs, trace *Trace, commit
 			f.close()
 		}
 		if f.open == nil {
-			f.open = newBatch(t, max(f.hint, codec.FrameHeaderSize+len(data)+8))
+			f.open = newBatch(e.attrs, max(f.hint, codec.FrameHeaderSize+len(data)+8))
 		}
 		f.open.add(data)
 		w.entries++
 	}
-	f.open.addCaller(w, trace, committed)
+	f.open.addCaller(w, e.trace, e.committed)
 }
+
+func (f *filling) accepts(b *Batch) bool { return f.portion == 0 || b.Counted() < f.portion }
 
 func (f *filling) close() {
 	f.closed = append(f.closed, f.open)
 	f.open = nil
+}
+
+// join appends the batches of another filling.
+func (f *filling) join(other *filling) {
+	if f.open != nil {
+		f.close()
+	}
+	f.closed, f.open = append(f.closed, other.closed...), other.open
+	f.bytes += other.bytes
+}
+
+// take appends the oldest batches to dst: as many as count for at most bytesMax bytes, and at least one. It takes the
+// open batch only if open is set. It returns their bytes, too.
+func (f *filling) take(dst []*Batch, bytesMax int, open bool) ([]*Batch, int) {
+	n, bytes := 0, 0
+	for n < len(f.closed) && (n == 0 || bytes+f.closed[n].Counted() <= bytesMax) {
+		bytes += f.closed[n].Counted()
+		n++
+	}
+	dst = append(dst, f.closed[:n]...)
+	f.closed = slices.Delete(f.closed, 0, n)
+	if open && f.open != nil && len(f.closed) == 0 && (n == 0 || f.bytes <= bytesMax) {
+		dst, bytes = append(dst, f.open), f.bytes
+		// Batches are usually about as large as the recent ones. Starting with that capacity avoids growing and
+		// copying the buffer.
+		size := len(f.open.buf)
+		f.hint = min(max(size+size/8, f.hint-f.hint/16), f.hintMax)
+		f.open = nil
+	}
+	f.bytes -= bytes
+	return dst, bytes
 }
 
 // earlier returns the newest closed batch with these attrs, or nil if a call may not overtake the batches after it. Without

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/share"
@@ -40,6 +40,8 @@ type IntakeConfig struct {
 	// Part is this group's part of a limit for the intakes of several groups, which then replaces BytesMax as the limit of what
 	// waits. Nil: there is none.
 	Part *share.Part
+	// Now is the clock for deadlines and waiting times. Nil means [time.Now].
+	Now func() time.Time
 }
 
 func (c IntakeConfig) withDefaults() (IntakeConfig, error) {
@@ -60,6 +62,9 @@ func (c IntakeConfig) withDefaults() (IntakeConfig, error) {
 		if *f.value < f.min || *f.value > f.limit {
 			return c, fmt.Errorf("%s is %d, want %d to %d", f.name, *f.value, f.min, f.limit)
 		}
+	}
+	if c.Now == nil {
+		c.Now = time.Now
 	}
 	if c.Ready == nil {
 		c.Ready = make(chan struct{}, 1)
@@ -85,6 +90,13 @@ type Proposal struct {
 }
 
 // Intake collects proposals into batches. Any goroutine may propose; one goroutine takes the batches.
+//
+// A call is admitted at once if the [Allowance] has room and nothing waits before it. Otherwise a blocking call waits
+// in line, where it can still leave, and an asynchronous one is deferred.
+//
+//	          .------------------------------.
+//	calls ----+--> line ---- Allow ----------+--> admitted batches --> Take, TakeSome
+//	          '--> deferred batches ---------------------------------> Take, TakeDeferred
 type Intake struct {
 	cfg    IntakeConfig
 	calls  callPool
@@ -94,18 +106,26 @@ type Intake struct {
 	// mu guards the fields below. With a lock instead of an owner, callers encode their own entries, and the
 	// goroutine that takes them pays per batch. Larger entries than largeBytes are copied outside: a hundred callers
 	// with a megabyte each would delay the leader for half of its lease.
+	//
+	// The atomic fields are read without the lock. Only missed is changed without it.
 	mu      sync.Mutex
-	filling filling
-	copying int // bytes that large calls are copying without the lock
+	bytes   atomic.Int64 // of all entries that wait or are being copied, with overhead
+	called  bool         // the taker has got a token since it last took
+	wakes   bool         // it gets one when the lock is released
+	callAt  int          // waiting bytes at which it gets one
+	filling filling      // admitted
 	err     error
-	called  bool
-	callAt  int // waiting bytes at which it gets one
 	sample  sampler
-	space   chan struct{} // closed when batches are taken; nil when nobody waits for room
 
-	refused Refused
+	room          atomic.Int64
+	forecast      func(ahead int) time.Duration
+	deferredBytes atomic.Int64 // including entries that are being copied
+	missed        atomic.Uint64
+	line          line
 
-	bytes atomic.Int64 // of entries that wait or are being copied, with overhead; changed under the lock, read without
+	deferred        filling
+	deferredEntries uint64
+	refused         Refused
 }
 
 // largeBytes is the size from which a call copies its entries without the lock, into batches of its own.
@@ -115,6 +135,9 @@ const largeBytes = 32 << 10
 type Refused struct {
 	Full     uint64 // there was no room, immediately or until the caller's context ended
 	TooLarge uint64 // above the limit of one proposal, or of a batch
+	// Overload counts those that got an [OverloadError] by the forecast, and Abandoned those that had memory, and
+	// waited for admission until their caller left.
+	Overload, Abandoned uint64
 }
 
 // NewIntake returns an empty Intake. If a limit is out of range, the error names the field.
@@ -123,22 +146,21 @@ func NewIntake(cfg IntakeConfig) (*Intake, error) {
 	if err != nil {
 		return nil, fmt.Errorf("intake: %w", err)
 	}
-	return &Intake{cfg: cfg, sample: newSampler(cfg.Sampling), copies: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}, nil
+	in := &Intake{cfg: cfg, sample: newSampler(cfg.Sampling), copies: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+	in.filling.hintMax = cfg.FrameBytesMax + codec.FrameHeaderSize
+	in.deferred.hintMax = in.filling.hintMax
+	in.room.Store(math.MaxInt)
+	return in, nil
 }
 
 // Propose copies data into the open batch and waits for the answer. Nothing was proposed after [ErrTooLarge],
-// [ErrStopped], or a [ContextError], which means that there was no room in time. If the context ends later, the error
+// [ErrStopped], an [OverloadError], or a [ContextError], which means that there was no room in time. If the context ends later, the error
 // is an [UnknownError]. Others are those passed to [Batch.Fail].
 func (in *Intake) Propose(ctx context.Context, data []byte) (Result, error) {
 	if err := in.checkSize(len(data)); err != nil {
 		return Result{}, err
 	}
-	c := in.calls.get(1)
-	if err := in.enter(ctx, true, waiter{call: c}, plain, nil, nil, data); err != nil {
-		c.release()
-		return Result{}, err
-	}
-	return c.waitOne(ctx)
+	return in.proposeOne(ctx, &entries{attrs: plain}, nil, data)
 }
 
 // Submit is [Intake.Propose] for an entry with options.
@@ -147,12 +169,17 @@ func (in *Intake) Submit(ctx context.Context, p *Proposal) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	c := in.calls.get(1)
-	if err := in.enter(ctx, true, waiter{call: c}, t, p.Committed, p.Observe, p.Data); err != nil {
-		c.release()
+	return in.proposeOne(ctx, &entries{attrs: t, committed: p.Committed}, p.Observe, p.Data)
+}
+
+func (in *Intake) proposeOne(ctx context.Context, e *entries, observe func(StageTime), data []byte) (Result, error) {
+	c, err := in.call(ctx, e, observe, [][]byte{data})
+	if err != nil {
 		return Result{}, err
 	}
-	return c.waitOne(ctx)
+	result, err := c.one[0], c.err
+	c.release()
+	return result, err
 }
 
 // SubmitAsync is [Intake.ProposeAsync] for an entry with options.
@@ -161,7 +188,8 @@ func (in *Intake) SubmitAsync(p *Proposal, fn func(Result, error)) error {
 	if err != nil {
 		return err
 	}
-	return in.enter(context.Background(), false, waiter{fn: fn, ordered: !p.Unordered}, t, p.Committed, p.Observe, p.Data)
+	e := entries{waiter: waiter{fn: fn, ordered: !p.Unordered}, attrs: t, committed: p.Committed}
+	return in.enterAsync(&e, p.Observe, p.Data)
 }
 
 func (in *Intake) checkProposal(p *Proposal) (attrs, error) {
@@ -202,12 +230,8 @@ func (in *Intake) SubmitBatch(ctx context.Context, datas [][]byte, observe func(
 		in.noteTooLarge(len(datas))
 		return nil, fmt.Errorf("batch of %d bytes, limit %d: %w", total, in.cfg.BytesMax, ErrTooLarge)
 	}
-	c := in.calls.get(len(datas))
-	if err := in.enter(ctx, true, waiter{call: c}, plain, nil, observe, datas...); err != nil {
-		c.release()
-		return nil, err
-	}
-	if err := c.wait(ctx); err != nil {
+	c, err := in.call(ctx, &entries{attrs: plain}, observe, datas)
+	if err != nil {
 		return nil, err
 	}
 	results, err := c.results, c.err
@@ -231,7 +255,7 @@ func (in *Intake) ProposeAsync(data []byte, fn func(Result, error)) error {
 	if err := in.checkSize(len(data)); err != nil {
 		return err
 	}
-	return in.enter(context.Background(), false, waiter{fn: fn, ordered: true}, plain, nil, nil, data)
+	return in.enterAsync(&entries{waiter: waiter{fn: fn, ordered: true}, attrs: plain}, nil, data)
 }
 
 func (in *Intake) checkSize(size int) error {
@@ -253,116 +277,6 @@ func (in *Intake) Refused() Refused {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.refused
-}
-
-// enter adds entries to batches. If there is no room, it waits if block is set, else returns a [BusyError].
-func (in *Intake) enter(
-	ctx context.Context, block bool, w waiter, t attrs, committed func(codec.LogID), observe func(StageTime), datas ...[]byte,
-) error {
-	total := len(datas) * EntryOverhead
-	for _, data := range datas {
-		total += len(data)
-	}
-	if ctx.Err() != nil {
-		return EndedWaiting(ctx, "a proposal to be taken")
-	}
-	in.mu.Lock()
-	trace := in.sample.call()
-	if observe != nil {
-		trace = trace.also(observe)
-	}
-	for in.err == nil && in.bytes.Load() > 0 && int(in.bytes.Load())+total > in.cfg.Part.Max(in.cfg.BytesMax) {
-		err := error(nil)
-		if block {
-			err = in.awaitSpace(ctx)
-		} else {
-			err = &BusyError{What: "intake", Bytes: int(in.bytes.Load()), Limit: in.cfg.Part.Max(in.cfg.BytesMax)}
-		}
-		if err != nil {
-			in.refused.Full += uint64(len(datas))
-			in.mu.Unlock()
-			return err
-		}
-	}
-	if in.err != nil {
-		err := in.err
-		in.mu.Unlock()
-		return err
-	}
-	if trace != nil {
-		w.follow(trace)
-	}
-	in.count(total)
-	if total < largeBytes {
-		in.filling.add(&in.cfg, w, t, trace, committed, datas)
-	} else if err := in.addLarge(total, w, t, trace, committed, datas); err != nil {
-		in.mu.Unlock()
-		return err
-	}
-	first := !in.called && int(in.bytes.Load()) >= in.callAt
-	in.called = in.called || first
-	in.mu.Unlock()
-	if first {
-		in.wake()
-	}
-	return nil
-}
-
-func (in *Intake) wake() {
-	if in.cfg.Wake != nil {
-		in.cfg.Wake()
-		return
-	}
-	select {
-	case in.cfg.Ready <- struct{}{}:
-	default:
-	}
-}
-
-// count changes the number of waiting bytes. The lock is held.
-func (in *Intake) count(bytes int) {
-	in.bytes.Add(int64(bytes))
-	in.cfg.Part.Add(bytes)
-}
-
-// addLarge copies the entries of a large call without the lock, which the caller holds before and after. It fails if
-// the intake was closed meanwhile.
-//
-// Only a few calls copy at once; the others are parked. Otherwise hundreds of runnable goroutines could delay the
-// leader's loop for up to a second on a busy machine.
-func (in *Intake) addLarge(total int, w waiter, t attrs, trace *Trace, committed func(codec.LogID), datas [][]byte) error {
-	in.copying += total
-	in.mu.Unlock()
-	in.copies <- struct{}{}
-	large := filling{hint: min(total, in.cfg.FrameBytesMax) + codec.FrameHeaderSize}
-	large.add(&in.cfg, w, t, trace, committed, datas)
-	<-in.copies
-	in.mu.Lock()
-	if in.copying -= total; in.err != nil {
-		in.count(-total)
-		return in.err
-	}
-	if f := &in.filling; f.open != nil {
-		f.closed = append(f.closed, f.open)
-	}
-	in.filling.closed, in.filling.open = append(in.filling.closed, large.closed...), large.open
-	return nil
-}
-
-// awaitSpace is called and returns with the lock held.
-func (in *Intake) awaitSpace(ctx context.Context) error {
-	if in.space == nil {
-		in.space = make(chan struct{})
-	}
-	space := in.space
-	in.mu.Unlock()
-	defer in.mu.Lock()
-	select {
-	case <-space:
-		return nil
-	case <-ctx.Done():
-		return EndedWaiting(ctx, "room for a proposal")
-	}
 }
 
 // Ready returns the channel that receives a token when something is waiting that the last [Intake.Take] didn't
@@ -387,59 +301,39 @@ func (in *Intake) Await(bytes int) bool {
 	return false
 }
 
-// Take appends every waiting batch to dst, oldest first. The caller must answer each of them.
+// Take appends every admitted and every deferred batch to dst, oldest first. The caller must answer each of them.
 func (in *Intake) Take(dst []*Batch) []*Batch {
 	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.take(dst)
-}
-
-// TakeSome is [Intake.Take] for the oldest batches that together count for at most so many bytes, and at least for one. It
-// reports whether others are left. These bring no token of Ready, so the caller must come back.
-func (in *Intake) TakeSome(dst []*Batch, bytesMax int) (taken []*Batch, left bool) {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	closed := in.filling.closed
-	if in.Bytes()-in.copying <= bytesMax || len(closed) == 0 {
-		return in.take(dst), false
+	defer in.unlock()
+	dst, _ = in.take(dst, math.MaxInt)
+	if in.deferred.bytes > 0 {
+		dst = in.takeDeferred(dst, math.MaxInt, true)
+		dst, _ = in.take(dst, math.MaxInt) // the calls that waited behind them
 	}
-	n, bytes := 1, closed[0].counted()
-	for n < len(closed) && bytes+closed[n].counted() <= bytesMax {
-		bytes += closed[n].counted()
-		n++
-	}
-	dst = append(dst, closed[:n]...)
-	in.filling.closed = slices.Delete(closed, 0, n)
-	in.count(-bytes)
-	in.noteSpace()
-	return dst, true
-}
-
-func (in *Intake) take(dst []*Batch) []*Batch {
-	in.called, in.callAt = false, 0
-	f := &in.filling
-	dst = append(dst, f.closed...)
-	clear(f.closed)
-	f.closed = f.closed[:0]
-	if f.open != nil {
-		dst = append(dst, f.open)
-		// Batches are usually about as large as the recent ones. Starting with that capacity avoids growing and
-		// copying the buffer.
-		size := len(f.open.buf)
-		f.hint = min(max(size+size/8, f.hint-f.hint/16), in.cfg.FrameBytesMax+codec.FrameHeaderSize)
-		f.open = nil
-	}
-	in.count(in.copying - in.Bytes())
-	in.noteSpace()
 	return dst
 }
 
-// noteSpace wakes the callers that wait for room. The lock is held.
-func (in *Intake) noteSpace() {
-	if in.space != nil {
-		close(in.space)
-		in.space = nil
+// TakeSome is [Intake.Take] for the oldest admitted batches that together count for at most so many bytes, and at least
+// for one. It reports whether others are left. These bring no token of Ready, so the caller must come back.
+func (in *Intake) TakeSome(dst []*Batch, bytesMax int) (taken []*Batch, left bool) {
+	in.mu.Lock()
+	defer in.unlock()
+	return in.take(dst, bytesMax)
+}
+
+func (in *Intake) take(dst []*Batch, bytesMax int) (taken []*Batch, left bool) {
+	in.admitWaiting(false)
+	dst, bytes := in.filling.take(dst, bytesMax, true)
+	in.count(-bytes)
+	if room := in.Room(); room != math.MaxInt {
+		in.room.Store(int64(max(0, room-bytes)))
 	}
+	in.grantMemory()
+	if in.filling.bytes > 0 {
+		return dst, true
+	}
+	in.called, in.callAt = false, 0
+	return dst, false
 }
 
 // Err returns the error that the intake was closed with, nil while it is open.
@@ -453,10 +347,12 @@ func (in *Intake) Err() error {
 // be taken. Only the first call has an effect.
 func (in *Intake) Close(err error) {
 	in.mu.Lock()
-	defer in.mu.Unlock()
+	defer in.unlock()
 	if in.err != nil {
 		return
 	}
 	in.err = err
-	in.noteSpace()
+	for in.line.first != nil {
+		in.refuse(in.line.first, err)
+	}
 }

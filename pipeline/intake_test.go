@@ -407,13 +407,14 @@ func TestContextThatHadEndedProposesNothing(t *testing.T) {
 // TestAnswerAtTheEndOfItsContextCounts: if the answer and the end of the context arrive together, the caller gets the
 // answer.
 func TestAnswerAtTheEndOfItsContextCounts(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	var pool callPool
 	for range 100 { // select chooses at random
-		c := pool.get(1)
-		c.answer([]Result{{Data: []byte("x")}})
-		if r, err := c.waitOne(ctx); err != nil || string(r.Data) != "x" {
+		ctx, cancel := context.WithCancel(t.Context())
+		var in *Intake
+		in = newTestIntake(t, IntakeConfig{Wake: func() {
+			in.Take(nil)[0].Answer([]Result{{Data: []byte("x")}})
+			cancel()
+		}})
+		if r, err := in.Propose(ctx, nil); err != nil || string(r.Data) != "x" {
 			t.Fatalf("got %q, %v", r.Data, err)
 		}
 	}

@@ -85,6 +85,20 @@ func nodeSeries() []series[engine.Metrics] {
 		gauge("unflushed_bytes", "Size of the entries written to the log that are not yet durable.", func(m *m) float64 { return float64(m.UnflushedBytes) }),
 		gauge("unapplied_bytes", "Size of the entries proposed or committed that are not yet applied.", func(m *m) float64 { return float64(m.UnappliedBytes) }),
 
+		gauge("admission_window_bytes", "Size of the entries that this leader allows between its log and its state machine; it follows the measured speed.",
+			func(m *m) float64 { return float64(m.Admission.WindowBytes) }),
+		gauge("admission_overloaded", "Whether this leader refuses writes whose deadline can't be met.",
+			func(m *m) float64 { return truth(m.Admission.Overloaded) }),
+		gauge("admission_waiting_calls", "Blocking and forwarded calls that wait for admission to the log.",
+			func(m *m) float64 { return float64(m.Admission.Waiting) }),
+		gauge("admission_waiting_seconds", "Time that the oldest of these calls has waited; 0 if none are waiting.",
+			func(m *m) float64 { return m.Admission.OldestWait.Seconds() }),
+		gauge("admission_deferred_bytes", "Size of the asynchronous proposals that wait for admission to the log.",
+			func(m *m) float64 { return float64(m.Admission.DeferredBytes) }),
+		counter("admission_delayed_calls", "Calls that were admitted to the log after a wait.",
+			func(m *m) float64 { return float64(m.Admission.Delayed) }),
+		counter("admission_delay_seconds", "Sum of the waits of these calls.", func(m *m) float64 { return m.Admission.Delay.Seconds() }),
+
 		gauge("forwarded_bytes", "Size of this node's proposals waiting for an answer from the leader.", func(m *m) float64 { return float64(m.ForwardedBytes) }),
 		gauge("taken_bytes", "Size of other nodes' proposals waiting for an answer from this node.", func(m *m) float64 { return float64(m.TakenBytes) }),
 		gauge("intake_limit_bytes", "Limit of millrace_intake_bytes, above which callers wait or are refused.",
@@ -93,7 +107,7 @@ func nodeSeries() []series[engine.Metrics] {
 			func(m *m) float64 { return float64(m.Bounds.ReceiveBytesMax) }),
 		gauge("unapplied_limit_bytes", "Limit of millrace_unapplied_bytes, and of a leader's millrace_unflushed_bytes, above which the node accepts no proposals.",
 			func(m *m) float64 { return float64(m.Bounds.UnappliedBytesMax) }),
-		gauge("forward_limit_bytes", "Limit of millrace_forwarded_bytes and of millrace_taken_bytes, above which proposals are refused.",
+		gauge("forward_limit_bytes", "Limit of millrace_forwarded_bytes, and of millrace_taken_bytes for each peer, above which proposals wait.",
 			func(m *m) float64 { return float64(m.Bounds.ForwardBytesMax) }),
 
 		counter("state_comparisons_agreed", "Comparisons in which the node's state machine agreed with the others; see Config.Compare.",
@@ -181,6 +195,8 @@ var refusedProposals = reasons{
 	{"intake-full", func(m *engine.Metrics) uint64 { return m.Refused.IntakeFull }},
 	{"forward-full", func(m *engine.Metrics) uint64 { return m.Refused.ForwardFull }},
 	{"too-large", func(m *engine.Metrics) uint64 { return m.Refused.TooLarge }},
+	{"overload", func(m *engine.Metrics) uint64 { return m.Refused.Overload }},
+	{"abandoned", func(m *engine.Metrics) uint64 { return m.Refused.Abandoned }},
 }
 
 // refusedMessages were dropped by the node, not by its transport.

@@ -27,7 +27,7 @@ func (r *Replica) Ended() bool {
 	if r.failure != nil {
 		return true
 	}
-	return r.shutdown.draining && (r.proposals.idle() && r.forwarding.idle() || r.now >= r.shutdown.until)
+	return r.shutdown.draining && (r.proposals.idle() && r.forwarding.idle() && r.serving.bytes == 0 || r.now >= r.shutdown.until)
 }
 
 // closing is a leader's [Close]: it transfers the leadership, and the member stays until the next leader is known,
@@ -40,6 +40,7 @@ type closing struct {
 
 func (c Close) begin(r *Replica) {
 	x := &closing{end: r.now.Add(min(c.Timeout, time.Duration(consensus.Never-r.now))), choose: c.Choose}
+	r.admitting.flush()
 	if r.status.Role == consensus.Leader && !r.cfg.NoTransferOnClose {
 		r.requests.add(x) // after the proposals made before
 	} else {
@@ -82,13 +83,12 @@ func (r *Replica) End(work *Work) {
 	}
 	r.Standing()
 	cause := r.StopCause()
-	for _, b := range r.intake.Take(r.proposals.waiting) {
+	for _, b := range r.admitting.end(cause) {
 		r.applier.Refuse(b, cause)
 	}
-	r.proposals.waiting = nil
 	r.proposals.lose(cause, func(*codec.FrameMeta) bool { return true })
-	r.forwarding.lose(cause, func(*Forward) bool { return true })
-	r.cfg.Shared.Taken.Add(-r.forwarding.taken) // whose answers come too late
+	r.forwarding.endAll(cause)
+	r.cfg.Shared.Taken.Add(-r.serving.bytes) // whose answers come too late
 	r.reads.end(cause)
 	r.requests.end(cause)
 }

@@ -21,7 +21,9 @@ func (r *Replica) receiveControl(p *codec.Packet) {
 	case control.AddressHint:
 		r.members.moves.handleAddressHint(p.Node, m)
 	case control.TraceContext:
-		r.forwarding.handleTraceContext(p.Node, m)
+		r.serving.handleTraceContext(p.Node, m)
+	case control.Withdraw:
+		r.serving.handleWithdraw(p.Node, m)
 	case control.ClockQuery:
 		r.times.handleClockQuery(p.Node, m)
 	case control.ClockReply:

@@ -5,53 +5,64 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
-// forwarding sends proposals to the leader, and proposes those of other nodes here. A proposal is repeated only after
-// its receiver answered that it does not lead; otherwise its outcome is unknown.
+// forwarding sends local callers' proposals to the leader. A proposal is repeated only after its receiver answered that it
+// does not lead, or has no room; otherwise its outcome is unknown.
+//
+//	line --there is room--> sent --answer--> its caller
+//	refused <--the leader is full--'
 type forwarding struct {
 	r         *Replica
 	number    uint64 // of the newest one sent; starts at a random value, so that answers from before a restart never match
 	sent      map[uint64]*Forward
 	sentBytes int
+	// line has the proposals that wait for room among the sent ones, oldest first. Those that the leader refused for a lack
+	// of room come before them. Nothing is sent before pausedUntil; 0 for no pause.
+	line, refused []*Forward
+	pausedUntil   consensus.Instant
 	// leader is the known one. After a change, until bounds the wait for the next leader, and for answers of the last
 	// one, which still come after a transfer; 0 if nothing waits.
 	leader codec.NodeID
 	until  consensus.Instant
-	late   []Submitted // answers for nodes to which there is no connection yet
-	taken  int         // unanswered bytes of other nodes' proposals
-	traced map[codec.NodeID]control.TraceContext
 }
 
 // Submitted is the outcome of a forwarded proposal in this member's own intake.
 type Submitted struct {
-	own    *Forward // proposal of a local caller that was refused and goes on to the leader; nil for another node's
-	answer codec.Packet
-	cost   int
-	until  consensus.Instant // how long the answer waits for a connection; 0 before it has to
+	own      *Forward // proposal of a local caller that was refused and goes on to the leader; nil for another node's
+	answer   codec.Packet
+	cost     int
+	deadline consensus.Instant // for sending the answer; 0 for none
+	until    consensus.Instant // how long the answer waits for a connection; 0 before it has to
+}
+
+func (r *Replica) submitted(results []Submitted) {
+	for i := range results {
+		if x := &results[i]; x.own != nil {
+			x.own.release()
+			r.forwarding.lineUp(x.own)
+		} else {
+			r.serving.answer(x)
+		}
+	}
 }
 
 func newForwarding(r *Replica) forwarding {
-	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, traced: map[codec.NodeID]control.TraceContext{}}
+	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}}
 }
 
-// idle reports whether no caller waits, here or on another node.
-func (w *forwarding) idle() bool { return len(w.sent) == 0 && w.taken == 0 }
+// idle reports whether no local caller waits.
+func (w *forwarding) idle() bool { return len(w.sent) == 0 && len(w.line) == 0 && len(w.refused) == 0 }
 
 func (w *forwarding) countSent(bytes int) {
 	w.sentBytes += bytes
 	w.r.cfg.Shared.Forwarded.Add(bytes)
-}
-
-func (w *forwarding) countTaken(bytes int) {
-	w.taken += bytes
-	w.r.cfg.Shared.Taken.Add(bytes)
 }
 
 // ForwardCost returns the bytes that a waiting proposal counts for.
@@ -59,13 +70,53 @@ func ForwardCost(data []byte) int { return len(data) + pipeline.EntryOverhead }
 
 func (f *Forward) begin(r *Replica) {
 	f.cost = ForwardCost(f.Proposal.Data)
-	r.forwarding.send(f)
+	if f.Timeout > 0 {
+		f.deadline = r.now.Add(min(f.Timeout, time.Duration(consensus.Never-r.now)))
+	}
+	r.forwarding.lineUp(f)
+}
+
+// left returns the time until the caller's deadline, at least a nanosecond, or 0 if it has none.
+func (f *Forward) left(now consensus.Instant) time.Duration {
+	if f.deadline == 0 {
+		return 0
+	}
+	return max(1, time.Duration(f.deadline-now))
 }
 
 func (l abandonForward) begin(r *Replica) {
-	l.forward.abandoned = &pipeline.UnknownError{Cause: l.cause}
-	if w := &r.forwarding; w.sent[l.forward.number] == l.forward {
-		w.end(l.forward, pipeline.Result{}, l.forward.abandoned)
+	f, w := l.forward, &r.forwarding
+	f.abandoned = &pipeline.UnknownError{Cause: l.cause}
+	if f.ticket != nil {
+		r.intake.Withdraw(f.ticket, f.abandoned)
+	}
+	if w.sent[f.number] == f {
+		if f.to != 0 && r.Understands(f.to, codec.Level3) {
+			r.SendControl(f.to, control.Withdraw{Proposal: f.number})
+		}
+		w.end(f, pipeline.Result{}, f.abandoned)
+	}
+	f.Proposal.Data = nil // it may stay in line for a while
+}
+
+func (w *forwarding) lineUp(f *Forward) {
+	w.line = append(w.line, f)
+	w.advance()
+}
+
+// advance sends the waiting proposals that have room. The last one may exceed the limit, so its size is no disadvantage.
+func (w *forwarding) advance() {
+	r := w.r
+	if r.now < w.pausedUntil {
+		return
+	}
+	w.pausedUntil = 0
+	for _, line := range [...]*[]*Forward{&w.refused, &w.line} {
+		for len(*line) > 0 && w.sentBytes < r.cfg.Shared.Forwarded.Max(r.cfg.ForwardBytesMax) {
+			f := (*line)[0]
+			(*line)[0], *line = nil, (*line)[1:]
+			w.send(f)
+		}
 	}
 }
 
@@ -90,7 +141,7 @@ func (w *forwarding) send(f *Forward) {
 	r := w.r
 	to, wait := w.receiver(f)
 	switch {
-	case f.abandoned != nil: // while it was in this node's own intake
+	case f.abandoned != nil: // while it waited in line, or in this node's own intake
 		r.answerFailed(f.Caller, f.abandoned)
 		return
 	case r.failure != nil || r.shutdown.draining:
@@ -101,10 +152,6 @@ func (w *forwarding) send(f *Forward) {
 		return
 	case to == r.cfg.Node:
 		w.propose(f)
-		return
-	case w.sentBytes > 0 && w.sentBytes+f.cost > r.cfg.Shared.Forwarded.Max(r.cfg.ForwardBytesMax):
-		r.refusals.ForwardFull++
-		r.answerFailed(f.Caller, &pipeline.BusyError{What: "forwarded proposals", Bytes: w.sentBytes, Limit: r.cfg.Shared.Forwarded.Max(r.cfg.ForwardBytesMax)})
 		return
 	}
 	w.number++
@@ -125,8 +172,12 @@ func (w *forwarding) send(f *Forward) {
 	f.under, f.stamp = r.status.Vote, int64(r.now)
 	w.sendTrace(f)
 	p := &f.Proposal
-	body := codec.AppendForward(make([]byte, codec.DataHeaderSize, codec.DataHeaderSize+codec.ForwardHeaderSize+len(p.Data)),
-		&codec.Forward{Kind: p.Kind, IfLeader: p.IfLeader, Data: p.Data})
+	forward := codec.Forward{Kind: p.Kind, IfLeader: p.IfLeader, Data: p.Data}
+	if r.Understands(to, codec.Level3) {
+		forward.Timeout = f.left(r.now)
+	}
+	size := codec.DataHeaderSize + codec.ForwardHeaderSize + codec.ForwardTimeoutSize + len(p.Data)
+	body := codec.AppendForward(make([]byte, codec.DataHeaderSize, size), &forward)
 	m := codec.Message{Kind: codec.MessageForward, Group: r.cfg.Group, Vote: r.status.Vote, Stream: f.number, Stamp: f.stamp}
 	r.streams.Send(codec.LaneAppend, codec.Packet{Node: to, Message: m, Data: codec.SealData(body)}, codec.FrameMeta{})
 }
@@ -148,8 +199,8 @@ func (w *forwarding) propose(f *Forward) {
 		return
 	}
 	post := w.r.post
-	f.Proposal.Unordered = true
-	err := w.r.intake.SubmitAsync(&f.Proposal, func(result pipeline.Result, err error) {
+	var err error
+	f.ticket, err = w.r.intake.Enqueue(&f.Proposal, f.left(w.r.now), func(result pipeline.Result, err error) {
 		_, left := err.(*NotLeaderError)
 		if !left || !post(func(m *Mail) { m.Results = append(m.Results, Submitted{own: f}) }) {
 			f.Caller.Answer(result, err)
@@ -168,13 +219,16 @@ func (w *forwarding) noteLeader(leader codec.NodeID) {
 }
 
 func (w *forwarding) round() {
-	if late := w.late; len(late) > 0 {
-		w.late = nil
-		w.proposed(late)
+	if w.until != 0 {
+		w.followLeader()
 	}
-	if w.until == 0 {
-		return
+	if w.pausedUntil != 0 || len(w.line) > 0 || len(w.refused) > 0 {
+		w.advance()
 	}
+}
+
+// followLeader sends the proposals that waited for a leader, and gives up on the answers of a former one.
+func (w *forwarding) followLeader() {
 	over := w.r.now >= w.until
 	if over {
 		w.until = 0
@@ -196,11 +250,25 @@ func (w *forwarding) inOrder() []*Forward {
 	return slices.SortedFunc(maps.Values(w.sent), func(a, b *Forward) int { return int(int64(a.number - b.number)) })
 }
 
-func (w *forwarding) sendAgain(f *Forward) {
+// takeBack removes a proposal that no other node has from the sent ones.
+func (w *forwarding) takeBack(f *Forward) {
 	f.release()
 	delete(w.sent, f.number)
 	w.countSent(-f.cost)
+}
+
+func (w *forwarding) sendAgain(f *Forward) {
+	w.takeBack(f)
 	w.send(f)
+}
+
+// endAll answers all callers when the member ends.
+func (w *forwarding) endAll(cause error) {
+	w.lose(cause, func(*Forward) bool { return true })
+	for _, f := range slices.Concat(w.refused, w.line) {
+		w.r.answerFailed(f.Caller, cause)
+	}
+	w.refused, w.line = nil, nil
 }
 
 func (w *forwarding) lose(cause error, which func(*Forward) bool) {
@@ -239,6 +307,11 @@ func (w *forwarding) replied(p *codec.Packet) {
 		w.sendAgain(f)
 		return
 	}
+	if err == nil && refusal.Reason == codec.RefusalBusy {
+		w.takeBack(f)
+		w.refused, w.pausedUntil = append(w.refused, f), r.now.Add(r.cfg.HeartbeatInterval/2)
+		return
+	}
 	if err != nil {
 		r.malformed++
 		err = &pipeline.UnknownError{Cause: fmt.Errorf("answer from node %d: %w", p.Node, err)}
@@ -246,100 +319,4 @@ func (w *forwarding) replied(p *codec.Packet) {
 		err = ErrorOf(p.Node, r.cfg.GroupInErrors, p.Message.Log, f.Proposal.IfLeader, &refusal)
 	}
 	w.end(f, pipeline.Result{}, err)
-}
-
-// take proposes a peer's proposal and answers it. An immediate refusal proves that nothing was appended.
-func (w *forwarding) take(p *codec.Packet) {
-	r := w.r
-	answer := codec.Packet{Node: p.Node, Message: codec.Message{
-		Kind: codec.MessageForwardReply, Group: r.cfg.Group, Vote: r.status.Vote, Stream: p.Message.Stream, Stamp: p.Message.Stamp,
-	}}
-	if query, is := control.DecodeRemovalQuery(p); is && r.removal.handleRemovalQuery(query) {
-		return
-	}
-	proposal, err := w.readProposal(p)
-	cost, limit := ForwardCost(proposal.Data), max(r.cfg.ProposalBytesMax, r.cfg.FrameBytesMax, answerBytesMin)
-	switch {
-	case err != nil:
-		r.Drop(p.Node, "refused an unreadable proposal forwarded by a peer", err)
-	case r.failure != nil:
-		err = r.StopCause()
-	case r.status.Leader != r.cfg.Node && !r.proposals.paused():
-		err = r.NotLeading()
-	case !r.book.IsMember(p.Node): // it finds out whether it was removed
-		err = &NotLeaderError{Node: r.cfg.Node, Group: r.cfg.GroupInErrors}
-	case w.taken > 0 && w.taken+cost > r.cfg.Shared.Taken.Max(r.cfg.ForwardBytesMax):
-		r.refusals.ForwardFull++
-		err = &pipeline.BusyError{What: "proposals from other nodes", Bytes: w.taken, Limit: r.cfg.Shared.Taken.Max(r.cfg.ForwardBytesMax)}
-	default:
-		post, end := r.post, w.follow(p, &proposal)
-		err = r.intake.SubmitAsync(&proposal, func(result pipeline.Result, err error) {
-			end(result.LogID, err)
-			fillAnswer(&answer, result, err, limit)
-			post(func(m *Mail) { m.Results = append(m.Results, Submitted{answer: answer, cost: cost}) })
-		})
-		if err != nil {
-			end(codec.LogID{}, err)
-		}
-	}
-	if err != nil {
-		fillAnswer(&answer, pipeline.Result{}, err, limit)
-		r.streams.Send(codec.LaneAppend, answer, codec.FrameMeta{})
-		return
-	}
-	w.countTaken(cost)
-}
-
-// readProposal decodes a peer's proposal. An entry that can't be applied must not enter the log, since it would stop
-// every node.
-func (w *forwarding) readProposal(p *codec.Packet) (pipeline.Proposal, error) {
-	f, err := codec.ReadForward(p.Data.Payload())
-	if err != nil {
-		return pipeline.Proposal{}, err
-	}
-	out := pipeline.Proposal{Data: f.Data, Kind: f.Kind, IfLeader: f.IfLeader, Unordered: true}
-	if f.Kind == codec.EntrySession {
-		e, err := session.ReadEntry(f.Data)
-		if err != nil {
-			return out, err
-		}
-		if e.Session >= session.Clock {
-			return out, fmt.Errorf("session %d, want one of a client, below 1<<63: %w", e.Session, codec.ErrCorrupt)
-		}
-		if e.Op == session.OpRegister {
-			out.Data = Registration(e.Session, w.r.cfg.SessionsMax, w.r.cfg.SessionBytesMax)
-		}
-	}
-	return out, nil
-}
-
-// Registration returns the entry that opens a session on a leader with these limits.
-func Registration(id session.ID, sessions, bytes uint64) []byte {
-	return session.AppendEntry(nil, &session.Entry{Op: session.OpRegister, Session: id, Capacity: sessions, BytesMax: bytes})
-}
-
-// proposed sends the outcomes of proposals. Results for a slow peer are dropped beyond a limit, and reported as such.
-func (w *forwarding) proposed(results []Submitted) {
-	for i := range results {
-		x := &results[i]
-		if x.own != nil {
-			x.own.release()
-			w.send(x.own)
-			continue
-		}
-		p := &x.answer
-		if !w.r.streams.Connected(p.Node) { // it may have just started: its proposal came over a connection of its own
-			x.until = cmp.Or(x.until, w.r.now.Add(w.r.cfg.ElectionTimeoutMin))
-			if w.r.now < x.until {
-				w.late = append(w.late, *x)
-				continue
-			}
-		}
-		w.countTaken(-x.cost)
-		held := w.r.streams.HeldData(p.Node)
-		if p.Message.Status == codec.StatusOK && held > 0 && held+len(p.Data.Bytes()) > w.r.cfg.ForwardBytesMax {
-			fillAnswer(p, pipeline.Result{}, &pipeline.UnknownError{LogID: p.Message.Log, Cause: errAnswerDropped}, 0)
-		}
-		w.r.streams.Send(codec.LaneAppend, *p, codec.FrameMeta{})
-	}
 }

@@ -121,12 +121,12 @@ func (coldLog) ReadFrame(codec.Index, func(codec.Frame, error)) {}
 // dropped, and their callers are told.
 func TestAnswersBehindAColdFrameAreBounded(t *testing.T) {
 	r := &Replica{cfg: Config{ForwardBytesMax: 250}, streams: pipeline.NewStreamStage(coldLog{}, nil, nil)}
-	r.forwarding = newForwarding(r)
+	r.serving = newServing(r)
 	at := codec.LogID{Leader: codec.LeaderID{Term: 3, Node: 1}, Index: 40}
 	answer := func(to codec.NodeID, size int) codec.Message {
 		x := []Submitted{{answer: codec.Packet{Node: to}}}
 		fillAnswer(&x[0].answer, pipeline.Result{LogID: at, Data: make([]byte, size)}, nil, 1000)
-		r.forwarding.proposed(x)
+		r.submitted(x)
 		return x[0].answer.Message
 	}
 	r.streams.Send(codec.LaneAppend, codec.Packet{Node: 2}, codec.FrameMeta{First: 1, Count: 1})

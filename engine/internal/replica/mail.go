@@ -158,8 +158,12 @@ type Forward struct {
 	Parent  TraceParent // the caller's span, if the leader should trace the proposal too; else zero
 	// TraceState is the tracestate of that span.
 	TraceState string
+	// Timeout is how long the caller will wait, 0 if unknown.
+	Timeout time.Duration
 
 	cost      int
+	deadline  consensus.Instant // 0 for none
+	ticket    *pipeline.Ticket  // while it may wait in this node's own intake
 	number    uint64            // while another node's answer is pending
 	to        codec.NodeID      // that node; 0 while no leader is known
 	under     codec.Vote        // leadership that it was sent to

@@ -13,13 +13,13 @@ import (
 
 // proposals takes writes through a leader until they are given to the state machine:
 //
-//	Intake --> waiting --> sealed, in the log: open --> committed, applied, answered
-//	              '------> refused                '---> lost: outcome unknown
+//	Intake --> admitting --> waiting --> sealed, in the log: open --> committed, applied, answered
+//	                            '------> refused                '---> lost: outcome unknown
 type proposals struct {
 	r         *Replica
-	waiting   []*pipeline.Batch // taken from the intake but not in the log, oldest first
+	waiting   []*pipeline.Batch // admitted but not in the log, oldest first
 	open      []proposal        // in the log but not given to the state machine, oldest first
-	bytes     int               // of open
+	bytes     int               // of open, and of [admitting].deferred
 	watched   []watchedFrame    // open frames whose commit is reported, oldest first
 	lostCause error             // why the newest leadership ended
 	delay     batchDelay
@@ -44,15 +44,25 @@ type watchedFrame struct {
 	notices pipeline.Notices
 }
 
-func (p *proposals) take() {
+// take appends the admitted batches to the log, and reports whether none are left. Unless others wait for admission, it
+// may let them wait for more; see [batchDelay].
+func (p *proposals) take(othersWait bool) (all bool) {
 	r := p.r
 	bytes := r.intake.Bytes()
-	if r.failure != nil || bytes == 0 && len(p.waiting) == 0 || p.gated() {
+	switch {
+	case r.failure != nil || (bytes == 0 && len(p.waiting) == 0 && !othersWait):
 		p.delay.reset()
-		return
-	}
-	if p.delay.holds(bytes) {
-		return
+		return false
+	case othersWait: // what is admitted is within the limits, or older than the deferred proposals that fill them
+		p.delay.reset()
+		if p.heldUp() {
+			return false
+		}
+	case p.gated():
+		p.delay.reset()
+		return false
+	case p.delay.holds(bytes):
+		return false
 	}
 	var left bool
 	p.waiting, left = r.intake.TakeSome(p.waiting, p.room())
@@ -74,10 +84,11 @@ func (p *proposals) take() {
 	if done > 0 {
 		p.delay.noteTaken(bytes)
 	}
+	return !left && len(p.waiting) == 0
 }
 
 func (p *proposals) idle() bool {
-	return len(p.open) == 0 && len(p.waiting) == 0 && p.r.intake.Bytes() == 0
+	return len(p.open) == 0 && len(p.waiting) == 0 && len(p.r.admitting.deferred) == 0 && p.r.intake.Bytes() == 0
 }
 
 // paused reports whether proposals wait because the leadership is being transferred. They can then be answered with the
@@ -86,9 +97,9 @@ func (p *proposals) paused() bool {
 	return p.r.status.Blocked || p.r.now < p.transferEnd && p.r.status.Leader == 0
 }
 
-// gated reports whether proposals must wait: for a transfer, the disk or the applier. Each of them brings another
+// heldUp reports whether proposals must wait for a transfer, the time, the level or the disk. Each of them brings another
 // round. A node that does not lead refuses them at once.
-func (p *proposals) gated() bool {
+func (p *proposals) heldUp() bool {
 	r := p.r
 	switch {
 	case p.paused():
@@ -97,10 +108,19 @@ func (p *proposals) gated() bool {
 		return false
 	case r.times.waits(), r.levels.imminent():
 		return true
-	case r.commits.UnflushedBytes() > cmp.Or(r.cfg.Shared.UnflushedBytesMax, r.cfg.UnappliedBytesMax):
-		return true
 	}
-	return r.crowded(p.bytes)
+	return r.commits.UnflushedBytes() > cmp.Or(r.cfg.Shared.UnflushedBytesMax, r.cfg.UnappliedBytesMax)
+}
+
+// gated reports whether proposals are held up, or must wait for the applier.
+func (p *proposals) gated() bool {
+	return p.heldUp() || (p.r.status.Role == consensus.Leader && p.r.crowded(p.competing()))
+}
+
+// competing returns the bytes that count against the limit for new proposals. Deferred ones can fill that limit, so
+// others may exceed it by as much as the intake holds.
+func (p *proposals) competing() int {
+	return p.bytes - min(p.r.admitting.deferredBytes, p.r.intake.BytesMax())
 }
 
 // room returns how many bytes of proposals may leave the intake: all, unless other groups need room too.
@@ -109,19 +129,21 @@ func (p *proposals) room() int {
 	if part == nil || r.status.Role != consensus.Leader {
 		return math.MaxInt
 	}
-	return min(part.Max(0)-p.bytes-r.applier.QueuedBytes(), r.cfg.Shared.UnflushedBytesMax-r.commits.UnflushedBytes())
+	return min(part.Max(0)-p.competing()-r.applier.QueuedBytes(), r.cfg.Shared.UnflushedBytesMax-r.commits.UnflushedBytes())
 }
 
-// count changes the number of open bytes.
+// count changes the number of bytes.
 func (p *proposals) count(bytes int) {
 	p.bytes += bytes
 	p.r.cfg.Shared.Unapplied.Add(bytes)
 }
 
+func (r *Replica) unappliedMax() int { return r.cfg.Shared.Unapplied.Max(r.cfg.UnappliedBytesMax) }
+
 // crowded reports whether the applier's queue plus beside bytes exceed the limit. If so, the applier requests a round
 // when it has room.
 func (r *Replica) crowded(beside int) bool {
-	limit := r.cfg.Shared.Unapplied.Max(r.cfg.UnappliedBytesMax)
+	limit := r.unappliedMax()
 	if beside+r.applier.QueuedBytes() <= limit {
 		return false
 	}
@@ -161,6 +183,7 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 	if n, any := b.TakeNotices(); any {
 		p.watched = append(p.watched, watchedFrame{meta, n})
 	}
+	r.admitting.window.Append(meta.Last(), b.Counted())
 	p.frames++
 	p.delay.noteFrame(&meta)
 	p.entries += uint64(meta.Count)

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
@@ -39,6 +40,7 @@ func refusalOf(err error) (codec.Refusal, codec.LogID) {
 		notLeader  *NotLeaderError
 		leadership *LeadershipError
 		busy       *pipeline.BusyError
+		overload   *pipeline.OverloadError
 		expired    *session.ExpiredError
 		applied    *session.AppliedError
 		answered   *session.AnsweredError
@@ -62,6 +64,9 @@ func refusalOf(err error) (codec.Refusal, codec.LogID) {
 	case errors.As(err, &busy):
 		r.Reason, r.Text = codec.RefusalBusy, busy.What
 		r.Numbers = [3]uint64{uint64(busy.Bytes), uint64(busy.Limit)}
+	case errors.As(err, &overload):
+		r.Reason, r.Text = codec.RefusalOverload, ""
+		r.Numbers = [3]uint64{uint64(overload.Needs), uint64(overload.Left)}
 	case errors.As(err, &expired):
 		r.Reason = codec.RefusalExpired
 		r.Numbers[0] = uint64(expired.Session)
@@ -94,6 +99,8 @@ func ErrorOf(node codec.NodeID, group codec.GroupID, log codec.LogID, want codec
 		return &LeadershipError{Node: node, Want: want, Vote: vote, Group: group}
 	case codec.RefusalBusy:
 		return &pipeline.BusyError{What: fmt.Sprintf("node %d: %s", node, r.Text), Bytes: int(n[0]), Limit: int(n[1])}
+	case codec.RefusalOverload:
+		return &pipeline.OverloadError{Needs: time.Duration(n[0]), Left: time.Duration(n[1])}
 	case codec.RefusalExpired:
 		return &session.ExpiredError{Session: session.ID(n[0])}
 	case codec.RefusalApplied:

@@ -43,6 +43,7 @@ type Replica struct {
 	failure       error             // why the member stopped; it takes no further steps
 	work          *Work             // of this round
 
+	admitting  admitting
 	proposals  proposals
 	times      entryTimes
 	apply      applying
@@ -50,6 +51,7 @@ type Replica struct {
 	reads      reads
 	requests   requests
 	forwarding forwarding
+	serving    serving
 	members    members
 	removal    removal
 	compare    comparing
@@ -91,6 +93,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 			p.Post(func(m *Mail) { m.Cold = append(m.Cold, f) })
 		}),
 	}
+	r.admitting = admitting{r: r}
 	r.proposals = proposals{r: r, delay: batchDelay{r: r}, lostCause: ErrLostLeadership}
 	r.times = newEntryTimes(r, p.WallClock, &state)
 	r.apply = applying{r: r}
@@ -98,6 +101,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 	r.reads = reads{r: r}
 	r.requests = requests{r: r}
 	r.forwarding = newForwarding(r)
+	r.serving = newServing(r)
 	r.members = members{r: r, moves: moves{r: r}}
 	r.table = peers.NewTable(peers.Config{Config: cfg.Config, ClusterID: cfg.ClusterID, Level: cfg.level(), Since: floor.Since}, p.Peers, peering{r}, core, &state)
 	r.removal = removal{r: r}
@@ -128,10 +132,11 @@ func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.read(mail)
 	r.times.refresh()
 	r.proposals.endTransfer()
+	r.serving.round()
 	r.forwarding.round()
 	r.removal.round()
 	r.levels.round()
-	r.proposals.take()
+	r.admitting.round()
 	r.times.round()
 	r.reads.take()
 	if now >= max(r.deadline, r.tickNotBefore) {
@@ -194,8 +199,8 @@ func (r *Replica) nextRound() consensus.Instant {
 		return r.now
 	}
 	at := min(max(r.deadline, r.tickNotBefore), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(), r.shutdown.deadline(), r.requests.deadline(),
-		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline(), r.levels.deadline())
-	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.unreadable.retryAt} {
+		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline(), r.levels.deadline(), r.serving.deadline())
+	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.forwarding.pausedUntil, r.unreadable.retryAt} {
 		if until != 0 {
 			at = min(at, until)
 		}
@@ -247,7 +252,7 @@ func (r *Replica) read(m *Mail) {
 			r.unreadable.handle(&cold, err)
 		}
 	}
-	r.forwarding.proposed(m.Results)
+	r.submitted(m.Results)
 	for i := range m.Sums {
 		r.compare.summed(&m.Sums[i])
 	}
@@ -293,7 +298,7 @@ func (r *Replica) receive(p *codec.Packet) {
 		r.snapshots.Replied(p)
 		return
 	case codec.MessageForward:
-		r.forwarding.take(p)
+		r.serving.handleForward(p)
 		return
 	case codec.MessageForwardReply:
 		r.forwarding.replied(p)
@@ -321,6 +326,9 @@ func (r *Replica) receive(p *codec.Packet) {
 		}
 	}
 	r.step(p.Frame)
+	if p.Message.Kind == codec.MessageHeartbeatReply {
+		r.admitting.noteHeartbeatReply()
+	}
 	replicates := p.Message.Kind == codec.MessageAppend || p.Message.Kind == codec.MessageHeartbeat
 	if replicates && p.Message.Vote == r.status.Vote {
 		r.times.noteFrame(p.Frame, &frame)

@@ -25,17 +25,24 @@ type Gauges struct {
 	Callers, Questions int
 	// ApplyWaits is how long, at least, the oldest committed entry has been waiting for the state machine.
 	ApplyWaits time.Duration
+	// DeferredBytes are the part of OpenBytes that waits for admission.
+	DeferredBytes int
+	// WindowBytes and Overloaded describe the admission window of a leader.
+	WindowBytes int
+	Overloaded  bool
 }
 
 // Gauges returns them; waiting times last until now.
 func (r *Replica) Gauges(now consensus.Instant) Gauges {
 	g := Gauges{
 		Refusals:  r.refusals,
-		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.forwarding.sentBytes, TakenBytes: r.forwarding.taken,
+		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.forwarding.sentBytes, TakenBytes: r.serving.bytes,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
 		Questions: len(r.reads.waiting[0]) + len(r.reads.waiting[1]) + len(r.reads.asked),
 	}
+	a := &r.admitting
+	g.DeferredBytes, g.WindowBytes, g.Overloaded = a.deferredBytes, a.window.Size(), a.window.Overloaded()
 	if r.applier.Applied() < r.applyWatch.mark {
 		g.ApplyWaits = time.Duration(now - r.applyWatch.markedAt)
 	}

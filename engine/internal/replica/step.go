@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
@@ -141,6 +142,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 
 // noteRole returns why this leader stepped down by itself, nil if it did not.
 func (r *Replica) noteRole(e *consensus.Event) (cause error) {
+	r.admitting.window = admission.Window{}
 	if e.Before == consensus.Leader {
 		r.table.StoreHeld()
 		r.proposals.lostCause = ErrLostLeadership

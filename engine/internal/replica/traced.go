@@ -23,14 +23,14 @@ func (w *forwarding) sendTrace(f *Forward) {
 	}
 }
 
-func (w *forwarding) handleTraceContext(from codec.NodeID, m control.TraceContext) {
+func (w *serving) handleTraceContext(from codec.NodeID, m control.TraceContext) {
 	if w.r.book.IsMember(from) {
 		w.traced[from] = m
 	}
 }
 
 // follow lets the observer follow a peer's proposal if its call is traced there. It returns what to call at the end.
-func (w *forwarding) follow(p *codec.Packet, proposal *pipeline.Proposal) (end func(codec.LogID, error)) {
+func (w *serving) follow(p *codec.Packet, proposal *pipeline.Proposal) (end func(codec.LogID, error)) {
 	if t, known := w.traced[p.Node]; known {
 		delete(w.traced, p.Node)
 		if t.Proposal == p.Message.Stream && w.r.observer != nil {

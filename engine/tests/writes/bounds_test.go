@@ -32,8 +32,7 @@ func TestStalledOwnDiskBoundsALeader(t *testing.T) {
 	for taken < 400 { // 25 MiB
 		err := leader.ProposeAsync(data, func(_ engine.Result, err error) { answered <- err })
 		if errors.Is(err, engine.ErrBusy) {
-			before := leader.Metrics().Last.Index
-			if leader.Metrics().Last.Index == before && leader.Metrics().UnappliedBytes == 0 {
+			if m := leader.Metrics(); m.UnflushedBytes > m.Bounds.UnappliedBytesMax {
 				break // nothing moves any more
 			}
 			continue

@@ -36,6 +36,7 @@ var each = map[string]struct {
 }{
 	"ErrBusy":               {engine.ErrBusy, engine.FateNotDone},
 	"BusyError":             {&engine.BusyError{}, engine.FateNotDone},
+	"OverloadError":         {&engine.OverloadError{}, engine.FateNotDone},
 	"ErrStopped":            {engine.ErrStopped, engine.FateNotDone},
 	"ErrTooLarge":           {engine.ErrTooLarge, engine.FateNotDone},
 	"ErrInitialized":        {engine.ErrInitialized, engine.FateNotDone},

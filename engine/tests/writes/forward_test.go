@@ -93,8 +93,7 @@ func TestLostAnswerIsUnknown(t *testing.T) {
 			t.Parallel()
 			c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, TCP: tcp, Cables: true, Adjust: func(cfg *engine.Config) {
 				cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 30*time.Second, 60*time.Second
-				cfg.ForwardTimeout = 3 * time.Second // in which a starved leader applies what comes, and the next call is refused
-				cfg.ForwardBytesMax = 1000
+				cfg.ForwardTimeout = 3 * time.Second // in which a starved leader applies what comes
 			}})
 			c.AwaitConnections()
 			leader, follower := c.Follower()
@@ -115,21 +114,12 @@ func TestLostAnswerIsUnknown(t *testing.T) {
 			if err := <-fateOf(ctx, follower, "never"); !endedBy(err, ended) {
 				t.Fatalf("with a context that had ended: %v", err)
 			}
-			fate = fateOf(t.Context(), follower, "c"+strings.Repeat(".", 600))
-			c.Machines[leader.NodeID()].Await(t, 3)
-			var busy *engine.BusyError
-			if err := <-fateOf(t.Context(), follower, strings.Repeat(".", 400)); !errors.As(err, &busy) ||
-				busy.What != "forwarded proposals" || busy.Limit != 1000 || busy.Bytes != replica.ForwardCost(make([]byte, 601)) {
-				t.Fatalf("beyond the bound: %v", err)
-			}
-			unanswered(<-fate)
-			unanswered(<-fateOf(t.Context(), follower, strings.Repeat(".", 400))) // there is room again
 			c.Cables.Heal()
-			if sent, _ := c.Cables.Count(follower.NodeID(), codec.MessageForward); sent != 4 {
-				t.Errorf("%d proposals were sent, want each of 4 once", sent)
+			if sent, _ := c.Cables.Count(follower.NodeID(), codec.MessageForward); sent != 2 {
+				t.Errorf("%d proposals were sent, want each of 2 once", sent)
 			}
 			c.Propose("after")
-			c.Once(5)
+			c.Once(3)
 		})
 	}
 }
@@ -397,7 +387,7 @@ func TestLeaderBoundsForwardedProposals(t *testing.T) {
 	net, log := netio.NewNetwork(), engine.MemoryLog()
 	sm := newGatedRegister()
 	cost := replica.ForwardCost([]byte("a"))
-	limit := 2*cost + 42
+	limit := cost + 42
 	r := testbed.OpenAlone(t, sm, func(c *engine.Config) {
 		c.Log, c.Transport = log, net.Transport(1, "test", log.Incarnation())
 		c.ForwardBytesMax = limit
@@ -407,12 +397,13 @@ func TestLeaderBoundsForwardedProposals(t *testing.T) {
 	a := normal("a")
 	p.send(codec.AppendForward(nil, &a))
 	<-sm.entered
+	p.send(codec.AppendForward(nil, &a)) // the last one may exceed the limit
+	testbed.Until(t, "the second to be taken", func() bool { return r.Metrics().Entries == 2 })
 	var busy *engine.BusyError
-	if _, err := p.ask(normal(strings.Repeat(".", 44))); !errors.As(err, &busy) || *busy != (engine.BusyError{What: "node 1: proposals from other nodes", Bytes: cost, Limit: limit}) {
+	want := engine.BusyError{What: "node 1: proposals from other nodes", Bytes: 2 * cost, Limit: limit}
+	if _, err := p.ask(a); !errors.As(err, &busy) || *busy != want {
 		t.Fatalf("beyond the bound: %v", err)
 	}
-	p.send(codec.AppendForward(nil, &a)) // fits
-	testbed.Until(t, "the second to be taken", func() bool { return r.Metrics().Entries == 2 })
 	closed := make(chan error, 1)
 	go func() { closed <- r.Close() }() // waits for both to be answered
 	close(sm.gate)

@@ -1,0 +1,23 @@
+// Package admission decides how much a leader may append to its log. It is pure: time comes in as an
+// argument.
+//
+//	callers --> line, in pipeline.Intake --> log --> commit --> state machine --> answers
+//	            a caller that leaves         |<--------- the Window ---------->|
+//	            costs nothing here           about 200 ms of work, beyond the base latency
+//
+// An entry in the log must be applied even if its caller has left, so a long backlog there makes every
+// write late, and retries keep it long. The [Window] measures how long frames take from their append until
+// they are applied. It holds as much as the slowest stage, whether disk, link or state machine, completes
+// in a target time.
+//
+// # Promises
+//
+//   - The window never stops all writes: an empty one has room.
+//   - It shrinks only on evidence: a frame that takes much longer than the base latency.
+//   - It refuses nothing. [Window.Forecast] allows refusals only after a caller has missed its deadline,
+//     while frames keep waiting for each other.
+//
+// # Reading order
+//
+// window.go, the size; base.go, the latency without a backlog; forecast.go, the capacity under overload.
+package admission

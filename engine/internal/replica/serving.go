@@ -1,0 +1,224 @@
+package replica
+
+import (
+	"cmp"
+	"container/heap"
+	"fmt"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/pipeline/session"
+)
+
+// noticeMax is how long before its deadline, apart from the round trip, a waiting proposal of a peer is refused. Its
+// caller then learns that it did not happen.
+const noticeMax = 20 * time.Millisecond
+
+// serving proposes what peers forward to this member, and answers them. Their proposals wait in the same line as local
+// calls.
+type serving struct {
+	r *Replica
+	// bytes are those of the unanswered proposals. Each peer has a limit of its own, so that it can't keep others out.
+	bytes  int
+	byPeer map[codec.NodeID]int
+	// inLine has the proposals that had to wait, until they are answered; expiring those of them with a deadline.
+	inLine   map[servedID]*served
+	expiring expiring
+	late     []Submitted // answers for nodes to which there is no connection yet
+	traced   map[codec.NodeID]control.TraceContext
+}
+
+type servedID struct {
+	peer   codec.NodeID
+	number uint64
+}
+
+// served is a peer's proposal that had to wait in line.
+type served struct {
+	ticket  *pipeline.Ticket
+	expires consensus.Instant
+	at      int // position in [serving].expiring, -1 for none
+}
+
+// expiring is a [heap.Interface] by the time of expiry.
+type expiring []*served
+
+func (e expiring) Len() int           { return len(e) }
+func (e expiring) Less(i, j int) bool { return e[i].expires < e[j].expires }
+
+func (e expiring) Swap(i, j int) {
+	e[i], e[j] = e[j], e[i]
+	e[i].at, e[j].at = i, j
+}
+
+func (e *expiring) Push(x any) {
+	s := x.(*served)
+	s.at, *e = len(*e), append(*e, s)
+}
+
+func (e *expiring) Pop() any {
+	last := len(*e) - 1
+	s := (*e)[last]
+	s.at, (*e)[last], *e = -1, nil, (*e)[:last]
+	return s
+}
+
+func newServing(r *Replica) serving {
+	return serving{r: r, byPeer: map[codec.NodeID]int{}, inLine: map[servedID]*served{}, traced: map[codec.NodeID]control.TraceContext{}}
+}
+
+func (w *serving) count(peer codec.NodeID, bytes int) {
+	w.bytes += bytes
+	w.byPeer[peer] += bytes
+	if w.byPeer[peer] == 0 {
+		delete(w.byPeer, peer)
+	}
+	w.r.cfg.Shared.Taken.Add(bytes)
+}
+
+// handleForward proposes a peer's proposal and answers it. An immediate refusal proves that nothing was appended.
+func (w *serving) handleForward(p *codec.Packet) {
+	r := w.r
+	if query, is := control.DecodeRemovalQuery(p); is && r.removal.handleRemovalQuery(query) {
+		return
+	}
+	answer := codec.Packet{Node: p.Node, Message: codec.Message{
+		Kind: codec.MessageForwardReply, Group: r.cfg.Group, Vote: r.status.Vote, Stream: p.Message.Stream, Stamp: p.Message.Stamp,
+	}}
+	proposal, timeout, err := w.readProposal(p)
+	switch held, limit := w.byPeer[p.Node], r.cfg.Shared.Taken.Max(r.cfg.ForwardBytesMax); {
+	case err != nil:
+		r.Drop(p.Node, "refused an unreadable proposal forwarded by a peer", err)
+	case r.failure != nil:
+		err = r.StopCause()
+	case r.status.Leader != r.cfg.Node && !r.proposals.paused():
+		err = r.NotLeading()
+	case !r.book.IsMember(p.Node): // it finds out whether it was removed
+		err = &NotLeaderError{Node: r.cfg.Node, Group: r.cfg.GroupInErrors}
+	case held >= limit:
+		r.refusals.ForwardFull++
+		err = &pipeline.BusyError{What: "proposals from other nodes", Bytes: held, Limit: limit}
+	default:
+		err = w.enqueue(p, &proposal, timeout, answer)
+	}
+	if err != nil {
+		fillAnswer(&answer, pipeline.Result{}, err, 0)
+		r.streams.Send(codec.LaneAppend, answer, codec.FrameMeta{})
+	}
+}
+
+// enqueue passes a peer's proposal to the intake. timeout is the time that its caller had left, 0 if unknown.
+func (w *serving) enqueue(p *codec.Packet, proposal *pipeline.Proposal, timeout time.Duration, answer codec.Packet) error {
+	r := w.r
+	if timeout > 0 { // the proposal has travelled, and so will the answer
+		timeout = max(1, timeout-r.admitting.window.Trip()-min(noticeMax, timeout/8))
+	}
+	x := Submitted{answer: answer, cost: ForwardCost(proposal.Data)}
+	if timeout > 0 {
+		x.deadline = r.now.Add(min(timeout, time.Duration(consensus.Never-r.now)))
+	}
+	post, end := r.post, w.follow(p, proposal)
+	limit := max(r.cfg.ProposalBytesMax, r.cfg.FrameBytesMax, answerBytesMin)
+	ticket, err := r.intake.Enqueue(proposal, timeout, func(result pipeline.Result, err error) {
+		end(result.LogID, err)
+		done := x
+		fillAnswer(&done.answer, result, err, limit)
+		post(func(m *Mail) { m.Results = append(m.Results, done) })
+	})
+	if err != nil {
+		end(codec.LogID{}, err)
+		return err
+	}
+	w.count(p.Node, x.cost)
+	if ticket != nil {
+		s := &served{ticket: ticket, expires: x.deadline, at: -1}
+		w.inLine[servedID{p.Node, p.Message.Stream}] = s
+		if s.expires != 0 {
+			heap.Push(&w.expiring, s)
+		}
+	}
+	return nil
+}
+
+func (w *serving) handleWithdraw(from codec.NodeID, m control.Withdraw) {
+	if s := w.inLine[servedID{from, m.Proposal}]; s != nil {
+		w.r.intake.Withdraw(s.ticket, errCallerLeft)
+	}
+}
+
+func (w *serving) round() {
+	for len(w.expiring) > 0 && w.expiring[0].expires <= w.r.now {
+		w.r.intake.Withdraw(heap.Pop(&w.expiring).(*served).ticket, &pipeline.OverloadError{})
+	}
+	late := w.late
+	w.late = nil
+	for i := range late {
+		w.answer(&late[i])
+	}
+}
+
+func (w *serving) deadline() consensus.Instant {
+	if len(w.expiring) == 0 {
+		return consensus.Never
+	}
+	return w.expiring[0].expires
+}
+
+// readProposal decodes a peer's proposal and its timeout. An entry that can't be applied must not enter the log, since it would stop
+// every node.
+func (w *serving) readProposal(p *codec.Packet) (pipeline.Proposal, time.Duration, error) {
+	f, err := codec.ReadForward(p.Data.Payload())
+	if err != nil {
+		return pipeline.Proposal{}, 0, err
+	}
+	out := pipeline.Proposal{Data: f.Data, Kind: f.Kind, IfLeader: f.IfLeader}
+	if f.Kind == codec.EntrySession {
+		e, err := session.ReadEntry(f.Data)
+		if err != nil {
+			return out, 0, err
+		}
+		if e.Session >= session.Clock {
+			return out, 0, fmt.Errorf("session %d, want one of a client, below 1<<63: %w", e.Session, codec.ErrCorrupt)
+		}
+		if e.Op == session.OpRegister {
+			out.Data = Registration(e.Session, w.r.cfg.SessionsMax, w.r.cfg.SessionBytesMax)
+		}
+	}
+	return out, f.Timeout, nil
+}
+
+// Registration returns the entry that opens a session on a leader with these limits.
+func Registration(id session.ID, sessions, bytes uint64) []byte {
+	return session.AppendEntry(nil, &session.Entry{Op: session.OpRegister, Session: id, Capacity: sessions, BytesMax: bytes})
+}
+
+// answer sends the outcome of a peer's proposal. Results for a slow peer are dropped beyond a limit, and reported as such.
+func (w *serving) answer(x *Submitted) {
+	r, p := w.r, &x.answer
+	id := servedID{p.Node, p.Message.Stream}
+	if s := w.inLine[id]; s != nil {
+		delete(w.inLine, id)
+		if s.at >= 0 {
+			heap.Remove(&w.expiring, s.at)
+		}
+	}
+	if !r.streams.Connected(p.Node) { // it may have just started: its proposal came over a connection of its own
+		x.until = cmp.Or(x.until, r.now.Add(r.cfg.ElectionTimeoutMin))
+		if r.now < x.until {
+			w.late = append(w.late, *x)
+			return
+		}
+	}
+	if x.deadline != 0 && x.until == 0 && r.now > x.deadline {
+		r.admitting.window.NoteMiss()
+	}
+	w.count(p.Node, -x.cost)
+	held := r.streams.HeldData(p.Node)
+	if p.Message.Status == codec.StatusOK && held > 0 && held+len(p.Data.Bytes()) > r.cfg.ForwardBytesMax {
+		fillAnswer(p, pipeline.Result{}, &pipeline.UnknownError{LogID: p.Message.Log, Cause: errAnswerDropped}, 0)
+	}
+	r.streams.Send(codec.LaneAppend, *p, codec.FrameMeta{})
+}
