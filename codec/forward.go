@@ -9,8 +9,8 @@ import (
 // ForwardVersion is the format version of an encoded [Forward] or [Refusal].
 const ForwardVersion = 1
 
-// forwardVersionTimed is that of a [Forward] with a Timeout.
-const forwardVersionTimed = 2
+// forwardVersion2 is that of a [Forward] with a Timeout.
+const forwardVersion2 = 2
 
 const (
 	// ForwardHeaderSize is the size in bytes of an encoded [Forward] without its data and Timeout.
@@ -47,7 +47,7 @@ func AppendForward(dst []byte, f *Forward) []byte {
 	}
 	version := byte(ForwardVersion)
 	if f.Timeout > 0 {
-		version = forwardVersionTimed
+		version = forwardVersion2
 	}
 	dst = append(dst, version, byte(f.Kind))
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(f.IfLeader.Term))
@@ -64,11 +64,11 @@ func ReadForward(src []byte) (Forward, error) {
 	header := ForwardHeaderSize
 	switch {
 	case len(src) == 0 || src[0] == ForwardVersion:
-	case src[0] == forwardVersionTimed:
+	case src[0] == forwardVersion2:
 		header += ForwardTimeoutSize
 	default:
 		return Forward{}, fmt.Errorf("forwarded proposal of version %d, want %d or %d: %w", src[0], ForwardVersion,
-			forwardVersionTimed, ErrVersion)
+			forwardVersion2, ErrVersion)
 	}
 	if len(src) < header {
 		return Forward{}, fmt.Errorf("forwarded proposal of %d bytes, want at least %d: %w", len(src), header, ErrCorrupt)

@@ -151,7 +151,7 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 // PreVote marks a request, and its reply, that only asks whether the vote would be granted (thesis 9.6). Transfer marks a
 // vote request that the leader asked for; voters consider it although that leader's lease has not expired. WantSnapshot, in
 // heartbeat replies, asks the leader for a snapshot because the follower's own is damaged or lost; Commit is then the base
-// of the follower's log, which the snapshot must reach.
+// of the follower's log, which the snapshot must reach. A follower whose state machine is far behind names a later entry.
 //
 // Layout, little endian:
 //

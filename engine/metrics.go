@@ -187,12 +187,13 @@ type PeerMetrics struct {
 	Match         Index         // last entry known to be durable there
 	Next          Index         // next entry to send
 	Streaming     bool          // false while looking for the last common entry
-	CaughtUp      bool          // everything was sent, and the rest is in flight
+	CaughtUp      bool          // everything was sent, the rest is in flight, and ApplyBehind is false
 	InflightBytes int           // sent, not yet acknowledged
 	WindowBytes   int           // current limit for InflightBytes, which adapts to the peer
 	Lost          bool          // the peer lost entries that it had acknowledged, and receives nothing from this leader
 	Snapshot      bool          // the peer needs purged entries, and is sent a snapshot
 	Outpaced      bool          // the peer fell behind the log that was kept for it, and has not caught up since; see [LogKeep]
+	ApplyBehind   bool          // committed entries wait for its state machine for longer than an election takes
 	Silent        time.Duration // age of the newest message that it acknowledged, or else of the leader's record of it
 	Level         Level         // last known protocol level of the peer, 0 for none
 }
@@ -287,10 +288,11 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 	l.peers = core.Peers(l.peers[:0])
 	for i := range l.peers {
 		p := &l.peers[i]
+		applyBehind := p.Apply != consensus.ApplyCurrent
 		peers = append(peers, PeerMetrics{
-			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next, Streaming: p.Streaming, CaughtUp: p.CaughtUp,
+			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next, Streaming: p.Streaming, CaughtUp: p.CaughtUp && !applyBehind,
 			InflightBytes: p.InflightBytes, WindowBytes: p.WindowBytes, Lost: p.Lost, Snapshot: p.Snapshot,
-			Outpaced: p.Outpaced, Silent: p.Silent(now), Level: l.member.Level(p.Node),
+			Outpaced: p.Outpaced, ApplyBehind: applyBehind, Silent: p.Silent(now), Level: l.member.Level(p.Node),
 		})
 	}
 	return peers

@@ -3,6 +3,7 @@ package pipeline
 import (
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -308,6 +309,19 @@ func (a *Applier) Pump() bool {
 	}
 	worked, _ := a.turn()
 	return worked
+}
+
+// PumpOne is [Applier.Pump] for the oldest item alone, so that a simulation can let time pass between two frames.
+func (a *Applier) PumpOne() bool {
+	if len(a.queue) <= 1 {
+		return a.Pump()
+	}
+	later := slices.Clone(a.queue[1:])
+	clear(a.queue[1:])
+	a.queue = a.queue[:1]
+	a.Pump()
+	a.queue = append(later, a.queue...)
+	return true
 }
 
 func (a *Applier) turn() (worked, closed bool) {

@@ -137,7 +137,14 @@ func (a *Applier) SyncShare(fn func(CapturedShare, error)) {
 // same capture. done is called on the applier's goroutine and must not block. After an error the node stops. Without
 // a state machine, only the position changes.
 func (a *Applier) Restore(base codec.LogBase, sessions []byte, open func() (io.ReadCloser, error), done func(error)) {
+	a.RestoreChosen(func() (codec.LogBase, []byte) { return base, sessions }, open, done)
+}
+
+// RestoreChosen is [Applier.Restore] for a state that is chosen only when its turn has come. choose is called first, on
+// the applier's goroutine, and returns the base and the sessions.
+func (a *Applier) RestoreChosen(choose func() (codec.LogBase, []byte), open func() (io.ReadCloser, error), done func(error)) {
 	a.put(applyItem{turn: func(failure error) error {
+		base, sessions := choose()
 		if failure == nil {
 			failure = a.restore(base, sessions, open)
 			done(failure)

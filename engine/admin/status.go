@@ -59,6 +59,7 @@ type Member struct {
 	SilentSeconds float64 `json:"silent_seconds,omitempty"` // for how long
 	Lost          bool    `json:"lost,omitempty"`           // it lost entries that it had confirmed, and gets nothing more
 	Outpaced      bool    `json:"outpaced,omitempty"`       // it fell behind the log that was kept for it, and has not caught up since
+	ApplyBehind   bool    `json:"apply_behind,omitempty"`   // its state machine does not keep up with the log
 	// Receives is the snapshot that it is sent.
 	Receives *Receives `json:"receives,omitempty"`
 }
@@ -181,7 +182,7 @@ func (h *handler) members(r *http.Request, m *engine.Metrics) (all []Member) {
 		}
 		if p, is := peers[n.ID]; is {
 			one.Lost, one.Behind = p.Lost, uint64(m.Last.Index-min(p.Match, m.Last.Index))
-			one.Outpaced = p.Outpaced
+			one.Outpaced, one.ApplyBehind = p.Outpaced, p.ApplyBehind
 			if one.Silent = p.Silent > silentAfter; one.Silent {
 				one.SilentSeconds = p.Silent.Round(100 * time.Millisecond).Seconds()
 			}

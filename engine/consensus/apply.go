@@ -14,6 +14,10 @@ import "github.com/millrace/millrace/codec"
 //
 // Votes do not depend on this, because the longest log may be on a node that is still loading, and older versions don't
 // report it. If every node is behind, the election takes a little longer.
+//
+// A follower whose state machine is slower than the writes can't purge its log. It may ask for a snapshot to skip the
+// entries, in the same way as a node that has lost its own, so leaders of every version send one. Meanwhile it
+// acknowledges entries as before, since a quorum may need it.
 
 // ApplyState says how well a node's state machine keeps up with the committed entries.
 type ApplyState uint8
@@ -35,10 +39,15 @@ func (s ApplyState) String() string {
 }
 
 func (c *Core) noteApply(in *Input) {
-	c.apply = min(in.Apply, ApplyStalled)
+	c.apply, c.skipTo = min(in.Apply, ApplyStalled), min(in.Index, c.commit)
 	if c.role != Leader {
 		c.election.rerank(c)
 	}
+}
+
+// skips reports whether a snapshot is one that this node has asked for, to skip entries that it has not applied.
+func (c *Core) skips(in *Input) bool {
+	return c.skipTo != 0 && in.Base.ID.Index >= c.skipTo && c.role != Leader
 }
 
 // applyOf returns the state of the sender's state machine from an answer. A node that wants a snapshot has no state and

@@ -79,6 +79,8 @@ type Core struct {
 	// superseded.go).
 	logObsolete bool
 	apply       ApplyState
+	// skipTo is the entry that a snapshot should reach, to spare a slow state machine those up to it; 0 for none.
+	skipTo codec.Index
 	// floor is the last entry that this node may once have had; see floor.go.
 	floor codec.LogID
 	// jump is the base that replaces the log in the first step, or nil; see start.go.

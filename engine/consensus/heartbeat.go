@@ -4,13 +4,13 @@ import "github.com/millrace/millrace/codec"
 
 // heartbeats sends heartbeats on the control lane, where they don't wait behind appends. Unless all is set, it skips
 // peers that recently answered an append and know the commit index. Even those get one now and then, because only
-// heartbeat answers report missing snapshots.
+// heartbeat answers report missing snapshots. A peer whose state machine is behind may want one at any time.
 func (c *Core) heartbeats(all bool) {
 	c.lead.heartbeatAt = c.now.Add(c.cfg.HeartbeatInterval)
 	for i := range c.lead.peers {
 		p := &c.lead.peers[i]
 		quiet := p.answered > c.now.Add(-c.cfg.HeartbeatInterval/2) && p.sentCommit == c.commit &&
-			p.heartbeatAnswered > c.now.Add(-c.cfg.ElectionTimeoutMax)
+			p.heartbeatAnswered > c.now.Add(-c.cfg.ElectionTimeoutMax) && p.apply == ApplyCurrent
 		if i != c.members.self && (all || !quiet) {
 			c.sendNow(p.node, codec.LaneControl, c.request(codec.MessageHeartbeat, p, c.known(p), c.lead.base), codec.FrameMeta{})
 		}
@@ -86,6 +86,8 @@ func (c *Core) heartbeatRequest(in *Input) {
 		if c.logObsolete && c.unwrittenBase == nil {
 			reply.Commit++ // a log can't begin anew at its own base
 		}
+	} else if c.skipTo != 0 {
+		reply.WantSnapshot, reply.Commit = true, c.skipTo
 	}
 	if c.log.matches(m.Log) {
 		reply.Status = codec.StatusOK

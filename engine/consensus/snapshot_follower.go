@@ -96,7 +96,7 @@ func (c *Core) validSnapshot(in *Input) bool {
 
 // restores reports whether a snapshot that adds nothing to the log contains the state that this node lacks.
 func (c *Core) restores(in *Input) bool {
-	return c.wantsSnapshot() && in.Base.ID.Index >= c.log.base.Index && !in.MetadataOnly
+	return (c.wantsSnapshot() || c.skips(in)) && in.Base.ID.Index >= c.log.base.Index && !in.MetadataOnly
 }
 
 // take installs the new part of a snapshot that contradicts nothing.
@@ -116,7 +116,7 @@ func (c *Core) take(in *Input) {
 		c.jumpTo(cloneBase(in.Base))
 	}
 	if !in.MetadataOnly && !c.members.isWitness(c.members.self) {
-		c.snapshot = in.Base.ID
+		c.snapshot, c.skipTo = in.Base.ID, 0
 		c.out.Install = cloneBase(in.Base)
 	}
 	if c.role != Leader && c.election.rank != c.priorityRank() {

@@ -152,8 +152,9 @@ func (c *Core) snapshotHeard(p *progress, m *codec.Message) {
 	switch {
 	case Instant(m.Stamp) < p.answered || p.lost:
 	case m.WantSnapshot:
+		before := s.least
 		s.wanted, s.least = true, max(s.least, min(m.Commit, c.log.last.Index))
-		if !s.active {
+		if needsNewer := s.least > max(before, s.atLeast); !s.active || needsNewer {
 			s.active = true
 			c.askSnapshot(p)
 		}

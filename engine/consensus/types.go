@@ -155,7 +155,7 @@ const (
 	InputPurge
 	// InputInstall: the snapshot described by Base is complete and durable on this node. Peer sent it, the last part
 	// with Message; Peer 0 means that the caller supplied it, and it may be refused. It is ignored if at least as much
-	// is already committed here.
+	// is already committed here, unless this node has asked for it.
 	InputInstall
 	// InputSnapshotLost: a snapshot transfer to Peer failed. Leader only.
 	InputSnapshotLost
@@ -168,7 +168,8 @@ const (
 	// InputWentBack: this node's disk was restored from an older copy and the node must catch up to entry Log. A zero
 	// Log says that it has. See floor.go.
 	InputWentBack
-	// InputApply: the state of this node's state machine changed to Apply. It starts as current. See apply.go.
+	// InputApply: the state of this node's state machine changed to Apply. It starts as current. If Index is not 0, the node
+	// asks for a snapshot that reaches that committed entry, and the caller applies only earlier ones. See apply.go.
 	InputApply
 	// InputPeerEnded: the process of Peer closed its connection, and its machine refuses another.
 	InputPeerEnded
@@ -200,7 +201,7 @@ type Input struct {
 	Any      bool           // for InputTransfer
 	Switches Switches       // for InputSwitch
 	Log      codec.LogID    // for InputSnapshot, InputWentBack, InputCommitted
-	Index    codec.Index    // for InputPurge, InputUnreadable
+	Index    codec.Index    // for InputPurge, InputUnreadable, InputApply
 	Base     *codec.LogBase // for InputInstall
 	Token    uint64         // for InputRead: unique within this life of the node
 	Lease    bool           // for InputRead, InputLeaseKeeper

@@ -89,7 +89,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A peer can't keep up, or is being sent a snapshot."
-          action: "Check its disk and network. While a snapshot is sent, wait, unless millrace_peer_outpaced is 1."
+          action: "Check its disk and network, or its state machine if millrace_peer_apply_behind is 1. While a snapshot is sent, wait, unless millrace_peer_outpaced is 1."
       - alert: MillraceElectionsRecur
         # This counts the minutes with a change of leader, since one restart of a host changes the leaders of many groups at once. Each
         # node or host that has started recently excuses two such minutes.
@@ -140,6 +140,15 @@ groups:
         annotations:
           summary: "Node {{ $labels.node_id }} refuses writes because too many wait."
           action: "Reduce the load; look at disk and state machine."
+      - alert: MillraceOverloaded
+        expr: |
+          sum by (cluster_id, node_id) (rate(millrace_refused_proposals_total{reason=~"overload|abandoned"}[1m])) > 0
+          or max by (cluster_id, node_id) (millrace_admission_waiting_seconds) > 0.5
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Node {{ $labels.node_id }} gets more writes than it can handle. They wait for admission, or are refused."
+          action: "See #overload."
       - alert: MillraceSnapshotFailed
         expr: |
           time() - max_over_time(millrace_last_event_timestamp_seconds{event="snapshot-failed"}[1h]) < 3600

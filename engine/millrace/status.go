@@ -187,6 +187,9 @@ func (s *survey) report(members []admin.Member, others bool) *report {
 		if m.NotReady == "" { // a node that hung for long may not know yet what it missed
 			m.NotReady = unheard(&m.Member)
 		}
+		if m.NotReady == "" && m.ApplyBehind {
+			m.NotReady = "its state machine is behind"
+		}
 		m.Ready = m.NotReady == ""
 		r.Ready = r.Ready && m.Ready
 		r.Members = append(r.Members, m)

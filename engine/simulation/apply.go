@@ -111,10 +111,15 @@ type load struct {
 	hangs int64 // hangs, or loads its state, until then
 	slow  int64 // each turn is slow until then
 	turn  time.Duration
+	entry time.Duration // what each entry takes, for as long as this is set
 }
 
 // applyLater runs the applier, after a delay if the seed or a fault demands one.
 func (n *node) applyLater() {
+	if n.load.entry > 0 {
+		n.applySlowly()
+		return
+	}
 	lag := n.s.shape.applyLag
 	if n.s.healing {
 		lag = 0
@@ -140,6 +145,30 @@ func (n *node) applyLater() {
 			n.applyNow()
 		}
 		n.wake()
+	})
+}
+
+// applySlowly lets the applier do its next item once the time for that has passed.
+func (n *node) applySlowly() {
+	if n.applying || n.applier.QueuedBytes() == 0 {
+		return
+	}
+	took := time.Duration(0)
+	if n.appliedTo() < n.fed {
+		f, _ := n.core.FrameAt(n.appliedTo() + 1)
+		took = time.Duration(max(1, f.Count)) * n.load.entry
+	}
+	n.applying = true
+	life := n.life
+	n.s.after(max(0, time.Duration(n.load.hangs-n.s.now))+took, func() {
+		if n.life != life || !n.alive() {
+			return
+		}
+		n.applying = false
+		if !n.ending && n.applier.PumpOne() && !n.ending {
+			n.s.check.applied(n)
+			n.applyLater()
+		}
 	})
 }
 

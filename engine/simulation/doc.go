@@ -63,7 +63,8 @@
 // new writes must succeed, logs and states must be equal, and every acknowledged entry must be in place. If a state machine
 // then hangs, a node that can answer must soon lead. If an entry then rots on the leader's disk, it must fill its follower all the
 // same, and heal its log. If followers are restored from copies without an acknowledged entry, no node may lead without that
-// entry. A suite also fails if some class of faults occurred too rarely.
+// entry. One seed in twenty adds slow state machines, slow links and more writes than they can take: most of the capacity must be
+// answered in time, also after a stall and beside an import, and no log may keep growing. A suite also fails if some class of faults occurred too rarely.
 //
 // Not simulated: a change of compression during a run, persistent state machines, clusters created by engine.Recover, and
 // the rate limits for reading and writing snapshots. With several groups also not: emptied disks, imported states, files
@@ -90,6 +91,6 @@
 //	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores
 //	ghost.go, quorums.go      the expected contents of a log; counting quorums by trying
 //	checker.go, check_*.go    the checks
-//	heal.go, hangs.go, rotten.go, lost_entries.go   the end of a run, in a healthy cluster
+//	heal.go, hangs.go, overload.go, rotten.go, lost_entries.go   the end of a run, in a healthy cluster
 //	shrink.go, errors.go
 package simulation

@@ -54,6 +54,7 @@ func (s *cluster) heal() {
 		g.finally()
 	}
 	last := s.groups[len(s.groups)-1]
+	last.overload()
 	last.rotUnderHealthyLeader()
 	last.reuseLogIDs()
 	last.loseAcknowledged()

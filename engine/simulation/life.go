@@ -35,7 +35,7 @@ const (
 // begin connects the parts of a life as package engine does. It returns false if the node has not started.
 func (n *node) begin(log *wal.Log) bool {
 	n.mail, n.left, n.mailBytes, n.failed, n.fed, n.applying, n.armed = replica.Mail{}, nil, 0, false, 0, false, consensus.Never
-	n.machine = machine{n: n}
+	n.machine, n.asyncCalls, n.asyncDone = machine{n: n}, 0, 0
 	n.pipes, n.brokenStreams = map[codec.NodeID]*pipe{}, nil
 	n.transferred, n.reported, n.writtenSeq, n.flushedSeq = codec.LeaderID{}, 0, 0, 0
 	n.due, n.overslept, n.ending = false, false, false
@@ -322,10 +322,10 @@ func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 	if n.parts = (shared.Parts{}); n.queueLimits != nil {
 		n.parts = n.queueLimits.Group()
 	}
-	n.intake, err = pipeline.NewIntake(pipeline.IntakeConfig{FrameBytesMax: h.frameBytes(), Part: n.parts.Intake})
+	n.intake, err = pipeline.NewIntake(pipeline.IntakeConfig{FrameBytesMax: h.frameBytes(), Part: n.parts.Intake, Now: n.localTime})
 	if err == nil {
 		cfg := replica.Config{
-			ClusterID: "simulation", Witness: n.witness, Compression: h.compression, UnappliedBytesMax: unappliedBytesMax, ForwardBytesMax: forwardBytesMax,
+			ClusterID: "simulation", Witness: n.witness, Compression: h.compression, UnappliedBytesMax: h.unappliedBytes, ForwardBytesMax: h.forwardBytes,
 			Compare: h.compare, ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(), SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes,
 			Shared: n.parts.Shared, EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick,
 		}

@@ -62,13 +62,19 @@ func (s *run) restoreAllButOne(l *node, followers []*node, m *codec.Membership) 
 	}
 	s.within(4*s.shape.timeout, func() bool { return false })
 	knowsMore := func(n *node) bool { return s.member(n) && n.up && n.status.Commit > intact.status.LastLog.Index }
-	if slices.ContainsFunc(s.nodes, knowsMore) { // only a learner has a committed entry, so the voters rightly elect nobody
-		return
-	}
+	onlyLearnerKnows := slices.ContainsFunc(s.nodes, knowsMore)
 	for _, n := range restored {
 		n.start()
 	}
-	s.keeps(entry, "all nodes but one, which knew it to be committed, were restored from copies that lack it")
+	const although = "all nodes but one, which knew it to be committed, were restored from copies that lack it"
+	if !onlyLearnerKnows {
+		s.keeps(entry, although)
+		return
+	}
+	s.within(10*s.shape.timeout, func() bool { return s.leadsWithout(entry) != nil }) // the voters may rightly elect nobody
+	if n := s.leadsWithout(entry); n != nil {
+		s.record("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
+	}
 }
 
 // restoreAllFollowers restores every follower from a copy that was made while it ran. The leader runs on, but has stepped down by

@@ -34,7 +34,9 @@ type link struct {
 	cuts    int   // active partitions that cut it
 	clogged int64 // delivers nothing until then
 	slow    int64 // slow until then
-	lanes   [codec.LaneEnd]connection
+	// rate limits its streams, in bytes per second, if above 0. They have sent everything at free.
+	rate, free int64
+	lanes      [codec.LaneEnd]connection
 	// Old messages and requests to campaign to deliver again; see [network.keep].
 	old, requests []*envelope
 }
@@ -135,6 +137,10 @@ func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
 		return
 	}
 	at := max(w.s.now+int64(exponential(w.rng, w.s.shape.delay)+f.delay(w.s.now < l.slow)), l.clogged)
+	if lane != codec.LaneControl && l.rate > 0 {
+		l.free = max(l.free, w.s.now) + int64(len(b))*int64(time.Second)/l.rate
+		at += l.free - w.s.now
+	}
 	if lane != codec.LaneControl {
 		at = max(at, c.arrives)
 		c.arrives = at

@@ -87,6 +87,8 @@ type node struct {
 	calls       []*call    // pending
 	left        []*call    // whose callers no longer wait
 	outstanding []attempt  // unanswered requests of clients
+	// asyncCalls counts the asynchronous proposals of this life, and asyncDone is the number of the newest that succeeded.
+	asyncCalls, asyncDone int
 
 	pipes                  map[codec.NodeID]*pipe // data in flight while it leads
 	brokenStreams          []brokenStream         // whose connections ended since the last round
@@ -222,6 +224,9 @@ func (n *node) carryOut() {
 	}
 	n.member.Send()
 }
+
+// localTime returns the time by the node's own clock.
+func (n *node) localTime() time.Time { return time.Unix(0, int64(n.clock.local(n.s.now))) }
 
 func (n *node) alive() bool { return n.up && n.s.failure == nil }
 

@@ -86,8 +86,11 @@ type Result struct {
 	Reopened, Forgotten, Returned int
 	// Succeeded are lost members that a leader replaced by a new one at their address.
 	Succeeded int
-	Err       error
-	trial     *trial // for [Tested].Before
+	// Overloads are checked overloads, Withdrawn the calls that left the line for admission, Skips the snapshots by which a node
+	// skipped committed entries.
+	Overloads, Withdrawn, Skips int
+	Err                         error
+	trial                       *trial // for [Tested].Before
 }
 
 // cluster is what the groups of a run share: the hosts, their network, and one heap of events.
@@ -128,6 +131,7 @@ type run struct {
 	trial    *trial // nil without a tested state machine
 
 	transfers, meanwhile, removals, restores, rises, refusals, earlierNodes int
+	overloads, withdrawn, skips                                             int
 	oldLives, raises                                                        int
 	outlasted, healedLogs                                                   int
 	replaced, informed, foreign, outrun                                     int
@@ -145,6 +149,9 @@ func Run(opts Options) (result Result) {
 			s.trial.steps = b.trial.steps
 		}
 		s.trial.adapt(&s.shape)
+	}
+	if opts.Tested == nil && opts.Groups <= 1 && opts.Seed%overloadEvery == 0 {
+		s.shape.prepareForOverload()
 	}
 	for range opts.Groups - 1 {
 		s.addGroup()
@@ -209,6 +216,7 @@ func (s *run) result() *Result {
 		Forwards: s.workload.forwards, Requests: s.admin.requests, Removals: s.removals,
 		Sessions: s.workload.sessions, Repeats: s.workload.repeats, Expired: s.workload.expired,
 		Reads: s.workload.reads, LeaseReads: s.workload.leaseReads, Diverged: s.diverged, Reopened: s.reopened, Forgotten: s.forgotten, Returned: s.returned, Succeeded: s.succeeded,
+		Overloads: s.overloads, Withdrawn: s.withdrawn, Skips: s.skips,
 	}
 }
 
@@ -260,6 +268,9 @@ func (r *Result) add(o *Result) {
 	r.Forgotten += o.Forgotten
 	r.Returned += o.Returned
 	r.Succeeded += o.Succeeded
+	r.Overloads += o.Overloads
+	r.Withdrawn += o.Withdrawn
+	r.Skips += o.Skips
 	for c := range ClassEnd {
 		r.Injected[c] += o.Injected[c]
 	}

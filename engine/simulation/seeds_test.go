@@ -79,10 +79,12 @@ func (s *summary) occurrences() string {
 		"reads %d, by a lease %d; sessions opened %d, commands repeated in them %d, expired %d; nodes stopped for their state machine %d; "+
 		"imported states replaced %d, nodes told of an older disk %d, leaderships resumed without their newest entries %d, refusals of another log or cluster %d; "+
 		"groups opened again on a running host %d, removed from one %d, returned to it %d; lost members replaced at their address %d; "+
-		"acknowledged entries that a quorum's disks lost %d, damaged logs healed by their leader %d; lives at protocol level 1 %d, levels raised %d",
+		"acknowledged entries that a quorum's disks lost %d, damaged logs healed by their leader %d; lives at protocol level 1 %d, levels raised %d; "+
+		"overloads %d, calls that left the line for admission %d, snapshots to skip entries %d",
 		t.Changes, t.Transfers, t.Meanwhile, t.Restores, t.Rises, t.Refusals, t.Strangers, t.Retried, t.Twice, s.given,
 		t.Forwards, t.Requests, t.Removals, t.Cuts, t.Moved, t.Reclaimed, t.Snapshots, t.Shipped, t.Pieces, t.Drafted, t.Installs, t.Purges, t.Jumps, t.Reads, t.LeaseReads, t.Sessions, t.Repeats, t.Expired, t.Diverged,
-		t.Replaced, t.ToldBack, t.Outrun, t.Foreign, t.Reopened, t.Forgotten, t.Returned, t.Succeeded, t.Outlasted, t.Healed, t.OldLives, t.Raises)
+		t.Replaced, t.ToldBack, t.Outrun, t.Foreign, t.Reopened, t.Forgotten, t.Returned, t.Succeeded, t.Outlasted, t.Healed, t.OldLives, t.Raises,
+		t.Overloads, t.Withdrawn, t.Skips)
 }
 
 func (s *summary) injections() string {
@@ -251,7 +253,8 @@ func checkEnough(t *testing.T, s *summary) {
 		"snapshots installed": s.total.Installs, "logs purged": s.total.Purges, "logs replaced by a snapshot": s.total.Jumps, "reads": s.total.Reads,
 		"reads by a lease": s.total.LeaseReads, "commands repeated in sessions": s.total.Repeats, "sessions expired": s.total.Expired, "nodes stopped for their state machine": s.total.Diverged,
 		"logs truncated": s.total.Cuts, "proposals forwarded": s.total.Forwards / 10, "requests": s.total.Requests / 10, "removals found out": s.total.Removals, "records moved": s.total.Moved / 50,
-		"files reclaimed": s.total.Reclaimed / 10, "lives at protocol level 1": s.total.OldLives, "levels raised": s.total.Raises}
+		"files reclaimed": s.total.Reclaimed / 10, "lives at protocol level 1": s.total.OldLives, "levels raised": s.total.Raises,
+		"overloads": 3 * s.total.Overloads, "calls that left the line": s.total.Withdrawn, "snapshots to skip entries": s.total.Skips}
 	if s.seeds >= 1000 { // in fewer, a single seed can have most of these
 		maps.Copy(wanted, map[string]int{
 			"imported states replaced": 3 * s.total.Replaced, "nodes told of an older disk": s.total.ToldBack, "refusals of another log or cluster": s.total.Foreign,

@@ -81,6 +81,10 @@ type shape struct {
 	snapshotEvery             codec.Index // entries between two snapshots
 	compare                   pipeline.Comparison
 	tick                      time.Duration // the longest time between two entries; 0 if entries have no time
+
+	// unappliedBytes and forwardBytes are the limits of a node's queues. overloads says that the run ends with overload.
+	unappliedBytes, forwardBytes int
+	overloads                    bool
 }
 
 func drawShape(seed uint64) shape {
@@ -133,6 +137,7 @@ func drawShape(seed uint64) shape {
 	}
 	h.compare = []pipeline.Comparison{pipeline.CompareOff, pipeline.CompareResults, pipeline.CompareDigests}[r.IntN(3)]
 	h.beside = h.flush / 4
+	h.unappliedBytes, h.forwardBytes = unappliedBytesMax, forwardBytesMax
 	h.revertsTwo = r.IntN(4) == 0
 	if r.IntN(2) == 0 {
 		h.tick = logDuration(r, timeout, 20*timeout)

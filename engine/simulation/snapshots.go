@@ -201,6 +201,9 @@ func (k *snapshotFiles) Applied(meta codec.FrameMeta) {
 func (k *snapshotFiles) Install(base *codec.LogBase) {
 	n := k.n
 	n.s.installs++
+	if n.member.Status().Commit >= base.ID.Index && !n.member.Status().WantsSnapshot {
+		n.s.skips++
+	}
 	beginsAnew := base.ID.Index == 1 && len(n.s.check.imports) > 0 // after another first entry than its import
 	if base.ID.Index <= n.fed && !beginsAnew && !n.fromEarlierCluster {
 		n.s.violate("node %d installs a snapshot up to %v, having applied %d", n.id, base.ID, n.fed)

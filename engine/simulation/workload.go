@@ -157,7 +157,7 @@ func (w *workload) data(number uint64) []byte {
 
 func (w *workload) add(o op) uint64 {
 	number := uint64(len(w.ops))
-	o.size, o.floor = 8+w.rng.IntN(w.s.shape.data), w.ackedTo
+	o.size, o.floor = cmp.Or(o.size, 8+w.rng.IntN(w.s.shape.data)), w.ackedTo
 	if w.s.trial != nil {
 		o.command = w.s.trial.command()
 		o.size = 8 + len(o.command)
@@ -205,13 +205,47 @@ func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(pipel
 		w.forward(n, a, p, answer)
 		return
 	}
-	err := n.intake.SubmitAsync(p, answer)
+	var err error
+	if w.rng.IntN(2) == 0 {
+		err = w.submitAsync(n, p, answer)
+	} else {
+		err = w.submitUntil(n, p, exponential(w.rng, 4*w.s.shape.timeout)+1, answer)
+	}
 	if err != nil {
 		n.outstanding = n.outstanding[:len(n.outstanding)-1]
 		done(pipeline.Result{}, errRefused)
 		return
 	}
 	n.wake()
+}
+
+// submitAsync proposes asynchronously, and checks that no such proposal overtakes another.
+func (w *workload) submitAsync(n *node, p *pipeline.Proposal, answer func(pipeline.Result, error)) error {
+	n.asyncCalls++
+	number := n.asyncCalls
+	return n.intake.SubmitAsync(p, func(r pipeline.Result, err error) {
+		if err == nil && number < n.asyncDone {
+			w.s.violate("node %d applies its asynchronous proposal %d after number %d", n.id, number, n.asyncDone)
+		}
+		if err == nil {
+			n.asyncDone = number
+		}
+		answer(r, err)
+	})
+}
+
+// submitUntil proposes like a blocking call whose context has a timeout.
+func (w *workload) submitUntil(n *node, p *pipeline.Proposal, timeout time.Duration, answer func(pipeline.Result, error)) error {
+	ticket, err := n.intake.Enqueue(p, timeout, answer)
+	if life := n.life; ticket != nil {
+		w.s.after(timeout, func() {
+			if n.life == life && n.intake.Withdraw(ticket, &pipeline.OverloadError{}) {
+				w.s.withdrawn++
+				n.wake()
+			}
+		})
+	}
+	return err
 }
 
 // forward proposes through a node's leader. A client that has waited long enough leaves, like a call of package engine
@@ -221,12 +255,16 @@ func (w *workload) forward(n *node, a attempt, p *pipeline.Proposal, answer func
 	if a.opener == nil {
 		w.ops[a.op].sent = true
 	}
+	w.forwardUntil(n, p, exponential(w.rng, 8*w.s.shape.timeout)+1, answer)
+	w.s.net.answerAgain(n)
+}
+
+func (w *workload) forwardUntil(n *node, p *pipeline.Proposal, timeout time.Duration, answer func(pipeline.Result, error)) {
 	c, life := &call{answer, n}, n.life
-	f := &replica.Forward{Caller: c, Proposal: *p}
+	f := &replica.Forward{Caller: c, Proposal: *p, Timeout: timeout}
 	f.Proposal.Kind = cmp.Or(p.Kind, codec.EntryNormal)
 	n.post(func(m *replica.Mail) { m.Asks = append(m.Asks, f) })
-	w.s.net.answerAgain(n)
-	w.s.after(exponential(w.rng, 8*w.s.shape.timeout), func() {
+	w.s.after(timeout, func() {
 		if c.done != nil && n.life == life {
 			n.post(func(m *replica.Mail) { m.Abandon(f, errLeft) })
 			c.Answer(pipeline.Result{}, &pipeline.UnknownError{Cause: errLeft})

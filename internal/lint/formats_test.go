@@ -30,12 +30,12 @@ var formats = map[string][]string{
 	"hand-shake":                {"codec/handshake.go: ProtocolVersion"},
 	"message":                   {"codec/message.go: MessageVersion"},
 	"piece of a snapshot":       {"codec/chunk.go: SnapshotChunkVersion", "codec/chunk.go: SnapshotChunkVersion2"},
-	"forwarded proposal":        {"codec/forward.go: ForwardVersion"},
+	"forwarded proposal":        {"codec/forward.go: ForwardVersion", "codec/forward.go: forwardVersion2"},
 	"result":                    {"cluster_benchmark/result/result.go: Schema"},
 }
 
 // severalWritten lists the formats of which each version is still written, the newest one only if its content needs it.
-var severalWritten = []string{"piece of a snapshot", "membership", "low-water mark of the log", "question of a new node"}
+var severalWritten = []string{"piece of a snapshot", "membership", "low-water mark of the log", "question of a new node", "forwarded proposal"}
 
 // passing lists the versions of formats that exist only during a run of the suite, whose processes are all of the
 // same build.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 )
 
 // applying gives committed entries to the applier, in order.
@@ -47,7 +48,7 @@ func (a *applying) skip() {
 // feed gives the applier whole frames until it is full. A member whose log starts after its state waits for a snapshot.
 func (a *applying) feed() {
 	r := a.r
-	for r.failure == nil && !a.loading && !r.status.WantsSnapshot && a.to < a.end() && !r.crowded(0) {
+	for r.failure == nil && !a.loading && !r.status.WantsSnapshot && a.to < a.end() && !a.full() {
 		f, ok := r.proposals.frame(a.to + 1)
 		if !ok {
 			f, ok = r.log.Frame(a.to + 1)
@@ -63,6 +64,19 @@ func (a *applying) feed() {
 	if a.to == r.out.Commit {
 		r.log.Trim()
 	}
+}
+
+// behindBytesMax limits the queue of a follower's state machine that is behind. A snapshot can skip only the entries that
+// are not queued yet.
+const behindBytesMax = 2 << 20
+
+// full reports whether the applier has enough to do. If so, it requests a round when it has room.
+func (a *applying) full() bool {
+	r := a.r
+	if r.status.Apply == consensus.ApplyCurrent || r.status.Role == consensus.Leader {
+		return r.crowded(0)
+	}
+	return r.crowded(max(0, r.unappliedMax()-behindBytesMax))
 }
 
 func (a *applying) load() {
@@ -86,6 +100,9 @@ func (a *applying) push(f codec.Frame) bool {
 			r.Fail(fmt.Errorf("frame at index %d: %w", meta.First, err))
 			return false
 		}
+	}
+	if meta.Last() >= r.applyWatch.skipTo {
+		r.SkipTo(0) // the snapshot could take the state back
 	}
 	r.applier.Push(f, r.proposals.committed(&meta))
 	a.to = meta.Last()

@@ -20,6 +20,8 @@ type applyWatch struct {
 	restoring bool                 // it reads a snapshot, or applies entries committed before the restart
 	asked     codec.Index          // the applier requests a round when it has applied this
 	reported  consensus.ApplyState // to the core
+	// skipTo is the entry that a wanted snapshot must reach, 0 for none. Invariant: it is beyond what the applier was given.
+	skipTo codec.Index
 }
 
 // trialsMax is how many times DiskStallTimeout the state machine may try out a state before it counts as hanging.
@@ -43,6 +45,7 @@ func (a *applyWatch) noteInstall(last codec.Index) {
 	if !a.r.cfg.Witness {
 		a.restoring, a.mark, a.markedAt, a.asked = true, last, a.r.now, 0
 	}
+	a.skipTo = 0
 }
 
 func (a *applyWatch) round() {
@@ -115,9 +118,25 @@ func (a *applyWatch) notePause(late time.Duration) {
 func (a *applyWatch) report() {
 	if state := a.state(); state != a.reported {
 		a.reported = state
-		a.r.Step(consensus.Input{Kind: consensus.InputApply, Apply: state})
+		a.tellCore()
 	}
 }
+
+func (a *applyWatch) tellCore() {
+	a.r.Step(consensus.Input{Kind: consensus.InputApply, Apply: a.reported, Index: a.skipTo})
+}
+
+// SkipTo asks the leader for a snapshot that reaches a committed entry beyond [Replica.Given], or stops asking if that
+// is 0. The member also stops once its state machine has got there by itself.
+func (r *Replica) SkipTo(index codec.Index) {
+	if a := &r.applyWatch; index != a.skipTo {
+		a.skipTo = index
+		a.tellCore()
+	}
+}
+
+// Skips reports whether the member asks for a snapshot because of [Replica.SkipTo].
+func (r *Replica) Skips() bool { return r.applyWatch.skipTo != 0 }
 
 func (a *applyWatch) deadline() consensus.Instant {
 	switch {

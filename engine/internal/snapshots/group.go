@@ -79,6 +79,8 @@ type Group struct {
 	machine  string            // type of the state machine
 
 	take      taking
+	skip      skipping
+	queued    *queuedRestore // the newest one, unless entries follow it
 	limits    *Limits
 	inLine    bool           // waits for a slot since this round
 	receiving *slots.Turn    // Owner: the receiver's steps
@@ -97,6 +99,7 @@ type Group struct {
 	taken, failed, installed uint64
 	failure                  error
 	installing               bool
+	restores                 int           // that are queued or under way
 	savingPast               bool          // the log digest of a snapshot is being saved
 	freeing                  bool          // the space of a deleted snapshot is being freed
 	shrinking                bool          // a snapshot was asked for by Shrink
@@ -117,6 +120,8 @@ func (g *Group) size() int64 {
 // Applied implements [replica.Snapshots].
 func (g *Group) Applied(meta codec.FrameMeta) {
 	g.sizes.add(meta.Last(), meta.Size)
+	g.skip.noteGiven(&meta)
+	g.queued = nil
 	g.limits.pace.Committed(int(meta.Count), meta.Size)
 }
 
@@ -140,6 +145,7 @@ func (g *Group) Round() {
 	g.takeRound()
 	g.sendRound()
 	g.healRound()
+	g.skipRound()
 	g.noteOutgrown()
 	g.freeRound()
 	g.publishNeeded()

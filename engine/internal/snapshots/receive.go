@@ -68,7 +68,7 @@ func (g *Group) install(a *arrival) {
 		g.putAside(a)
 	} else if !a.gone || a.Base.ID.Index <= g.member.Commit() {
 		g.arrived = a
-		g.member.Step(consensus.Input{Kind: consensus.InputInstall, Peer: a.Peer, Message: a.Message, Base: &a.Base, MetadataOnly: g.store == nil})
+		g.member.Step(consensus.Input{Kind: consensus.InputInstall, Peer: a.Peer, Message: a.Message, Base: &a.Base, MetadataOnly: g.store == nil || a.gone})
 		g.arrived = nil
 	}
 	if a.release != nil { // it was not installed
@@ -97,8 +97,7 @@ func (g *Group) Install(base *codec.LogBase) {
 	g.installed++
 	g.env.Tell(event.Notice{Kind: event.SnapshotInstalled, Snapshot: base.ID, Bytes: a.Info.Size, Peer: a.Peer})
 	g.newest, g.newestAt, g.full = a.Info, g.member.Now(), a.Info.Size
-	g.sizes = newLogSizes()
-	g.marked = 0
+	g.measureUpTo(base.ID.Index)
 	g.restore(a.Info, a.sessions, a.release)
 	a.release = nil
 }

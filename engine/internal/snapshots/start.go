@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -233,14 +234,47 @@ func (g *Group) Start(sm pipeline.StateMachine, member *replica.Replica, b *Star
 	return applier, nil
 }
 
+// restoreFrom is a snapshot to restore. Its file is pinned until release is called.
+type restoreFrom struct {
+	info     snapshot.Info
+	sessions []byte
+	release  func()
+}
+
+// queuedRestore is a restore in the applier's queue. Until it begins, a newer snapshot can take its place; otherwise a state
+// machine that hangs would pin one file after another. from is nil once it has begun.
+type queuedRestore struct{ from atomic.Pointer[restoreFrom] }
+
+// replace reports whether the restore had not begun, and then returns the snapshot that it was for.
+func (q *queuedRestore) replace(by *restoreFrom) (*restoreFrom, bool) {
+	if q == nil {
+		return nil, false
+	}
+	old := q.from.Load()
+	return old, old != nil && q.from.CompareAndSwap(old, by)
+}
+
 // restore makes the applier replace its state by a snapshot's. The file is pinned until then; release unpins it.
 func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 	g.installing = true
 	g.restoreBytes = info.StateBytes
 	g.restored.Store(0)
 	g.log.Info("restoring state", "snapshot", info.Base.ID, "bytes", info.StateBytes)
+	from := &restoreFrom{info, sessions, release}
+	if old, ok := g.queued.replace(from); ok {
+		g.env.Run(old.release)
+		return
+	}
+	queued := &queuedRestore{}
+	queued.from.Store(from)
+	g.queued = queued
+	g.restores++
 	var turn *slots.Turn
-	g.applier.Restore(info.Base, sessions, func() (io.ReadCloser, error) {
+	g.applier.RestoreChosen(func() (codec.LogBase, []byte) {
+		chosen := queued.from.Swap(nil)
+		info, release = chosen.info, chosen.release
+		return info.Base, chosen.sessions
+	}, func() (io.ReadCloser, error) {
 		var err error
 		if turn, err = g.limits.Restore.Wait(g.ending); err != nil || g.ending.Err() != nil {
 			g.interrupted.Store(true)
@@ -261,7 +295,8 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 		turn.End()
 		release()
 		g.env.Post(func() {
-			g.installing = false
+			g.restores--
+			g.installing = g.restores > 0
 			if err == nil {
 				g.env.Tell(event.Notice{Kind: event.StateRestored, Snapshot: info.Base.ID, Bytes: info.Size})
 			}

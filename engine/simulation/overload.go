@@ -1,0 +1,254 @@
+package simulation
+
+import (
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// Some runs end with more writes than the cluster can take. Their limits in bytes are high, as those of real nodes are,
+// so only admission by time keeps the backlog short.
+
+const (
+	overloadEvery = 20 // seeds
+
+	// capacity is the number of entries per second that a slow state machine applies, or a slow link carries.
+	capacity      = 200
+	overloadBytes = 1000 // of each entry
+	// deadline is how long clients wait for an answer.
+	deadline = time.Second
+	// arrivalGap is the time between two groups of clients.
+	arrivalGap = 20 * time.Millisecond
+	// logEntriesMax bounds every log beside a slow peer, after a snapshot every overloadSnapshotEvery entries. Without a
+	// bound, a log would reach twice as much.
+	overloadSnapshotEvery = 100
+	logEntriesMax         = 900
+)
+
+// prepareForOverload gives the cluster a capacity that only its slow part limits.
+func (h *shape) prepareForOverload() {
+	h.overloads = true
+	h.unappliedBytes, h.forwardBytes, h.receiveBytes = 8<<20, 1<<20, 8<<20
+	h.windowBytes, h.windowFrames, h.batch, h.data = 256<<10, 64, 24, 400
+	h.segmentBytes, h.compression, h.sendRate = 256<<10, codec.CompressionNone, -1
+	h.timeout, h.heartbeat, h.diskStall = 300*time.Millisecond, 50*time.Millisecond, 0
+	h.delay, h.flush = min(h.delay, time.Millisecond), min(h.flush, time.Millisecond)
+	h.beside, h.snapshotEvery, h.events = h.flush/4, overloadSnapshotEvery, min(h.events, 5000)
+}
+
+// crowd is clients that arrive at a fixed rate, whatever happens to the others.
+type crowd struct {
+	s        *run
+	at       *node // it forwards their writes unless it leads
+	attempts int
+	over     bool
+	// answered counts the writes that succeeded before their deadline, and failed the attempts that did not.
+	answered, failed int
+}
+
+func (s *run) startCrowd(at *node, perSecond, attempts int) *crowd {
+	c := &crowd{s: s, at: at, attempts: attempts}
+	var arrive func()
+	arrive = func() {
+		for range perSecond / int(time.Second/arrivalGap) {
+			c.write(1)
+		}
+		s.after(arrivalGap, func() {
+			if !c.over {
+				arrive()
+			}
+		})
+	}
+	arrive()
+	return c
+}
+
+func (c *crowd) write(attempt int) {
+	s, n, w := c.s, c.at, &c.s.workload
+	ended := false
+	end := func(ok bool) {
+		switch {
+		case ended:
+		case ok:
+			c.answered++
+		default:
+			c.failed++
+			if attempt < c.attempts && !c.over {
+				s.after(0, func() { c.write(attempt + 1) })
+			}
+		}
+		ended = true
+	}
+	number := w.add(op{size: overloadBytes, sent: !n.leads()})
+	answer := func(r pipeline.Result, err error) {
+		w.answered(n, number, r, err)
+		end(err == nil)
+	}
+	p := &pipeline.Proposal{Data: w.data(number)}
+	s.after(deadline, func() { end(false) })
+	if !n.leads() {
+		w.forwardUntil(n, p, deadline, answer)
+	} else if err := w.submitUntil(n, p, deadline, answer); err != nil {
+		answer(pipeline.Result{}, err)
+	}
+	n.wake()
+}
+
+// rate returns the answers per second in the next d.
+func (c *crowd) rate(d time.Duration) int {
+	before := c.answered
+	c.s.pass(d)
+	return (c.answered - before) * int(time.Second) / int(d)
+}
+
+func (s *run) pass(d time.Duration) { s.within(d, func() bool { return false }) }
+
+// overload runs one of the cases in a healthy cluster. Another leader would start with an empty window and refuse what
+// waits, so a case counts only if the leader stays.
+func (s *run) overload() {
+	if !s.shape.overloads || s.lenient || s.failure != nil || s.givenUp {
+		return
+	}
+	l := s.leader()
+	var followers []*node
+	for _, n := range s.nodes {
+		if n != l && s.member(n) && !n.witness {
+			followers = append(followers, n)
+		}
+	}
+	vote, problem := l.status.Vote, ""
+	switch which := s.seed / overloadEvery % 5; {
+	case which == 0:
+		problem = s.recoverFromStall(s.entrance(l, followers))
+	case which == 1 || len(followers) == 0:
+		s.slowDown(l, followers)
+		problem = s.exceedCapacity(s.entrance(l, followers))
+	case which == 2:
+		s.slowDown(l, followers)
+		problem = s.writeBesideImport(l)
+	default:
+		problem = s.outpace(l, followers[s.workload.rng.IntN(len(followers))], which == 3)
+	}
+	if s.overloads++; problem != "" && l.leads() && l.status.Vote == vote {
+		s.record("%s", problem)
+	}
+	for _, n := range s.nodes {
+		s.net.link(l.id, n.id).rate = 0
+		n.free()
+	}
+	s.await("equal states after an overload", s.settled)
+	s.finally()
+}
+
+// entrance returns the node at which clients write: the leader, or a follower that tells it their deadlines.
+func (s *run) entrance(l *node, followers []*node) *node {
+	i := slices.IndexFunc(followers, func(n *node) bool { return n.member.Understands(l.id, codec.Level3) })
+	if i < 0 || s.workload.rng.IntN(3) == 0 {
+		return l
+	}
+	return followers[i]
+}
+
+// slowDown limits the cluster to the capacity, by its state machines or by the leader's links.
+func (s *run) slowDown(l *node, followers []*node) {
+	linksSuffice := !writes(s.check.seen[l.id].member, func(id codec.NodeID) bool { return !slices.Contains(followers, s.node(id)) })
+	if !linksSuffice || s.workload.rng.IntN(2) == 0 {
+		s.slowMachines()
+		return
+	}
+	for _, n := range followers {
+		s.net.link(l.id, n.id).rate = capacity * (overloadBytes + 2*codec.MessageHeaderSize)
+	}
+}
+
+func (s *run) slowMachines() {
+	for _, n := range s.nodes {
+		n.load.entry = time.Second / capacity
+	}
+}
+
+// recoverFromStall pauses all state machines under half of the load that they can take, from clients that retry.
+func (s *run) recoverFromStall(at *node) (problem string) {
+	s.slowMachines()
+	c := s.startCrowd(at, capacity/2, 3)
+	defer func() { c.over = true }()
+	if s.pass(time.Second); c.failed > 0 {
+		return "writes fail at half of the capacity"
+	}
+	for _, n := range s.nodes {
+		n.load.hangs = s.now + int64(3*time.Second)
+	}
+	s.pass(6 * time.Second)
+	c.failed = 0
+	if s.pass(time.Second); c.failed > 0 {
+		return "writes still fail 3 s after a stall, at half of the capacity"
+	}
+	return ""
+}
+
+// exceedCapacity offers three times the capacity.
+func (s *run) exceedCapacity(at *node) (problem string) {
+	c := s.startCrowd(at, 3*capacity, 1)
+	defer func() { c.over = true }()
+	s.pass(3 * time.Second)
+	if c.rate(2*time.Second) < capacity*8/10 {
+		return "under overload, less than 0.8 of the capacity is answered in time"
+	}
+	return ""
+}
+
+// writeBesideImport proposes four seconds of work asynchronously, and then some writes with a deadline.
+func (s *run) writeBesideImport(l *node) (problem string) {
+	w, imported := &s.workload, 0
+	for range 4 * capacity {
+		number := w.add(op{size: overloadBytes})
+		err := w.submitAsync(l, &pipeline.Proposal{Data: w.data(number)}, func(r pipeline.Result, err error) {
+			w.answered(l, number, r, err)
+			imported++
+		})
+		if err != nil {
+			return "a burst is refused: " + err.Error()
+		}
+	}
+	l.wake()
+	s.pass(3 * time.Second / 2) // the first window was a guess
+	c, before := s.startCrowd(l, capacity/4, 1), imported
+	s.pass(2 * time.Second)
+	c.over = true
+	switch {
+	case c.failed > 0:
+		return "writes miss their deadline behind an import"
+	case imported-before < capacity:
+		return "an import gets less than half of the capacity beside a quarter of it in other writes"
+	}
+	return ""
+}
+
+// outpace writes faster than one peer's state machine or link can follow. The others' disks are nearly full.
+func (s *run) outpace(l, slow *node, byMachine bool) (problem string) {
+	if byMachine {
+		slow.load.entry = 10 * time.Second / capacity
+	} else if writes(s.check.seen[l.id].member, func(id codec.NodeID) bool { return id != slow.id && s.member(s.node(id)) }) {
+		s.net.link(l.id, slow.id).rate = capacity * overloadBytes / 10
+	}
+	c := s.startCrowd(l, capacity, 1)
+	defer func() { c.over = true }()
+	for range 20 {
+		s.pass(time.Second / 2)
+		l.snaps.rounds = append(l.snaps.rounds, func() {
+			l.snaps.Shrink(snapshots.Shortage{Keep: 100 * overloadBytes, ForPeers: 200 * overloadBytes})
+		})
+		for _, n := range s.nodes {
+			if n.up && s.member(n) && !n.witness && n.status.LastLog.Index-n.status.Purged.Index > logEntriesMax {
+				return "a log keeps growing because of a slow peer"
+			}
+		}
+	}
+	if c.failed > 0 {
+		return "writes fail because of a slow peer"
+	}
+	return ""
+}
