@@ -28,10 +28,11 @@ import (
 // Apart from its state machine, a node needs at most about this much memory, and usually a small
 // part of it:
 //
-//   - UnappliedBytesMax + 2*IntakeBytesMax + RecentBytesMax + 2*ForwardBytesMax + ReceiveBytesMax,
+//   - UnappliedBytesMax + 2*IntakeBytesMax + RecentBytesMax + ForwardBytesMax + ReceiveBytesMax,
 //   - SessionsMax*SessionBytesMax, and 100 bytes for each command of a session whose result its
 //     client has not acknowledged, at most 1024 per session,
-//   - WindowBytesMax + SnapshotWindowBytes for each peer,
+//   - WindowBytesMax + SnapshotWindowBytes + ForwardBytesMax for each peer, and a copy of the data of
+//     each call that waits to be forwarded,
 //   - 16 MiB, or two frames if these are larger, for the log's write buffer, and 20 bytes for each
 //     frame in the log.
 //
@@ -271,14 +272,16 @@ type Config struct {
 	// are waiting. Default: 128 KiB: a disk needs longer to write that than to sync it, and with
 	// smaller batches the next ones travel meanwhile.
 	FrameBytesMax int
-	// UnappliedBytesMax limits the bytes that a leader has proposed and not yet applied, or that
+	// UnappliedBytesMax limits the bytes that a leader has accepted and not yet applied, or that
 	// its own disk has not flushed, with 192 bytes added for each entry whose caller waits. Beyond
 	// it the leader accepts no more proposals. On every node it limits what waits for the state
-	// machine. Default: 256 MiB.
+	// machine. It bounds memory; see "Overload" in the package's guide for what bounds latency.
+	// Default: 256 MiB.
 	UnappliedBytesMax int
 	// ForwardBytesMax limits the bytes of forwarded proposals that are waiting for a response, with
 	// 192 bytes added for each: those that this node forwarded, and, separately, those that it
-	// received. Beyond it more are refused with a [BusyError]. Default: 16 MiB.
+	// received from each peer. The last one may exceed it. Further calls wait in order of arrival.
+	// Default: 16 MiB.
 	ForwardBytesMax int
 	// ForwardTimeout is how long a forwarded proposal waits for its response, even if the caller's
 	// context has no deadline. Default: 10 s.

@@ -157,6 +157,37 @@
 // entry is committed, before it is applied. Like [Raft.ProposeIf], it can make a write conditional
 // on a given leadership.
 //
+// # Overload
+//
+// A leader appends only as much as it can commit and apply in about 200 ms, plus the time that a
+// lone write takes. It measures that itself, so there is nothing to tune. Other writes wait in front
+// of the log, in order of arrival, including those that other nodes forward. Give every write a
+// deadline, and pass refusals on to your clients:
+//
+//	ctx, cancel := context.WithTimeout(request.Context(), time.Second)
+//	defer cancel()
+//	result, err := node.Propose(ctx, command)
+//	if errors.Is(err, engine.ErrBusy) {
+//		http.Error(w, err.Error(), http.StatusServiceUnavailable) // nothing was written
+//		return
+//	}
+//
+// A write whose context ends while it waits is never appended, and [FateOf] reports it as not done.
+// Once writes miss their deadlines because of a standing backlog, the leader refuses those that would
+// be late with an [OverloadError], most of them at once. The rest are answered in time, at the
+// cluster's full capacity. Writes without a deadline are never refused; they wait.
+//
+// [Raft.ProposeAsync] does not wait. The leader holds its proposals in memory, in their order, and
+// returns a [BusyError] only beyond [Config].UnappliedBytesMax and IntakeBytesMax. When writes have
+// been waiting for admission for about 200 ms, blocking calls take turns with these proposals, so an
+// import does not hold up other callers. A later Propose can then overtake them, even from the same
+// goroutine: call [Raft.Barrier] to wait for them.
+//
+// A forwarded write has its deadline with it, and ForwardTimeout if that is earlier. If its caller
+// cancels it instead, or the leader has a protocol level below 3, its outcome is unknown.
+//
+// [Metrics].Admission shows the waiting time, and [Metrics].Refused the refusals.
+//
 // # Reading
 //
 // The program reads its own state machine. To control how fresh the state is, it first calls one of

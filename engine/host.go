@@ -361,7 +361,7 @@ func (h *Host) forgetEnded() {
 		}
 		select {
 		case <-r.done:
-			h.past = h.past.add(r.hosted.work.read())
+			h.past = h.past.add(r.work())
 			return true
 		default:
 			return false

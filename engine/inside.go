@@ -8,6 +8,8 @@ package engine
 //   - A write gets its log ID: [Raft.Propose] in write.go puts it into the Intake, a queue of package pipeline. In a later round of the
 //     leader, proposals.take in internal/replica/proposals.go takes it from there, and Core.propose in consensus/replication_leader.go
 //     assigns the ID.
+//   - A write has to wait, or is refused: internal/admission sizes the leader's window, internal/replica/admitting.go gives out
+//     its room, and ../pipeline/line.go holds the calls that wait.
 //   - An entry is committed: consensus/commit.go on the leader. internal/replica/apply.go gives it to the [pipeline.Applier], which calls the
 //     state machine and then answers the caller.
 //   - An entry gets its time: entryTimes in internal/replica/entrytime.go decides when a leader writes the time to the log, timekeeper in
@@ -16,7 +18,8 @@ package engine
 //   - A leader is elected: consensus/election.go. It transfers its leadership: consensus/transfer.go.
 //   - A membership changes: membership.go has the edits, internal/replica/change.go waits for new voters, and consensus/change.go proposes it.
 //   - A follower is sent a snapshot: Core.askSnapshot in consensus/snapshot_leader.go asks for it if the follower needs entries that the log
-//     no longer has, or lost its own snapshot. Group.startSending in internal/snapshots/send.go chooses the newest one, and
+//     no longer has, lost its own snapshot, or applies too slowly (internal/snapshots/skip.go).
+//     Group.startSending in internal/snapshots/send.go chooses the newest one, and
 //     shipment/sender.go sends it in pieces.
 //   - An entry can't be read: internal/replica/unreadable.go sends the peer a snapshot instead, internal/snapshots/heal.go purges the
 //     entry, and ../wal/salvage.go deletes the damaged file.

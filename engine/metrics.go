@@ -343,9 +343,11 @@ type GroupMetrics struct {
 	Group  GroupID
 	Leader NodeID // 0 when unknown
 	GroupWork
-	// WaitingBytes is the size of the proposals that wait to be appended here, and of the committed
-	// entries that wait for the state machine.
+	// WaitingBytes is the size of the proposals that wait here to be appended or committed, and of
+	// the committed entries that wait for the state machine.
 	WaitingBytes int
+	// AdmissionWait is [Admission].OldestWait.
+	AdmissionWait time.Duration
 }
 
 // GroupWork counts what a host has done for a group, as its leader or as another member.
@@ -354,6 +356,7 @@ type GroupWork struct {
 	Bytes     uint64        // of those entries in the log
 	Rounds    uint64        // passes of the group's loop: for writes, confirmed reads, heartbeats and calls such as [Raft.Metrics]
 	ApplyTime time.Duration // time spent in the state machine's Apply
+	Shed      uint64        // proposals that were not admitted: [Refusals].Overload and Abandoned
 }
 
 // The cost of work, for comparing groups: a round and an entry take about this much processor time,
@@ -371,16 +374,16 @@ func (w GroupWork) Cost() time.Duration {
 }
 
 func (w GroupWork) add(v GroupWork) GroupWork {
-	return GroupWork{w.Entries + v.Entries, w.Bytes + v.Bytes, w.Rounds + v.Rounds, w.ApplyTime + v.ApplyTime}
+	return GroupWork{w.Entries + v.Entries, w.Bytes + v.Bytes, w.Rounds + v.Rounds, w.ApplyTime + v.ApplyTime, w.Shed + v.Shed}
 }
 
 // since returns the work done after an earlier copy. The group may have been closed and opened
 // again in between, and counts from 0 then.
 func (w GroupWork) since(v GroupWork) GroupWork {
-	if w.Rounds < v.Rounds || w.Entries < v.Entries || w.Bytes < v.Bytes || w.ApplyTime < v.ApplyTime {
+	if w.Rounds < v.Rounds || w.Entries < v.Entries || w.Bytes < v.Bytes || w.ApplyTime < v.ApplyTime || w.Shed < v.Shed {
 		return w
 	}
-	return GroupWork{w.Entries - v.Entries, w.Bytes - v.Bytes, w.Rounds - v.Rounds, w.ApplyTime - v.ApplyTime}
+	return GroupWork{w.Entries - v.Entries, w.Bytes - v.Bytes, w.Rounds - v.Rounds, w.ApplyTime - v.ApplyTime, w.Shed - v.Shed}
 }
 
 // Busiest returns the groups that have caused most work since an earlier copy of the metrics, at
@@ -410,8 +413,13 @@ func (m HostMetrics) Busiest(n int, since HostMetrics) []GroupMetrics {
 // workCounter counts the work for a group on a host. Any goroutine may read it.
 type workCounter struct{ entries, bytes, rounds, applyTime atomic.Uint64 }
 
-func (c *workCounter) read() GroupWork {
-	return GroupWork{c.entries.Load(), c.bytes.Load(), c.rounds.Load(), time.Duration(c.applyTime.Load())}
+// work returns what a host has done for this group.
+func (r *Raft) work() GroupWork {
+	c, refused := &r.hosted.work, r.intake.Refused()
+	return GroupWork{
+		Entries: c.entries.Load(), Bytes: c.bytes.Load(), Rounds: c.rounds.Load(), ApplyTime: time.Duration(c.applyTime.Load()),
+		Shed: refused.Overload + refused.Abandoned,
+	}
 }
 
 // countRound counts a round of a group on a host. The loop calls it.
@@ -447,7 +455,10 @@ func (h *Host) Metrics() HostMetrics {
 	for i, r := range groups {
 		now := r.standing.Load()
 		leader := now.Leader.ID
-		g := GroupMetrics{Group: r.group, Leader: leader, GroupWork: r.hosted.work.read(), WaitingBytes: r.intake.Bytes() + r.loop.applier.QueuedBytes()}
+		g := GroupMetrics{
+			Group: r.group, Leader: leader, GroupWork: r.work(),
+			WaitingBytes: r.intake.Bytes() + r.parts.Unapplied.Held(), AdmissionWait: r.intake.Line().Oldest,
+		}
 		m.Groups[i], m.Total, m.WaitingBytes = g, m.Total.add(g.GroupWork), m.WaitingBytes+g.WaitingBytes
 		switch {
 		case leader == h.cfg.NodeID:

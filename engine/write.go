@@ -18,10 +18,10 @@ import (
 // is committed and applied on this node. It copies data. It must be called on the leader. During a
 // leadership transfer, proposals wait.
 //
-// Errors after which the proposal certainly had no effect: [NotLeaderError]; [ErrTooLarge]; an
-// error that wraps [ErrStopped] but is not an [UnknownError]; the context's error, perhaps in a
-// [ContextError], if the context ended while the queue was full. After an [UnknownError] the
-// outcome is unknown. [FateOf] tells them apart.
+// Errors after which the proposal certainly had no effect: [NotLeaderError]; [ErrTooLarge];
+// [OverloadError]; an error that wraps [ErrStopped] but is not an [UnknownError]; the context's
+// error, perhaps in a [ContextError], if the context ended while the proposal waited for admission.
+// After an [UnknownError] the outcome is unknown. [FateOf] tells them apart.
 //
 // If ctx has no deadline, Propose waits for as long as the leader keeps its leadership.
 func (r *Raft) Propose(ctx context.Context, data []byte) (Result, error) {
@@ -57,8 +57,11 @@ func (r *Raft) ProposeBatch(ctx context.Context, datas [][]byte) ([]Result, erro
 // [Raft.Propose] would have returned. The callback runs on the goroutine that completes all
 // proposals, so it must not block. It may propose again.
 //
+// Proposals from one goroutine keep their order. While the leader is at its capacity, later calls of
+// Propose may overtake them; [Raft.Barrier] never does.
+//
 // If ProposeAsync returns an error, fn is never called. Errors: those errors of Propose after which
-// nothing happened; a [BusyError] where Propose would have waited for space in the queue; and an
+// nothing happened; a [BusyError] if there is no memory left for waiting proposals; and an
 // [ArgumentError] if fn is nil.
 func (r *Raft) ProposeAsync(data []byte, fn func(Result, error)) error {
 	if fn == nil {
@@ -118,7 +121,7 @@ type Proposal struct {
 //     appended. Nothing happened.
 //   - An [ArgumentError] for options that contradict each other.
 //   - With a session, those of [Session.Propose].
-//   - For a forwarded proposal, those of the leader, a [BusyError] of either node, and a [ForwardError].
+//   - For a forwarded proposal, those of the leader, and a [ForwardError].
 func (r *Raft) Submit(ctx context.Context, p Proposal) (Result, error) {
 	if p.Session != nil {
 		return p.Session.submit(ctx, r, &p)
@@ -188,7 +191,8 @@ func isFinal(err error) bool {
 }
 
 // Barrier appends an empty entry to the log and returns its log ID once it is committed and applied
-// on this node, and with it every entry before. It must be called on the leader, and waits during a
+// on this node, and with it every entry before and every earlier call of [Raft.ProposeAsync].
+// It must be called on the leader, and waits during a
 // leadership transfer.
 //
 // Errors: [NotLeaderError]; one that wraps [ErrLeaderLeaves]; the context's error, if nothing was

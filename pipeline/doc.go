@@ -21,8 +21,10 @@
 //     Intake collect more before it takes from it ([Intake.Await]).
 //   - [Intake.Propose] copies an entry's bytes once, into the buffer that becomes the frame. After that nothing is
 //     copied, encoded or allocated per entry.
-//   - No call overtakes an asynchronous one. Blocking calls that wait at the same time may be reordered, so that
-//     entries of one kind share a frame.
+//   - Asynchronous calls keep their order, and others overtake them only by [Allowance].Overtake. Blocking calls are
+//     admitted in order of arrival. Those that are admitted together may be reordered, so that entries of one kind share
+//     a frame.
+//   - A call that leaves the line for admission is never appended.
 //   - Every accepted proposal is answered exactly once: with a result, with an error that guarantees it had no
 //     effect, or with an [UnknownError].
 //   - A command of a client session is applied once, however often it appears in the log; see package session. The
@@ -40,6 +42,6 @@
 // # Reading order
 //
 // interfaces.go, what users implement; errors.go; call.go and batch.go, a single proposal and a batch; intake.go
-// with filling.go; stage.go; commit.go; stream.go; applier.go, the queue of committed entries; apply.go, applying them; capture.go
-// with sessions.go; compare.go; cell.go.
+// with enter.go, filling.go, allowance.go and line.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
+// entries; apply.go, applying them; capture.go with sessions.go; compare.go; cell.go.
 package pipeline

@@ -2,9 +2,9 @@ package member
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"net"
-	"reflect"
 	"slices"
 	"testing"
 
@@ -166,11 +166,14 @@ func FuzzRequest(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%x is taken for %+v: %v", b, r, err)
 		}
-		// The bytes may differ, since a reader ignores the unused field.
+		size := len(body)
 		k, body := addressed(r.group, m.Kind, body)
-		again, err := readRequest(&Message{Number: m.Number, Kind: k, Body: body})
-		if err != nil || !reflect.DeepEqual(again, r) {
-			t.Errorf("%x is taken for %+v, and written as %+v, %v", b, r, again, err)
+		if len(body) == len(m.Body) { // a reader ignores the unused field
+			unused := len(body) - size + binary.Size(r.Millis) + binary.Size(r.Way)
+			copy(body[unused:unused+4], m.Body[unused:])
+		}
+		if !bytes.HasPrefix(b, Message{Number: m.Number, Kind: k, Body: body}.Append(nil)) {
+			t.Errorf("%x is taken for %+v, and written as %x", b, r, body)
 		}
 	})
 }

@@ -142,9 +142,11 @@ groups:
           action: "Reduce the load; look at disk and state machine."
       - alert: MillraceOverloaded
         expr: |
-          sum by (cluster_id, node_id) (rate(millrace_refused_proposals_total{reason=~"overload|abandoned"}[1m])) > 0
+          sum by (cluster_id, node_id) (rate(millrace_refused_proposals_total{reason=~"overload|abandoned"}[5m])) > 0
           or max by (cluster_id, node_id) (millrace_admission_waiting_seconds) > 0.5
-        for: 5m
+          or sum by (cluster_id, node_id) (rate(millrace_host_shed_proposals_total[5m])) > 0
+          or max by (cluster_id, node_id) (millrace_host_admission_waiting_seconds) > 0.5
+        for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "Node {{ $labels.node_id }} gets more writes than it can handle. They wait for admission, or are refused."

@@ -48,6 +48,7 @@
 //   - millrace_unapplied_entries and millrace_apply_waiting_seconds: whether the state machine keeps up.
 //   - millrace_unapplied_bytes / millrace_unapplied_limit_bytes, and the same for intake, receive and forward: how
 //     full a queue is. Close to 1, callers wait or are refused.
+//   - millrace_admission_waiting_seconds: how long writes wait in front of the log. Above 0 for long, the leader is at its capacity.
 //   - rate(millrace_refused_proposals_total[1m]): refused proposals, by reason.
 //   - On hosts, millrace_host_leaderless_groups above 0: groups that accept no writes. topk(5, millrace_group_load): where the load
 //     comes from.

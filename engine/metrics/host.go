@@ -161,6 +161,15 @@ func hostSeries() []series[engine.HostMetrics] {
 		gauge("host_leaderless_groups", "Groups of which the host is a member and knows no leader.", func(m *m) float64 { return float64(m.Leaderless) }),
 		gauge("host_waiting_bytes", "Size of the proposals and committed entries of all groups that wait for a group's loop or its state machine.",
 			func(m *m) float64 { return float64(m.WaitingBytes) }),
+		gauge("host_admission_waiting_seconds", "Longest time that a call of any group has been waiting for admission to its log.", func(m *m) float64 {
+			longest := time.Duration(0)
+			for i := range m.Groups {
+				longest = max(longest, m.Groups[i].AdmissionWait)
+			}
+			return longest.Seconds()
+		}),
+		counter("host_shed_proposals", "Proposals of all groups that were refused under overload, or whose callers left before their admission.",
+			func(m *m) float64 { return float64(m.Total.Shed) }),
 		counter("host_stray_messages", "Messages from peers dropped because their group is not open on the host.", func(m *m) float64 { return float64(m.Strays) }),
 		counter("host_entries", "Entries of all groups written to the log, in any role.", func(m *m) float64 { return float64(m.Total.Entries) }),
 		counter("host_entries_bytes", "Size of those entries.", func(m *m) float64 { return float64(m.Total.Bytes) }),
@@ -177,6 +186,10 @@ func groupSeries() []series[shownGroup] {
 		gauge("group_leads", "Whether the host leads the group.", func(g *g) float64 { return truth(g.leads) }),
 		gauge("group_waiting_bytes", "Size of the group's proposals and committed entries that wait for its loop or its state machine.",
 			func(g *g) float64 { return float64(g.WaitingBytes) }),
+		gauge("group_admission_waiting_seconds", "Time that the group's oldest call has been waiting for admission to the log.",
+			func(g *g) float64 { return g.AdmissionWait.Seconds() }),
+		counter("group_shed_proposals", "Proposals of the group that were refused under overload, or whose callers left before their admission.",
+			func(g *g) float64 { return float64(g.Shed) }),
 		counter("group_entries", "Entries of the group written to the log, in any role.", func(g *g) float64 { return float64(g.Entries) }),
 		counter("group_entries_bytes", "Size of those entries.", func(g *g) float64 { return float64(g.Bytes) }),
 		counter("group_apply_seconds", "Time that the group's state machine took to apply entries.", func(g *g) float64 { return g.ApplyTime.Seconds() }),

@@ -112,6 +112,7 @@ type load struct {
 	slow  int64 // each turn is slow until then
 	turn  time.Duration
 	entry time.Duration // what each entry takes, for as long as this is set
+	busy  bool          // with an item that takes such time
 }
 
 // applyLater runs the applier, after a delay if the seed or a fault demands one.
@@ -150,7 +151,7 @@ func (n *node) applyLater() {
 
 // applySlowly lets the applier do its next item once the time for that has passed.
 func (n *node) applySlowly() {
-	if n.applying || n.applier.QueuedBytes() == 0 {
+	if n.load.busy || n.applier.QueuedBytes() == 0 {
 		return
 	}
 	took := time.Duration(0)
@@ -158,13 +159,13 @@ func (n *node) applySlowly() {
 		f, _ := n.core.FrameAt(n.appliedTo() + 1)
 		took = time.Duration(max(1, f.Count)) * n.load.entry
 	}
-	n.applying = true
+	n.load.busy = true
 	life := n.life
 	n.s.after(max(0, time.Duration(n.load.hangs-n.s.now))+took, func() {
 		if n.life != life || !n.alive() {
 			return
 		}
-		n.applying = false
+		n.load.busy = false
 		if !n.ending && n.applier.PumpOne() && !n.ending {
 			n.s.check.applied(n)
 			n.applyLater()

@@ -85,6 +85,7 @@ func (c *crowd) write(attempt int) {
 	number := w.add(op{size: overloadBytes, sent: !n.leads()})
 	answer := func(r pipeline.Result, err error) {
 		w.answered(n, number, r, err)
+		s.tracef("a write at node %d ends with %v", n.id, err)
 		end(err == nil)
 	}
 	p := &pipeline.Proposal{Data: w.data(number)}
@@ -110,6 +111,11 @@ func (s *run) pass(d time.Duration) { s.within(d, func() bool { return false }) 
 // waits, so a case counts only if the leader stays.
 func (s *run) overload() {
 	if !s.shape.overloads || s.lenient || s.failure != nil || s.givenUp {
+		return
+	}
+	s.pass(s.shape.timeout) // the leader forgets how fast the cluster was
+	s.await("equal logs before an overload", s.settled)
+	if s.failure != nil || s.givenUp {
 		return
 	}
 	l := s.leader()

@@ -89,7 +89,7 @@ var pureLayer = layer{
 // pureImports lists the packages outside this module that a subtree of the pure layer may import.
 // All matches count.
 var pureImports = map[string][]string{
-	"engine/...": {"bytes", "cmp", "encoding/binary", "encoding/json", "errors", "fmt", "hash/fnv", "maps", "math",
+	"engine/...": {"bytes", "cmp", "container/heap", "encoding/binary", "encoding/json", "errors", "fmt", "hash/fnv", "maps", "math",
 		"math/bits", "math/rand/v2", "slices", "sort", "strconv", "strings", "time"},
 	// Its jobs run outside the member's rounds, on a file system that is passed in.
 	"engine/internal/snapshots/...": {"context", "crypto/sha256", "hash", "io", "io/fs", "log/slog", "os", "path/filepath",
@@ -130,6 +130,7 @@ var sleepFiles = map[string]string{
 	"engine/tests/hosts/cost_test.go":                     "measures groups at rest, only with a flag",
 	"engine/tests/writes/distance_bench_test.go":          "a benchmark whose proposals take their time",
 	"engine/tests/writes/close_slow_test.go":              "a state machine that takes its time, in virtual time",
+	"engine/tests/writes/overload_test.go":                "clients that arrive at a fixed rate, in virtual time",
 	"engine/tests/hosts/snapshot_test.go":                 "a state machine that takes its time, in virtual time",
 	"engine/tests/membership/membership_test.go":          "clients that pause, so that virtual time passes",
 	"engine/tests/membership/handover_test.go":            "clients that pause, so that virtual time passes",

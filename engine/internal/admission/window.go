@@ -91,8 +91,8 @@ func (w *Window) Append(last codec.Index, bytes int) {
 // Update adapts the window to the last applied entry. waiting says whether proposals wait for room. While
 // they do, the caller must call Update as soon as an entry is applied.
 func (w *Window) Update(now consensus.Instant, applied codec.Index, waiting bool) {
-	if w.size == 0 {
-		w.size = w.idleSize()
+	if rested := w.held == 0 && !w.waiting && now >= w.meter.pausedAt.Add(queueTime); rested || w.size == 0 {
+		w.size = w.idleSize() // what the window has learned may be out of date
 	}
 	if w.held > 0 && w.frames[w.head].last <= applied {
 		w.complete(now, applied, waiting)
@@ -126,7 +126,7 @@ func (w *Window) complete(now consensus.Instant, applied codec.Index, waiting bo
 		w.frames, w.head = append(w.frames[:0], w.frames[w.head:]...), 0
 	}
 	w.meter.measure(now, w.target())
-	if w.held == 0 && !waiting { // what the window has learned may be out of date by the next write
+	if w.held == 0 && !waiting {
 		w.size = max(proven, w.idleSize())
 	} else {
 		w.size = max(proven, w.size)

@@ -66,9 +66,12 @@ func (a *applying) feed() {
 	}
 }
 
-// behindBytesMax limits the queue of a follower's state machine that is behind. A snapshot can skip only the entries that
-// are not queued yet.
-const behindBytesMax = 2 << 20
+// The state machine of a follower that is behind gets this part of UnappliedBytesMax, and at least behindBytesMin. A
+// snapshot can skip only the entries that are not queued yet.
+const (
+	behindPart     = 128
+	behindBytesMin = 64 << 10
+)
 
 // full reports whether the applier has enough to do. If so, it requests a round when it has room.
 func (a *applying) full() bool {
@@ -76,7 +79,8 @@ func (a *applying) full() bool {
 	if r.status.Apply == consensus.ApplyCurrent || r.status.Role == consensus.Leader {
 		return r.crowded(0)
 	}
-	return r.crowded(max(0, r.unappliedMax()-behindBytesMax))
+	limit := max(behindBytesMin, r.cfg.UnappliedBytesMax/behindPart)
+	return r.crowded(max(0, r.unappliedMax()-limit))
 }
 
 func (a *applying) load() {

@@ -22,6 +22,9 @@ type applyWatch struct {
 	reported  consensus.ApplyState // to the core
 	// skipTo is the entry that a wanted snapshot must reach, 0 for none. Invariant: it is beyond what the applier was given.
 	skipTo codec.Index
+	// suspectUntil is how long a state machine that has skipped entries counts as behind, 0 if it doesn't. Right after the
+	// snapshot it is current, however slow it is.
+	suspectUntil consensus.Instant
 }
 
 // trialsMax is how many times DiskStallTimeout the state machine may try out a state before it counts as hanging.
@@ -45,8 +48,13 @@ func (a *applyWatch) noteInstall(last codec.Index) {
 	if !a.r.cfg.Witness {
 		a.restoring, a.mark, a.markedAt, a.asked = true, last, a.r.now, 0
 	}
-	a.skipTo = 0
+	if a.skipTo != 0 {
+		a.skipTo = 0
+		a.suspect()
+	}
 }
+
+func (a *applyWatch) suspect() { a.suspectUntil = a.r.now.Add(2 * a.r.cfg.ElectionTimeoutMax) }
 
 func (a *applyWatch) round() {
 	r := a.r
@@ -116,7 +124,17 @@ func (a *applyWatch) notePause(late time.Duration) {
 }
 
 func (a *applyWatch) report() {
-	if state := a.state(); state != a.reported {
+	state := a.state()
+	switch {
+	case a.suspectUntil == 0:
+	case state != consensus.ApplyCurrent:
+		a.suspect()
+	case a.r.now < a.suspectUntil:
+		state = consensus.ApplyBehind
+	default:
+		a.suspectUntil = 0
+	}
+	if state != a.reported {
 		a.reported = state
 		a.tellCore()
 	}

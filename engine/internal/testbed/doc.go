@@ -4,6 +4,6 @@
 //   - calls.go, snapshots.go, observe.go: helpers for writes and sessions, for snapshots, and for events and logs
 //   - cables.go: connections that can be cut; disks.go: disks that are slow or stall
 //   - register.go: a state machine that keeps its entries; kept.go: the same with snapshots; ondisk.go: one with a disk of its own
-//   - blob.go: a state machine with a state of any size
+//   - blob.go: a state machine with a state of any size; costly.go: one whose entries take time
 //   - main.go: [Main], for each package's TestMain; wait.go: waiting for what has no event, and comparing directories
 package testbed

@@ -399,11 +399,13 @@ tests:
       - {series: 'millrace_refused_proposals_total{job="j", instance="a", cluster_id="c", reason="intake-full"}', values: 0+1x20}
       - {series: 'millrace_snapshots_failed_total{job="j", instance="a", cluster_id="c"}', values: 0+1x20}
       - {series: 'millrace_snapshot_outgrown{job="j", instance="a", cluster_id="c"}', values: 1x20}
+      - {series: 'millrace_refused_proposals_total{job="j", instance="a", cluster_id="c", reason="overload"}', values: 0+100x20}
     promql_expr_test:
       - expr: *fired
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="MillracePeerLostEntries"}', value: 1}
+          - {labels: '{alertname="MillraceOverloaded"}', value: 1}
           - {labels: '{alertname="MillracePeerBehind"}', value: 1}
           - {labels: '{alertname="MillraceDiskStalls"}', value: 1}
           - {labels: '{alertname="MillraceDiskSlow"}', value: 1}
@@ -418,6 +420,8 @@ tests:
     input_series:
       - {series: 'millrace_peer_lost{job="j", instance="a", cluster_id="c"}', values: 0x20}
       - {series: 'millrace_peer_caught_up{job="j", instance="a", cluster_id="c"}', values: 1x20}
+      - {series: 'millrace_admission_waiting_seconds{job="j", instance="a", cluster_id="c"}', values: 0.2x20}
+      - {series: 'millrace_refused_proposals_total{job="j", instance="a", cluster_id="c", reason="overload"}', values: 0x10 500x10}
       - {series: 'millrace_disk_waiting_seconds{job="j", instance="a", cluster_id="c"}', values: 1x20}
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.05"}', values: 0+100x20}
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.5"}', values: 0+100x20}

@@ -350,6 +350,7 @@ var elsewhereProven = map[string]string{
 	"RemovedError":                "tests/membership/removal_test.go TestRemovedNodeIsTold",
 	"OtherClusterError":           "tests/membership/founding_test.go TestNodeOfAClusterOfItsOwnIsNotAdded",
 	"ContextError":                "tests/writes/session_fate_test.go TestCauseOfAContextSettlesNothing",
+	"OverloadError":               "tests/writes/overload_test.go TestOverloadIsRefusedAndTheRestAnswered",
 	"DivergedError":               "tests/snapshots/compare_test.go TestNodeWithAnotherStateMachineStops",
 	"DiskStallError":              "tests/observability/event_test.go TestEventsOfADisk",
 	"ApplyStallError":             "tests/membership/leadership_test.go TestLeaderWhoseStateMachineHangs",

@@ -1,0 +1,132 @@
+package admission
+
+import (
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+)
+
+// path is a pipeline with one slowest stage, and callers that always have more to write.
+type path struct {
+	Window
+	// A frame takes delay, and then waits for a stage that needs fixed for all frames that are ready, and bytesPerSecond.
+	delay, fixed   time.Duration
+	bytesPerSecond float64
+
+	now, free consensus.Instant
+	sent      []sent
+	last      codec.Index
+	applied   codec.Index
+}
+
+type sent struct {
+	bytes    int
+	at, done consensus.Instant
+}
+
+// run saturates the path for a time. It returns the bytes per second, and the longest latency.
+func (p *path) run(d time.Duration) (rate float64, slowest time.Duration) {
+	bytes := 0
+	for end := p.now.Add(d); p.now < end; p.now = p.now.Add(time.Millisecond) {
+		for len(p.sent) > 0 && p.sent[0].done <= p.now {
+			bytes, slowest = bytes+p.sent[0].bytes, max(slowest, time.Duration(p.now-p.sent[0].at))
+			p.sent, p.applied = p.sent[1:], p.applied+1
+		}
+		p.Update(p.now, p.applied, true)
+		for p.Room() > 0 {
+			p.append(min(p.Room(), p.Portion()))
+		}
+	}
+	return float64(bytes) / d.Seconds(), slowest
+}
+
+func (p *path) append(bytes int) {
+	ready := p.now.Add(p.delay)
+	if p.fixed > 0 { // like a sync: it begins at the next multiple
+		ready = (ready/consensus.Instant(p.fixed) + 2) * consensus.Instant(p.fixed)
+	}
+	p.free = max(p.free, ready).Add(time.Duration(float64(bytes) / p.bytesPerSecond * float64(time.Second)))
+	p.sent = append(p.sent, sent{bytes, p.now, p.free})
+	p.last++
+	p.Append(p.last, bytes)
+}
+
+func TestWindowKeepsTheSlowestStageBusyAndTheBacklogShort(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		path    path
+		slowest time.Duration
+	}{
+		"a slow state machine":     {path{bytesPerSecond: 600e3}, 300 * ms},
+		"a fast one":               {path{bytesPerSecond: 1e9}, 300 * ms},
+		"a round trip of 100 ms":   {path{delay: 100 * ms, bytesPerSecond: 50e6}, 550 * ms},
+		"a round trip of a second": {path{delay: time.Second, bytesPerSecond: 10e6}, 5000 * ms},
+		"syncs of 300 ms":          {path{fixed: 300 * ms, bytesPerSecond: 100e6}, 3000 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := c.path
+			p.run(time.Minute)
+			rate, slowest := p.run(5 * time.Minute) // long enough for a base latency that creeps to show
+			if rate < 0.9*p.bytesPerSecond || slowest > c.slowest {
+				t.Errorf("%.2f of the capacity within %v, want 0.9 within %v", rate/p.bytesPerSecond, slowest, c.slowest)
+			}
+		})
+	}
+}
+
+func TestWindowFollowsChanges(t *testing.T) {
+	t.Parallel()
+	p := path{bytesPerSecond: 10e6}
+	for _, step := range []struct {
+		what    string
+		change  func()
+		slowest time.Duration
+	}{
+		{"at first", func() {}, 300 * time.Millisecond},
+		{"ten times slower", func() { p.bytesPerSecond /= 10 }, 300 * time.Millisecond},
+		{"after a stall", func() { p.free = p.free.Add(3 * time.Second) }, 300 * time.Millisecond},
+		{"a hundred times faster", func() { p.bytesPerSecond *= 100 }, 300 * time.Millisecond},
+		{"far away", func() { p.delay = 300 * time.Millisecond }, 1500 * time.Millisecond},
+		{"near again", func() { p.delay = 0 }, 300 * time.Millisecond},
+	} {
+		step.change()
+		p.run(15 * time.Second)
+		if rate, slowest := p.run(20 * time.Second); rate < 0.9*p.bytesPerSecond || slowest > step.slowest {
+			t.Errorf("%s: %.2f of the capacity within %v, want 0.9 within %v", step.what, rate/p.bytesPerSecond, slowest, step.slowest)
+		}
+	}
+}
+
+func TestIdleWindowFitsALongLink(t *testing.T) {
+	t.Parallel()
+	var w Window
+	w.Update(0, 0, false)
+	if w.Room() != idleBytesMin {
+		t.Errorf("a new window has room for %d bytes, want %d", w.Room(), idleBytesMin)
+	}
+	w.NoteTrip(100 * time.Millisecond)
+	if w.Room() < 6<<20 {
+		t.Errorf("with a round trip of 100 ms it has room for %d bytes, want 6 MiB", w.Room())
+	}
+}
+
+// TestForecastNeedsAMissedDeadline: a backlog alone is no reason to refuse anything.
+func TestForecastNeedsAMissedDeadline(t *testing.T) {
+	t.Parallel()
+	p := path{bytesPerSecond: 1e6}
+	p.NoteMiss()
+	if p.Forecast() != nil {
+		t.Error("there is a forecast without a backlog")
+	}
+	p.run(2 * time.Second)
+	if p.Forecast() != nil {
+		t.Error("there is a forecast long after the last miss")
+	}
+	p.NoteMiss()
+	if needs := p.Forecast()(1e6); needs < 1200*time.Millisecond || needs > 2*time.Second {
+		t.Errorf("a second of work behind the window needs %v, want 1.2 s and a margin", needs)
+	}
+}

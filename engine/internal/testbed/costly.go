@@ -1,0 +1,44 @@
+package testbed
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// Costly is a [KeptRegister] whose entries take time. It is for tests in virtual time.
+type Costly struct {
+	*KeptRegister
+	each, pause atomic.Int64
+}
+
+// NewCostly returns one whose entries take no time yet.
+func NewCostly() *Costly {
+	sm, _ := KeptMachine(0)
+	return &Costly{KeptRegister: sm.(*KeptRegister)}
+}
+
+// CostlyMachines returns options for nodes with such state machines, and the machines by node.
+func CostlyMachines(o Options) (Options, map[codec.NodeID]*Costly) {
+	machines := map[codec.NodeID]*Costly{}
+	o.Machine = func(id codec.NodeID) (engine.StateMachine, *Register) {
+		machines[id] = NewCostly()
+		return machines[id], &machines[id].Register
+	}
+	return o, machines
+}
+
+// Cost sets the time that each entry takes from now on.
+func (c *Costly) Cost(each time.Duration) { c.each.Store(int64(each)) }
+
+// Pause makes the next call of Apply take longer.
+func (c *Costly) Pause(d time.Duration) { c.pause.Store(int64(d)) }
+
+// Apply implements [pipeline.StateMachine].
+func (c *Costly) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+	<-time.After(time.Duration(c.pause.Swap(0) + c.each.Load()*int64(len(entries))))
+	return c.KeptRegister.Apply(entries, results)
+}

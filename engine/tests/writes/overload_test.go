@@ -1,0 +1,309 @@
+package writes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+// capacity is the number of entries per second that the state machines of these tests apply, in virtual time.
+const capacity = 500
+
+func startCostly(t *testing.T, o testbed.Options) (*testbed.Cluster, map[codec.NodeID]*testbed.Costly) {
+	t.Helper()
+	o.Nodes, o.Memory = 3, true
+	o, machines := testbed.CostlyMachines(o)
+	c := testbed.Start(t, o)
+	time.Sleep(time.Second) // for the nodes to learn each other's levels, and the leader its round trip
+	for _, m := range machines {
+		m.Cost(time.Second / capacity)
+	}
+	return c, machines
+}
+
+// offered is the outcome of writes that arrive at a fixed rate, each attempt with a deadline of a second.
+type offered struct {
+	mu                     sync.Mutex
+	answered, failed       int
+	refused, refusedAtOnce int
+	notDone                []string
+}
+
+var writeNumbers atomic.Int64
+
+// offer writes for a time, and returns once all calls have ended.
+func offer(t *testing.T, write func(context.Context, []byte) error, perSecond, attempts int, d time.Duration) *offered {
+	o, calls := &offered{}, sync.WaitGroup{}
+	for range d / (20 * time.Millisecond) {
+		for range perSecond / 50 {
+			calls.Go(func() {
+				for range attempts {
+					if o.attempt(t, write) {
+						return
+					}
+				}
+			})
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	calls.Wait()
+	return o
+}
+
+func (o *offered) attempt(t *testing.T, write func(context.Context, []byte) error) bool {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	began, data := time.Now(), fmt.Sprintf("%0100d", writeNumbers.Add(1))
+	err := write(ctx, []byte(data))
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err == nil {
+		o.answered++
+		return true
+	}
+	o.failed++
+	if engine.FateOf(err) == engine.FateNotDone {
+		o.notDone = append(o.notDone, data)
+	}
+	if errors.As(err, new(*engine.OverloadError)) && engine.ClassOf(err) == engine.ClassRetry {
+		o.refused++
+		if time.Since(began) < 200*time.Millisecond {
+			o.refusedAtOnce++
+		}
+	}
+	return false
+}
+
+// checkNotDone fails the test if a write was applied although its error said that it did not happen.
+func (o *offered) checkNotDone(t *testing.T, c *testbed.Cluster) {
+	t.Helper()
+	c.Propose("last")
+	applied := map[string]bool{}
+	for _, data := range c.States()[c.Leader().NodeID()] {
+		applied[data] = true
+	}
+	if i := slices.IndexFunc(o.notDone, func(data string) bool { return applied[data] }); i >= 0 {
+		t.Errorf("write %s was applied, although its error said that it was not", o.notDone[i])
+	}
+}
+
+func submitTo(r *engine.Raft) func(context.Context, []byte) error {
+	return func(ctx context.Context, data []byte) error {
+		return testbed.Err(r.Submit(ctx, engine.Proposal{Data: data, Forward: true}))
+	}
+}
+
+// eachPath runs a test in virtual time for each way in which a write reaches the log.
+func eachPath(t *testing.T, test func(*testing.T, *testbed.Cluster, map[codec.NodeID]*testbed.Costly, func(context.Context, []byte) error)) {
+	for _, path := range []string{"leader", "forwarded", "far", "session"} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				var o testbed.Options
+				if path == "far" {
+					o.Away = 100 * time.Millisecond
+				}
+				c, machines := startCostly(t, o)
+				leader, follower := c.Follower()
+				write := submitTo(leader)
+				switch path {
+				case "forwarded":
+					write = submitTo(follower)
+				case "session":
+					write = sessionWriter(t, leader)
+				}
+				test(t, c, machines, write)
+			})
+		})
+	}
+}
+
+// sessionWriter spreads writes over enough sessions that none has too many open.
+func sessionWriter(t *testing.T, r *engine.Raft) func(context.Context, []byte) error {
+	var sessions []*engine.Session
+	for range 32 {
+		sessions = append(sessions, testbed.OpenSession(t, r))
+	}
+	var next atomic.Int64
+	return func(ctx context.Context, data []byte) error {
+		s := sessions[next.Add(1)%int64(len(sessions))]
+		_, err := s.Propose(ctx, data)
+		if open := (*engine.OpenCommandError)(nil); errors.As(err, &open) {
+			return errors.Join(err, s.GiveUp(open.Serial))
+		}
+		return err
+	}
+}
+
+func TestOverloadIsRefusedAndTheRestAnswered(t *testing.T) {
+	t.Parallel()
+	eachPath(t, func(t *testing.T, c *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+		const seconds = 8
+		o := offer(t, write, 4*capacity, 1, seconds*time.Second)
+		if o.answered < seconds*capacity*9/10 || o.refusedAtOnce < o.failed*2/3 {
+			t.Errorf("%d answered in time and %d failed, %d of them at once; want 0.9 of %d, and most at once",
+				o.answered, o.failed, o.refusedAtOnce, seconds*capacity)
+		}
+		m := c.Leader().Metrics()
+		if m.Refused.Overload < uint64(o.refusedAtOnce) || m.Admission.Delayed == 0 || m.Admission.Delay == 0 {
+			t.Errorf("the leader counts %+v and %+v", m.Refused, m.Admission)
+		}
+		o.checkNotDone(t, c)
+		if o = offer(t, write, capacity*9/10, 1, 2*time.Second); o.failed > 0 {
+			t.Errorf("%d writes failed below the capacity, right after the overload", o.failed)
+		}
+	})
+}
+
+func TestWritesRecoverFromAStall(t *testing.T) {
+	t.Parallel()
+	eachPath(t, func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+		for _, m := range machines {
+			m.Pause(3 * time.Second)
+		}
+		stalled := make(chan *offered)
+		go func() { stalled <- offer(t, write, capacity/2, 3, 6*time.Second) }()
+		time.Sleep(6 * time.Second)
+		if o := offer(t, write, capacity/2, 3, 2*time.Second); o.failed > 0 {
+			t.Errorf("%d attempts failed 3 s after the stall", o.failed)
+		}
+		o := <-stalled
+		if len(o.notDone) < o.failed*2/3 {
+			t.Errorf("%d of %d attempts that failed are known not to have happened, want most", len(o.notDone), o.failed)
+		}
+		o.checkNotDone(t, c)
+	})
+}
+
+// TestBurstsBelowTheCapacityAreNotRefused: each burst takes most of its deadline.
+func TestBurstsBelowTheCapacityAreNotRefused(t *testing.T) {
+	t.Parallel()
+	eachPath(t, func(t *testing.T, _ *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+		for burst := range 5 {
+			if o := offer(t, write, 50*capacity*8/10, 1, 20*time.Millisecond); o.failed > 0 {
+				t.Errorf("%d writes of burst %d failed", o.failed, burst)
+			}
+		}
+	})
+}
+
+func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCostly(t, testbed.Options{})
+		leader, follower := c.Follower()
+		const imported = 10 * capacity
+		began := time.Now()
+		for i := range imported {
+			err := leader.ProposeAsync(fmt.Appendf(nil, "%-1000d", i), func(_ engine.Result, err error) {
+				if err != nil {
+					t.Error(err)
+				}
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, r := range []*engine.Raft{leader, follower} {
+			if o := offer(t, submitTo(r), capacity/10, 1, 2*time.Second); o.failed > 0 {
+				t.Errorf("%d writes at node %d failed beside the import", o.failed, r.NodeID())
+			}
+		}
+		if _, err := leader.Barrier(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		next := 0
+		for _, data := range c.States()[leader.NodeID()] {
+			if n, _ := strconv.Atoi(strings.TrimSpace(data)); len(data) == 1000 && n == next {
+				next++
+			}
+		}
+		if took := time.Since(began); next != imported || took > 11*time.Second {
+			t.Errorf("after %v a barrier follows %d entries of the import in order, want %d within 11 s", took, next, imported)
+		}
+	})
+}
+
+// TestCallFollowsAShortBurst: unless the leader is congested, a blocking call comes after earlier asynchronous ones.
+func TestCallFollowsAShortBurst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Away: time.Millisecond})
+		leader := c.Leader()
+		for range 4000 {
+			if err := leader.ProposeAsync(make([]byte, 1000), func(engine.Result, error) {}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if result, err := leader.Propose(t.Context(), nil); err != nil || string(result.Data) != "4001" {
+			t.Errorf("the call became entry %s, %v; want 4001", result.Data, err)
+		}
+	})
+}
+
+// TestForwardedWritesWaitInOrder: a large one waits for its turn, and small ones wait behind it. That also holds if the
+// leader's limit is lower than the follower's.
+func TestForwardedWritesWaitInOrder(t *testing.T) {
+	t.Parallel()
+	for _, leaderLimit := range []int{2000, 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) {
+				cfg.ForwardBytesMax = 2000
+				if cfg.NodeID == 1 {
+					cfg.ForwardBytesMax = leaderLimit
+				}
+			}})
+			machines[1].Pause(time.Second)
+			var want []string
+			var calls sync.WaitGroup
+			for i, size := range []int{500, 500, 500, 50_000, 1, 1, 500} {
+				data := strings.Repeat(strconv.Itoa(i), size)
+				want = append(want, data)
+				calls.Go(func() {
+					if err := submitTo(c.Nodes[2])(t.Context(), []byte(data)); err != nil {
+						t.Errorf("write %d: %v", i, err)
+					}
+				})
+				synctest.Wait()
+			}
+			calls.Wait()
+			if got := c.States()[1]; !slices.Equal(got, want) {
+				t.Errorf("with a limit of %d on the leader, it applied %.1q", leaderLimit, got)
+			}
+		})
+	}
+}
+
+// TestCancelledForwardIsNotAppended: the leader drops it from its line, although it has no deadline.
+func TestCancelledForwardIsNotAppended(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machines := startCostly(t, testbed.Options{})
+		leader, follower := c.Follower()
+		machines[leader.NodeID()].Pause(2 * time.Second)
+		if err := leader.ProposeAsync(make([]byte, 1<<20), func(engine.Result, error) {}); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		if err := submitTo(follower)(ctx, []byte("left")); !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		c.Propose("last")
+		if n := leader.Metrics().Refused.Abandoned; n != 1 || machines[leader.NodeID()].Holds("left") {
+			t.Errorf("the leader dropped %d writes, want the one whose caller left", n)
+		}
+	})
+}
