@@ -363,7 +363,8 @@ type Config struct {
 	// purged until the snapshot is complete. If it meanwhile grows by more than Snapshot.Bytes,
 	// Keep.Bytes and the size of the newest snapshot, there is no limit until the snapshot is
 	// complete; see [SnapshotMetrics].Outgrown. Default: the rate adapts, like that of
-	// SnapshotBytesPerSecond. Below 0: no limit.
+	// SnapshotBytesPerSecond, but stays high enough to finish before the log has grown that much.
+	// Below 0: no limit.
 	SnapshotWriteBytesPerSecond int
 	// SnapshotReadBytesPerSecond limits the rate at which a state machine loads a snapshot. Set it
 	// if other programs share the CPU and disk. Default, and below 0: no limit.

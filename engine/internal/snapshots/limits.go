@@ -130,8 +130,11 @@ func (g *Group) noteOutgrown() {
 	} else if g.take.turn != nil {
 		since = g.take.asked
 	}
-	grown := g.sizes.total - since
-	switch outgrown := grown > max(g.cfg.Policy.Bytes, g.cfg.Keep.Bytes, g.size(), written); {
+	grown, usual := g.sizes.total-since, max(g.cfg.Policy.Bytes, g.cfg.Keep.Bytes, g.size())
+	if run := g.take.running; run != nil && g.cfg.WriteRate == 0 {
+		run.due.Store(g.dueBytes(grown, usual))
+	}
+	switch outgrown := grown > max(usual, written); {
 	case outgrown && !g.outgrown:
 		g.limits.outgrown.Add(1)
 		g.log.Warn("log is growing faster than the snapshot is written; lifting the rate limit until the snapshot is complete", "index", g.member.Given(), "bytes", grown,
@@ -140,6 +143,16 @@ func (g *Group) noteOutgrown() {
 	case !outgrown:
 		g.keepsUp()
 	}
+}
+
+// dueBytes returns how much of a snapshot must be written by now, so that it is complete a little before the log has grown by its
+// usual size. A rate that adapts does not delay those bytes: lifting the limit at the end would disturb the log much more.
+func (g *Group) dueBytes(grown, usual int64) int64 {
+	share := 1.0 // the most that a snapshot of unknown size can need
+	if size := g.size(); size > 0 {
+		share = float64(size) / float64(usual)
+	}
+	return int64(1.25 * share * float64(grown))
 }
 
 func (g *Group) keepsUp() {

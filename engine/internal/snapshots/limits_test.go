@@ -3,6 +3,7 @@ package snapshots
 import (
 	"log/slog"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/wal/snapshot"
@@ -36,4 +37,43 @@ func TestLogOutgrowsASnapshot(t *testing.T) {
 	check("a smaller one", true)
 	g.take.running = nil
 	check("the next one", false)
+}
+
+// TestAdaptiveWriterKeepsAheadOfTheLog: the rate holds a writer back only while it is ahead of its schedule.
+func TestAdaptiveWriterKeepsAheadOfTheLog(t *testing.T) {
+	t.Parallel()
+	const mib = 1 << 20
+	for _, c := range []struct{ newest, due int64 }{{0, 10 * mib}, {4 * mib, 2.5 * mib}, {64 * mib, 10 * mib}} {
+		run, cfg := &take{at: 100}, Config{ChunkBytes: mib, Policy: Policy{Bytes: 16 * mib}}
+		g := &Group{
+			cfg: cfg, limits: NewLimits(&cfg), env: Env{Now: func() time.Time { return time.Unix(1, 0) }},
+			take: taking{running: run}, sizes: newLogSizes(), newest: snapshot.Info{Size: c.newest},
+		}
+		g.sizes.add(1, 8*mib)
+		g.noteOutgrown()
+		w := pacedWriter{endingWriter: endingWriter{written: &run.written}, g: g, run: run, throttle: g.writeThrottle(), owed: 2 * mib}
+		run.written.Store(c.due - 1)
+		behind := w.delay()
+		run.written.Store(c.due)
+		if ahead := w.delay(); behind != 0 || ahead == 0 {
+			t.Errorf("after a snapshot of %d bytes, the writer waits %v before byte %d and %v after it", c.newest, behind, c.due, ahead)
+		}
+	}
+}
+
+// TestLogIsKeptForTheOwnRateLimit, fixed or not.
+func TestLogIsKeptForTheOwnRateLimit(t *testing.T) {
+	t.Parallel()
+	const mib = 1 << 20
+	for _, c := range []struct{ sendRate, logRate, peers, snapshots int }{
+		{-1, 100 * mib, 1, 0}, {10 * mib, 100 * mib, 2, 40}, {0, 100 * mib, 1, 8}, {0, 100 * mib, 2, 16}, {0, mib, 1, 2},
+	} {
+		g := &Group{
+			cfg: Config{SendRate: c.sendRate}, newest: snapshot.Info{Size: 50 * mib}, sends: make([]*sending, c.peers),
+			interval: lastInterval{bytesPerSecond: float64(c.logRate)},
+		}
+		if got := g.writtenWhileLimited() / (50 * mib); got != float64(c.snapshots) {
+			t.Errorf("%+v: %v times the snapshot", c, got)
+		}
+	}
 }

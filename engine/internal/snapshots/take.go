@@ -26,6 +26,9 @@ const (
 	takeRetryMax = 5 * time.Minute
 )
 
+// writerSleepMax is how long a writer may fail to notice that the log has got ahead of it.
+const writerSleepMax = 50 * time.Millisecond
+
 // taking takes snapshots one at a time: by policy, for callers, and for peers. Requests that come while one is written
 // are checked again when it is done, so none is lost.
 //
@@ -51,6 +54,7 @@ type take struct {
 	draft  *draft // nil until its file exists, and without the state
 
 	written atomic.Int64 // bytes of the state so far
+	due     atomic.Int64 // see [Group.dueBytes]
 }
 
 // ask is a caller that waits for a snapshot of everything given to the state machine when it asked.
@@ -207,7 +211,7 @@ func (g *Group) write(run *take, c *pipeline.CapturedShare) (snapshot.Info, erro
 	g.env.Post(func() { g.offerDraft(run, w.Draft(), begun) })
 	out := &pacedWriter{
 		endingWriter: endingWriter{ctx: g.ending, w: w, written: &run.written},
-		g:            g, turn: run.turn, throttle: g.writeThrottle(),
+		g:            g, run: run, throttle: g.writeThrottle(),
 	}
 	// A panic only fails this snapshot; the state itself is not affected.
 	at := c.Base.ID.Index
@@ -256,14 +260,14 @@ func (e *endingWriter) Write(p []byte) (n int, err error) {
 type pacedWriter struct {
 	endingWriter
 	g        *Group
-	turn     *slots.Turn
+	run      *take
 	throttle shipment.Throttle
 	owed     int // bytes that were written, and that the throttle has not granted yet
 }
 
 func (w *pacedWriter) Write(p []byte) (written int, err error) {
 	for len(p) > 0 && w.err == nil {
-		w.turn.Has()
+		w.run.turn.Has()
 		if w.owed == w.g.cfg.ChunkBytes {
 			w.err, w.owed = w.pay(), 0
 		}
@@ -287,10 +291,10 @@ func (w *pacedWriter) pay() error {
 }
 
 func (w *pacedWriter) delay() time.Duration {
-	if w.g.limits.outgrown.Load() > 0 {
+	if w.g.limits.outgrown.Load() > 0 || w.written.Load() < w.run.due.Load() {
 		return 0
 	}
-	return w.throttle.Wait(w.g.env.Now(), w.owed)
+	return min(w.throttle.Wait(w.g.env.Now(), w.owed), writerSleepMax)
 }
 
 // end counts the last bytes against the rate, so that it also holds for many small snapshots.
