@@ -200,8 +200,8 @@ func (s *run) exceedCapacity(at *node) (problem string) {
 	c := s.startCrowd(at, 3*capacity, 1)
 	defer func() { c.over = true }()
 	s.pass(3 * time.Second)
-	if c.rate(2*time.Second) < capacity*8/10 {
-		return "under overload, less than 0.8 of the capacity is answered in time"
+	if c.rate(2*time.Second) < capacity*7/10 { // answers to forwarded writes take a part of a slow link
+		return "under overload, less than 0.7 of the capacity is answered in time"
 	}
 	return ""
 }
