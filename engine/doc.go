@@ -167,7 +167,7 @@
 //	ctx, cancel := context.WithTimeout(request.Context(), time.Second)
 //	defer cancel()
 //	result, err := node.Propose(ctx, command)
-//	if errors.Is(err, engine.ErrBusy) {
+//	if engine.ClassOf(err) == engine.ClassRetry {
 //		http.Error(w, err.Error(), http.StatusServiceUnavailable) // nothing was written
 //		return
 //	}
@@ -175,7 +175,8 @@
 // A write whose context ends while it waits is never appended, and [FateOf] reports it as not done.
 // Once writes miss their deadlines because of a standing backlog, the leader refuses those that would
 // be late with an [OverloadError], most of them at once. The rest are answered in time, at the
-// cluster's full capacity. Writes without a deadline are never refused; they wait.
+// cluster's full capacity, if deadlines allow at least 100 ms more than a lone write takes. Writes
+// without a deadline are never refused; they wait.
 //
 // [Raft.ProposeAsync] does not wait. The leader holds its proposals in memory, in their order, and
 // returns a [BusyError] only beyond [Config].UnappliedBytesMax and IntakeBytesMax. When writes have
@@ -183,8 +184,9 @@
 // import does not hold up other callers. A later Propose can then overtake them, even from the same
 // goroutine: call [Raft.Barrier] to wait for them.
 //
-// A forwarded write has its deadline with it, and ForwardTimeout if that is earlier. If its caller
-// cancels it instead, or the leader has a protocol level below 3, its outcome is unknown.
+// A forwarded write has its deadline with it, and ForwardTimeout if that is earlier. It may wait on
+// its own node, and then on the leader. If its caller cancels it there, or the leader has a protocol
+// level below 3, its outcome is unknown.
 //
 // [Metrics].Admission shows the waiting time, and [Metrics].Refused the refusals.
 //

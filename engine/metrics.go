@@ -127,8 +127,8 @@ type Admission struct {
 	WindowBytes int
 	// Overloaded means that the leader refuses writes whose deadline can't be met.
 	Overloaded bool
-	// Waiting is the number of blocking and forwarded calls that wait for admission, and OldestWait
-	// how long the first of them has.
+	// Waiting is the number of blocking and forwarded calls that wait for admission, or on another
+	// node to be forwarded. OldestWait is how long the first of them has waited on a leader.
 	Waiting    int
 	OldestWait time.Duration
 	// Delayed counts the calls that were admitted after a wait, and Delay is the sum of their waits.
@@ -204,7 +204,7 @@ type refusedCounts struct{ notLeader, tooLarge atomic.Uint64 }
 func (r *refusedCounts) read(in pipeline.Refused, member *replica.Refusals) Refusals {
 	return Refusals{
 		NotLeader: r.notLeader.Load() + member.NotLeader, Leadership: member.Leadership, IntakeFull: in.Full, ForwardFull: member.ForwardFull,
-		TooLarge: r.tooLarge.Load() + in.TooLarge, Overload: in.Overload, Abandoned: in.Abandoned,
+		TooLarge: r.tooLarge.Load() + in.TooLarge, Overload: in.Overload + member.Overload, Abandoned: in.Abandoned,
 	}
 }
 
@@ -253,7 +253,7 @@ func (l *loop) collect() Metrics {
 	}
 	line := l.intake.Line()
 	m.Admission = Admission{
-		WindowBytes: g.WindowBytes, Overloaded: g.Overloaded, Waiting: line.Calls, OldestWait: line.Oldest,
+		WindowBytes: g.WindowBytes, Overloaded: g.Overloaded, Waiting: line.Calls + g.ForwardsWaiting, OldestWait: line.Oldest,
 		Delayed: line.Admitted, Delay: line.Waited, DeferredBytes: g.DeferredBytes,
 	}
 	if m.LeaderHeard = m.Leader != 0 && core.HearsLeader(now); !m.LeaderHeard {

@@ -44,11 +44,17 @@ func (in *Intake) Waiting() (line, deferred bool) {
 // Missed returns how many calls have missed their deadline, or were refused because they would.
 func (in *Intake) Missed() uint64 { return in.missed.Load() }
 
-// Deferred returns how many asynchronous proposals were deferred so far.
-func (in *Intake) Deferred() uint64 {
+// Totals count what has passed an [Intake] so far.
+type Totals struct {
+	Admitted, Taken uint64 // bytes of admitted batches, with [EntryOverhead] for each entry
+	Deferred        uint64 // asynchronous proposals
+}
+
+// Totals returns them.
+func (in *Intake) Totals() Totals {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.deferredEntries
+	return Totals{Admitted: in.taken + uint64(in.filling.bytes), Taken: in.taken, Deferred: in.deferredEntries}
 }
 
 // TakeDeferred appends the oldest batches of deferred proposals to dst: as many as count for at most bytesMax

@@ -114,6 +114,7 @@ type Intake struct {
 	wakes   bool         // it gets one when the lock is released
 	callAt  int          // waiting bytes at which it gets one
 	filling filling      // admitted
+	taken   uint64       // bytes of those that were taken
 	err     error
 	sample  sampler
 
@@ -324,6 +325,7 @@ func (in *Intake) TakeSome(dst []*Batch, bytesMax int) (taken []*Batch, left boo
 func (in *Intake) take(dst []*Batch, bytesMax int) (taken []*Batch, left bool) {
 	in.admitWaiting(false)
 	dst, bytes := in.filling.take(dst, bytesMax, true)
+	in.taken += uint64(bytes)
 	in.count(-bytes)
 	if room := in.Room(); room != math.MaxInt {
 		in.room.Store(int64(max(0, room-bytes)))
@@ -343,8 +345,8 @@ func (in *Intake) Err() error {
 	return in.err
 }
 
-// Close ends the intake: every later call, and every call that waits for room, returns err. Waiting batches can still
-// be taken. Only the first call has an effect.
+// Close ends the intake: every later call, and every call that waits for memory, returns err. Waiting batches can still
+// be taken, and other calls in line admitted. Only the first call has an effect.
 func (in *Intake) Close(err error) {
 	in.mu.Lock()
 	defer in.unlock()
@@ -352,7 +354,11 @@ func (in *Intake) Close(err error) {
 		return
 	}
 	in.err = err
-	for in.line.first != nil {
-		in.refuse(in.line.first, err)
+	for t := in.line.first; t != nil; {
+		next := t.next
+		if t.state != ready {
+			in.refuse(t, err)
+		}
+		t = next
 	}
 }

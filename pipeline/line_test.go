@@ -133,8 +133,8 @@ func TestCallsOvertakeDeferredProposalsOnlyIfAllowed(t *testing.T) {
 			return answerAll(t, batches)
 		}
 		got := []string{take(Allowance{Room: 1 << 20}), take(Allowance{Room: 1 << 20, Overtake: true}), answerAll(t, in.TakeDeferred(nil, 1<<20, true))}
-		if want := []string{"a", "d", "bc"}; !slices.Equal(got, want) || in.Deferred() != 2 {
-			t.Errorf("took %q after deferring %d, want %q after 2", got, in.Deferred(), want)
+		if want := []string{"a", "d", "bc"}; !slices.Equal(got, want) || in.Totals().Deferred != 2 {
+			t.Errorf("took %q after deferring %d, want %q after 2", got, in.Totals().Deferred, want)
 		}
 	})
 }

@@ -10,7 +10,11 @@ import (
 // answers, and the node can close.
 type pace struct {
 	most int // entries for the next call; 0 before the first one
-	cut  atomic.Bool
+	// single is how long a call with one entry took, 0 if unknown. perEntry says that two took much longer, so that the
+	// cost is not one of the call, such as a sync.
+	single   time.Duration
+	perEntry bool
+	cut      atomic.Bool
 }
 
 const (
@@ -24,10 +28,20 @@ func (p *pace) next() int { return cmp.Or(p.most, entriesAtFirst) }
 
 func (p *pace) took(entries int, d time.Duration) {
 	switch {
-	case d > callTimeMax:
-		p.most = max(1, int(int64(entries)*int64(callTimeMax)/int64(d)))
-	case entries == p.next() && d < callTimeMax/4:
-		p.most = min(4*entries, applyEntriesMax)
+	case entries == 1:
+		p.perEntry = p.perEntry && d > p.single/2
+		p.single = d
+	case entries == 2 && p.single > 0:
+		p.perEntry = d > p.single*3/2
+	}
+	p.single = min(p.single, d)
+	aim := callTimeMax
+	if !p.perEntry { // smaller calls would not return much sooner
+		aim = max(aim, 2*p.single)
+	}
+	if d > aim || entries == p.next() {
+		fitting := int64(entries) * int64(aim) / int64(max(d, 1))
+		p.most = int(max(1, min(fitting, 4*int64(entries), applyEntriesMax)))
 	}
 }
 
@@ -55,7 +69,7 @@ func (a *Applier) give(entries []Entry, results []Result) error {
 			n = min(n, a.pace.next())
 		}
 		var began time.Time
-		timed := n > 1 || a.events.Took != nil
+		timed := n > 1 || a.pace.next() == 1 || a.events.Took != nil
 		if timed {
 			began = time.Now()
 		}

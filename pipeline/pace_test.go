@@ -10,13 +10,15 @@ import (
 
 // database is a state machine that needs some time for each entry.
 type database struct {
-	each  time.Duration
-	calls []int // number of entries in each
+	each           time.Duration
+	perCall, stall time.Duration // the stall is that of the first call
+	calls          []int         // number of entries in each
 }
 
 func (d *database) Apply(entries []Entry, _ []Result) error {
 	d.calls = append(d.calls, len(entries))
-	time.Sleep(time.Duration(len(entries)) * d.each)
+	time.Sleep(time.Duration(len(entries))*d.each + d.perCall + d.stall)
+	d.stall = 0
 	return nil
 }
 
@@ -42,6 +44,21 @@ func TestSlowStateMachineComesBackOften(t *testing.T) {
 					t.Error("nobody was answered")
 				}
 			})
+		})
+	}
+}
+
+// TestCallsGrowAgainAfterAStall: a state machine with a cost for each call, such as a sync, needs large ones to keep up.
+func TestCallsGrowAgainAfterAStall(t *testing.T) {
+	for _, perCall := range []time.Duration{5 * time.Millisecond, 80 * time.Millisecond, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			sm := &database{perCall: perCall, stall: 10 * time.Second}
+			a := newTestApplier(t, sm, ApplierEvents{})
+			f, b, _ := frameWith(t, 1, manyEntries(10_000)...)
+			a.Push(f, b)
+			if err := a.Close(); err != nil || len(sm.calls) > 20 {
+				t.Errorf("10,000 entries took %d calls of %v, want at most 20; %v", len(sm.calls), perCall, err)
+			}
 		})
 	}
 }

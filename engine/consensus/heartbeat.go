@@ -56,7 +56,9 @@ func (c *Core) heartbeatReply(in *Input) {
 	case m.Status == codec.StatusConflict:
 		c.breakStream(p, p.match+1) // the probe finds out whether the peer lost acknowledged entries
 	case c.ackLost(p, m):
+		window := p.window // all frames have arrived, so it was not too large
 		c.breakStream(p, m.Log.Index+1)
+		p.window = window
 	}
 }
 

@@ -18,6 +18,7 @@ const (
 	// capacity is the number of entries per second that a slow state machine applies, or a slow link carries.
 	capacity      = 200
 	overloadBytes = 1000 // of each entry
+	linkRate      = capacity * (overloadBytes + 2*codec.MessageHeaderSize)
 	// deadline is how long clients wait for an answer.
 	deadline = time.Second
 	// arrivalGap is the time between two groups of clients.
@@ -113,7 +114,7 @@ func (s *run) overload() {
 	if !s.shape.overloads || s.lenient || s.failure != nil || s.givenUp {
 		return
 	}
-	s.pass(s.shape.timeout) // the leader forgets how fast the cluster was
+	s.pass(11 * time.Second) // the leader forgets how fast the cluster was
 	s.await("equal logs before an overload", s.settled)
 	if s.failure != nil || s.givenUp {
 		return
@@ -130,8 +131,14 @@ func (s *run) overload() {
 	case which == 0:
 		problem = s.recoverFromStall(s.entrance(l, followers))
 	case which == 1 || len(followers) == 0:
-		s.slowDown(l, followers)
-		problem = s.exceedCapacity(s.entrance(l, followers))
+		at := s.entrance(l, followers)
+		// A follower's acknowledgements wait behind what it forwards. If the quorum needs them, less gets through.
+		if at != l && s.writesWithout(l, at) && s.workload.rng.IntN(2) == 0 {
+			s.net.link(at.id, l.id).rate = linkRate
+		} else {
+			s.slowDown(l, followers)
+		}
+		problem = s.exceedCapacity(at)
 	case which == 2:
 		s.slowDown(l, followers)
 		problem = s.writeBesideImport(l)
@@ -142,11 +149,16 @@ func (s *run) overload() {
 		s.record("%s", problem)
 	}
 	for _, n := range s.nodes {
-		s.net.link(l.id, n.id).rate = 0
+		s.net.link(l.id, n.id).rate, s.net.link(n.id, l.id).rate = 0, 0
 		n.free()
 	}
 	s.await("equal states after an overload", s.settled)
 	s.finally()
+}
+
+// writesWithout reports whether a leader can commit without a peer.
+func (s *run) writesWithout(l, peer *node) bool {
+	return writes(s.check.seen[l.id].member, func(id codec.NodeID) bool { return id != peer.id && s.member(s.node(id)) })
 }
 
 // entrance returns the node at which clients write: the leader, or a follower that tells it their deadlines.
@@ -166,7 +178,7 @@ func (s *run) slowDown(l *node, followers []*node) {
 		return
 	}
 	for _, n := range followers {
-		s.net.link(l.id, n.id).rate = capacity * (overloadBytes + 2*codec.MessageHeaderSize)
+		s.net.link(l.id, n.id).rate = linkRate
 	}
 }
 
@@ -199,7 +211,7 @@ func (s *run) recoverFromStall(at *node) (problem string) {
 func (s *run) exceedCapacity(at *node) (problem string) {
 	c := s.startCrowd(at, 3*capacity, 1)
 	defer func() { c.over = true }()
-	s.pass(3 * time.Second)
+	s.pass(4 * time.Second)
 	if c.rate(2*time.Second) < capacity*7/10 { // answers to forwarded writes take a part of a slow link
 		return "under overload, less than 0.7 of the capacity is answered in time"
 	}
@@ -237,7 +249,7 @@ func (s *run) writeBesideImport(l *node) (problem string) {
 func (s *run) outpace(l, slow *node, byMachine bool) (problem string) {
 	if byMachine {
 		slow.load.entry = 10 * time.Second / capacity
-	} else if writes(s.check.seen[l.id].member, func(id codec.NodeID) bool { return id != slow.id && s.member(s.node(id)) }) {
+	} else if s.writesWithout(l, slow) {
 		s.net.link(l.id, slow.id).rate = capacity * overloadBytes / 10
 	}
 	c := s.startCrowd(l, capacity, 1)
@@ -256,5 +268,9 @@ func (s *run) outpace(l, slow *node, byMachine bool) (problem string) {
 	if c.failed > 0 {
 		return "writes fail because of a slow peer"
 	}
+	// It catches up by itself while a snapshot is on its way, which must not take its state back.
+	s.within(3*time.Second, func() bool { return slow.member.Skips() && slow.snaps.State().Received.ID.Log.Index > slow.fed })
+	slow.free()
+	s.pass(s.shape.timeout)
 	return ""
 }

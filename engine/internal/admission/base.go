@@ -6,9 +6,9 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// probeTargets is how many target times may pass before a congested window is drained, to measure the base
-// latency. That leaves the pipeline idle for one base latency, at most 3 % of the time.
-const probeTargets = 10
+// A congested window is drained to measure the base latency, which leaves the pipeline idle for that long. It happens
+// after probeTargets target times if the estimate looks wrong, and after probeTargetsMax in any case.
+const probeTargets, probeTargetsMax = 10, 100
 
 // base estimates the latency of a write that waits behind no other. Any faster frame lowers it. Only a frame
 // that entered an empty window can raise it, or the window would take its own backlog for distance, and
@@ -19,24 +19,30 @@ type base struct {
 	// previous is the latency of the last frame that entered an empty window, and at is when one last did.
 	previous time.Duration
 	at       consensus.Instant
+	size     int // of the window then
+	samples  int // of such frames, up to the two that it takes
 	// inDoubt says that previous is much longer than latency, so another such frame should follow soon.
 	inDoubt bool
 }
 
 // begin notes that a frame enters an empty window.
-func (b *base) begin(now consensus.Instant) { b.at, b.inDoubt = now, false }
+func (b *base) begin(now consensus.Instant, size int) { b.at, b.size, b.inDoubt = now, size, false }
 
-// sample records the latency of a frame. first says that it entered an empty window.
-func (b *base) sample(d time.Duration, first bool, noise time.Duration) {
-	if !first {
-		b.latency, b.previous = min(b.latency, d), min(b.previous, d)
-		return
-	}
+// sample records the latency of a frame that had others before it.
+func (b *base) sample(d time.Duration) { b.latency, b.previous = min(b.latency, d), min(b.previous, d) }
+
+// sampleFirst records the latency of a frame that entered an empty window, without the time that its size accounts for.
+func (b *base) sampleFirst(d, noise time.Duration) {
 	b.latency, b.previous = min(d, b.previous), d
-	b.inDoubt = d > b.latency+noise
+	b.inDoubt, b.samples = d > b.latency+noise, min(b.samples+1, 2)
 }
 
-// due reports whether the latency should be measured again.
-func (b *base) due(now consensus.Instant, target time.Duration) bool {
-	return b.inDoubt || now >= b.at.Add(probeTargets*target)
+// probeDue reports whether the base latency should be measured again. It may be too low if the window has shrunk a lot,
+// and too high if network and disk don't explain it.
+func (w *Window) probeDue() bool {
+	b, targets := &w.base, time.Duration(probeTargetsMax)
+	if w.size < b.size/2 || w.size == bytesMin || b.latency > w.path()+w.noise() {
+		targets = probeTargets
+	}
+	return b.inDoubt || w.now >= b.at.Add(targets*w.target())
 }

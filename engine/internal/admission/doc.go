@@ -8,7 +8,7 @@
 // An entry in the log must be applied even if its caller has left, so a long backlog there makes every
 // write late, and retries keep it long. The [Window] measures how long frames take from their append until
 // they are applied. It holds as much as the slowest stage, whether disk, link or state machine, completes
-// in a target time.
+// in a target time. A follower has a window too, for the proposals that it forwards.
 //
 // # Promises
 //

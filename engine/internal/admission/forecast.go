@@ -23,6 +23,8 @@ type meter struct {
 	backlogged      bool
 	// rates are those of the last two intervals; 0 for one without a backlog, which shows only the demand.
 	rates [2]float64
+	// capacity is the newest rate that two such intervals have shown, 0 for none. It outlasts the backlog.
+	capacity float64
 	// overloadedUntil is 0 if no caller has missed a deadline.
 	overloadedUntil consensus.Instant
 }
@@ -50,8 +52,22 @@ func (m *meter) measure(now consensus.Instant, interval time.Duration) {
 	if m.backlogged {
 		m.rates[1] = float64(m.bytes) / took.Seconds()
 	}
+	if m.rates[0] > 0 && m.rates[1] > 0 {
+		m.capacity = max(m.rates[0], m.rates[1]) // one interval may contain a stall
+	}
 	m.since, m.bytes, m.backlogged = now, 0, false
 }
+
+// timeFor returns how much of a frame's latency is due to its size, and whether that is known.
+func (m *meter) timeFor(bytes int, latency time.Duration) (time.Duration, bool) {
+	if m.capacity == 0 {
+		return 0, bytes <= startBytesMin/portions/portions
+	}
+	return time.Duration(min(float64(bytes)/m.capacity, latency.Seconds()) * float64(time.Second)), true
+}
+
+// endOverload is called when the pipeline has been idle. Otherwise refusals could prolong an overload that has ended.
+func (m *meter) endOverload() { m.rates, m.overloadedUntil = [2]float64{}, 0 }
 
 // NoteMiss records that a caller has missed its deadline, or was refused because it would.
 func (w *Window) NoteMiss() { w.meter.overloadedUntil = w.now.Add(overloadTargets * w.target()) }
@@ -69,8 +85,7 @@ func (w *Window) Forecast() func(ahead int) time.Duration {
 	if !w.Overloaded() {
 		return nil
 	}
-	rate := max(w.meter.rates[0], w.meter.rates[1]) // one interval may contain a stall
-	held, unhindered := w.held, w.latency()+w.noise()
+	rate, held, unhindered := w.meter.capacity, w.held, w.latency()+w.noise()
 	return func(ahead int) time.Duration {
 		seconds := min(float64(held+ahead)/rate, time.Hour.Seconds())
 		if seconds < unhindered.Seconds() {

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -14,11 +15,15 @@ const (
 	// portions is how many frames a full window has at least. A frame is answered as a whole, so with fewer
 	// the link would be idle while the state machine works, and the other way round.
 	portions = 4
-	// An idle window is large enough for a link of idleBytesPerSecond, so that a burst costs no extra round
-	// trips. Where those are short, it starts small and grows within a few of them.
-	idleBytesPerSecond = 64 << 20
-	idleBytesMin       = 256 << 10
-	idleBytesMax       = 16 << 20
+	// growthMax is the most by which one measurement multiplies the size. A small write says little about a large burst.
+	growthMax = 32
+	// A window that knows nothing has room for a link and a disk of these speeds, and at least startBytesMin. It grows to
+	// any burst within two more round trips. It forgets what it has learned after forgetAfter without work.
+	linkBytesPerSecond = 8 << 20
+	diskBytesPerSecond = 64 << 20
+	startBytesMin      = 256 << 10
+	startBytesMax      = 16 << 20
+	forgetAfter        = 10 * time.Second
 	// bytesMin lets a few dozen small writes through during a stall, which are soon done when it ends.
 	// bytesMax keeps the arithmetic within an int32.
 	bytesMin = 8 << 10
@@ -31,14 +36,23 @@ const (
 //
 // Owner: the rounds of a member.
 type Window struct {
+	// StartBytes, if above the default, is the size while nothing is known.
+	StartBytes int
+	// StartLatency stands in for the base latency until that is measured.
+	StartLatency time.Duration
+
 	// frames are appended and not applied, oldest first, from position head on. held is the sum of their bytes.
 	frames []frame
 	head   int
 	held   int
 	// size is the limit for held, 0 before the first update.
 	size int
-	// trip is the newest round trip to a quorum that was measured without a backlog.
-	trip time.Duration
+	// busySince is when the window was last empty, and busyBytes is what was applied since.
+	busySince consensus.Instant
+	busyBytes int
+	// trip is the round trip to a quorum. syncs are the durations of the newest two syncs of the log.
+	trip  time.Duration
+	syncs [2]time.Duration
 	// now is the time of the newest update. waiting says that proposals waited for room then, as they have
 	// since waitingSince.
 	now, waitingSince consensus.Instant
@@ -63,26 +77,41 @@ func (w *Window) target() time.Duration {
 }
 
 // latency returns how long a write takes without a backlog.
-func (w *Window) latency() time.Duration { return max(w.base.latency, w.trip) }
+func (w *Window) latency() time.Duration {
+	if w.base.samples < 2 {
+		return max(w.StartLatency, w.path())
+	}
+	return max(w.base.latency, w.path())
+}
+
+// path returns the part of that which is known to be spent on the network and the disk.
+func (w *Window) path() time.Duration { return w.trip + min(w.syncs[0], w.syncs[1]) }
 
 // noise returns the delay that proves no backlog.
 func (w *Window) noise() time.Duration { return w.target() / 8 }
 
 // sizeFor returns the size that would take the target time, if so many bytes take d.
 func (w *Window) sizeFor(bytes int, d time.Duration) int {
-	size := float64(bytes) * float64(w.target()) / float64(max(d, 1))
+	size := float64(bytes) * float64(w.target()) / float64(max(d, w.target()/growthMax))
 	return int(max(bytesMin, min(size, bytesMax)))
 }
 
-func (w *Window) idleSize() int {
-	return int(max(idleBytesMin, min(idleBytesPerSecond*w.trip.Seconds(), idleBytesMax)))
+// startSize returns the size for a burst of which nothing is known, or only that the last ones were applied slowly.
+func (w *Window) startSize() int {
+	underway := linkBytesPerSecond*w.trip.Seconds() + diskBytesPerSecond*(w.path()-w.trip).Seconds()
+	size := max(startBytesMin, float64(w.StartBytes), min(underway, startBytesMax))
+	if rate := w.meter.capacity; rate > 0 {
+		size = min(size, rate*w.target().Seconds())
+	}
+	return int(max(bytesMin, size))
 }
 
 // Append adds a frame that was appended to the log at the time of the newest update.
 func (w *Window) Append(last codec.Index, bytes int) {
 	if w.held == 0 {
-		w.base.begin(w.now)
+		w.base.begin(w.now, w.size)
 		w.meter.resume(w.now)
+		w.busySince, w.busyBytes = w.now, 0
 	}
 	w.held += bytes
 	w.frames = append(w.frames, frame{last: last, bytes: bytes, backlog: w.held, at: w.now})
@@ -91,14 +120,14 @@ func (w *Window) Append(last codec.Index, bytes int) {
 // Update adapts the window to the last applied entry. waiting says whether proposals wait for room. While
 // they do, the caller must call Update as soon as an entry is applied.
 func (w *Window) Update(now consensus.Instant, applied codec.Index, waiting bool) {
-	if rested := w.held == 0 && !w.waiting && now >= w.meter.pausedAt.Add(queueTime); rested || w.size == 0 {
-		w.size = w.idleSize() // what the window has learned may be out of date
+	if w.size == 0 || (w.held == 0 && !w.waiting) {
+		w.rest(now)
 	}
 	if w.held > 0 && w.frames[w.head].last <= applied {
-		w.complete(now, applied, waiting)
+		w.complete(now, applied)
 	}
 	if w.held > 0 {
-		w.shrink(now)
+		w.shrink(now, waiting)
 	}
 	if waiting && !w.waiting {
 		w.waitingSince = now
@@ -106,9 +135,20 @@ func (w *Window) Update(now consensus.Instant, applied codec.Index, waiting bool
 	w.now, w.waiting = now, waiting
 }
 
+// rest is called while there is no work. A pause of the disk may have shrunk the window just before the work ended.
+func (w *Window) rest(now consensus.Instant) {
+	rested := time.Duration(now - w.meter.pausedAt)
+	if rested >= w.noise() {
+		w.meter.endOverload()
+	}
+	if rested >= forgetAfter {
+		w.size, w.meter.capacity = 0, 0
+	}
+	w.size = max(w.size, w.startSize())
+}
+
 // complete removes the applied frames. Each proves that the pipeline can do its backlog in the time it took.
-func (w *Window) complete(now consensus.Instant, applied codec.Index, waiting bool) {
-	proven := 0
+func (w *Window) complete(now consensus.Instant, applied codec.Index) {
 	for w.held > 0 && w.frames[w.head].last <= applied {
 		f := &w.frames[w.head]
 		// The frame was applied at some time since the previous update. Only a waiting caller makes that exact.
@@ -116,36 +156,53 @@ func (w *Window) complete(now consensus.Instant, applied codec.Index, waiting bo
 		if w.waiting {
 			atLeast = atMost
 		}
-		w.base.sample(atLeast, f.backlog == f.bytes, w.noise())
+		if own, known := w.meter.timeFor(f.bytes, atLeast); known && f.backlog == f.bytes {
+			w.base.sampleFirst(atLeast-own, w.noise())
+		} else {
+			w.base.sample(atLeast)
+		}
+		w.syncs[1] = min(w.syncs[1], atMost) // the disk may have become faster
 		w.meter.add(f.bytes, w.waiting || atLeast-w.latency() >= w.noise())
-		proven = max(proven, w.sizeFor(f.backlog, atMost))
-		w.held -= f.bytes
+		w.size = max(w.size, w.sizeFor(f.backlog, atMost))
+		w.held, w.busyBytes = w.held-f.bytes, min(w.busyBytes+f.bytes, bytesMax)
 		w.head++
 	}
 	if w.head > len(w.frames)/2 {
 		w.frames, w.head = append(w.frames[:0], w.frames[w.head:]...), 0
 	}
 	w.meter.measure(now, w.target())
-	if w.held == 0 && !waiting {
-		w.size = max(proven, w.idleSize())
-	} else {
-		w.size = max(proven, w.size)
+	// On a long path, the first answers of a burst show that it needed little time beyond the path's.
+	if busy := time.Duration(now - w.busySince); w.waiting && busy < w.target() {
+		w.size = max(w.size, w.sizeFor(w.busyBytes, busy-w.path()))
 	}
 }
 
-// shrink lowers the size if the oldest frame has waited for so long that the pipeline can't be as fast as assumed.
-func (w *Window) shrink(now consensus.Instant) {
+// shrink lowers the size if the oldest frame has waited for so long that the pipeline can't be as fast as assumed. A
+// short wait of a few writes may be jitter, and is no reason to slow down the next burst.
+func (w *Window) shrink(now consensus.Instant, waiting bool) {
 	oldest := &w.frames[w.head]
-	if waited := time.Duration(now-oldest.at) - w.latency(); waited >= w.noise() {
-		w.size = min(w.size, w.sizeFor(oldest.backlog, waited))
+	age := time.Duration(now - oldest.at)
+	if age-w.latency() < w.noise() {
+		return
+	}
+	if size := w.sizeFor(oldest.backlog, age-w.latency()); waiting || age > w.target() || w.held >= max(size, startBytesMin/portions) {
+		w.size = min(w.size, size)
 	}
 }
 
-// NoteTrip records how long a quorum took to answer a heartbeat.
+// NoteTrip records how long a quorum took to answer a heartbeat. Under load, heartbeats may wait behind the window's
+// own bytes in the network, so the round trip can only fall then.
 func (w *Window) NoteTrip(trip time.Duration) {
-	if w.held == 0 && !w.waiting {
+	if idle := w.held == 0 && !w.waiting; idle || w.trip == 0 || trip < w.trip {
 		w.trip = trip
-		w.size = max(w.size, w.idleSize())
+	}
+}
+
+// NoteSync records how long a sync of the log took. Under load that includes the time to write a backlog, so it does not
+// count then.
+func (w *Window) NoteSync(d time.Duration) {
+	if w.held <= bytesMin {
+		w.syncs = [2]time.Duration{cmp.Or(w.syncs[1], d), d}
 	}
 }
 
@@ -155,12 +212,15 @@ func (w *Window) Trip() time.Duration { return w.trip }
 // Room returns how many more bytes may be appended now. While that is above 0, a call of any size may be.
 func (w *Window) Room() int {
 	switch {
-	case w.Congested() && w.held > 0 && w.base.due(w.now, w.target()):
-		return 0 // until the window is empty
-	case w.waiting && w.held == 0:
+	case w.held == 0 && w.waiting:
 		return w.Portion() / portions // its latency will count as the base, so it must be small
+	case w.held == 0:
+		return w.size
+	case w.Congested() && w.probeDue():
+		return 0 // until the window is empty
 	}
-	return max(0, w.size-w.held)
+	// The oldest frame may be nearly done. If all of a large one counted, the pipeline would run empty behind it.
+	return max(0, w.size-w.held+max(0, w.frames[w.head].bytes-w.Portion()))
 }
 
 // Portion returns the size in bytes at which a frame should be closed.

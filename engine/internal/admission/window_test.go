@@ -100,16 +100,49 @@ func TestWindowFollowsChanges(t *testing.T) {
 	}
 }
 
-func TestIdleWindowFitsALongLink(t *testing.T) {
-	t.Parallel()
-	var w Window
-	w.Update(0, 0, false)
-	if w.Room() != idleBytesMin {
-		t.Errorf("a new window has room for %d bytes, want %d", w.Room(), idleBytesMin)
+// burst offers so many bytes at once after a pause, and returns how long they took.
+func (p *path) burst(pause time.Duration, bytes int) time.Duration {
+	p.Update(p.now, p.applied, false)
+	p.now = p.now.Add(pause)
+	began := p.now
+	for ; bytes > 0 || len(p.sent) > 0; p.now = p.now.Add(time.Millisecond) {
+		for len(p.sent) > 0 && p.sent[0].done <= p.now {
+			p.sent, p.applied = p.sent[1:], p.applied+1
+		}
+		p.Update(p.now, p.applied, bytes > 0 && p.now > began)
+		for bytes > 0 && p.Room() > 0 {
+			n := min(bytes, p.Room(), p.Portion())
+			p.append(n)
+			bytes -= n
+		}
 	}
-	w.NoteTrip(100 * time.Millisecond)
-	if w.Room() < 6<<20 {
-		t.Errorf("with a round trip of 100 ms it has room for %d bytes, want 6 MiB", w.Room())
+	return time.Duration(p.now - began)
+}
+
+// TestBurstsOnALongLink: the first one costs an extra round trip, and later ones none.
+func TestBurstsOnALongLink(t *testing.T) {
+	t.Parallel()
+	p := path{delay: 100 * time.Millisecond, bytesPerSecond: 1e9}
+	p.NoteTrip(p.delay)
+	for i, most := range []time.Duration{230 * time.Millisecond, 120 * time.Millisecond, 120 * time.Millisecond} {
+		if took := p.burst(3*time.Second, 12<<20); took > most {
+			t.Errorf("burst %d took %v, want at most %v", i, took, most)
+		}
+	}
+}
+
+// TestRestEndsAnOverloadAndKeepsTheCapacity: the next burst is neither refused nor let in at once.
+func TestRestEndsAnOverloadAndKeepsTheCapacity(t *testing.T) {
+	t.Parallel()
+	p := path{bytesPerSecond: 100e3}
+	p.burst(0, 2e6)
+	p.NoteMiss()
+	if !p.Overloaded() {
+		t.Error("a miss after a long backlog is no overload")
+	}
+	p.Update(p.now.Add(100*time.Millisecond), p.applied, false)
+	if p.Overloaded() || p.Room() > 100e3 {
+		t.Errorf("after a rest, overloaded is %v, and there is room for %d bytes", p.Overloaded(), p.Room())
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/pipeline"
@@ -22,8 +23,10 @@ type admitting struct {
 	// memory as if it were in the log.
 	deferred      []*pipeline.Batch
 	deferredBytes int
-	// passed counts the deferred proposals that were appended or refused. Those up to number flushTo ignore the window.
-	passed, flushTo uint64
+	// passed counts the deferred proposals that were appended or refused.
+	passed uint64
+	// closing says that the member is being closed, so that all accepted proposals ignore the window.
+	closing bool
 	// lead is how many more bytes of deferred proposals than of calls in line were appended while both waited.
 	lead int
 	// missed is the intake's count of missed deadlines, and answered the core's QuorumAnswered, as last seen.
@@ -68,7 +71,7 @@ func (a *admitting) room() int {
 	switch {
 	case a.r.proposals.gated():
 		return 0
-	case a.r.status.Role != consensus.Leader:
+	case a.r.status.Role != consensus.Leader || a.closing:
 		return math.MaxInt - 1 // it still defers, and so keeps the order
 	}
 	return a.window.Room()
@@ -107,7 +110,7 @@ func (a *admitting) step() bool {
 		return line && a.allow(a.room(), false)
 	}
 	competes := line && a.window.Congested()
-	if competes && a.lead >= 0 && a.passed >= a.flushTo && a.overtake() {
+	if competes && a.lead >= 0 && !a.closing && a.overtake() {
 		return true
 	}
 	bytes := a.passDeferred()
@@ -167,7 +170,7 @@ func (a *admitting) passDeferred() int {
 	switch {
 	case r.proposals.heldUp():
 		return 0
-	case r.status.Role == consensus.Leader && a.passed >= a.flushTo:
+	case r.status.Role == consensus.Leader && !a.closing:
 		if a.window.Room() == 0 {
 			return 0
 		}
@@ -187,22 +190,25 @@ func (a *admitting) passDeferred() int {
 	return b.Counted()
 }
 
-// flush lets the proposals that are deferred now ignore the window, because the leadership is about to end.
-func (a *admitting) flush() { a.flushTo = a.r.intake.Deferred() }
+// appended reports whether the proposals that the intake had accepted at some time are in the log, apart from calls in line.
+func (a *admitting) appended(then pipeline.Totals) bool {
+	return a.passed >= then.Deferred && len(a.r.proposals.waiting) == 0 && a.r.intake.Totals().Taken >= then.Admitted
+}
 
-// noteHeartbeatReply measures the round trip to a quorum.
-func (a *admitting) noteHeartbeatReply() {
+// noteHeartbeatReply measures the round trip to a quorum, if this reply completes one.
+func (a *admitting) noteHeartbeatReply(m *codec.Message) {
 	r := a.r
-	if answered := r.core.QuorumAnswered(); answered > a.answered && answered > r.core.LeadsSince() {
-		a.answered = answered
-		a.window.NoteTrip(time.Duration(r.now - answered))
+	if sent := consensus.Instant(m.Stamp); sent > a.answered && sent == r.core.QuorumAnswered() {
+		a.answered = sent
+		a.window.NoteTrip(time.Duration(r.now - sent))
 	}
 }
 
-// end returns all batches that still wait, oldest first, after refusing the calls in line.
+// end returns all batches that still wait, oldest first, and closes the intake.
 func (a *admitting) end(cause error) []*pipeline.Batch {
 	r := a.r
 	r.intake.Close(cause)
+	r.intake.Allow(pipeline.Allowance{Room: math.MaxInt})
 	admitted, _ := r.intake.TakeSome(r.proposals.waiting, math.MaxInt)
 	batches := r.intake.Take(slices.Concat(admitted, a.deferred))
 	a.count(-a.deferredBytes)

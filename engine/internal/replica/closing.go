@@ -40,7 +40,7 @@ type closing struct {
 
 func (c Close) begin(r *Replica) {
 	x := &closing{end: r.now.Add(min(c.Timeout, time.Duration(consensus.Never-r.now))), choose: c.Choose}
-	r.admitting.flush()
+	r.admitting.closing = true
 	if r.status.Role == consensus.Leader && !r.cfg.NoTransferOnClose {
 		r.requests.add(x) // after the proposals made before
 	} else {

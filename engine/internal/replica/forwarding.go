@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -26,7 +27,13 @@ type forwarding struct {
 	// line has the proposals that wait for room among the sent ones, oldest first. Those that the leader refused for a lack
 	// of room come before them. Nothing is sent before pausedUntil; 0 for no pause.
 	line, refused []*Forward
+	lineBytes     int // of both
 	pausedUntil   consensus.Instant
+	// window limits the sent proposals by time: the leader can't see those that wait for a slow link to it. An answer shows
+	// that all earlier ones have arrived. answered is the position of the newest one with an answer, which came at movedAt.
+	window   admission.Window
+	answered codec.Index
+	movedAt  consensus.Instant
 	// leader is the known one. After a change, until bounds the wait for the next leader, and for answers of the last
 	// one, which still come after a transfer; 0 if nothing waits.
 	leader codec.NodeID
@@ -54,7 +61,49 @@ func (r *Replica) submitted(results []Submitted) {
 }
 
 func newForwarding(r *Replica) forwarding {
-	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}}
+	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, window: newForwardWindow()}
+}
+
+// newForwardWindow returns a window for a distant leader, since a follower does not know how far away its own is.
+func newForwardWindow() admission.Window {
+	return admission.Window{StartBytes: 4 << 20, StartLatency: 100 * time.Millisecond}
+}
+
+// position returns the place of a proposal's number in this life.
+func (w *forwarding) position(number uint64) codec.Index { return codec.Index(number - w.r.cfg.Life) }
+
+// noteDown empties the window if the leader's answers may be lost.
+func (w *forwarding) noteDown(peer codec.NodeID) {
+	if peer == w.leader {
+		w.window = newForwardWindow()
+	}
+}
+
+// deadline returns when a window without answers is given up, 0 if no proposal waits for that. A leader drops packets
+// for which it has no room.
+func (w *forwarding) deadline() consensus.Instant {
+	if w.lineBytes == 0 || w.window.Next() == 0 {
+		return 0
+	}
+	return w.movedAt.Add(2 * w.r.cfg.ElectionTimeoutMax)
+}
+
+func (w *forwarding) pause() { w.pausedUntil = w.r.now.Add(w.r.cfg.HeartbeatInterval / 2) }
+
+func (w *forwarding) hasRoom() bool {
+	return w.pausedUntil == 0 && w.sentBytes < w.r.cfg.Shared.Forwarded.Max(w.r.cfg.ForwardBytesMax) && w.window.Room() > 0
+}
+
+// refusesLate refuses a proposal that can't be answered in time behind so many bytes, and reports whether it did.
+func (w *forwarding) refusesLate(f *Forward, ahead int) bool {
+	r, forecast := w.r, w.window.Forecast()
+	if forecast == nil || f.deadline == 0 || f.abandoned != nil || forecast(ahead) <= f.left(r.now) {
+		return false
+	}
+	r.refusals.Overload++
+	w.window.NoteMiss()
+	r.answerFailed(f.Caller, &pipeline.OverloadError{Needs: forecast(ahead), Left: f.left(r.now)})
+	return true
 }
 
 // idle reports whether no local caller waits.
@@ -87,6 +136,9 @@ func (f *Forward) left(now consensus.Instant) time.Duration {
 func (l abandonForward) begin(r *Replica) {
 	f, w := l.forward, &r.forwarding
 	f.abandoned = &pipeline.UnknownError{Cause: l.cause}
+	if f.deadline != 0 && f.left(r.now) < f.Timeout/2 { // the caller's clock started before the proposal was seen here
+		w.window.NoteMiss()
+	}
 	if f.ticket != nil {
 		r.intake.Withdraw(f.ticket, f.abandoned)
 	}
@@ -100,22 +152,35 @@ func (l abandonForward) begin(r *Replica) {
 }
 
 func (w *forwarding) lineUp(f *Forward) {
-	w.line = append(w.line, f)
 	w.advance()
+	switch {
+	case w.refusesLate(f, w.lineBytes):
+	case w.lineBytes == 0 && w.hasRoom():
+		w.send(f)
+	default:
+		w.line, w.lineBytes = append(w.line, f), w.lineBytes+f.cost
+	}
 }
 
 // advance sends the waiting proposals that have room. The last one may exceed the limit, so its size is no disadvantage.
 func (w *forwarding) advance() {
 	r := w.r
+	if at := w.deadline(); at != 0 && r.now >= at {
+		w.window = newForwardWindow()
+	}
+	w.window.Update(r.now, w.answered, w.lineBytes > 0)
 	if r.now < w.pausedUntil {
 		return
 	}
 	w.pausedUntil = 0
 	for _, line := range [...]*[]*Forward{&w.refused, &w.line} {
-		for len(*line) > 0 && w.sentBytes < r.cfg.Shared.Forwarded.Max(r.cfg.ForwardBytesMax) {
+		for len(*line) > 0 && w.hasRoom() {
 			f := (*line)[0]
 			(*line)[0], *line = nil, (*line)[1:]
-			w.send(f)
+			w.lineBytes -= f.cost
+			if !w.refusesLate(f, 0) {
+				w.send(f)
+			}
 		}
 	}
 }
@@ -170,6 +235,11 @@ func (w *forwarding) send(f *Forward) {
 		return
 	}
 	f.under, f.stamp = r.status.Vote, int64(r.now)
+	w.window.Update(r.now, w.answered, w.lineBytes > 0)
+	if w.window.Next() == 0 {
+		w.movedAt = r.now
+	}
+	w.window.Append(w.position(f.number), f.cost)
 	w.sendTrace(f)
 	p := &f.Proposal
 	forward := codec.Forward{Kind: p.Kind, IfLeader: p.IfLeader, Data: p.Data}
@@ -214,6 +284,7 @@ func (w *forwarding) propose(f *Forward) {
 func (w *forwarding) noteLeader(leader codec.NodeID) {
 	if w.leader != 0 && w.leader != leader {
 		w.until = w.r.now.Add(w.r.cfg.ElectionTimeoutMin)
+		w.window = newForwardWindow()
 	}
 	w.leader = leader
 }
@@ -222,7 +293,7 @@ func (w *forwarding) round() {
 	if w.until != 0 {
 		w.followLeader()
 	}
-	if w.pausedUntil != 0 || len(w.line) > 0 || len(w.refused) > 0 {
+	if w.pausedUntil != 0 || w.lineBytes > 0 || w.window.Next() != 0 {
 		w.advance()
 	}
 }
@@ -268,7 +339,7 @@ func (w *forwarding) endAll(cause error) {
 	for _, f := range slices.Concat(w.refused, w.line) {
 		w.r.answerFailed(f.Caller, cause)
 	}
-	w.refused, w.line = nil, nil
+	w.refused, w.line, w.lineBytes = nil, nil, 0
 }
 
 func (w *forwarding) lose(cause error, which func(*Forward) bool) {
@@ -290,6 +361,9 @@ func (w *forwarding) replied(p *codec.Packet) {
 	if r.removal.handleAnswer(p) {
 		return
 	}
+	if at := w.position(p.Message.Stream); at > w.answered && at <= w.position(w.number) { // even if its caller has left
+		w.answered, w.movedAt = at, r.now
+	}
 	f := w.sent[p.Message.Stream]
 	if f == nil || f.to != p.Node || f.stamp != p.Message.Stamp {
 		return
@@ -307,9 +381,15 @@ func (w *forwarding) replied(p *codec.Packet) {
 		w.sendAgain(f)
 		return
 	}
+	if err == nil && refusal.Reason == codec.RefusalOverload {
+		// The backlog is the leader's. Proposals that waited here too would be at a disadvantage there.
+		w.window = newForwardWindow()
+	}
 	if err == nil && refusal.Reason == codec.RefusalBusy {
 		w.takeBack(f)
-		w.refused, w.pausedUntil = append(w.refused, f), r.now.Add(r.cfg.HeartbeatInterval/2)
+		w.lineBytes += f.cost
+		w.refused = append(w.refused, f)
+		w.pause()
 		return
 	}
 	if err != nil {

@@ -200,7 +200,7 @@ func (r *Replica) nextRound() consensus.Instant {
 	}
 	at := min(max(r.deadline, r.tickNotBefore), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(), r.shutdown.deadline(), r.requests.deadline(),
 		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline(), r.levels.deadline(), r.serving.deadline())
-	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.forwarding.pausedUntil, r.unreadable.retryAt} {
+	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.forwarding.pausedUntil, r.forwarding.deadline(), r.unreadable.retryAt} {
 		if until != 0 {
 			at = min(at, until)
 		}
@@ -243,6 +243,7 @@ func (r *Replica) read(m *Mail) {
 	}
 	for _, id := range m.Downs { // after the packets, which may contain the answer
 		r.forwarding.lose(ErrLaneBroke, func(f *Forward) bool { return f.to == id })
+		r.forwarding.noteDown(id)
 	}
 	if len(m.Downs) > 0 { // after the packets, which may commit what such a peer has acknowledged
 		r.table.RecordProgress()
@@ -327,7 +328,7 @@ func (r *Replica) receive(p *codec.Packet) {
 	}
 	r.step(p.Frame)
 	if p.Message.Kind == codec.MessageHeartbeatReply {
-		r.admitting.noteHeartbeatReply()
+		r.admitting.noteHeartbeatReply(&p.Message)
 	}
 	replicates := p.Message.Kind == codec.MessageAppend || p.Message.Kind == codec.MessageHeartbeat
 	if replicates && p.Message.Vote == r.status.Vote {

@@ -11,7 +11,7 @@ import (
 // The methods in this file may be called between two rounds. They change nothing.
 
 // Refusals counts proposals that were refused in a round.
-type Refusals struct{ NotLeader, Leadership, ForwardFull uint64 }
+type Refusals struct{ NotLeader, Leadership, ForwardFull, Overload uint64 }
 
 // Gauges are the sizes of a member's queues, and counters since [New].
 type Gauges struct {
@@ -27,6 +27,8 @@ type Gauges struct {
 	ApplyWaits time.Duration
 	// DeferredBytes are the part of OpenBytes that waits for admission.
 	DeferredBytes int
+	// ForwardsWaiting counts the calls that wait to be forwarded.
+	ForwardsWaiting int
 	// WindowBytes and Overloaded describe the admission window of a leader.
 	WindowBytes int
 	Overloaded  bool
@@ -41,6 +43,7 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
 		Questions: len(r.reads.waiting[0]) + len(r.reads.waiting[1]) + len(r.reads.asked),
 	}
+	g.ForwardsWaiting = len(r.forwarding.line) + len(r.forwarding.refused)
 	a := &r.admitting
 	g.DeferredBytes, g.WindowBytes, g.Overloaded = a.deferredBytes, a.window.Size(), a.window.Overloaded()
 	if r.applier.Applied() < r.applyWatch.mark {

@@ -15,10 +15,7 @@ type transfer struct {
 	leader codec.NodeID // currently known
 }
 
-func (t Transfer) begin(r *Replica) {
-	r.admitting.flush()
-	r.requests.add(&transfer{Transfer: t})
-}
+func (t Transfer) begin(r *Replica) { r.requests.add(&transfer{Transfer: t}) }
 
 func (t *transfer) caller() Caller { return t.Caller }
 

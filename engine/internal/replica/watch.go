@@ -31,6 +31,9 @@ func (d *diskWatch) flushes() (seq uint64, news bool) {
 	if seq == d.flushed && others == d.others {
 		return seq, false
 	}
+	if seq != d.flushed && d.r.status.Role == consensus.Leader {
+		d.r.admitting.window.NoteSync(time.Duration(d.r.now - d.waiting))
+	}
 	d.flushed, d.others, d.waiting = seq, others, d.r.now
 	return seq, true
 }

@@ -13,7 +13,8 @@ const (
 	// catch up.
 	skipBytesMax = 256 << 20
 	skipRatio    = 2
-	// It must have been behind for so many times ElectionTimeoutMax, and for longer if its state could be of any size.
+	// It must have been behind for so many times ElectionTimeoutMax, and for longer if its state could be of any size
+	// and the backlog is not yet four times skipBytesMax.
 	skipTimeouts, skipTimeoutsUnknownSize = 1, 15
 )
 
@@ -86,7 +87,7 @@ func (g *Group) isFarBehind() bool {
 	if g.installing {
 		ratio = keptForPeersRatio
 	}
-	if g.onDisk && g.size() == 0 {
+	if g.onDisk && g.size() == 0 && k.bytes < 4*skipBytesMax {
 		timeouts = skipTimeoutsUnknownSize
 	}
 	due := g.cfg.Policy.due(logSince{entries: uint64(k.counted - g.member.Given()), bytes: k.bytes})

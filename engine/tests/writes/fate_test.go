@@ -188,6 +188,7 @@ var innerErrors = map[string]string{
 	"consensus.ErrNoLeader":         "waited for",
 	"consensus.ErrReadLost":         "asked again",
 	"consensus.ErrTooManyReads":     "asked again",
+	"shipment.ErrAbandoned":         "in SnapshotSendEnded",
 	"shipment.ErrRefused":           "in SnapshotSendEnded",
 	"shipment.ErrDamaged":           "in SnapshotSendEnded",
 	"shipment.ErrSuperseded":        "in SnapshotSendEnded",

@@ -156,9 +156,12 @@ func TestOverloadIsRefusedAndTheRestAnswered(t *testing.T) {
 			t.Errorf("%d answered in time and %d failed, %d of them at once; want 0.9 of %d, and most at once",
 				o.answered, o.failed, o.refusedAtOnce, seconds*capacity)
 		}
-		m := c.Leader().Metrics()
-		if m.Refused.Overload < uint64(o.refusedAtOnce) || m.Admission.Delayed == 0 || m.Admission.Delay == 0 {
-			t.Errorf("the leader counts %+v and %+v", m.Refused, m.Admission)
+		refused := uint64(0)
+		for _, r := range c.Nodes {
+			refused += r.Metrics().Refused.Overload
+		}
+		if a := c.Leader().Metrics().Admission; refused < uint64(o.refusedAtOnce) || a.Delayed == 0 || a.Delay == 0 {
+			t.Errorf("the nodes count %d refusals, and the leader %+v", refused, a)
 		}
 		o.checkNotDone(t, c)
 		if o = offer(t, write, capacity*9/10, 1, 2*time.Second); o.failed > 0 {
@@ -187,14 +190,26 @@ func TestWritesRecoverFromAStall(t *testing.T) {
 	})
 }
 
-// TestBurstsBelowTheCapacityAreNotRefused: each burst takes most of its deadline.
+// TestBurstsBelowTheCapacityAreNotRefused: each burst takes most of its deadline. One caller that misses its own changes
+// nothing for the others.
 func TestBurstsBelowTheCapacityAreNotRefused(t *testing.T) {
 	t.Parallel()
 	eachPath(t, func(t *testing.T, _ *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
-		for burst := range 5 {
+		for burst := range 8 {
+			if burst == 3 {
+				go func() {
+					ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+					defer cancel()
+					time.Sleep(time.Millisecond)
+					if write(ctx, nil) == nil {
+						t.Error("a write overtook the burst")
+					}
+				}()
+			}
 			if o := offer(t, write, 50*capacity*8/10, 1, 20*time.Millisecond); o.failed > 0 {
 				t.Errorf("%d writes of burst %d failed", o.failed, burst)
 			}
+			time.Sleep(150 * time.Millisecond)
 		}
 	})
 }
@@ -215,6 +230,9 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+		}
+		if err := leader.TransferLeadership(t.Context(), 99); err == nil { // which must not let the import into the log
+			t.Error("the leadership went to a node that does not exist")
 		}
 		for _, r := range []*engine.Raft{leader, follower} {
 			if o := offer(t, submitTo(r), capacity/10, 1, 2*time.Second); o.failed > 0 {
@@ -293,8 +311,10 @@ func TestCancelledForwardIsNotAppended(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{})
 		leader, follower := c.Follower()
 		machines[leader.NodeID()].Pause(2 * time.Second)
-		if err := leader.ProposeAsync(make([]byte, 1<<20), func(engine.Result, error) {}); err != nil {
-			t.Fatal(err)
+		for range 2 {
+			if err := leader.ProposeAsync(make([]byte, 1<<20), func(engine.Result, error) {}); err != nil {
+				t.Fatal(err)
+			}
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
@@ -305,5 +325,28 @@ func TestCancelledForwardIsNotAppended(t *testing.T) {
 		if n := leader.Metrics().Refused.Abandoned; n != 1 || machines[leader.NodeID()].Holds("left") {
 			t.Errorf("the leader dropped %d writes, want the one whose caller left", n)
 		}
+	})
+}
+
+// TestCloseAnswersCallsInLine: they were accepted, so Close waits for them as for those in the log.
+func TestCloseAnswersCallsInLine(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCostly(t, testbed.Options{})
+		leader := c.Leader()
+		var calls sync.WaitGroup
+		for range capacity / 2 {
+			calls.Go(func() {
+				if _, err := leader.Propose(t.Context(), make([]byte, 4000)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		if leader.Metrics().Admission.Waiting == 0 {
+			t.Error("no call waits")
+		}
+		c.Close(leader.NodeID())
+		calls.Wait()
 	})
 }
