@@ -131,6 +131,9 @@ type Result struct {
 	Latency    Latency `json:"latency_us"`
 	// Generator is nil in a closed loop.
 	Generator *Generator `json:"generator,omitempty"`
+	// Goal is set if the result is a probe in a search for the highest rate that meets it; see
+	// [Sustained]. Round then counts the probes of this rate.
+	Goal *Goal `json:"goal,omitempty"`
 	// Overload is nil without a deadline.
 	Overload *Overload `json:"overload,omitempty"`
 	// Reads is nil if there were no reads.
