@@ -3,7 +3,7 @@
 //
 //	setting    flags and profiles -> a plan -> scenarios
 //	   |
-//	runner     for each scenario, round and target (this package)
+//	runner     for each round, scenario and target (this package)
 //	   |
 //	measure    open target -> warm up -> measure -> drain -> settle -> close -> check -> result, here or in another process
 //	   |
@@ -25,7 +25,7 @@
 //     terminal, with nothing else wrong.
 //   - Each result is saved as soon as its target has ended, and again with its ceiling ratios at the end of the round. Files that flags name are
 //     checked before the run and written after it. Existing files are never overwritten.
-//   - Targets are interleaved: each round measures all of them once, and begins with the next one.
+//   - Scenarios and targets are interleaved: each round measures all of them once, in an order that rotates.
 //   - A library that is missing, does not support a scenario or fails is named with the reason, also in the results, and the others go on.
 //   - "versus" measures two builds through their command run, so that they need only its flags and result lines in common.
 //   - No process outlives a run, and the next run with the same --out removes the leftovers of a killed one.

@@ -58,10 +58,8 @@ func (r *runner) run(ctx context.Context) error {
 		failure = r.prepare(ctx)
 		r.interrupted = failure != nil && ctx.Err() != nil
 	}
-	for _, s := range r.scenarios {
-		for round := 1; round <= r.plan.Rounds && failure == nil && !r.interrupted; round++ {
-			failure = r.round(ctx, s, round)
-		}
+	if failure == nil {
+		failure = r.rounds(ctx)
 	}
 	r.progress.Clear()
 	result.FindDisturbed(r.results)
@@ -138,12 +136,35 @@ func (r *runner) outcome(failure error) error {
 	return errInterrupted
 }
 
-// round measures every target once, and saves the results. Each round begins with another target.
-func (r *runner) round(ctx context.Context, s setting.Scenario, round int) error {
+// rounds measures every scenario and target once in each round, so that a machine that drifts
+// affects them all alike. The order of both rotates from round to round.
+func (r *runner) rounds(ctx context.Context) error {
+	for round := 1; round <= r.plan.Rounds; round++ {
+		for _, s := range rotated(r.scenarios, round-1) {
+			if err := r.step(ctx, s, rotated(r.plan.Targets, round-1), round); err != nil || r.interrupted {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// rotated returns a copy of a list that begins n elements later, and wraps around.
+func rotated[E any](list []E, n int) []E {
+	n %= max(1, len(list))
+	return slices.Concat(list[n:], list[:n])
+}
+
+// step measures one scenario on some targets, and saves the results. The targets follow each other
+// directly, since their ratios matter most.
+func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string, round int) error {
 	begin := len(r.results)
 	var failure error
-	for i := 0; i < len(r.plan.Targets) && failure == nil && !r.interrupted; i++ {
-		if s.Target = r.plan.Targets[(i+round-1)%len(r.plan.Targets)]; r.givenUp(s) {
+	for _, s.Target = range targets {
+		if failure != nil || r.interrupted {
+			break
+		}
+		if r.givenUp(s) {
 			continue
 		}
 		one, err := r.measure(ctx, s, round)

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -61,5 +63,34 @@ func TestUnusableOutranksInterrupted(t *testing.T) {
 				t.Errorf("%+v: %q says nothing of %q", c, err, words)
 			}
 		}
+	}
+}
+
+// madeUpRunner returns a runner of two scenarios and two targets in three rounds, with made-up
+// results. It calls each before a result is returned.
+func madeUpRunner(t *testing.T, out *output, each func(*result.Result)) *runner {
+	t.Helper()
+	plan := setting.Defaults()
+	plan.Targets, plan.Clients, plan.Rounds = []string{setting.Millrace, setting.CeilingNet}, []int{4, 8}, 3
+	out.dir, out.stdout, out.stderr = t.TempDir(), io.Discard, io.Discard
+	r := newRunner(plan, out)
+	r.make = func(_ context.Context, q measure.Request) (*result.Result, error) {
+		one := &result.Result{Schema: result.Schema, Key: q.Scenario, Round: q.Round, Ops: 1000, PutPerS: 1000}
+		each(one)
+		return one, nil
+	}
+	return r
+}
+
+// TestSettingsAreInterleaved: a round is complete before the next begins, and the order rotates.
+func TestSettingsAreInterleaved(t *testing.T) {
+	t.Parallel()
+	var order []string
+	r := madeUpRunner(t, &output{}, func(one *result.Result) {
+		order = append(order, fmt.Sprintf("%d:%.1s%d", one.Round, one.Target, one.Clients))
+	})
+	err := r.run(t.Context())
+	if want := "1:m4 1:c4 1:m8 1:c8 2:c8 2:m8 2:c4 2:m4 3:m4 3:c4 3:m8 3:c8"; err != nil || strings.Join(order, " ") != want {
+		t.Errorf("measured %v, %v, want %s", order, err, want)
 	}
 }
