@@ -22,6 +22,7 @@ type comparison struct {
 	failAbove *float64 // percent
 	limits    []report.Limit
 	baseline  string // stands before the files
+	reading   histogramFlags
 }
 
 func compareCommand(stdout, stderr io.Writer) *cobra.Command {
@@ -58,6 +59,7 @@ a file has no results, if nothing can be compared, if --fail-above has no verdic
 	c.Flags().SortFlags = false
 	asked.addGates(c)
 	addBaseline(c, &asked.baseline, "baseline", "compare with the baseline that \"run --save-baseline NAME\" saved for this kind of machine")
+	addHistogramFlags(c, &asked.reading)
 	addFiles(c, &out, "csv")
 	return c
 }
@@ -79,12 +81,12 @@ func (asked *comparison) run(out *output, files []string) (err error) {
 	if err := out.checkFiles(nil); err != nil {
 		return err
 	}
-	sources, err := readSources(files)
+	sources, err := readSources(files, asked.reading)
 	if err != nil {
 		return err
 	}
 	if asked.baseline != "" {
-		old, err := readSources([]string{baselineFile(sources[0].Results[0].Machine.Kind(), asked.baseline)})
+		old, err := readSources([]string{baselineFile(sources[0].Results[0].Machine.Kind(), asked.baseline)}, histogramFlags{})
 		if err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ import (
 func reportCommand(stdout, stderr io.Writer) *cobra.Command {
 	out := output{stdout: stdout, stderr: stderr}
 	var name string
+	var reading histogramFlags
 	c := &cobra.Command{
 		Use:   "report RESULT...",
 		Short: "Write results as one HTML page with charts, or as CSV",
@@ -29,6 +30,8 @@ func reportCommand(stdout, stderr io.Writer) *cobra.Command {
 settings that vary, latency by percentile and over time, the stages of a write, settings, environment and safety checks.
 
 Duplicate results count once. Results of several commits or machines in one file are shown side by side.
+
+` + histogramsHelp + `
 
 The page is named after the files, and lies beside the first, unless --html names it. An existing report is replaced, any other file is not.
 
@@ -43,10 +46,11 @@ Exit codes: 0; 1 if a file or standard output could not be written completely; 2
 			if name == "" && out.path("csv") == "" && out.path("benchfmt") == "" {
 				name = pageName(args)
 			}
-			return writeReport(&out, args, name)
+			return reportOn(&out, args, reading, name)
 		},
 	}
 	addPath(c, &name, "html", "FILE", wantsFile, "the file to write")
+	addHistogramFlags(c, &reading)
 	addFiles(c, &out, "benchfmt", "csv")
 	return c
 }
@@ -64,14 +68,24 @@ func pageName(files []string) string {
 	return name + ".html"
 }
 
-// writeReport writes results to the files that flags name, and a page unless name is "".
-func writeReport(out *output, files []string, name string) (err error) {
+// writeReport is [reportOn] for files of results.
+func writeReport(out *output, files []string, name string) error {
+	return reportOn(out, files, histogramFlags{}, name)
+}
+
+// reportOn writes results to the files that flags name, and a page unless name is "".
+func reportOn(out *output, files []string, reading histogramFlags, name string) error {
 	if err := out.checkFiles(nil); err != nil {
 		return err
 	}
-	sources, err := readSources(files)
+	sources, err := readSources(files, reading)
 	if err != nil {
 		return err
+	}
+	for _, flag := range []string{"csv", "benchfmt"} {
+		if at := slices.IndexFunc(sources, report.Source.Imported); at >= 0 && out.path(flag) != "" {
+			return usagef("--%s: %s is a histogram, want files of results", flag, brief.Value(sources[at].Name))
+		}
 	}
 	measured := slices.Concat(report.Results(sources)...)
 	if name != "" {

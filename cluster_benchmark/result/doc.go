@@ -5,6 +5,7 @@
 //	run, peers ----> [Result] ----> results/<time>-<profile>.jsonl   never overwritten
 //	                         \----> --json; for other tools --hgrm, --hlog, --benchfmt, --csv
 //	compare, scripts <---- [ReadFile] ---- [Groups]: the rounds of one scenario, and their medians
+//	compare, report  <---- [ReadHistograms] ---- .hgrm and .hlog, also of other programs: [Result.Imported]
 //
 // # Files
 //
@@ -40,4 +41,5 @@
 //
 // result.go, the line, with the fields of [setting.Scenario]; histogram.go; event.go; overload.go; file.go; group.go, rounds and medians; ratio.go, ratios within
 // a round; disturbance.go; field.go, with CSV, benchfmt.go and hgrm.go, files for other tools; build.go and machine.go.
+// imported.go reads histogram files, by imported_table.go and imported_log.go.
 package result

@@ -12,11 +12,16 @@ import (
 // hgrmTicks is the number of lines per halving of the distance to 100 %, as in the Java tools.
 const hgrmTicks = 5
 
-// WriteHGRM writes the percentile distribution of a result's latency as text, in microseconds, followed by its conditions as
-// comments.
+// WriteHGRM writes the percentile distribution of a result's latency as text, in microseconds. Comments
+// follow, which plotters skip: the unit, the usual percentiles that no row has, and the conditions.
 func WriteHGRM(w io.Writer, r *Result) error {
 	var text bytes.Buffer // no error before the end
-	_, _ = Decode(r.Histogram).PercentilesPrint(&text, hgrmTicks, 1e3)
+	h := Decode(r.Histogram)
+	_, _ = h.PercentilesPrint(&text, hgrmTicks, float64(time.Microsecond))
+	fmt.Fprintf(&text, "# unit: %v\n", Unit(time.Microsecond))
+	for _, percentile := range []float64{99, 99.9, 99.99, 99.999} {
+		fmt.Fprintf(&text, "# %.3f%% %.3fus\n", percentile, float64(ValueAt(h, percentile))/1e3)
+	}
 	for _, c := range r.Conditions() {
 		fmt.Fprintf(&text, "# %s: %s\n", c.Name, c.Value)
 	}
@@ -24,8 +29,8 @@ func WriteHGRM(w io.Writer, r *Result) error {
 	return err
 }
 
-// WriteHLog writes the latencies of a result's series as an HdrHistogram log, in nanoseconds, below its conditions as
-// comments. The intervals add up to the result's histogram: writes answered after the measured time form an extra interval at
+// WriteHLog writes the latencies of a result's series as an HdrHistogram log, in nanoseconds, below its unit and
+// conditions as comments. The intervals add up to the result's histogram: writes answered after the measured time form an extra interval at
 // the end. If no interval has a histogram, the log has a single interval.
 func WriteHLog(w io.Writer, r *Result) error {
 	var text bytes.Buffer
@@ -34,6 +39,7 @@ func WriteHLog(w io.Writer, r *Result) error {
 	base := begin.Truncate(time.Second).UnixMilli() // the log's base time is in whole seconds
 	log.SetBaseTime(base)
 	_ = log.OutputLogFormatVersion()
+	_ = log.OutputComment(fmt.Sprintf(" unit: %v", Unit(time.Nanosecond)))
 	for _, c := range r.Conditions() {
 		_ = log.OutputComment(fmt.Sprintf(" %s: %s", c.Name, c.Value))
 	}

@@ -48,15 +48,15 @@ func TestHGRM(t *testing.T) {
 	if rows < 20 || lastPart != 1 || !strings.Contains(out.String(), "#[Max     =     1000.447, Total count    =         1000]") {
 		t.Errorf("%d rows up to %v:\n%s", rows, lastPart, out.String())
 	}
-	for _, want := range []string{"\n# commit: abc, modified\n", "\n# clients: 256\n", "\n# cpu: cpu\n"} {
+	for _, want := range []string{"\n# unit: microseconds\n", "\n# commit: abc, modified\n", "\n# clients: 256\n", "\n# cpu: cpu\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
 	}
 }
 
-// readLog reads a log with the library's own reader.
-func readLog(t *testing.T, text string) []*hdrhistogram.Histogram {
+// intervalsOf reads a log with the library's own reader.
+func intervalsOf(t *testing.T, text string) []*hdrhistogram.Histogram {
 	t.Helper()
 	var list []*hdrhistogram.Histogram
 	reader := hdrhistogram.NewHistogramLogReader(strings.NewReader(text))
@@ -95,7 +95,7 @@ func TestHLog(t *testing.T) {
 	if err := WriteHLog(&out, &r); err != nil {
 		t.Fatal(err)
 	}
-	list := readLog(t, out.String())
+	list := intervalsOf(t, out.String())
 	if len(list) != 3 {
 		t.Fatalf("%d intervals, want 3, in\n%s", len(list), out.String())
 	}
@@ -134,7 +134,7 @@ func TestHLogHoldsWhatWasAnsweredLater(t *testing.T) {
 	if err := WriteHLog(&out, &r); err != nil {
 		t.Fatal(err)
 	}
-	list := readLog(t, out.String())
+	list := intervalsOf(t, out.String())
 	if len(list) != 3 {
 		t.Fatalf("%d intervals, want 3, in\n%s", len(list), out.String())
 	}
@@ -158,7 +158,7 @@ func TestHLogOfOneInterval(t *testing.T) {
 	if err := WriteHLog(&out, &r); err != nil {
 		t.Fatal(err)
 	}
-	list := readLog(t, out.String())
+	list := intervalsOf(t, out.String())
 	if len(list) != 1 || list[0].TotalCount() != 7 || list[0].EndTimeMs()-list[0].StartTimeMs() != 10_000 {
 		t.Errorf("%d intervals, want one of 10 s with 7 puts, in\n%s", len(list), out.String())
 	}

@@ -1,0 +1,204 @@
+package result
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/brief"
+)
+
+// schemaImported marks a result that was made from a histogram file. No results file can have it.
+const schemaImported = -1
+
+// Imported reports whether the result was made from a histogram file. Such a result has Histogram,
+// Latency and Ops, and a Configuration that says where its unit came from. One from a log also has
+// Duration and Series. It has no scenario, throughput, round, build, machine or safety check.
+func (r *Result) Imported() bool { return r.Schema == schemaImported }
+
+// Unit is the time that the value 1 stands for in a histogram file; 0 if it is unknown.
+type Unit time.Duration
+
+// unitNames has the spellings of each unit, the full name first.
+var unitNames = map[Unit][]string{
+	Unit(time.Nanosecond):  {"nanoseconds", "ns"},
+	Unit(time.Microsecond): {"microseconds", "us", "µs", "μs"},
+	Unit(time.Millisecond): {"milliseconds", "ms"},
+	Unit(time.Second):      {"seconds", "s"},
+}
+
+// WantsUnit describes valid units.
+const WantsUnit = "ns, us, ms or s"
+
+// ParseUnit returns the unit with a name such as "ms" or "milliseconds", or 0 if there is none.
+func ParseUnit(name string) Unit {
+	for unit, names := range unitNames {
+		if slices.Contains(names, strings.ToLower(name)) {
+			return unit
+		}
+	}
+	return 0
+}
+
+// String returns the full name of the unit.
+func (u Unit) String() string { return unitNames[u][0] }
+
+// Histogram is one distribution of latencies in a histogram file.
+type Histogram struct {
+	// Tag tells the distributions of a file apart. It is "" for the untagged intervals of a log,
+	// and for the only table of a file.
+	Tag string
+	// Unit is the unit that the file states, or that the program named in it always uses.
+	Unit Unit
+
+	file    string
+	line    int    // where the distribution begins
+	program string // that wrote the file, "" if unknown
+	listed  bool   // the file lists some percentiles only
+
+	// Values are in the unit of the file. A table has counts and mean, a log has intervals.
+	counts    []count
+	mean      float64
+	intervals []interval
+}
+
+// count is the number of operations that took at most value, and longer than the previous value.
+type count struct {
+	value float64
+	n     int64
+}
+
+// histogramsMax bounds the distributions of a file, each of which becomes a source.
+const histogramsMax = 100
+
+// ReadHistograms reads a file with HdrHistogram's percentile tables (.hgrm) or with its interval
+// log (.hlog), whatever its name. It returns [ErrNoHistogram], a [setting.FileError], or the reason
+// why the file can't be read.
+func ReadHistograms(name string) ([]*Histogram, error) {
+	text, err := setting.ReadText(name, fileBytesMax)
+	if err != nil {
+		return nil, err
+	}
+	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n")
+	var all []*Histogram
+	var problem *setting.FileError
+	switch {
+	case slices.ContainsFunc(lines, isLogLine):
+		all, problem = readLog(lines)
+	case slices.ContainsFunc(lines, tableHeader.MatchString):
+		all, problem = readTables(lines)
+	default:
+		return nil, ErrNoHistogram
+	}
+	if problem != nil {
+		problem.File = name
+		return nil, problem
+	}
+	for _, h := range all {
+		h.file = name
+	}
+	return all, nil
+}
+
+// ErrNoHistogram is returned by [ReadHistograms] for text that has neither a table nor a log. The
+// caller may try another format.
+var ErrNoHistogram = errors.New("no histogram")
+
+// problemAt returns an error about the line with an index. [ReadHistograms] adds the file.
+func problemAt(index int, format string, args ...any) *setting.FileError {
+	return &setting.FileError{Line: index + 1, Problem: fmt.Sprintf(format, args...)}
+}
+
+// unitComment is how the suite states the unit of its own files. Anyone can add it to theirs.
+var unitComment = regexp.MustCompile(`(?i)#\s*unit:\s*([^\s,;"]*)`)
+
+// statedUnit returns the unit that a comment in lines[from:to] states, or 0.
+func statedUnit(lines []string, from, to int) (stated Unit, problem *setting.FileError) {
+	for i := from; i < to; i++ {
+		match := unitComment.FindStringSubmatch(lines[i])
+		if match == nil {
+			continue
+		}
+		unit := ParseUnit(match[1])
+		if unit == 0 {
+			return 0, problemAt(i, "unit %s, want %s", brief.Value(match[1]), WantsUnit)
+		}
+		if stated != 0 && unit != stated {
+			return 0, problemAt(i, "the unit is %v here and %v above, want one unit", unit, stated)
+		}
+		stated = unit
+	}
+	return stated, nil
+}
+
+// mentions reports whether one of the lines contains a text.
+func mentions(lines []string, text string) bool {
+	return slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, text) })
+}
+
+// suiteName is the program of the suite's own files.
+const suiteName = "cluster_benchmark"
+
+// bySuite reports whether the lines have the conditions that the suite writes as comments. They
+// identify files of versions that did not state the unit.
+func bySuite(lines []string) bool {
+	return mentions(lines, "# target: ") && mentions(lines, "# payload_bytes: ") && mentions(lines, "# warmup_s: ")
+}
+
+// latencyMax is the longest latency that a file may have.
+const latencyMax = 24 * time.Hour
+
+// Result converts the distribution to a result for which [Result.Imported] is true. given is the
+// unit to use if the file has none; one of the two must be known. The error is a [setting.FileError].
+func (h *Histogram) Result(given Unit) (Result, error) {
+	unit := cmp.Or(h.Unit, given)
+	all, counts, mean := hdrhistogram.New(1, int64(latencyMax), 3), h.counts, h.mean
+	if !h.listed {
+		counts, mean = sumIntervals(h.intervals)
+	}
+	for _, c := range counts {
+		nanos := math.Round(c.value * float64(unit))
+		problem := ""
+		if nanos > float64(latencyMax) {
+			problem = fmt.Sprintf("a latency of %s %v, want at most a day: is that the unit?", number(c.value), unit)
+		} else if all.TotalCount()+c.n < 0 || all.RecordValues(int64(nanos), c.n) != nil {
+			problem = "more latencies than can be counted"
+		}
+		if problem != "" {
+			return Result{}, &setting.FileError{File: h.file, Line: h.line, Problem: problem}
+		}
+	}
+	micros := float64(unit) / 1e3
+	r := Result{Schema: schemaImported, Ops: uint64(all.TotalCount()), Latency: NewLatency(all), Histogram: Encode(all)}
+	r.Latency.Mean = mean * micros
+	r.Series, r.Duration = series(h.intervals, micros)
+	r.Configuration = h.describe(unit)
+	return r, nil
+}
+
+// describe says what kind of file the distribution is from, and where its unit came from.
+func (h *Histogram) describe(unit Unit) string {
+	text := "interval log"
+	if h.listed {
+		text = "percentile table"
+	}
+	if h.program != "" {
+		text += " of " + h.program
+	}
+	text += " in " + unit.String()
+	if h.Unit == 0 {
+		text += " (by --unit)"
+	}
+	if h.listed {
+		text += "; an unlisted percentile is shown as the next listed one"
+	}
+	return text
+}

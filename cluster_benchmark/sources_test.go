@@ -1,0 +1,79 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+)
+
+// writeHistograms creates histogram files in the current directory. All their latencies are 2.
+func writeHistograms(t *testing.T) {
+	t.Helper()
+	h := hdrhistogram.New(1, 100, 3)
+	_ = h.RecordValue(2)
+	const table = "Value Percentile TotalCount\n2.000 1.000 10\n"
+	for name, text := range map[string]string{
+		"a.hgrm": table, "b=.txt": table, "us.hgrm": table + "# unit: us\n", "empty.hgrm": "\n",
+		"tags.hlog": fmt.Sprintf("# unit: ms\nTag=read,0,1,2,%s\nTag=write,0,1,2,%[1]s\n", result.Encode(h)),
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestHistogramFlags(t *testing.T) {
+	if _, _, err := reported(t, "old.jsonl"); err != nil {
+		t.Fatal(err)
+	}
+	writeHistograms(t)
+	for line, want := range map[string]string{
+		"old.jsonl us.hgrm":                          "old.jsonl; us.hgrm 2µs; ",
+		"a.hgrm us.hgrm --unit ms":                   "a.hgrm 2ms; us.hgrm 2µs; ",
+		"a.hgrm b=.txt --unit ms --unit ./b=.txt=µs": "a.hgrm 2ms; b=.txt 2µs; ",
+		"tags.hlog":                       "tags.hlog (read) 2ms; tags.hlog (write) 2ms; ",
+		"tags.hlog us.hgrm --tag write":   "tags.hlog (write) 2ms; us.hgrm 2µs; ",
+		"a.hgrm":                          "a.hgrm does not state its unit, want --unit with ns, us, ms or s",
+		"a.hgrm --unit m":                 "--unit m: want ns, us, ms or s",
+		"a.hgrm --unit ms --unit us":      "--unit us: want ",
+		"us.hgrm --unit us.hgrm=ms":       "--unit: us.hgrm is in microseconds, not in milliseconds",
+		"us.hgrm --unit a.hgrm=ms":        "--unit a.hgrm=...: want one of the histogram files",
+		"old.jsonl --unit ms":             "--unit: none of the files is a histogram",
+		"tags.hlog --tag scan":            "--tag scan: not in tags.hlog, want one of its tags: read, write",
+		"tags.hlog --tag read --tag scan": "--tag scan: none of the files has this tag",
+		"empty.hgrm":                      "empty.hgrm: no histogram in it",
+	} {
+		got, err := sourcesOf(line)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %s, want %s", line, got, want)
+		}
+	}
+}
+
+// sourcesOf returns the name of each source of a command line and, for a histogram, its maximum.
+func sourcesOf(line string) (text string, err error) {
+	var flags histogramFlags
+	c := &cobra.Command{}
+	addHistogramFlags(c, &flags)
+	if err := c.ParseFlags(strings.Fields(line)); err != nil {
+		return "", flagError(c, err)
+	}
+	sources, err := readSources(c.Flags().Args(), flags)
+	for _, s := range sources {
+		if text += s.Name; s.Imported() {
+			text += fmt.Sprintf(" %v", time.Duration(s.Results[0].Latency.Max*1e3).Truncate(2*time.Microsecond))
+		}
+		text += "; "
+	}
+	return text, err
+}
