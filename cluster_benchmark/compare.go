@@ -17,41 +17,54 @@ import (
 	"github.com/millrace/millrace/internal/brief"
 )
 
-// comparison has the flags of the command compare.
+// comparison has the flags of the commands compare and versus.
 type comparison struct {
 	failAbove *float64 // percent
 	limits    []report.Limit
+	verdicts  verdictFiles
 	baseline  string // stands before the files
+	page      string
 	reading   histogramFlags
 }
+
+// verdictsHelp describes the rule and its exit codes for compare.
+var verdictsHelp = `Each ratio has a 95 % confidence interval over the rounds: from the ratios within rounds if both sides are of one run,
+as those of "versus" are, else from the two samples. "better" and "worse" mean that it excludes 1, "noise" that it
+does not. A verdict needs ` + strconv.Itoa(report.RoundsMin) + ` rounds on each side (run with --rounds), and for a percentile 10 slower operations in each
+round. Rounds that other programs or machines disturbed are named, and left out if enough others remain.
+
+A gate passes if the whole interval is within its limit, for every scenario of the first file. It fails if a whole
+interval is beyond the limit, a safety check failed, or a round has 0 put/s. Otherwise it is undecided, and says how
+many rounds it needs. --fail-above checks the ratios of put/s, read/s and their p99. --limit checks the medians of
+millrace in all files but the first; with fewer than ` + strconv.Itoa(report.RoundsMin) + ` rounds, the median decides without an interval.`
 
 func compareCommand(stdout, stderr io.Writer) *cobra.Command {
 	out := output{stdout: stdout, stderr: stderr}
 	var asked comparison
 	c := &cobra.Command{
 		Use:   "compare OLD NEW... | compare --baseline NAME NEW... | compare RESULT",
-		Short: "Compare results: ratios, verdicts, latency by percentile",
-		Long: `Compare two or more result files, or the targets of one. For each scenario that some of them share: medians over the rounds, their spread, the
-ratio to the first file, a verdict, and latency by percentile. If no scenario is shared, results that differ in one setting are compared, and the
-setting is named. A single file with one target is compared by where its nodes ran, or by the one setting that varies in it.
+		Short: "Compare results: ratios, verdicts, latency curves",
+		Long: `Compare two or more result files, or the targets of one. For each scenario that some of them share: medians over the
+rounds, their spread, the ratio to the first file that has it, a verdict, and latency by percentile. If no scenario is
+shared, results that differ in one setting are compared, and the setting is named. A single file with one target is
+compared by where its nodes ran, or by the one setting that varies in it.
 
-A verdict needs at least ` + strconv.Itoa(report.RoundsMin) + ` rounds on each side (run with --rounds), most of them undisturbed, and for a percentile 10 slower
-operations in each round. "better" and "worse" are differences that a Mann-Whitney U test over the rounds finds at the 5 % level; anything else is
-"noise". Rounds disturbed by other programs or machines are named.
+` + verdictsHelp + `
 
-Files may be compressed with gzip or zstd. Duplicate results count once. A file with results of several commits or machines, as from
-"versus --json", is treated as one file for each.
+Files may be compressed with gzip or zstd. Duplicate results count once. A file with results of several commits or
+machines, as from "versus --json", is treated as one file for each.
 
---limit checks the medians of millrace in all files but the first against fixed values, however few rounds there are.
+` + histogramsHelp + ` They stand beside each scenario of the other files.
 
 --csv writes the compared results in the format of "run". "report --csv" takes any files, even a single one.
 
-Exit codes: 0; 1 with --limit if a figure is beyond it; 1 with --fail-above if put/s or read/s dropped, or a p99 rose, by more than that and more than
-noise, or if figures can't be used, each of which is then named on standard error; 1 if --csv or standard output could not be written completely; 2 if
-a file has no results, if nothing can be compared, if --fail-above has no verdict, or if no result has the figure of a --limit.`,
+Exit codes: 0; 1 if a gate failed, or a file or standard output could not be written completely; 2 if a gate is
+undecided and none failed, if a file has no results, if nothing can be compared, or if no result has the figure of a
+--limit. Standard error names each figure that did not pass.`,
 		Example: `  cluster_benchmark compare results/old.jsonl results/new.jsonl
   cluster_benchmark compare --fail-above 5 results/old.jsonl results/new.jsonl
   cluster_benchmark compare --limit 'p99<20ms' results/old.jsonl results/new.jsonl
+  cluster_benchmark compare --fail-above 5 --verdict-markdown verdict.md results/old.jsonl results/new.jsonl
   cluster_benchmark compare --baseline durable results/new.jsonl`,
 		Args: arguments(1, math.MaxInt, "files of results"),
 		RunE: func(_ *cobra.Command, args []string) error { return asked.run(&out, args) },
@@ -61,12 +74,13 @@ a file has no results, if nothing can be compared, if --fail-above has no verdic
 	addBaseline(c, &asked.baseline, "baseline", "compare with the baseline that \"run --save-baseline NAME\" saved for this kind of machine")
 	addHistogramFlags(c, &asked.reading)
 	addFiles(c, &out, "csv")
+	addPath(c, &asked.page, "html", "FILE", wantsFile, "also write the page that \"report\" writes")
 	return c
 }
 
-// addGates adds the flags that can fail a comparison.
+// addGates adds the flags that can fail a comparison, and those that write its verdicts.
 func (asked *comparison) addGates(c *cobra.Command) {
-	const about = "exit with 1 if put/s or read/s dropped, or a p99 rose, by more than this many percent and by more than noise"
+	const about = "pass only if the rounds show that put/s and read/s dropped, and their p99 rose, by at most this many percent"
 	addFlag(c, "fail-above", "PERCENT", "a number from 0 to 1000", about, func(text string) error {
 		v, err := strconv.ParseFloat(text, 64)
 		if asked.failAbove = &v; err != nil || !(v >= 0 && v <= 1000) {
@@ -75,73 +89,139 @@ func (asked *comparison) addGates(c *cobra.Command) {
 		return nil
 	})
 	addLimits(c, &asked.limits, "millrace in any file but the first")
+	asked.verdicts.addFlags(c)
 }
 
 func (asked *comparison) run(out *output, files []string) (err error) {
 	if err := out.checkFiles(nil); err != nil {
 		return err
 	}
-	sources, err := readSources(files, asked.reading)
+	if err := asked.verdicts.open(out); err != nil {
+		return err
+	}
+	sources, err := asked.read(files)
 	if err != nil {
 		return err
 	}
-	if asked.baseline != "" {
-		old, err := readSources([]string{baselineFile(sources[0].Results[0].Machine.Kind(), asked.baseline)}, histogramFlags{})
-		if err != nil {
-			return err
-		}
-		sources = append(old, sources...)
+	if at := slices.IndexFunc(sources, report.Source.Imported); at >= 0 && out.path("csv") != "" {
+		return usagef("--csv: %s is a histogram, want files of results", brief.Value(sources[at].Name))
 	}
 	measured := slices.Concat(report.Results(sources)...)
 	result.FindDisturbed(report.Results(sources)...)
-	limited := sources[1:]
+	var whole *report.Source
 	if len(sources) == 1 {
-		limited = sources
-		if sources = report.Parts(sources[0].Results); len(sources) == 1 {
-			return usagef("compare: %s holds no results that differ in one setting alone: nothing to compare, want another file", brief.Value(limited[0].Name))
+		whole = &sources[0]
+		if sources = report.Parts(whole.Results); len(sources) == 1 {
+			return usagef("compare: %s holds no results that differ in one setting alone: nothing to compare, want another file", brief.Value(whole.Name))
 		}
 	}
 	if err := report.Compare(out.told(), sources); err != nil {
 		return usagef("compare: %v", err)
 	}
-	written := out.writeAll(measured)
+	written := errors.Join(out.writeAll(measured), asked.writePage(out, sources, whole))
+	judged := asked.judge(out, sources, whole)
 	out.listFiles(out.told())
-	return errors.Join(written, asked.judge(sources, limited))
+	return errors.Join(written, judged)
 }
 
-// judge applies the gates: to all sources but the first, and limits to those that are limited.
-func (asked *comparison) judge(sources, limited []report.Source) error {
-	var wrong []error
-	if asked.failAbove != nil {
-		cases, _ := report.Cases(sources)
-		worse, err := report.Gate(cases, *asked.failAbove)
-		if err != nil {
-			return usagef("--fail-above %g: %v", *asked.failAbove, err)
-		}
-		if len(worse) > 0 {
-			wrong = append(wrong, fmt.Errorf("worse than A by more than %g %%, or not to be used:\n    %s", *asked.failAbove, strings.Join(worse, "\n    ")))
-		}
+// read returns the sources of the files, after those of the baseline.
+func (asked *comparison) read(files []string) ([]report.Source, error) {
+	sources, err := readSources(files, asked.reading)
+	if err != nil || asked.baseline == "" {
+		return sources, err
 	}
-	for _, s := range limited {
-		wrong = append(wrong, checkLimits(asked.limits, s.Name, s.Results))
+	if sources[0].Imported() {
+		return nil, usagef("--baseline: %s is a histogram and names no machine, want a file of results first", brief.Value(sources[0].Name))
 	}
-	return errors.Join(wrong...)
+	old, err := readSources([]string{baselineFile(sources[0].Results[0].Machine.Kind(), asked.baseline)}, histogramFlags{})
+	return append(old, sources...), err
 }
 
-// checkLimits returns an error that lists the figures beyond their limits. letter is the name of the results, "" if there are no others.
-func checkLimits(limits []report.Limit, letter string, results []result.Result) error {
-	var beyond []string
-	for _, l := range limits {
-		lines, err := l.Beyond(letter, results)
-		if err != nil {
-			return usagef("--limit %s: %v", brief.Value(l.String()), err)
-		}
-		beyond = append(beyond, lines...)
-	}
-	if len(beyond) == 0 {
+// writePage writes the page, if --html asks for it. whole is the file that the sources are parts of, or nil.
+func (asked *comparison) writePage(out *output, sources []report.Source, whole *report.Source) error {
+	if asked.page == "" {
 		return nil
 	}
-	return errors.New("beyond a limit:\n    " + strings.Join(beyond, "\n    "))
+	if whole != nil {
+		sources = []report.Source{*whole}
+	}
+	if err := writePage(sources, asked.page); err != nil {
+		return err
+	}
+	fmt.Fprintf(out.told(), "Report: %s\n", brief.Line(asked.page))
+	return nil
+}
+
+// judge applies the gates, prints their outcomes and writes the verdicts. whole is the file that the sources are
+// parts of, or nil.
+func (asked *comparison) judge(out *output, sources []report.Source, whole *report.Source) error {
+	limited, baseline := sources[1:], sources
+	if whole != nil {
+		limited, baseline = []report.Source{*whole}, nil
+	}
+	limits := limitGates(asked.limits, limited, baseline)
+	gates, failures := limits, []error{failedChecks("beyond a limit", limits...)}
+	if asked.failAbove != nil {
+		gate := report.FailAbove(sources, *asked.failAbove, whole != nil)
+		worse := failedChecks(fmt.Sprintf("worse than A by more than %g %%, or not to be used", *asked.failAbove), gate)
+		gates, failures = slices.Insert(gates, 0, gate), slices.Insert(failures, 0, worse)
+	}
+	for i := range gates {
+		fmt.Fprintf(out.told(), "%s: %s\n", gates[i].Name, gates[i].Tally())
+	}
+	written := asked.verdicts.write(out.told(), &report.Verdicts{Sources: sources, Gates: gates})
+	return errors.Join(written, gateError(errors.Join(failures...), gates))
+}
+
+// checkLimits returns an error that lists the figures that are not shown to keep to their limits. name is that of
+// the results, "" if there are no others.
+func checkLimits(limits []report.Limit, name string, results []result.Result) error {
+	gates := limitGates(limits, []report.Source{{Name: name, Results: results}}, nil)
+	return gateError(failedChecks("beyond a limit", gates...), gates)
+}
+
+// limitGates checks each limit in the limited sources, which must also have the scenarios of the first of all.
+func limitGates(limits []report.Limit, limited, all []report.Source) (gates []report.Gate) {
+	for _, l := range limits {
+		gate := report.Gate{Name: "--limit " + l.String()}
+		for _, s := range limited {
+			gate.Checks = append(gate.Checks, l.Check(s)...)
+		}
+		gate.Checks = append(gate.Checks, l.Missing(all)...)
+		gates = append(gates, gate)
+	}
+	return gates
+}
+
+// failedChecks lists the failed checks of gates below a title. It is nil if none failed.
+func failedChecks(title string, gates ...report.Gate) error {
+	var lines []string
+	for i := range gates {
+		for _, line := range gates[i].Lines(report.Failed) {
+			if !slices.Contains(lines, line) { // unusable figures fail every limit
+				lines = append(lines, line)
+			}
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return errors.New(title + ":\n    " + strings.Join(lines, "\n    "))
+}
+
+// gateError adds the undecided checks of gates to their failures. Without a failure it returns a usage error, so
+// that scripts can tell a regression (1) from a measurement that shows too little (2).
+func gateError(failed error, gates []report.Gate) error {
+	var undecided error
+	for i := range gates {
+		if lines := gates[i].Lines(report.Undecided); len(lines) > 0 {
+			undecided = errors.Join(undecided, fmt.Errorf("%s is undecided:\n    %s", gates[i].Name, strings.Join(lines, "\n    ")))
+		}
+	}
+	if failed == nil && undecided != nil {
+		return usagef("%v", undecided)
+	}
+	return errors.Join(failed, undecided)
 }
 
 // baselinesDir has a folder of baselines for each kind of machine. Like results it is below the current directory, so that baselines

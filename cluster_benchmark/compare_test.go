@@ -64,7 +64,7 @@ func TestBadComparisons(t *testing.T) {
 		{"compare " + one + "x " + one, one + "x: no such file or directory, want a file of results"},
 		{"compare " + noResult + " " + one, noResult + ":1: not a result of a run, which has one JSON object a line: invalid character 'p' looking for beginning of value"},
 		{"compare " + one, "compare: " + one + " holds no results that differ in one setting alone: nothing to compare, want another file"},
-		{"compare --json x a b", `--json: unknown flag of "compare", want one of --fail-above, --limit, --baseline, --csv, --help`},
+		{"compare --json x a b", `--json: unknown flag of "compare", want one of --fail-above, --limit, --verdict-markdown, --verdict-json, --baseline, --unit, --tag, --csv, --html, --help`},
 		{"compare --baseline ../x a", "--baseline ../x: want a name of letters, digits, dots, dashes and underscores, of which the first is a letter or digit"},
 		{"compare --fail-above", "--fail-above: no value, want a number from 0 to 1000"},
 		{"compare --fail-above x a b", "--fail-above x: want a number from 0 to 1000"},
@@ -87,13 +87,13 @@ func TestCompareCommand(t *testing.T) {
 	t.Parallel()
 	old, fast := resultFile(t, "old.jsonl", sixRounds("millrace", 1000)...), resultFile(t, "fast.jsonl", sixRounds("millrace", 2000)...)
 	code, stdout, stderr := try("compare", old, fast)
-	if code != exitOK || stderr != "" || !strings.Contains(stdout, "2.00x  better p=0.002") {
+	if code != exitOK || stderr != "" || !strings.Contains(stdout, "2.00x  1.99–2.01  better") {
 		t.Errorf("exit code %d, %s\n%s", code, stderr, stdout)
 	}
 	within := resultFile(t, "within.jsonl", append(sixRounds("millrace", 1000), sixRounds("etcd", 500)...)...)
 	code, stdout, stderr = try("compare", within)
 	if code != exitOK || stderr != "" || !strings.Contains(stdout, "B  etcd\n") ||
-		strings.Contains(stdout, "syncs/s") || !strings.Contains(stdout, "0.50x  worse p=0.002") {
+		strings.Contains(stdout, "syncs/s") || !strings.Contains(stdout, "0.50x  0.50–0.50  worse") {
 		t.Errorf("within a file: exit code %d, %s\n%s", code, stderr, stdout)
 	}
 }
@@ -107,30 +107,34 @@ func TestFailAbove(t *testing.T) {
 	broken[3].Safety = &result.Safety{Reasons: []string{"node 2: lost"}}
 	unsafe := resultFile(t, "unsafe.jsonl", broken...)
 	scenario := "millrace, 3 nodes, store wal, net tcp, 256 clients, 1 in flight each, batch 1, payload 128 B"
+	tooFew := "too few rounds to tell a difference from noise: 5, want at least 6: " + scenario + "\n"
+	lost := "SAFETY CHECK FAILED: " + scenario + ", round 4: node 2: lost\n"
 	for _, c := range []struct {
 		name, args string
 		code       int
 		stderr     string
 	}{
 		{"slower", "--fail-above 5 " + old + " " + slow, exitFailed, "worse than A by more than 5 %, or not to be used:\n" +
-			"    B: put/s 904, A 1,005 (-10.0 %, p=0.002): " + scenario + "\n    B: p99 111 ms, A 99.5 ms (+11.1 %, p=0.002): " + scenario + "\n"},
+			"    B: put/s 904, A 1,005 (-10.0 %, interval -10.5 % to -9.5 %): " + scenario + "\n    B: p99 111 ms, A 99.5 ms (+11.1 %, interval +10.5 % to +11.8 %): " + scenario + "\n"},
 		{"within what is allowed", "--fail-above 12 " + old + " " + slow, exitOK, ""},
 		{"faster", "--fail-above 0 " + slow + " " + old, exitOK, ""},
 		{"the same", "--fail-above 0 " + old + " " + old, exitOK, ""},
 		{"too few rounds", "--fail-above 5 " + old + " " + few, exitUsage,
-			"--fail-above 5: " + scenario + ", put/s: too few rounds to tell a difference from noise: 5, want at least 6\n"},
-		{"unsafe", "--fail-above 5 " + old + " " + unsafe, exitFailed, "worse than A by more than 5 %, or not to be used:\n    " +
-			"B: SAFETY CHECK FAILED: millrace, 3 nodes, store wal, net tcp, 256 clients, 1 in flight each, batch 1, payload 128 B, round 4: node 2: lost\n"},
+			"--fail-above 5 is undecided:\n    B: put/s: " + tooFew + "    B: p99: " + tooFew},
+		{"a failure outweighs too few rounds", "--fail-above 5 --limit put/s>1k " + old + " " + few, exitFailed,
+			"beyond a limit:\n    " + few + ": put/s 502, want put/s>1k: " + scenario + "\n" +
+				"--fail-above 5 is undecided:\n    B: put/s: " + tooFew + "    B: p99: " + tooFew},
+		{"unsafe", "--fail-above 5 " + old + " " + unsafe, exitFailed, "worse than A by more than 5 %, or not to be used:\n    B: " + lost},
 		{"without the flag", old + " " + slow, exitOK, ""},
 		// p99 is 99.5 ms in old and 111 ms in slow. Limits apply to all files except A.
 		{"within a limit", "--limit p99<112ms --limit put/s>900 " + old + " " + slow, exitOK, ""},
-		{"only A is beyond it", "--limit p99<100ms " + slow + " " + old, exitOK, ""},
+		{"only A is beyond it", "--limit p99<101ms " + slow + " " + old, exitOK, ""},
 		{"beyond a limit", "--limit p99<100ms --limit put/s>1k " + old + " " + slow, exitFailed,
-			"beyond a limit:\n    " + slow + ": p99 111 ms, want p99<100ms: " + scenario + "\n    " + slow + ": put/s 904, want put/s>1k: " + scenario + "\n"},
+			"beyond a limit:\n    " + slow + ": p99 111 ms (interval 110 ms to 111 ms), want p99<100ms: " + scenario + "\n    " + slow + ": put/s 904 (interval 901 to 908), want put/s>1k: " + scenario + "\n"},
 		{"few rounds do for a limit", "--limit put/s>400 " + old + " " + few, exitOK, ""},
-		{"both", "--fail-above 5 --limit p99<100ms " + old + " " + unsafe, exitFailed, "worse than A by more than 5 %, or not to be used:\n    " +
-			"B: SAFETY CHECK FAILED: millrace, 3 nodes, store wal, net tcp, 256 clients, 1 in flight each, batch 1, payload 128 B, round 4: node 2: lost\n"},
-		{"nothing to hold to it", "--limit read-p99<1ms " + old + " " + slow, exitUsage, "--limit read-p99<1ms: no result of millrace has a read p99\n"},
+		{"unsafe within a limit", "--limit p99<1s --limit put/s>1 " + old + " " + unsafe, exitFailed, "beyond a limit:\n    " + unsafe + ": " + lost},
+		{"nothing to hold to it", "--limit read-p99<1ms " + old + " " + slow, exitUsage,
+			"--limit read-p99<1ms is undecided:\n    " + slow + ": no result of millrace has a read p99\n"},
 	} {
 		code, stdout, stderr := try(append([]string{"compare"}, strings.Fields(c.args)...)...)
 		if code != c.code || stderr != c.stderr || !strings.Contains(stdout, "put/s") {
@@ -213,7 +217,7 @@ func TestTwoBuildsInOneFile(t *testing.T) {
 	t.Parallel()
 	file := resultFile(t, "both.jsonl", twoBuilds(6)...)
 	code, stdout, stderr := try("compare", file)
-	for _, want := range []string{"both.jsonl (aaaaaaaaaaaa)\n", "both.jsonl (bbbbbbbbbbbb)\n", "better p=0.002"} {
+	for _, want := range []string{"both.jsonl (aaaaaaaaaaaa)\n", "both.jsonl (bbbbbbbbbbbb)\n", "1.99–2.00  better"} {
 		if code != exitOK || stderr != "" || !strings.Contains(stdout, want) {
 			t.Errorf("exit code %d, %q\n%s\nwant %q", code, stderr, stdout, want)
 		}
@@ -235,7 +239,7 @@ func TestTextStaysText(t *testing.T) {
 	odd.Safety = &result.Safety{Reasons: []string{"lost\x1b[2J"}}
 	file := resultFile(t, "odd.jsonl", odd)
 	code, stdout, stderr := try("compare", file, file, "--fail-above", "5")
-	if code != exitUsage || !strings.Contains(stdout, "lost") || strings.Contains(stdout+stderr, "\x1b") {
+	if code != exitFailed || !strings.Contains(stdout, "lost") || strings.Contains(stdout+stderr, "\x1b") {
 		t.Errorf("exit code %d, %q, %q", code, stdout, stderr)
 	}
 	if _, stdout, stderr = try("compare", file, file, "--csv", "-"); !strings.Contains(stderr, "lost") || strings.Contains(stdout+stderr, "\x1b") {
@@ -255,5 +259,21 @@ func TestRoundsCountOnce(t *testing.T) {
 	}
 	if text, err := os.ReadFile(csv); err != nil || strings.Count(string(text), "\n") != 1+len(all) {
 		t.Errorf("%v, %s, want %d results", err, text, len(all))
+	}
+}
+
+// TestComparePage: --html writes the page of "report", also if a gate fails.
+func TestComparePage(t *testing.T) {
+	t.Parallel()
+	file := resultFile(t, "within.jsonl", append(sixRounds("millrace", 1000), sixRounds("etcd", 500)...)...)
+	compared, reported := filepath.Join(t.TempDir(), "a.html"), filepath.Join(t.TempDir(), "b.html")
+	code, stdout, stderr := try("compare", file, "--fail-above", "5", "--html", compared)
+	if code != exitFailed || !strings.Contains(stdout, "Report: "+compared+"\n") {
+		t.Fatalf("exit code %d, %s\n%s", code, stderr, stdout)
+	}
+	try("report", file, "--html", reported)
+	got, _ := os.ReadFile(compared)
+	if want, err := os.ReadFile(reported); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the pages differ: %d and %d bytes, %v", len(got), len(want), err)
 	}
 }

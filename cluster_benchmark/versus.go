@@ -26,7 +26,7 @@ func versusCommand(stdout, stderr io.Writer) *cobra.Command {
 		Use:   "versus COMMIT [PROFILE]",
 		Short: "Compare this checkout with another commit, measured in interleaved rounds",
 		Long: `Build this checkout, including uncommitted changes, and another commit. Each round measures both, so that other load on the machine affects both
-alike. The output is that of "compare", with the other commit as A.
+alike. The output and the gates are those of "compare", with the other commit as A.
 
 The profile, by default ` + versusProfile + `, is read from this checkout; both builds get its settings as flags. Unless flags say otherwise, only millrace is
 measured, in at least ` + fmt.Sprint(report.RoundsMin) + ` rounds, the number that a verdict needs.
@@ -39,7 +39,7 @@ Exit codes: as for "compare"; 1 also if a safety check failed; 2 also if a commi
 signal ended it early and nothing else is wrong.`,
 		Example: `  cluster_benchmark versus main
   cluster_benchmark versus HEAD~10 durable --clients 256 --duration 5s
-  cluster_benchmark versus HEAD~1 quick --fail-above 5
+  cluster_benchmark versus HEAD~1 quick --rounds 12 --fail-above 5 --verdict-markdown verdict.md
   cluster_benchmark versus main --json both.jsonl --hgrm both.hgrm`,
 		Args: arguments(1, 2, "a commit and, if not "+versusProfile+", a profile"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -62,6 +62,9 @@ signal ended it early and nothing else is wrong.`,
 
 // runVersus builds another commit and this checkout, measures them in interleaved rounds, and compares the results.
 func runVersus(ctx context.Context, commit string, plan setting.Plan, out *output, asked *comparison) (err error) {
+	if err := asked.verdicts.open(out); err != nil {
+		return err
+	}
 	c, err := findCheckout(ctx)
 	if err != nil {
 		return err
@@ -100,7 +103,15 @@ func runVersus(ctx context.Context, commit string, plan setting.Plan, out *outpu
 		}
 		return measured, err
 	}
-	r.show = func() error { return compareSides(sides, out, asked) }
+	r.show = func() error {
+		err := compareSides(sides, out, asked)
+		// An interrupted run exits with 130, although its gates lack rounds.
+		if r.interrupted && exitCode(err) == exitUsage {
+			fmt.Fprintln(&checkedWriter{to: out.stderr}, err)
+			return nil
+		}
+		return err
+	}
 	return r.run(ctx)
 }
 
@@ -132,7 +143,8 @@ func compareSides(sides []*side, out *output, asked *comparison) error {
 	result.FindDisturbed(report.Results(sources)...)
 	w := out.told()
 	err := report.Compare(w, sources)
+	err = errors.Join(err, asked.judge(out, sources, nil))
 	fmt.Fprintf(w, "Results: %s\n", brief.Line(out.results()))
 	out.listFiles(w)
-	return errors.Join(err, asked.judge(sources, sources[1:]))
+	return err
 }

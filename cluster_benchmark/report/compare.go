@@ -19,38 +19,35 @@ import (
 // ErrNothingShared is returned by [Compare] if no scenarios can be compared. The caller shows it to the user.
 var ErrNothingShared = errors.New("the results differ in more than one setting: compare the same targets, clients, payload and so on")
 
-// Compare prints the scenarios that some of the sources share, each figure side by side with its ratio to the first source's and
-// whether that is more than noise, and the latency by percentile; and it names scenarios that only one has. The sources are files, or the
-// [Parts] of one.
+// Compare prints the scenarios that some of the sources share: each figure side by side with its ratio to the first
+// source's, the ratio's interval and a verdict, then the latency by percentile as a table and as curves. It names
+// the scenarios that only one source has. The sources are files, or the [Parts] of one.
 func Compare(w io.Writer, sources []Source) error {
 	introduce(w, sources)
-	judged, shared := 0, 0
-	all, by := Cases(sources)
-	describe := func(k result.Key) string { // without the setting by which the sources differ
-		if by != nil {
-			by.Clear(&k)
+	all := newComparison(sources)
+	judged := 0
+	for i := range all.shared {
+		c := &all.shared[i]
+		fmt.Fprintf(w, "\n%s\n", all.title(c))
+		b := newBlock(c, Figures())
+		b.table.Print(w, true)
+		for _, line := range b.remarks {
+			fmt.Fprintln(w, line)
 		}
-		return strings.TrimPrefix(k.String(), ", ")
+		percentiles(w, c)
+		judged += b.judged
 	}
-	for i := range all {
-		if len(all[i].In) > 1 {
-			shared++
-			fmt.Fprintf(w, "\n%s\n", describe(all[i].Groups[0].Key))
-			judged += block(w, &all[i])
-		}
+	for _, line := range all.unshared() {
+		fmt.Fprintf(w, "\n%s\n", line)
 	}
-	for _, c := range all {
-		if len(c.In) == 1 {
-			fmt.Fprintf(w, "\nOnly in %s: %s\n", Letter(c.In[0]), describe(c.Groups[0].Key))
-		}
-	}
-	if shared == 0 {
+	if len(all.shared) == 0 {
 		return ErrNothingShared
 	}
 	fmt.Fprintln(w)
+	explain(w, result.Groups(slices.Concat(Results(sources)...)))
 	remarks(w, sources...)
 	if judged > 0 {
-		fmt.Fprintf(w, "noise: the rounds differ among themselves by as much (Mann-Whitney U test over the rounds, p of at least 0.05); more rounds tell smaller differences.\n")
+		fmt.Fprintln(w, intervalsAbout)
 	}
 	if chance := judged / 20; chance > 0 {
 		fmt.Fprintf(w, "%d figures were judged, each by itself: without any real difference about %d would look like one.\n", judged, chance)
@@ -58,105 +55,217 @@ func Compare(w io.Writer, sources []Source) error {
 	return nil
 }
 
-// introduce prints the sources with their letters, how they differ beside their scenarios, and how ratios are calculated.
-func introduce(w io.Writer, sources []Source) {
-	origins := make([]string, len(sources))
-	for i, s := range sources {
-		origins[i] = s.Results[0].Started.Format("2006-01-02 15:04") + ", " + describe(&s.Results[0])
-	}
-	for i, s := range sources {
-		fmt.Fprintf(w, "%s  %s\n", Letter(i), s.Name)
-		if i == len(sources)-1 || origins[i] != origins[i+1] {
-			fmt.Fprintf(w, "   %s\n", origins[i])
-		}
-	}
-	different, _ := differences(sources)
-	for _, u := range different {
-		for i, v := range u.Values {
-			if v != u.Values[0] && !setting.IsCeiling(sources[i].Results[0].Target) { // which has no log to be set up
-				fmt.Fprintf(w, "%s differs in %s: %s, A %s.\n", Letter(i), u.Name, v, u.Values[0])
-			}
-		}
-	}
-	fmt.Fprintln(w, ratiosAbout)
+// ratiosAbout explains [result.MedianRatio], and intervalsAbout a [Verdict].
+const (
+	ratiosAbout    = "A ratio is the median of the ratios within each round or, between different runs, the ratio of the medians."
+	intervalsAbout = "Intervals have 95 % confidence, and more rounds narrow them. “noise” means that the interval contains 1."
+)
+
+// comparison has the scenarios of several sources.
+type comparison struct {
+	shared, single []Case
+	by             *setting.Dimension // in which the sources differ, nil if they have the same scenarios
 }
 
-// ratiosAbout explains [result.MedianRatio].
-const ratiosAbout = "A ratio is the median of the ratios within each round or, between different runs, the ratio of the medians."
+func newComparison(sources []Source) (all comparison) {
+	var cases []Case
+	cases, all.by = sideBySide(sources)
+	for _, c := range cases {
+		if len(c.In) > 1 {
+			all.shared = append(all.shared, c)
+		} else {
+			all.single = append(all.single, c)
+		}
+	}
+	return all
+}
 
-// block prints one scenario and returns the number of verdicts.
-func block(w io.Writer, c *Case) (judged int) {
-	groups := c.Groups
-	first := Letter(c.In[0])
-	t := &Table{Columns: []Column{{Title: first}}}
-	rounds := []string{strconv.Itoa(len(groups[0].Rounds))}
-	for i, g := range groups[1:] {
-		letter := Letter(c.In[i+1])
-		t.Columns = append(t.Columns, Column{Title: letter}, Column{Title: letter + " / " + first}, Column{Title: "verdict"})
-		rounds = append(rounds, strconv.Itoa(len(g.Rounds)), "", "")
+// title describes the scenario of a case, without the setting by which the sources differ.
+func (all *comparison) title(c *Case) string {
+	i := slices.IndexFunc(c.Groups, func(g result.Group) bool { return !g.Rounds[0].Imported() })
+	if i < 0 {
+		return "Histograms"
 	}
-	var unsure distinct // why some figures have no verdict
-	for _, f := range Figures() {
-		if !f.told(groups) {
-			continue
+	key := c.Groups[i].Key
+	if all.by != nil {
+		all.by.Clear(&key)
+	}
+	return strings.TrimPrefix(key.String(), ", ")
+}
+
+// unshared returns a line for each scenario that only one source has.
+func (all *comparison) unshared() (lines []string) {
+	for i := range all.single {
+		c := &all.single[i]
+		lines = append(lines, fmt.Sprintf("Only in %s: %s", Letter(c.In[0]), all.title(c)))
+	}
+	return lines
+}
+
+// introduce prints the sources with their letters, how they differ beside their scenarios, and how ratios are calculated.
+func introduce(w io.Writer, sources []Source) {
+	for i := range sources {
+		fmt.Fprintf(w, "%s  %s\n", Letter(i), sources[i].Name)
+		if lines := origin(&sources[i]); i == len(sources)-1 || !slices.Equal(lines, origin(&sources[i+1])) {
+			fmt.Fprintf(w, "   %s\n", strings.Join(lines, "\n   "))
 		}
-		texts := []string{f.spread(side(f.Rounds(&groups[0])))}
-		for i := range groups[1:] {
-			v := Judge(&f, &groups[0], &groups[i+1])
-			by, word := "", v.Word
-			if v.Compared {
-				by = ratioText(v.Ratio)
+	}
+	for _, line := range differing(sources) {
+		fmt.Fprintln(w, line)
+	}
+	if slices.ContainsFunc(sources, func(s Source) bool { return !s.Imported() }) {
+		fmt.Fprintln(w, ratiosAbout)
+	}
+}
+
+// origin says when, with which build and on which machines a source was measured, or what kind of file it is.
+func origin(s *Source) []string {
+	first := &s.Results[0]
+	if first.Imported() {
+		return []string{join(first.Configuration, setting.Plural(first.Ops, "value"))}
+	}
+	lines := machines(s.Results)
+	lines[0] = first.Started.Format("2006-01-02 15:04") + ", " + lines[0]
+	return lines
+}
+
+// differing returns a line for each condition in which a source differs from the first. Histogram files have no conditions.
+func differing(sources []Source) (lines []string) {
+	different, _ := differences(sources)
+	base := slices.IndexFunc(sources, func(s Source) bool { return !s.Imported() })
+	for _, u := range different {
+		for i, v := range u.Values {
+			first := &sources[i].Results[0] // a ceiling has no log to be set up
+			if !first.Imported() && v != u.Values[base] && !setting.IsCeiling(first.Target) {
+				lines = append(lines, fmt.Sprintf("%s differs in %s: %s, %s %s.", Letter(i), u.Name, v, Letter(base), u.Values[base]))
 			}
-			if unsure = unsure.add(v.Why); word != "" {
-				judged++
-				word += fmt.Sprintf(" p=%.3f", v.P)
-			}
-			texts = append(texts, f.spread(v.New), by, word)
-		}
-		t.Add(f.Name, texts...)
-	}
-	t.Add("rounds", rounds...)
-	t.Print(w, true)
-	for _, why := range unsure {
-		fmt.Fprintf(w, "No verdict: %s.\n", why)
-	}
-	for i := range groups {
-		if problem := firstProblem(groups[i].Rounds); problem != "" {
-			fmt.Fprintf(w, "%s can't be used: %s.\n", Letter(c.In[i]), problem)
 		}
 	}
-	percentiles(w, c)
-	return judged
+	return lines
+}
+
+// block is the comparison of one scenario, for a terminal or for Markdown.
+type block struct {
+	table   *Table
+	remarks distinct
+	judged  int // the number of verdicts
+}
+
+// newBlock compares those of the figures that any source has.
+func newBlock(c *Case, figures []Figure) *block {
+	base := Letter(c.In[0])
+	b := &block{table: &Table{Columns: []Column{{Title: base}}}}
+	rounds := []string{roundsText(&c.Groups[0])}
+	for i := 1; i < len(c.Groups); i++ {
+		letter := Letter(c.In[i])
+		b.table.Columns = append(b.table.Columns, Column{Title: letter}, Column{Title: letter + " / " + base},
+			Column{Title: "interval"}, Column{Title: "verdict", Words: true})
+		rounds = append(rounds, roundsText(&c.Groups[i]), "", "", "")
+	}
+	for _, f := range figures {
+		if f.told(c.Groups) {
+			b.addFigure(c, &f)
+		}
+	}
+	if strings.Join(rounds, "") != "" {
+		b.table.Add("rounds", rounds...)
+	}
+	for i := range c.Groups {
+		if check, bad := unusable("", &c.Groups[i]); bad {
+			b.remarks = b.remarks.add(fmt.Sprintf("%s can't be used: %s.", Letter(c.In[i]), check.Text))
+		}
+	}
+	return b
+}
+
+func roundsText(g *result.Group) string {
+	if g.Rounds[0].Imported() {
+		return ""
+	}
+	return strconv.Itoa(len(g.Rounds))
+}
+
+// addFigure adds the row of a figure, and remarks on its verdicts.
+func (b *block) addFigure(c *Case, f *Figure) {
+	texts := []string{f.spread(&c.Groups[0])}
+	for i := 1; i < len(c.Groups); i++ {
+		v, ratio := c.Judge(f, i), ""
+		if v.Compared {
+			ratio = ratioText(v.Ratio)
+		}
+		texts = append(texts, f.spread(&c.Groups[i]), ratio, v.Range(), v.Word)
+		which := v.Source + " / " + v.Base
+		switch {
+		case v.Word != "":
+			b.judged++
+		case f.in(&c.Groups[0]) && f.in(&c.Groups[i]): // else the dash says why
+			b.remarks = b.remarks.add("No verdict: " + v.Why + ".")
+		}
+		if v.LeftOut > 0 {
+			b.remarks = b.remarks.add(fmt.Sprintf("%s leaves out %s.", which, setting.Plural(v.LeftOut, "disturbed round")))
+		}
+		if v.Word != "" && !v.Paired {
+			b.remarks = b.remarks.add(which + " is between separate runs, so it includes any drift of the machine.")
+		}
+	}
+	b.table.Add(f.Name, texts...)
 }
 
 // spread returns the median of a figure and how far the rounds are from it.
-func (f *Figure) spread(s Side) string { return strings.TrimSpace(f.text(s.Median) + " " + s.spread()) }
+func (f *Figure) spread(g *result.Group) string {
+	if !f.in(g) {
+		return "–"
+	}
+	s := side(f.values(g.Rounds))
+	return strings.TrimSpace(f.text(s.Median) + " " + s.spread())
+}
 
-// percentiles prints the latency of all rounds together. Each source has those percentiles that some writes were slower than.
+// percentiles prints the latency of all rounds together, with ratios to the first source, and draws it. Each source
+// has those percentiles that some writes were slower than.
 func percentiles(w io.Writer, c *Case) {
 	t := &Table{Head: "latency by percentile"}
+	var letters []string
 	var histograms []*hdrhistogram.Histogram
 	for i, g := range c.Groups {
-		t.Columns = append(t.Columns, Column{Title: Letter(c.In[i])})
+		letters = append(letters, Letter(c.In[i]))
 		histograms = append(histograms, result.Merged(g.Rounds, func(r *result.Result) string { return r.Histogram }))
+		t.Columns = append(t.Columns, Column{Title: letters[i]})
+		if i > 0 {
+			t.Columns = append(t.Columns, Column{Title: letters[i] + " / " + letters[0]})
+		}
 	}
 	for _, p := range []float64{50, 75, 90, 95, 99, 99.5, 99.9, 99.95, 99.99, 99.999} {
-		var texts []string
-		for _, h := range histograms {
-			text := ""
-			if h != nil && float64(h.TotalCount())*(1-p/100) >= 1-1e-6 {
-				text = latency(float64(result.ValueAt(h, p)) / 1e3)
-			}
-			texts = append(texts, text)
-		}
-		if strings.Join(texts, "") != "" {
+		if texts := percentileRow(histograms, p); strings.Join(texts, "") != "" {
 			t.Add(fmt.Sprintf("%v %%", p), texts...)
 		}
 	}
 	if len(t.Rows) > 0 {
 		fmt.Fprintln(w)
 		t.Print(w, true)
+		plotLatency(w, letters, histograms)
 	}
+}
+
+// percentileRow returns a percentile of each histogram and, from the second on, its ratio to the first.
+func percentileRow(histograms []*hdrhistogram.Histogram, percentile float64) (texts []string) {
+	base := 0.0
+	for i, h := range histograms {
+		text, ratio := "", ""
+		if h != nil && float64(h.TotalCount())*(1-percentile/100) >= 1-1e-6 {
+			us := float64(result.ValueAt(h, percentile)) / 1e3
+			text = latency(us)
+			if i == 0 {
+				base = us
+			} else if base > 0 {
+				ratio = ratioText(us / base)
+			}
+		}
+		texts = append(texts, text)
+		if i > 0 {
+			texts = append(texts, ratio)
+		}
+	}
+	return texts
 }
 
 // unlike is a condition that is not the same in all sources, with the value of each.

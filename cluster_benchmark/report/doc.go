@@ -1,23 +1,23 @@
 // Package report is a part of the benchmark suite and not for programs: it shows results to people:
 // as tables on a terminal, side by side with verdicts, or as one HTML file.
 //
-//	files, or the targets of one file ---> [Source] ---> [Share]: each scenario with the rounds of all sources that have it, a [Case]
+//	files, or the targets of one file ---> [Source] ---> [Cases]: each scenario with the rounds of all sources that have it, a [Case]
 //	                                                        |
 //	                 [Figures]: columns of tables, rows of comparisons; which way is better
 //	                                                        |
-//	                                   [Judge]: medians, spread, ratio, a word ---> [Gate]: what got worse by more than allowed
+//	                                   [Judge]: ratio, [Interval], a word ---> [FailAbove], [Limit]: a [Gate] with its checks
 //
 //	[Print]      after a run, and [Write], an HTML file that needs nothing else: the same tables, remarks and figures
 //	[Compare]    a block per scenario that sources share: figures, spread, ratios, verdicts, and latency by percentile
+//	[Verdicts]   the same comparison with its gates, as Markdown or JSON
 //
 // # Verdicts
 //
-//   - A difference counts when the Mann-Whitney U test over the rounds finds it at a level of 5 %, two-sided. It assumes nothing about how
-//     rounds vary, but takes them for independent: measure two builds interleaved where a small difference matters.
-//   - Rounds are compared, not puts. Millions of puts would make any difference significant, even between two runs of the same program:
-//     the machine varies from one round to the next.
-//   - With fewer than [RoundsMin] rounds on either side there is no verdict. [Gate] never passes what it can't judge.
-//   - Rounds that were measured on a disturbed machine are named. Medians hardly change with a few of them, and there is no verdict if they are half.
+//   - A verdict claims only what holds for a whole 95 % confidence interval. A gate is passed if the interval is within
+//     its limit, failed if it is beyond, and otherwise undecided. ../VERDICTS.md has the rule and its error rates.
+//   - Rounds are compared, not writes. Sides of one run are compared within each round, which cancels a drift of the
+//     machine; separate runs are compared as two samples, which does not.
+//   - With fewer than [RoundsMin] rounds on either side there is no verdict. Disturbed rounds are left out if enough remain.
 //
 // # The page
 //
@@ -31,6 +31,7 @@
 //
 // # Reading order
 //
-// figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks; share.go and judge.go, verdicts; compare.go; page.go, the page on
+// figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks; share.go, interval.go and judge.go,
+// verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
 // results; html.go, what any page has. browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

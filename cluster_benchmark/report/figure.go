@@ -31,7 +31,10 @@ type Figure struct {
 	field  string // in the form of [result.Result.Value]
 	text   func(float64) string
 	far    int  // as that of a [Column]
-	gated  bool // [Gate] checks it
+	gated  bool // [FailAbove] checks it
+	// expected reports whether a scenario measures the figure, so that 0 is a result: nothing was answered, or the
+	// cluster did not recover. It is nil for a figure that a target may lack.
+	expected func(*result.Key) bool
 	// For percentiles: the field with the number of operations in a round, and the part of them that is slower.
 	ops    string
 	slower float64
@@ -41,18 +44,33 @@ type Figure struct {
 
 // Figures returns the figures by which results are compared, in the order of the tables.
 func Figures() []Figure {
-	return slices.Concat(operations("put/s", "put_per_s", "", ""), operations("read/s", "reads.per_s", "read ", "reads."), []Figure{recovery}, work[:3])
+	return slices.Concat(operations("put/s", "put_per_s", "", ""), operations("read/s", "reads.per_s", "read ", "reads."), []Figure{recovery}, work[:4])
+}
+
+// figuresNamed returns those of [Figures] that have one of the names.
+func figuresNamed(names ...string) []Figure {
+	return slices.DeleteFunc(Figures(), func(f Figure) bool { return !slices.Contains(names, f.Name) })
 }
 
 // recovery has the time to recover from events.
-var recovery = Figure{Name: "recovery", Better: Less, field: "recovery_us", text: latency}
+var recovery = Figure{Name: "recovery", Better: Less, field: "recovery_us", text: latency, expected: recovers}
+
+func recovers(k *result.Key) bool { return k.Event != "" && k.Event != setting.EventSnapshot }
+
+// hasScenario reports whether a result has a scenario. A histogram file has only latencies.
+func hasScenario(k *result.Key) bool { return k.Clients > 0 }
+
+func hasReads(k *result.Key) bool { return k.ReadRatio > 0 }
+
+// cpuPerPut is the processor time for a write, of clients and nodes together.
+var cpuPerPut = Figure{Name: "cpu/put", field: "cpu_us_per_put", text: latency}
 
 // work has the figures of how a target works.
 var work = []Figure{
 	{Name: "entries/frame", field: "entries_per_frame", text: significant},
 	{Name: "syncs/s", field: "wal_syncs_per_s", text: setting.Count[float64], about: "Syncs are those of all nodes together."},
 	{Name: "cpu cores", field: "cpu_cores", text: significant},
-	{Name: "cpu/put", field: "cpu_us_per_put", text: latency},
+	cpuPerPut,
 	{Name: "rounds/write", field: "loop_rounds_per_put", text: significant,
 		about: "In a round, a node's loop processes everything that waits, and a wake ends its sleep; those of all nodes count."},
 	{Name: "wakes/write", field: "loop_wakes_per_put", text: significant},
@@ -78,14 +96,18 @@ func stages() (all []Figure) {
 
 // operations returns the figures of writes or reads.
 func operations(rate, field, prefix, of string) []Figure {
-	all := []Figure{{Name: rate, Better: More, field: field, gated: true, text: setting.Count[float64]}}
+	expected := hasScenario
+	if of != "" {
+		expected = hasReads
+	}
+	all := []Figure{{Name: rate, Better: More, field: field, gated: true, expected: expected, text: setting.Count[float64]}}
 	for _, p := range []struct {
 		name   string
 		slower float64
 		far    int
 	}{{"mean", 0, 1}, {"p50", 0.5, 0}, {"p90", 0.1, 1}, {"p99", 0.01, 0}, {"p99.9", 0.001, 0}, {"p99.99", 0.0001, 1}, {"max", 0, 0}} {
 		all = append(all, Figure{Name: prefix + p.name, Better: Less, field: of + "latency_us." + strings.ReplaceAll(p.name, ".", "_"), text: latency, far: p.far,
-			gated: p.name == "p99", ops: of + "ops", slower: p.slower})
+			gated: p.name == "p99", expected: expected, ops: of + "ops", slower: p.slower})
 	}
 	return all
 }
@@ -100,6 +122,29 @@ func (f *Figure) Rounds(g *result.Group) []float64 {
 		values[i] = f.Of(&g.Rounds[i])
 	}
 	return values
+}
+
+// judged returns the figure of a round as verdicts count it: a time that never ended is the longest, not the shortest.
+func (f *Figure) judged(r *result.Result) float64 {
+	v := f.Of(r)
+	if v == 0 && f.Better == Less && f.expected != nil && f.expected(&r.Key) {
+		return math.Inf(1)
+	}
+	return v
+}
+
+// values returns the judged figure of each round.
+func (f *Figure) values(rounds []result.Result) []float64 {
+	values := make([]float64, len(rounds))
+	for i := range rounds {
+		values[i] = f.judged(&rounds[i])
+	}
+	return values
+}
+
+// in reports whether a group has the figure, even if it is 0.
+func (f *Figure) in(g *result.Group) bool {
+	return f.expected != nil && f.expected(&g.Key) || g.Value(f.field) > 0
 }
 
 // told reports whether any of the groups has the figure; a log in memory has no syncs, for example.
@@ -142,4 +187,14 @@ func significant(v float64) string {
 }
 
 // ratioText returns a ratio, as 1.50x.
-func ratioText(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) + "x" }
+func ratioText(v float64) string { return ratioDigits(v) + "x" }
+
+func ratioDigits(v float64) string {
+	switch {
+	case math.IsInf(v, 1):
+		return "∞"
+	case v > 0 && v < 0.1:
+		return strconv.FormatFloat(v, 'f', 3, 64)
+	}
+	return strconv.FormatFloat(v, 'f', 2, 64)
+}

@@ -2,29 +2,26 @@ package report
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
-
-	"golang.org/x/perf/benchmath"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
-	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// RoundsMin is the number of rounds that each side needs for a verdict. Four find a difference only if the rounds of the two sides do
-// not overlap; six still find it if one disturbed round lies among those of the other side.
+// RoundsMin is the number of rounds that each side needs for a verdict. With fewer, even rounds that all agree do
+// so by chance more often than one time in twenty.
 const RoundsMin = 6
 
 // Side is the rounds of one figure.
 type Side struct {
 	Median, Low, High float64
 	Rounds            int
+}
+
+func side(values []float64) Side {
+	return Side{Median: result.Median(slices.Clone(values)), Low: slices.Min(values), High: slices.Max(values), Rounds: len(values)}
 }
 
 // spread returns half the range of the rounds in percent of their median, "" with one round.
@@ -37,199 +34,197 @@ func (s Side) spread() string {
 
 // Verdict is the comparison of a figure.
 type Verdict struct {
+	// Source and Base are the letters of the new side and of the side that it is divided by. [Case.Judge] sets them.
+	Source, Base string
+	// Old and New cover all rounds, including those that the ratio leaves out.
 	Old, New Side
-	// Word is "noise" where the rounds' own spread would make such a difference, else "better" or "worse", or "higher" or "lower" if neither
-	// direction is good. Without a verdict it is "", and Why is the reason.
-	Word, Why string
-	// P is the probability of such a difference by chance.
-	P float64
 	// Ratio is new divided by old, by [result.MedianRatio]. It is valid if Compared is true.
 	Ratio    float64
 	Compared bool
+	// Interval is that of the ratio. It is valid if there is a Word.
+	Interval Interval
+	// Word is "noise" if the interval contains 1, else "better" or "worse", or "higher" or "lower" if neither
+	// direction is good. Without a verdict it is "", and Why is the reason.
+	Word, Why string
+	// Paired reports that both sides were measured within the same rounds.
+	Paired bool
+	// LeftOut counts the disturbed rounds that ratio and interval ignore: pairs, or else the rounds of both sides.
+	LeftOut int
+
+	evidence evidence
+}
+
+// Range returns the interval as text, such as "0.78–0.82", or "" without a verdict.
+func (v *Verdict) Range() string {
+	if v.Word == "" {
+		return ""
+	}
+	low, high := ratioDigits(v.Interval.Low), ratioDigits(v.Interval.High)
+	if v.Word != wordNoise && (low == "1.00" || high == "1.00") { // which would seem to contain 1
+		low, high = strconv.FormatFloat(v.Interval.Low, 'f', 3, 64), strconv.FormatFloat(v.Interval.High, 'f', 3, 64)
+	}
+	return low + "–" + high
+}
+
+const wordNoise = "noise"
+
+// Judge compares a figure of the case's i-th group with that of its first.
+func (c *Case) Judge(f *Figure, i int) Verdict {
+	v := Judge(f, &c.Groups[0], &c.Groups[i])
+	v.Source, v.Base = Letter(c.In[i]), Letter(c.In[0])
+	return v
 }
 
 // Judge compares a figure of two groups with at least one round each.
 func Judge(f *Figure, old, new *result.Group) Verdict {
-	before, after := f.Rounds(old), f.Rounds(new)
-	v := Verdict{Old: side(before), New: side(after), Why: cmp.Or(baseless(old, new), f.baseless(old, new))}
-	v.Ratio, v.Compared = result.MedianRatio(new.Rounds, old.Rounds, f.Of)
-	if v.Why != "" {
+	v := Verdict{Old: side(f.values(old.Rounds)), New: side(f.values(new.Rounds))}
+	if !f.in(old) || !f.in(new) {
+		v.Why = "only one side has a " + f.Name
 		return v
 	}
-	thresholds := benchmath.DefaultThresholds
-	c := benchmath.AssumeNothing.Compare(benchmath.NewSample(before, &thresholds), benchmath.NewSample(after, &thresholds))
-	v.P = c.P
-	lower, higher := v.New.Median < v.Old.Median, v.New.Median > v.Old.Median
+	counted := choose(old.Rounds, new.Rounds)
+	if old.Rounds[0].Imported() || new.Rounds[0].Imported() {
+		counted.why = "a histogram file has no rounds, which would show how much its figures vary"
+	}
+	v.Paired, v.LeftOut = counted.paired, counted.leftOut
+	v.Ratio, v.Compared = result.MedianRatio(counted.new, counted.old, f.judged)
+	if v.Why = cmp.Or(counted.why, f.tooRare(counted.old, counted.new)); v.Why != "" {
+		return v
+	}
+	v.evidence = counted.evidence(f)
+	if v.Paired {
+		v.Interval = medianInterval(v.evidence.values)
+	} else {
+		v.Interval = shiftInterval(v.evidence.values, len(counted.old), len(counted.new))
+	}
+	if v.Compared { // the ratio of two medians can lie outside if the sides differ in shape
+		v.Interval = Interval{min(v.Interval.Low, v.Ratio), max(v.Interval.High, v.Ratio)}
+	}
 	switch {
-	// With equal medians, a significant test means that only the spread differs. If the ratio within the rounds contradicts the medians, the
-	// difference is not reliable.
-	case c.P >= c.Alpha, lower == higher, v.Compared && (lower && v.Ratio >= 1 || higher && v.Ratio <= 1):
-		v.Word = "noise"
-	case lower:
+	case v.Interval.High < 1:
 		v.Word = f.Better.words()[0]
-	default:
+	case v.Interval.Low > 1:
 		v.Word = f.Better.words()[1]
+	default:
+		v.Word = wordNoise
 	}
 	return v
 }
 
-// baseless returns the reason why two groups allow no verdict, "" if they do.
-func baseless(groups ...*result.Group) string {
-	for _, g := range groups {
-		disturbed := 0
-		for i := range g.Rounds {
-			if g.Rounds[i].Disturbed != "" {
-				disturbed++
-			}
-		}
-		switch rounds := len(g.Rounds); {
-		case rounds < RoundsMin:
-			return fmt.Sprintf("too few rounds to tell a difference from noise: %d, want at least %d", rounds, RoundsMin)
-		case 2*disturbed >= rounds:
-			return fmt.Sprintf("the machine was disturbed in %d of %d rounds", disturbed, rounds)
+// selection has the rounds of two sides that count for a verdict.
+type selection struct {
+	old, new []result.Result // Invariant: if paired, old[i] and new[i] are of the same round.
+	paired   bool
+	measured int // rounds, including disturbed ones: pairs, or else those of the shorter side
+	leftOut  int
+	why      string // these rounds allow no verdict, "" if they do
+}
+
+// choose selects the rounds that count.
+func choose(old, new []result.Result) selection {
+	s := selection{old: old, new: new, measured: min(len(old), len(new))}
+	if of, to := result.Pairs(new, old); len(of) > 0 {
+		s = selection{old: to, new: of, paired: true, measured: len(of)}
+	}
+	switch {
+	case s.measured < RoundsMin:
+		s.why = fmt.Sprintf("too few rounds to tell a difference from noise: %d, want at least %d", s.measured, RoundsMin)
+	case s.paired:
+		s.dropDisturbedPairs()
+	default:
+		s.dropDisturbedRounds()
+	}
+	return s
+}
+
+// dropDisturbedPairs leaves out the rounds in which either side was disturbed, if enough others remain. Otherwise all
+// count: a disturbance that is as likely to hit either side widens the interval, but does not shift it.
+func (s *selection) dropDisturbedPairs() {
+	var old, new []result.Result
+	onlyOld, onlyNew := 0, 0
+	for i := range s.old {
+		switch oldQuiet, newQuiet := s.old[i].Disturbed == "", s.new[i].Disturbed == ""; {
+		case oldQuiet && newQuiet:
+			old, new = append(old, s.old[i]), append(new, s.new[i])
+		case newQuiet:
+			onlyOld++
+		case oldQuiet:
+			onlyNew++
 		}
 	}
-	return ""
+	switch oneSided := max(onlyOld, onlyNew); {
+	case len(old) >= RoundsMin:
+		s.old, s.new, s.leftOut = old, new, s.measured-len(old)
+	case 2*oneSided >= s.measured:
+		s.why = fmt.Sprintf("one side alone was disturbed in %d of %d rounds, want at least %d undisturbed rounds",
+			oneSided, s.measured, RoundsMin)
+	}
+}
+
+// dropDisturbedRounds leaves out the disturbed rounds of separate runs. They never count, since nothing balances them.
+func (s *selection) dropDisturbedRounds() {
+	for _, rounds := range [][]result.Result{s.old, s.new} {
+		if n := len(quiet(rounds)); n < unpairedMin {
+			s.why = fmt.Sprintf("the machine was disturbed in %d of %d rounds, want at least %d undisturbed rounds",
+				len(rounds)-n, len(rounds), unpairedMin)
+			return
+		}
+	}
+	all := len(s.old) + len(s.new)
+	s.old, s.new = quiet(s.old), quiet(s.new)
+	s.leftOut = all - len(s.old) - len(s.new)
+}
+
+// quiet returns the undisturbed rounds.
+func quiet(rounds []result.Result) []result.Result {
+	return slices.DeleteFunc(slices.Clone(rounds), func(r result.Result) bool { return r.Disturbed != "" })
+}
+
+// evidence returns the ratios of a figure: one for each round or, between separate runs, for each pair of rounds.
+func (s *selection) evidence(f *Figure) evidence {
+	e := evidence{unpaired: !s.paired, rounds: s.measured}
+	before, after := f.values(s.old), f.values(s.new)
+	if !s.paired {
+		for _, old := range before {
+			for _, new := range after {
+				e.values = append(e.values, quotient(new, old))
+			}
+		}
+		e.quiet, e.quietRounds = e.values, min(len(before), len(after))
+		return e
+	}
+	for i := range before {
+		ratio := quotient(after[i], before[i])
+		e.values = append(e.values, ratio)
+		if s.old[i].Disturbed == "" && s.new[i].Disturbed == "" {
+			e.quiet = append(e.quiet, ratio)
+		}
+	}
+	return e
+}
+
+// quotient also divides 0 by 0, and never by never.
+func quotient(a, b float64) float64 {
+	if a == b {
+		return 1
+	}
+	return a / b
 }
 
 // slowerMin is the number of operations in each round that must be slower than a percentile; otherwise one or two decide it.
 const slowerMin = 10
 
-// baseless returns the reason why a figure allows no verdict although the rounds do.
-func (f *Figure) baseless(groups ...*result.Group) string {
+// tooRare returns the reason why a percentile allows no verdict, "" if it does.
+func (f *Figure) tooRare(sides ...[]result.Result) string {
 	if f.ops == "" {
 		return ""
 	}
-	for _, g := range groups {
-		for i := range g.Rounds {
-			if n := f.slower * g.Rounds[i].Value(f.ops); n > 0 && n < slowerMin {
+	for _, rounds := range sides {
+		for i := range rounds {
+			if n := f.slower * rounds[i].Value(f.ops); n > 0 && n < slowerMin {
 				return fmt.Sprintf("fewer than %d operations of a round were slower than the percentile; measure longer", slowerMin)
 			}
 		}
 	}
 	return ""
-}
-
-func side(values []float64) Side {
-	return Side{Median: result.Median(slices.Clone(values)), Low: slices.Min(values), High: slices.Max(values), Rounds: len(values)}
-}
-
-// Gate returns a line for each figure of another source that is worse than the first one's: put/s or read/s dropped, or a p99 rose, by more
-// than percent and by more than noise. It also returns the results that can't be used. It returns an error if a scenario has no verdict, since
-// a gate that can't judge must not pass.
-func Gate(cases []Case, percent float64) (worse []string, err error) {
-	for _, c := range cases {
-		for i := range c.Groups {
-			if problem := firstProblem(c.Groups[i].Rounds); len(c.In) > 1 && problem != "" {
-				worse = append(worse, fmt.Sprintf("%s: %s", Letter(c.In[i]), problem))
-			}
-		}
-		for i := 1; i < len(c.Groups) && c.In[0] == 0; i++ {
-			for _, f := range Figures() {
-				if !f.gated {
-					continue
-				}
-				v := Judge(&f, &c.Groups[0], &c.Groups[i])
-				switch change := 100 * (v.Ratio - 1); {
-				case v.Word == "":
-					return nil, fmt.Errorf("%v, %s: %s", c.Groups[i].Key, f.Name, v.Why)
-				case v.Word == "worse" && v.Compared && math.Abs(change) > percent:
-					worse = append(worse, fmt.Sprintf("%s: %s %s, A %s (%+.1f %%, p=%.3f): %v", Letter(c.In[i]), f.Name,
-						f.text(v.New.Median), f.text(v.Old.Median), change, v.P, c.Groups[i].Key))
-				}
-			}
-		}
-	}
-	return worse, nil
-}
-
-// Limit is a fixed limit for a figure.
-type Limit struct {
-	Figure Figure
-	least  bool // else at most
-	value  float64
-	text   string
-}
-
-// String returns the limit as it was written.
-func (l *Limit) String() string { return l.text }
-
-func limitName(f *Figure) string { return strings.ReplaceAll(f.Name, " ", "-") }
-
-// WantsLimit describes valid limits.
-func WantsLimit() string {
-	var names []string
-	for _, f := range Figures() {
-		if f.Better != Neither {
-			names = append(names, limitName(&f))
-		}
-	}
-	return fmt.Sprintf("a figure with what it must be below or above, as p99<20ms or put/s>100k, no dots between thousands (one of %s)", strings.Join(names, ", "))
-}
-
-// errNoLimit is returned by [ParseLimit]; the caller says which values are valid.
-var errNoLimit = errors.New("no limit")
-
-var limitForm = regexp.MustCompile(`^\s*([a-z0-9./-]+)\s*([<>])\s*([0-9][0-9._]*)\s*([a-zµμ]*|[kM])\s*$`)
-
-// thousands matches 100.000, which is 100 to some, who would never see this gate fail, and 100,000 to others.
-var thousands = regexp.MustCompile(`^[1-9][0-9]{0,2}(\.[0-9]{3})+$`)
-
-// ParseLimit parses a limit: "p99<20ms" or "put/s>100k". Latencies need a unit.
-func ParseLimit(text string) (Limit, error) {
-	l := Limit{text: strings.Join(strings.Fields(text), "")}
-	parts := limitForm.FindStringSubmatch(text)
-	if parts == nil {
-		return l, errNoLimit
-	}
-	l.least = parts[2] == ">"
-	i := slices.IndexFunc(Figures(), func(f Figure) bool { // p99>20ms is nothing that a good figure keeps to
-		return limitName(&f) == parts[1] && (f.Better == More && l.least || f.Better == Less && !l.least)
-	})
-	if i < 0 {
-		return l, errNoLimit
-	}
-	l.Figure = Figures()[i]
-	digits, unit := strings.ReplaceAll(parts[3], "_", ""), parts[4]
-	var err error
-	if l.least {
-		factor, ok := map[string]float64{"": 1, "k": 1e3, "M": 1e6}[unit]
-		l.value, err = strconv.ParseFloat(digits, 64)
-		if l.value *= factor; !ok || unit == "" && thousands.MatchString(digits) {
-			return l, errNoLimit
-		}
-	} else {
-		var d time.Duration
-		d, err = time.ParseDuration(digits + unit)
-		l.value = float64(d) / 1e3
-	}
-	if err != nil || l.value <= 0 {
-		return l, errNoLimit
-	}
-	return l, nil
-}
-
-// Beyond returns a line for each figure of the engine beyond the limit: medians over the rounds, without disturbed ones if enough others
-// remain. Ceilings and other libraries have no limits. letter names the results, "" if there are no others. It returns an error if no result has
-// the figure.
-func (l *Limit) Beyond(letter string, results []result.Result) (lines []string, err error) {
-	if letter != "" {
-		letter += ": "
-	}
-	measured := false
-	for _, g := range result.Groups(results) {
-		median := result.Median(l.Figure.Rounds(&g))
-		collapsed := g.Key.Deadline > 0 && l.Figure.field == "put_per_s" // 0 is then a figure, not a missing one
-		if g.Key.Target != setting.Millrace || median == 0 && !collapsed {
-			continue
-		}
-		measured = true
-		if l.least && median <= l.value || !l.least && median >= l.value {
-			lines = append(lines, fmt.Sprintf("%s%s %s, want %s: %v", letter, l.Figure.Name, l.Figure.text(median), l.text, g.Key))
-		}
-	}
-	if !measured {
-		return nil, fmt.Errorf("no result of %s has a %s", setting.Millrace, l.Figure.Name)
-	}
-	return lines, nil
 }

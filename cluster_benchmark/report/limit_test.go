@@ -2,7 +2,6 @@ package report
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
@@ -23,28 +22,40 @@ func TestParseLimit(t *testing.T) {
 	}
 }
 
-func TestBeyond(t *testing.T) {
-	limit := func(text string) Limit {
-		l, err := ParseLimit(text)
+func TestLimitCheck(t *testing.T) {
+	engine := func(puts ...float64) []result.Result { return rounds("millrace", 1, puts...) }
+	// p99 is 1e6 / put/s: medians of 100 and 10,000 µs for one client, 1000 and 1000 for two.
+	few := slices.Concat(engine(90, 100, 5000), rounds("millrace", 2, 1000), rounds("ceiling-handoff", 1, 1), rounds("etcd", 1, 1))
+	unsafe := changed(engine(100), func(r *result.Result) { r.Safety = &result.Safety{Reasons: []string{"lost"}} })
+	idle := changed(rounds("millrace", 2, 1), func(r *result.Result) { r.PutPerS, r.Latency = 0, result.Latency{} })
+	killed := changed(engine(100), func(r *result.Result) { r.Event, r.Events = "leader-kill", []result.Event{{Kind: "leader-kill"}} })
+	for _, c := range []struct {
+		limit   string
+		results []result.Result
+		outcome Outcome
+		lines   []string
+	}{
+		{"put/s>99", few, Passed, nil},
+		{"put/s>100", few, Failed, []string{"B: put/s 100, want put/s>100: millrace, 1 client, payload 0 B"}},
+		{"p99<11ms", few, Passed, nil},
+		{"p99<10ms", few, Failed, []string{"B: p99 10.0 ms, want p99<10ms: millrace, 1 client, payload 0 B"}},
+		{"read-p99<1ms", few, Undecided, []string{"B: no result of millrace has a read p99"}},
+		{"p99<1s", rounds("ceiling-disk", 1, 5), Undecided, []string{"B: no result of millrace has a p99"}},
+		{"put/s>97", steady("millrace", 1, 100), Passed, nil},
+		{"put/s>103", steady("millrace", 1, 100), Failed, []string{"B: put/s 100 (interval 98 to 102), want put/s>103: "}},
+		{"put/s>98.5", steady("millrace", 1, 100), Undecided, []string{"B: put/s 100 (interval 98 to 102), want put/s>98.5; needs about 18 rounds: "}},
+		{"put/s>99", disturb(engine(10, 10, 100, 100, 100, 100, 100, 100), 1, 2), Passed, nil},
+		{"put/s>1", unsafe, Failed, []string{"B: SAFETY CHECK FAILED"}},
+		{"put/s>1", append(engine(100), idle...), Failed, []string{"B: 0 put/s in round 1: millrace, 2 clients"}},
+		{"p99<1s", append(engine(100), idle...), Failed, []string{"B: 0 put/s in round 1: millrace, 2 clients"}},
+		{"recovery<5s", killed, Failed, []string{"B: recovery never, want recovery<5s"}},
+	} {
+		l, err := ParseLimit(c.limit)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return l
+		wantGate(t, c.limit, Gate{Checks: l.Check(Source{"B", c.results})}, c.outcome, c.lines...)
 	}
-	// p99 is 1e6 / put/s: medians of 100 and 10,000 µs for one client, 1000 and 1000 for two.
-	results := slices.Concat(rounds("millrace", 1, 90, 100, 5000), rounds("millrace", 2, 1000), rounds("ceiling-handoff", 1, 1), rounds("etcd", 1, 1))
-	for text, want := range map[string]string{ // what is beyond
-		"put/s>99": "", "put/s>100": "B: put/s 100, want put/s>100: millrace, 1 client, payload 0 B", "p99<11ms": "", "p99<10ms": "B: p99 10.0 ms, want p99<10ms: millrace, 1 client, payload 0 B",
-	} {
-		l := limit(text)
-		if beyond, err := l.Beyond("B", results); err != nil || strings.Join(beyond, "\n") != want {
-			t.Errorf("%s: %q, %v, want %q", text, beyond, err, want)
-		}
-	}
-	l := limit("read-p99<1ms")
-	for name, list := range map[string][]result.Result{"no reads": results, "no engine": rounds("ceiling-disk", 1, 5)} {
-		if _, err := l.Beyond("", list); err == nil || err.Error() != "no result of millrace has a read p99" {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
+	l, _ := ParseLimit("put/s>1")
+	wantGate(t, "missing", Gate{Checks: l.Missing([]Source{{"a", few}, {"b", engine(100)}})}, Undecided, "b: lacks this scenario of A: millrace, 2 clients")
 }

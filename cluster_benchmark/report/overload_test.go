@@ -77,7 +77,7 @@ func TestNeverIsTheWorstRecovery(t *testing.T) {
 		t.Fatal(err)
 	}
 	line := fields(t, out.String(), "recovery")
-	if !strings.HasPrefix(line, "recovery never 400 ms ±0 % better") || strings.Contains(out.String(), "NaN") || strings.Contains(out.String(), "Inf") {
+	if !strings.HasPrefix(line, "recovery never 400 ms ±0 % 0.00x 0.00–0.00 better") || strings.Contains(out.String(), "NaN") || strings.Contains(out.String(), "Inf") {
 		t.Errorf("%q in\n%s", line, out.String())
 	}
 	for text, results := range map[string][]result.Result{"recovery<5s": never, "put/s>1800": {overloadOf("millrace", 4000, 0)}} {
@@ -85,8 +85,8 @@ func TestNeverIsTheWorstRecovery(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if lines, err := limit.Beyond("", results); err != nil || len(lines) != 1 {
-			t.Errorf("%s: %q, %v, want one line", text, lines, err)
+		if checks := limit.Check(Source{Results: results}); len(checks) != 1 || checks[0].Outcome != Failed {
+			t.Errorf("%s: %+v, want one that failed", text, checks)
 		}
 	}
 }

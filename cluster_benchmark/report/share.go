@@ -94,6 +94,29 @@ func Cases(sources []Source) ([]Case, *setting.Dimension) {
 	return same, nil
 }
 
+// sideBySide returns the [Cases] of the sources with results. A histogram file has no scenario, so it joins each of them.
+func sideBySide(sources []Source) ([]Case, *setting.Dimension) {
+	measured := slices.Clone(sources)
+	var files []int
+	for i := range sources {
+		if sources[i].Imported() {
+			files, measured[i].Results = append(files, i), nil
+		}
+	}
+	cases, by := Cases(measured)
+	if len(cases) == 0 {
+		cases = []Case{{}}
+	}
+	for i := range cases {
+		c := &cases[i]
+		for _, file := range files {
+			at, _ := slices.BinarySearch(c.In, file)
+			c.In, c.Groups = slices.Insert(c.In, at, file), slices.Insert(c.Groups, at, result.Groups(sources[file].Results)[0])
+		}
+	}
+	return cases, by
+}
+
 // share matches scenarios of several sources that are the same but for a setting, if any, and for the log implementation, which may differ like a
 // version. If two scenarios of one source are then the same, only equal keys match.
 func share(sources []Source, but *setting.Dimension) []Case {

@@ -36,7 +36,7 @@ func TestStagesBelowTheTable(t *testing.T) {
 			t.Errorf("no line %q in\n%s", want, out.String())
 		}
 	}
-	if strings.Count(out.String(), "\nceiling-disk") != 2 { // latency, and use of the machine
+	if strings.Count(out.String(), "\nceiling-disk") != 3 { // latency, ratios, and use of the machine
 		t.Errorf("stages of a ceiling in\n%s", out.String())
 	}
 	out.Reset()

@@ -80,13 +80,12 @@ func (t *Table) Print(w io.Writer, all bool) {
 	p.SuppressTrailingSpaces()
 	header, configs := pretty.Row{t.Head}, []pretty.ColumnConfig{{Number: 1}}
 	for i, c := range t.Columns {
-		told := slices.ContainsFunc(t.Rows, func(r Row) bool { return r.Cells[i].Text != "" })
 		align := text.AlignRight
 		if c.Words {
 			align = text.AlignLeft
 		}
 		header = append(header, c.Title)
-		configs = append(configs, pretty.ColumnConfig{Number: i + 2, Align: align, AlignHeader: align, Hidden: !told || c.Far > 0 && !all})
+		configs = append(configs, pretty.ColumnConfig{Number: i + 2, Align: align, AlignHeader: align, Hidden: !t.filled(i) || c.Far > 0 && !all})
 	}
 	p.SetColumnConfigs(configs)
 	p.AppendHeader(header)
@@ -100,8 +99,13 @@ func (t *Table) Print(w io.Writer, all bool) {
 	fmt.Fprintln(w, p.Render())
 }
 
-// Print prints the results of a run: throughput and latency of each scenario and target and, with all, the stages of a write and the use of the
-// machine. There is at least one result.
+// filled reports whether a column has any text.
+func (t *Table) filled(column int) bool {
+	return slices.ContainsFunc(t.Rows, func(r Row) bool { return r.Cells[column].Text != "" })
+}
+
+// Print prints the results of a run: throughput and latency of each scenario and target, the ratios between targets
+// and, with all, the stages of a write and the use of the machine. There is at least one result.
 func Print(w io.Writer, results []result.Result, all bool) {
 	groups := result.Groups(results)
 	same, _ := common(groups)
@@ -114,18 +118,17 @@ func Print(w io.Writer, results []result.Result, all bool) {
 			names[i] = join(groups[i].Key.Target, names[i])
 		}
 	}
-	fmt.Fprintf(w, "%s: %s\n%s\n\n", results[0].Profile, strings.Join(append(targets, same...), ", "), describe(&results[0]))
-	overload := overloadTable(groups)
-	for _, t := range append([]*Table{overload}, tables(groups)...) {
-		repeated := t.ID == "summary" && len(overload.Rows) == len(groups)
-		if len(t.Rows) == 0 || !all && (t.ID == "stages" || t.ID == "work" || repeated) {
+	fmt.Fprintf(w, "%s: %s\n", results[0].Profile, strings.Join(append(targets, same...), ", "))
+	fmt.Fprintf(w, "%s\n\n", strings.Join(machines(results), "\n"))
+	for _, t := range printed(groups, len(targets) > 1, all) {
+		if len(t.Rows) == 0 {
 			continue
 		}
 		for i := range t.Rows {
 			t.Rows[i].Name = names[t.Rows[i].group]
 		}
 		t.Print(w, all)
-		if t.ID == "stages" || t.ID == "work" || t == overload {
+		if t.About != "" {
 			fmt.Fprintln(w, t.About)
 		}
 		fmt.Fprintln(w)
@@ -134,15 +137,106 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	notes(w, results)
 }
 
-// explain says what targets are that a newcomer can't know, and how places where nodes ran differ.
+// printed returns the tables for a terminal. compared says that the groups have several targets.
+func printed(groups []result.Group, compared, all bool) []*Table {
+	figures := append(operations("put/s", "put_per_s", "", ""), recovery)
+	if compared {
+		figures = append(figures, cpuPerPut)
+	}
+	summary := withSpread(newTable("summary", "", groups, figures))
+	reads := withSpread(newTable("reads", "", groups, operations("read/s", "reads.per_s", "read ", "reads.")))
+	overload := overloadTable(groups)
+	switch {
+	case all:
+		use := newTable("work", "", groups, slices.Concat(allowed(), work))
+		return []*Table{overload, summary, reads, ratioTable(groups), stagesTable(groups), use}
+	case len(overload.Rows) == len(groups): // it has the figures of the summary
+		return []*Table{overload, reads, ratioTable(groups)}
+	}
+	return []*Table{overload, summary, reads, ratioTable(groups)}
+}
+
+// withSpread gives the spread of a table's first figure a column. A page shows it within the cell.
+func withSpread(t *Table) *Table {
+	t.Columns = slices.Insert(t.Columns, 1, Column{Title: "spread"})
+	for i := range t.Rows {
+		r := &t.Rows[i]
+		r.Cells = slices.Insert(r.Cells, 1, Cell{Text: r.Cells[0].Small})
+	}
+	return t
+}
+
+// ratioTable compares each target with the engine, or without it with the first target, in the same scenario.
+func ratioTable(groups []result.Group) *Table {
+	base := groups[0].Key.Target
+	if slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Target == setting.Millrace }) {
+		base = setting.Millrace
+	}
+	t := &Table{Head: "ratio to " + base}
+	figures := figuresNamed("put/s", "p50", "p99", "read/s", "read p99")
+	figures = slices.DeleteFunc(figures, func(f Figure) bool { return !f.told(groups) })
+	for _, f := range figures {
+		t.Columns = append(t.Columns, Column{Title: f.Name}, Column{Words: true})
+	}
+	judged := false
+	for i := range groups {
+		g := &groups[i]
+		at := slices.IndexFunc(groups, func(other result.Group) bool {
+			key := g.Key
+			key.Target, key.WALBackend = base, other.Key.WALBackend // each library has its own
+			return other.Key == key
+		})
+		if at < 0 || g.Key.Target == base {
+			continue
+		}
+		row := Row{group: i}
+		for _, f := range figures {
+			v := Judge(&f, &groups[at], g)
+			ratio, verdict := "–", ""
+			if v.Compared && f.tooRare(groups[at].Rounds, g.Rounds) == "" {
+				ratio = ratioText(v.Ratio)
+			}
+			if v.Word != "" {
+				verdict, judged = v.Range()+" "+v.Word, true
+			}
+			row.Cells = append(row.Cells, Cell{Text: ratio}, Cell{Text: verdict})
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	t.About = fmt.Sprintf("Above 1 is a higher throughput or a longer latency than that of %s in the same scenario and round.", base)
+	if judged {
+		t.About += "\n" + intervalsAbout
+	}
+	return t
+}
+
+// explain says what ceilings are, and where the clients ran if the scenario's description leaves that out.
 func explain(w io.Writer, groups []result.Group) {
 	if slices.ContainsFunc(groups, func(g result.Group) bool { return setting.IsCeiling(g.Key.Target) }) {
 		fmt.Fprintln(w, "Ceilings have no Raft: they show what the same clients reach on this machine.")
 	}
-	apart := slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Apart() })
-	if apart && slices.ContainsFunc(groups, func(g result.Group) bool { return !g.Key.Apart() }) {
-		fmt.Fprintln(w, "With a process per node, clients reach the leader over TCP, as in most deployments. Otherwise all nodes and clients share one process.")
+	together := func(g result.Group) bool { return hasScenario(&g.Key) && !g.Key.Apart() }
+	switch {
+	case !slices.ContainsFunc(groups, together):
+	case slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Apart() }):
+		fmt.Fprintln(w, "Unless a scenario says otherwise, clients ran in the leader's process, which all nodes shared.")
+	default:
+		fmt.Fprintln(w, "Clients ran in the leader's process, which all nodes shared.")
 	}
+}
+
+// machines returns the build and machine of the first result and, if nodes ran elsewhere, a line for each of them.
+func machines(results []result.Result) []string {
+	var places distinct
+	for i := range results {
+		for _, place := range results[i].Places {
+			places = places.add(place)
+		}
+	}
+	if len(places) == 0 {
+		return []string{describe(&results[0])}
+	}
+	return append([]string{"clients: " + describe(&results[0])}, places...)
 }
 
 // describe returns build and machine on one line.

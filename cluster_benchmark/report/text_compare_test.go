@@ -52,7 +52,7 @@ func TestCompare(t *testing.T) {
 			t.Errorf("%d times %q in\n%s", strings.Count(text, want), want, text)
 		}
 	}
-	for _, unwanted := range []string{"Mann-Whitney", "better", "worse"} {
+	for _, unwanted := range []string{"Intervals", "better", "worse"} {
 		if strings.Contains(text, unwanted) {
 			t.Errorf("%q without enough rounds in\n%s", unwanted, text)
 		}
@@ -153,11 +153,11 @@ func TestCompareJudges(t *testing.T) {
 	}
 	text := out.String()
 	for first, want := range map[string]string{
-		"put/s":   "put/s 102,500 ±2 % 205,000 ±2 % 2.00x better p=0.002",
-		"p99":     "p99 1.20 ms ±2 % 602 µs ±2 % 0.50x better p=0.002",
-		"p50":     "p50 200 µs ±0 % 200 µs ±0 % 1.00x noise p=1.000",
-		"syncs/s": "syncs/s 2,000 ±0 % 2,000 ±0 % 1.00x noise p=1.000",
-		"noise:":  "noise: the rounds differ among themselves by as much (Mann-Whitney U test over the rounds, p of at least 0.05); more rounds tell smaller differences.",
+		"put/s":   "put/s 102,500 ±2 % 205,000 ±2 % 2.00x 2.00–2.00 better",
+		"p99":     "p99 1.20 ms ±2 % 602 µs ±2 % 0.50x 0.50–0.50 better",
+		"p50":     "p50 200 µs ±0 % 200 µs ±0 % 1.00x 1.00–1.00 noise",
+		"syncs/s": "syncs/s 2,000 ±0 % 2,000 ±0 % 1.00x 1.00–1.00 noise",
+		"99":      "99 % 1.08 ms 540 µs 0.50x",
 	} {
 		if got := fields(t, text, first); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
@@ -165,7 +165,7 @@ func TestCompareJudges(t *testing.T) {
 	}
 	for line := range strings.Lines(text) {
 		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 80 && !strings.HasPrefix(line, "   ") &&
-			!strings.HasPrefix(line, "millrace,") && !strings.HasPrefix(line, "noise:") && !strings.HasPrefix(line, "A ratio") {
+			!strings.HasPrefix(line, "millrace,") && !strings.HasPrefix(line, "Intervals") && !strings.HasPrefix(line, "A ratio") {
 			t.Errorf("%d columns, want 80 at most: %s", n, line)
 		}
 	}
@@ -174,10 +174,10 @@ func TestCompareJudges(t *testing.T) {
 	if err := Compare(&out, append(sources, Source{Name: "slow", Results: slow})); err != nil {
 		t.Fatal(err)
 	}
-	if got := fields(t, out.String(), "put/s"); got != "put/s 102,500 ±2 % 205,000 ±2 % 2.00x better p=0.002 51,250 ±2 % 0.50x worse p=0.002" {
+	if got := fields(t, out.String(), "put/s"); got != "put/s 102,500 ±2 % 205,000 ±2 % 2.00x 2.00–2.00 better 51,250 ±2 % 0.50x 0.50–0.50 worse" {
 		t.Errorf("three results: %s", got)
 	}
-	if !strings.Contains(out.String(), "22 figures were judged, each by itself: without any real difference about 1 would look like one.") {
+	if !strings.Contains(out.String(), "24 figures were judged, each by itself: without any real difference about 1 would look like one.") {
 		t.Errorf("nothing of chance in\n%s", out.String())
 	}
 }
@@ -201,7 +201,7 @@ func TestCompareWithin(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
 	}
-	if got := fields(t, out.String(), "put/s"); !strings.HasSuffix(got, "0.50x worse p=0.002") {
+	if got := fields(t, out.String(), "put/s"); !strings.HasSuffix(got, "0.50x 0.50–0.50 worse") {
 		t.Errorf("targets of a file: %s", got)
 	}
 }
@@ -228,7 +228,7 @@ func TestPercentiles(t *testing.T) {
 	var out bytes.Buffer
 	percentiles(&out, &Case{In: []int{0, 1, 3}, Groups: []result.Group{recorded(a...), recorded(b...), recorded()}})
 	text := strings.Join(strings.Fields(out.String()), " ")
-	for _, want := range []string{"latency by percentile A B ", " 90 % 100 µs 100 ms 95 % 1.00 ms 100 ms ", " 99.9 % 1.00 ms 100 ms"} {
+	for _, want := range []string{"latency by percentile A B B / A ", " 95 % 1.00 ms 100 ms 99.96x ", " 99.9 % 1.00 ms 100 ms", "100 ms ┤BBBB", "100 µs ┤AAAA"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
@@ -247,7 +247,37 @@ func TestDisturbedMachine(t *testing.T) {
 	if err := Compare(&out, []Source{{Name: "a", Results: old}, {Name: "b", Results: busy}}); err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("%v, no %q in\n%s", err, want, out.String())
 	}
-	if got := fields(t, out.String(), "put/s"); !strings.Contains(got, "1.00x noise") {
+	if got := fields(t, out.String(), "put/s"); !strings.Contains(got, "1.00x 1.00–1.00 noise") {
 		t.Errorf("got %s", got)
+	}
+}
+
+// TestRatiosNameTheirBase: a scenario that the first source lacks is compared with the first that has it.
+func TestRatiosNameTheirBase(t *testing.T) {
+	var out bytes.Buffer
+	if err := Compare(&out, []Source{{"a", steady("y", 2, 100)}, {"b", steady("x", 1, 100)}, {"c", another(steady("x", 1, 50))}}); err != nil {
+		t.Fatal(err)
+	}
+	if text := out.String(); !strings.Contains(text, "  C / B  ") || !strings.Contains(text, "\nC / B is between separate runs") || strings.Contains(text, "/ A") {
+		t.Errorf("the comparison is\n%s", text)
+	}
+}
+
+// TestPlaces: tables and comparisons name the machine and build of each node that ran elsewhere.
+func TestPlaces(t *testing.T) {
+	at := func(host string) []result.Result {
+		r := sample("millrace", 1, 1000)
+		r.Connect, r.Places = true, []string{"node 1 at " + host, "node 2 at " + host}
+		return []result.Result{r, r}
+	}
+	var table, compared bytes.Buffer
+	Print(&table, at("a"), false)
+	if want := "\nclients: v1, 0123456789ab, go1, cpu, 2 cores, 6, ext4\nnode 1 at a\nnode 2 at a\n\n"; !strings.Contains(table.String(), want) ||
+		strings.Contains(table.String(), "leader's process") {
+		t.Errorf("no %q in\n%s", want, table.String())
+	}
+	err := Compare(&compared, []Source{{"old", at("a")}, {"new", at("b")}})
+	if text := compared.String(); err != nil || !strings.Contains(text, "   node 2 at a\nB  new\n") || !strings.Contains(text, "   node 1 at b\n") {
+		t.Errorf("%v\n%s", err, text)
 	}
 }

@@ -45,9 +45,9 @@ func TestTable(t *testing.T) {
 	Print(&out, results, true)
 	text := out.String()
 	for first, want := range map[string]string{
-		"put/s":        "put/s mean p50 p90 p99 p99.9 p99.99 max",
-		"millrace":     "millrace 412,346 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s",
-		"ceiling-disk": "ceiling-disk 1,000,000 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s",
+		"put/s":        "put/s mean p50 p90 p99 p99.9 p99.99 max cpu/put",
+		"millrace":     "millrace 412,346 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s 3.64 µs",
+		"ceiling-disk": "ceiling-disk 1,000,000 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s 1.50 µs",
 		"quick:":       "quick: millrace, ceiling-disk, 3 nodes, store wal, net tcp, 256 clients, 1 in flight each, batch 1, payload 128 B",
 		"Safety:":      "Safety: 4,123,450 acknowledged writes, warm-up included: every node has applied each of them once, in the same order (1 check).",
 	} {
@@ -68,10 +68,10 @@ func TestFirstTable(t *testing.T) {
 	results := []result.Result{sample("millrace", 256, 1000), sample("ceiling-disk", 256, 1000)}
 	results[0].Absent = []string{"openraft: no cargo", "etcd: panic"}
 	Print(&out, results, false)
-	if got := fields(t, out.String(), "put/s"); got != "put/s p50 p99 p99.9 max" {
+	if got := fields(t, out.String(), "put/s"); got != "put/s p50 p99 p99.9 max cpu/put" {
 		t.Errorf("the columns are %s", got)
 	}
-	for _, want := range []string{"\nCeilings have no Raft: ", "\nNot measured:\n    openraft: no cargo\n    etcd: panic\n"} {
+	for _, want := range []string{"\nCeilings have no Raft: ", "\nClients ran in the leader's process", "\nNot measured:\n    openraft: no cargo\n    etcd: panic\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
@@ -229,5 +229,24 @@ func TestLongRemarks(t *testing.T) {
 	notes(&out, all)
 	if text := out.String(); strings.Count(text, "other programs") != distinctMax || !strings.Contains(text, "\n    and 2 more\n") {
 		t.Errorf("of ten scenarios it is said\n%s", text)
+	}
+}
+
+// TestRatiosBetweenTargets: each target is compared with the engine in the same scenario and round, whichever came
+// first. A p99 that five of 500 writes decide has no ratio.
+func TestRatiosBetweenTargets(t *testing.T) {
+	etcd := changed(sixRounds("etcd", 0.5), func(r *result.Result) { r.WALBackend = "etcd" })
+	results := append(slices.Concat(etcd, sixRounds("millrace", 1)), sample("millrace", 1, 100), sample("etcd", 1, 50), sample("etcd", 64, 900))
+	var out bytes.Buffer
+	Print(&out, results, false)
+	text := strings.Join(strings.Fields(strings.ReplaceAll(out.String(), "─", "")), " ")
+	for _, want := range []string{
+		"put/s spread p50 p99 p99.9 max cpu/put etcd, 256 clients 51,250 ±2 % 200 µs 2.41 ms 54.3 ms 1.50 s 29.3 µs ",
+		"ratio to millrace put/s p50 p99 etcd, 256 clients 0.50x 0.50–0.50 worse 1.00x 1.00–1.00 noise 2.00x 2.00–2.00 worse " +
+			"etcd, 1 client 0.50x 1.00x – Above 1 is ",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, out.String())
+		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -23,28 +22,52 @@ func rounds(target string, clients int, puts ...float64) []result.Result {
 	return list
 }
 
+// another makes results those of another run.
+func another(results []result.Result) []result.Result {
+	for i := range results {
+		results[i].Run = "another"
+	}
+	return results
+}
+
+// disturb marks rounds, counted from 1.
+func disturb(results []result.Result, rounds ...int) []result.Result {
+	for _, round := range rounds {
+		results[round-1].Disturbed = "stolen"
+	}
+	return results
+}
+
 func TestJudge(t *testing.T) {
-	perS := Figures()[0]
+	x := func(puts ...float64) []result.Result { return rounds("x", 1, puts...) }
 	for _, c := range []struct {
 		name     string
-		old, new []float64
-		word     string
-		p        float64
+		old, new []result.Result
+		want     string // ratio, interval and word, or why there is none
+		leftOut  int
 	}{
-		// Two sides of six that don't overlap: 2 of the 924 ways to divide twelve values.
-		{"apart", []float64{1, 2, 3, 4, 5, 6}, []float64{7, 8, 9, 10, 11, 12}, "better", 2.0 / 924},
-		{"apart, downwards", []float64{7, 8, 9, 10, 11, 12}, []float64{1, 2, 3, 4, 5, 6}, "worse", 2.0 / 924},
-		{"mixed", []float64{1, 3, 5, 7, 9, 11}, []float64{2, 4, 6, 8, 10, 12}, "noise", 0.6991},
-		{"the same", []float64{5, 5, 5, 5, 5, 5}, []float64{5, 5, 5, 5, 5, 5}, "noise", 1},
-		{"five rounds", []float64{1, 2, 3, 4, 5}, []float64{7, 8, 9, 10, 11, 12}, "", 0},
-		{"one round", []float64{1}, []float64{100}, "", 0},
-		// The critical value of Mann and Whitney's table for six and six at 5 % is U = 5.
-		{"U is 5", []float64{1, 2, 3, 4, 5, 11.5}, []float64{7, 8, 9, 10, 11, 12}, "better", 0.0411},
-		{"U is 6", []float64{1, 2, 3, 4, 5, 13}, []float64{7, 8, 9, 10, 11, 12}, "noise", 0.0649},
+		{"a drifting machine", x(10, 20, 30, 40, 50, 60), x(8, 16, 24, 32, 40, 48), "0.80x 0.80–0.80 worse", 0},
+		{"the same in separate runs", x(10, 20, 30, 40, 50, 60), another(x(8, 16, 24, 32, 40, 48)), "0.80x 0.32–2.00 noise", 0},
+		{"separate runs", x(1, 2, 3, 4, 5, 6), another(x(7, 8, 9, 10, 11, 12)), "2.71x 1.67–7.00 better", 0},
+		// The critical value of the U test for six and six at 5 % is 5.
+		{"U is 5", x(1, 2, 3, 4, 5, 11.5), another(x(7, 8, 9, 10, 11, 12)), "2.71x 1.04–7.00 better", 0},
+		{"U is 6", x(1, 2, 3, 4, 5, 13), another(x(7, 8, 9, 10, 11, 12)), "2.71x 0.92–7.00 noise", 0},
+		{"equal", x(5, 5, 5, 5, 5, 5), x(5, 5, 5, 5, 5, 5), "1.00x 1.00–1.00 noise", 0},
+		{"slight", x(500, 500, 500, 500, 500, 500), x(501, 501, 501, 501, 501, 501), "1.00x 1.002–1.002 better", 0},
+		{"five rounds", x(1, 1, 1, 1, 1), x(2, 2, 2, 2, 2, 2), "2.00x too few rounds to tell a difference from noise: 5, want at least 6", 0},
+		{"a disturbed baseline", disturb(x(5, 5, 10, 10, 10, 10), 1, 2), another(x(8, 8, 8, 8, 8, 8)), "0.80x 0.80–0.80 worse", 2},
+		{"half of it", disturb(x(5, 5, 5, 10, 10, 10), 1, 2, 3), another(x(8, 8, 8, 8, 8, 8)),
+			"1.07x the machine was disturbed in 3 of 6 rounds, want at least 4 undisturbed rounds", 0},
+		{"disturbed pairs", disturb(x(5, 10, 10, 10, 10, 10, 10, 10), 1), disturb(x(8, 4, 8, 8, 8, 8, 8, 8), 2), "0.80x 0.80–0.80 worse", 2},
+		{"too few to leave one out", disturb(x(5, 10, 10, 10, 10, 10), 1), x(8, 8, 8, 8, 8, 8), "0.80x 0.80–1.25 noise", 0},
+		{"a busy machine", disturb(x(9, 5, 9, 5, 9, 5), 1, 2, 3, 4, 5, 6), disturb(x(18, 10, 18, 10, 18, 10), 1, 2, 3, 4, 5, 6), "2.00x 2.00–2.00 better", 0},
+		{"one side disturbed", disturb(x(8, 8, 8, 8, 8, 8), 1, 2, 3, 4, 5, 6), x(8, 8, 8, 8, 8, 8),
+			"1.00x one side alone was disturbed in 6 of 6 rounds, want at least 6 undisturbed rounds", 0},
 	} {
-		old, new := result.Groups(rounds("x", 1, c.old...)), result.Groups(rounds("x", 1, c.new...))
-		if v := Judge(&perS, &old[0], &new[0]); v.Word != c.word || math.Abs(v.P-c.p) > 1e-4 || (v.Why == "") != (c.word != "") {
-			t.Errorf("%s: %+v, want %q with p %v", c.name, v, c.word, c.p)
+		v := Judge(&Figures()[0], &result.Groups(c.old)[0], &result.Groups(c.new)[0])
+		got := strings.Join(strings.Fields(ratioText(v.Ratio)+" "+v.Range()+" "+v.Word+v.Why), " ")
+		if got != c.want || v.LeftOut != c.leftOut || v.Paired != (c.new[0].Run == "") {
+			t.Errorf("%s: %s, %d left out, paired %t; want %s, %d", c.name, got, v.LeftOut, v.Paired, c.want, c.leftOut)
 		}
 	}
 	if s := side([]float64{3, 1, 2}); s != (Side{2, 1, 3, 3}) || s.spread() != "±50 %" || side([]float64{0, 0}).spread() != "" {
@@ -100,107 +123,75 @@ func TestShareOfBackends(t *testing.T) {
 	}
 }
 
-func gate(t *testing.T, percent float64, old, new []float64) []string {
+// steady returns six rounds that vary a little around a rate.
+func steady(target string, clients int, puts float64) []result.Result {
+	return rounds(target, clients, puts, 1.01*puts, 0.99*puts, 1.02*puts, 0.98*puts, puts)
+}
+
+// changed changes each result.
+func changed(results []result.Result, change func(*result.Result)) []result.Result {
+	for i := range results {
+		change(&results[i])
+	}
+	return results
+}
+
+// wantGate checks the outcome of a gate, and the lines of the checks that have it.
+func wantGate(t *testing.T, name string, g Gate, outcome Outcome, begins ...string) {
 	t.Helper()
-	worse, err := Gate(share([]Source{{"a", rounds("x", 1, old...)}, {"b", rounds("x", 1, new...)}}, nil), percent)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return worse
-}
-
-func TestGate(t *testing.T) {
-	base := []float64{100, 101, 99, 102, 98, 100}
-	scaled := func(by float64) []float64 {
-		var list []float64
-		for _, v := range base {
-			list = append(list, by*v)
-		}
-		return list
-	}
-	if w := gate(t, 5, base, scaled(0.9)); len(w) != 2 || w[0] != "B: put/s 90, A 100 (-10.0 %, p=0.002): x, 1 client, payload 0 B" || !strings.HasPrefix(w[1], "B: p99 11.1 ms, A 10.0 ms (+11.1 %, ") {
-		t.Errorf("10 %% slower, 5 allowed: %q", w)
-	}
-	// put/s 10 % lower is p99 11.1 % higher here: each is held to the limit by itself.
-	if w := gate(t, 10.5, base, scaled(0.9)); len(w) != 1 || !strings.HasPrefix(w[0], "B: p99 ") {
-		t.Errorf("10 %% slower, 10.5 allowed: %q", w)
-	}
-	for name, new := range map[string][]float64{
-		"11.5 allowed": scaled(0.9), "faster": scaled(1.5), "noise": {60, 140, 61, 139, 62, 138},
-	} {
-		if w := gate(t, 11.5, base, new); len(w) != 0 {
-			t.Errorf("%s: %q", name, w)
-		}
-	}
-	want := "x, 1 client, payload 0 B, put/s: too few rounds to tell a difference from noise: 3, want at least 6"
-	if w, err := Gate(share([]Source{{"a", rounds("x", 1, base...)}, {"b", rounds("x", 1, 1, 2, 3)}}, nil), 5); err == nil || w != nil || err.Error() != want {
-		t.Errorf("three rounds: %q, %v", w, err)
-	}
-	// What only later sources share is compared with none of the first.
-	if w, err := Gate(share([]Source{{"a", rounds("y", 1, base...)}, {"b", rounds("x", 1, base...)}, {"c", rounds("x", 1, scaled(0.5)...)}}, nil), 5); err != nil || len(w) > 0 {
-		t.Errorf("nothing of the first source: %q, %v", w, err)
+	lines := g.Lines(outcome)
+	if g.Outcome() != outcome || outcome != Passed && !slices.EqualFunc(lines, begins, strings.HasPrefix) {
+		t.Errorf("%s: %s, %q, want %v and %q", name, g.Tally(), g.Lines(g.Outcome()), outcome, begins)
 	}
 }
 
-// TestGateOfReads: reads are held to the limit as puts are.
-func TestGateOfReads(t *testing.T) {
+func TestFailAbove(t *testing.T) {
+	x := func(puts float64) []result.Result { return steady("x", 1, puts) }
 	reading := func(perS, p99 float64) []result.Result {
-		list := rounds("x", 1, 100, 101, 99, 102, 98, 100)
-		for i := range list {
-			by := 1 + 0.001*float64(i)
-			list[i].Reads = &result.Reads{PerS: perS * by, Latency: result.Latency{P99: p99 * by}}
-		}
-		return list
+		return changed(x(100), func(r *result.Result) {
+			r.ReadRatio, r.Reads = 0.5, &result.Reads{PerS: perS, Latency: result.Latency{P99: p99}}
+		})
 	}
-	worse, err := Gate(share([]Source{{"a", reading(1000, 10)}, {"b", reading(500, 30)}, {"c", reading(2000, 5)}}, nil), 5)
-	if err != nil || len(worse) != 2 || !strings.HasPrefix(worse[0], "B: read/s ") || !strings.HasPrefix(worse[1], "B: read p99 ") {
-		t.Errorf("half as many reads: %q, %v", worse, err)
-	}
-}
-
-// TestUnusable: figures that can't be used fail a gate, also those of a disturbed round.
-func TestUnusable(t *testing.T) {
-	bad := rounds("x", 1, 1, 1, 1, 1, 1, 1, 1, 1)
-	bad[1].Invalid, bad[1].Disturbed = "above its ceiling", "stolen"
-	worse, err := Gate(share([]Source{{"a", rounds("x", 1, 1, 1, 1, 1, 1, 1)}, {"b", bad}}, nil), 5)
-	if want := "B: INVALID: x, 1 client, payload 0 B, round 2: above its ceiling"; err != nil || len(worse) != 1 || worse[0] != want {
-		t.Errorf("%q, %v, want %s", worse, err, want)
-	}
-}
-
-// TestNoVerdict: rounds that were mostly disturbed, and a percentile that a few operations decide, allow none, whatever the figures.
-func TestNoVerdict(t *testing.T) {
-	side := func(by float64, ops uint64, disturbed int) result.Group {
-		list := rounds("x", 1, 100*by, 101*by, 99*by, 102*by, 98*by, 100*by)
-		for i := range list {
-			if list[i].Ops = ops; i < disturbed {
-				list[i].Disturbed = "stolen"
-			}
-		}
-		return result.Groups(list)[0]
-	}
-	at := map[string]*Figure{}
-	for _, f := range Figures() {
-		at[f.Name] = &f
-	}
-	for name, c := range map[string]struct {
-		old, new     result.Group
-		perS, p99    string
-		whyPerS, why string
+	nothing := func(r *result.Result) { r.PutPerS, r.Latency = 0, result.Latency{} }
+	deadline := func(r *result.Result) { r.Deadline = 1e9 }
+	unsafe := disturb(x(100), 2)
+	unsafe[1].Safety = &result.Safety{Reasons: []string{"lost"}}
+	for _, c := range []struct {
+		name     string
+		percent  float64
+		old, new []result.Result
+		outcome  Outcome
+		lines    []string
 	}{
-		"fine":          {side(1, 1000, 0), side(0.5, 1000, 2), "worse", "worse", "", ""},
-		"six puts":      {side(1, 1000, 0), side(0.5, 6, 0), "worse", "", "", "fewer than 10 operations of a round were slower than the percentile; measure longer"},
-		"all disturbed": {side(1, 1000, 6), side(0.5, 1000, 6), "", "", "the machine was disturbed in 6 of 6 rounds", "the machine was disturbed in 6 of 6 rounds"},
+		{"slower", 5, x(100), x(90), Failed, []string{
+			"B: put/s 90, A 100 (-10.0 %, interval -10.0 % to -10.0 %): x, 1 client, payload 0 B", "B: p99 11.1 ms, A 10.0 ms (+11.1 %, "}},
+		{"each figure by itself", 10.5, x(100), x(90), Failed, []string{"B: p99 "}},
+		{"allowed", 11.5, x(100), x(90), Passed, nil},
+		{"faster", 0, x(100), x(150), Passed, nil},
+		{"noisy", 5, x(100), rounds("x", 1, 80, 140, 120, 139, 100, 138), Undecided, []string{
+			"B: put/s 129, A 100 (+28.7 %, interval -12.7 % to +38.4 %); needs about 18 rounds: x, ", "B: p99 "}},
+		{"three rounds", 5, x(100), x(100)[:3], Undecided, []string{"B: put/s: too few rounds", "B: p99: too few rounds"}},
+		{"few operations", 5, x(100), changed(x(100), func(r *result.Result) { r.Ops = 999 }), Undecided, []string{"B: p99: fewer than 10 operations"}},
+		{"reads", 5, reading(1000, 10), reading(500, 30), Failed, []string{"B: read/s ", "B: read p99 "}},
+		{"no read was answered", 5, reading(1000, 10), reading(0, 0), Failed, []string{"B: read/s 0, ", "B: read p99 never, "}},
+		{"a missing scenario", 5, append(x(100), steady("x", 2, 100)...), x(100), Undecided, []string{"B: lacks this scenario of A: x, 2 clients"}},
+		{"another in its place", 5, x(100), steady("x", 2, 100), Undecided, []string{"B: lacks this scenario of A (to gate one setting"}},
+		{"a new scenario", 5, x(100), append(x(100), steady("x", 2, 1)...), Passed, nil},
+		{"unsafe in a disturbed round", 5, x(100), unsafe, Failed, []string{"B: SAFETY CHECK FAILED: x, 1 client, payload 0 B, round 2: lost"}},
+		{"an unsafe baseline", 5, unsafe, x(100), Failed, []string{"A: SAFETY CHECK FAILED"}},
+		{"unsafe and new", 5, steady("x", 2, 1), append(steady("x", 2, 1), unsafe...), Failed, []string{"B: SAFETY CHECK FAILED"}},
+		{"0 put/s", 1000, x(100), changed(x(100), nothing), Failed, []string{"B: 0 put/s in round 1: x, "}},
+		{"a baseline of 0 put/s", 5, changed(x(100), nothing), x(100), Failed, []string{"A: 0 put/s in round 1"}},
+		{"all too late", 5, changed(x(100), deadline), changed(changed(x(100), nothing), deadline), Failed, []string{"B: put/s 0, ", "B: p99 never, "}},
+		{"no longer too late", 5, changed(changed(x(100), nothing), deadline), changed(x(100), deadline), Passed, nil},
+		{"both too late", 5, changed(changed(x(1), nothing), deadline), changed(changed(x(1), nothing), deadline), Undecided, []string{"B: put/s: 0 on both sides"}},
 	} {
-		perS, p99 := Judge(at["put/s"], &c.old, &c.new), Judge(at["p99"], &c.old, &c.new)
-		if perS.Word != c.perS || perS.Why != c.whyPerS || p99.Word != c.p99 || p99.Why != c.why {
-			t.Errorf("%s: put/s %v %q, p99 %v %q", name, perS.Word, perS.Why, p99.Word, p99.Why)
-		}
+		wantGate(t, c.name, FailAbove([]Source{{"a", c.old}, {"b", c.new}}, c.percent, false), c.outcome, c.lines...)
 	}
-	old, new := side(1, 1000, 6), side(0.5, 1000, 6)
-	if _, err := Gate([]Case{{In: []int{0, 1}, Groups: []result.Group{old, new}}}, 5); err == nil {
-		t.Errorf("a gate passes disturbed rounds: %v", err)
-	}
+	wantGate(t, "parts of a file", FailAbove(Parts(append(x(100), steady("x", 2, 100)...)), 5, true), Passed)
+	// Scenarios that only later sources share have no baseline.
+	three := []Source{{"a", steady("y", 1, 100)}, {"b", x(100)}, {"c", x(50)}}
+	wantGate(t, "three sources", FailAbove(three, 5, false), Undecided, "B: lacks ", "C: lacks ")
 }
 
 // TestOneSettingDiffers: it is compared, between files and within one, and named.

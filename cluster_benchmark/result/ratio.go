@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -11,43 +12,48 @@ import (
 // NewRun returns a unique name for a run, for the Run field of its results.
 func NewRun() string { return rand.Text() }
 
-// MedianRatio returns the ratio of a figure between two sides, or false if there is none. The suite uses it for every ratio
-// over several rounds. It is the median of the ratios within each round, because a disturbance that outlasts a round affects
-// both sides. Separate runs share no rounds, so they get the ratio of their medians. Each side must have at least one round.
-func MedianRatio(of, to []Result, figure func(*Result) float64) (value float64, ok bool) {
+// Pairs returns the results of two sides that were measured in the same round of the same run: of[i] beside to[i].
+// Both are empty for separate runs.
+func Pairs(allOf, allTo []Result) (of, to []Result) {
 	type key struct {
 		run   string
 		round int
 	}
-	bases := map[key]float64{}
-	for i := range to {
-		bases[key{to[i].Run, to[i].Round}] = figure(&to[i])
+	bases := map[key]int{}
+	for i := range allTo {
+		bases[key{allTo[i].Run, allTo[i].Round}] = i
 	}
-	var ratios []float64
-	paired := false
-	for i := range of {
-		k := key{of[i].Run, of[i].Round}
-		base, both := bases[k]
-		delete(bases, k) // a file may have another run without a name
-		if paired = paired || both; usable(base, figure(&of[i])) {
-			ratios = append(ratios, figure(&of[i])/base)
+	for i := range allOf {
+		k := key{allOf[i].Run, allOf[i].Round}
+		if base, both := bases[k]; both {
+			of, to = append(of, allOf[i]), append(to, allTo[base])
+			delete(bases, k) // a file may have another run without a name
 		}
 	}
-	switch {
-	case !paired:
-		base, value := medianOf(to, figure), medianOf(of, figure)
-		if !usable(base, value) {
-			return 0, false
-		}
-		return value / base, true
-	case len(ratios) == 0:
-		return 0, false
-	}
-	return Median(ratios), true
+	return of, to
 }
 
-// usable reports whether two figures have a ratio. The recovery after a stall can be infinite.
-func usable(base, value float64) bool { return base > 0 && !math.IsInf(base+value, 0) }
+// MedianRatio returns the ratio of a figure between two sides, or false if there is no finite one. The suite uses
+// it for every ratio over several rounds. It is the median of the ratios within each round, because a disturbance
+// that outlasts a round affects both sides. Separate runs share no rounds, so they get the ratio of their medians.
+// Each side must have at least one round.
+func MedianRatio(of, to []Result, figure func(*Result) float64) (value float64, ok bool) {
+	var ratios []float64
+	if pairedOf, pairedTo := Pairs(of, to); len(pairedOf) > 0 {
+		for i := range pairedOf {
+			ratios = append(ratios, figure(&pairedOf[i])/figure(&pairedTo[i]))
+		}
+	} else {
+		ratios = append(ratios, medianOf(of, figure)/medianOf(to, figure))
+	}
+	if ratios = slices.DeleteFunc(ratios, math.IsNaN); len(ratios) == 0 { // neither side has the figure
+		return 0, false
+	}
+	if value = Median(ratios); math.IsInf(value, 0) {
+		return 0, false
+	}
+	return value, true
+}
 
 func medianOf(rounds []Result, figure func(*Result) float64) float64 {
 	values := make([]float64, len(rounds))

@@ -1,0 +1,144 @@
+package report
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+)
+
+// Limit is a fixed limit for a figure.
+type Limit struct {
+	Figure Figure
+	least  bool // else at most
+	value  float64
+	text   string
+}
+
+// String returns the limit as it was written.
+func (l *Limit) String() string { return l.text }
+
+func limitName(f *Figure) string { return strings.ReplaceAll(f.Name, " ", "-") }
+
+// WantsLimit describes valid limits.
+func WantsLimit() string {
+	var names []string
+	for _, f := range Figures() {
+		if f.Better != Neither {
+			names = append(names, limitName(&f))
+		}
+	}
+	return fmt.Sprintf("a figure with what it must be below or above, as p99<20ms or put/s>100k, no dots between thousands (one of %s)", strings.Join(names, ", "))
+}
+
+// errNoLimit is returned by [ParseLimit]; the caller says which values are valid.
+var errNoLimit = errors.New("no limit")
+
+var limitForm = regexp.MustCompile(`^\s*([a-z0-9./-]+)\s*([<>])\s*([0-9][0-9._]*)\s*([a-zµμ]*|[kM])\s*$`)
+
+// thousands matches 100.000, which is 100 to some, who would never see this gate fail, and 100,000 to others.
+var thousands = regexp.MustCompile(`^[1-9][0-9]{0,2}(\.[0-9]{3})+$`)
+
+// ParseLimit parses a limit: "p99<20ms" or "put/s>100k". Latencies need a unit.
+func ParseLimit(text string) (Limit, error) {
+	l := Limit{text: strings.Join(strings.Fields(text), "")}
+	parts := limitForm.FindStringSubmatch(text)
+	if parts == nil {
+		return l, errNoLimit
+	}
+	l.least = parts[2] == ">"
+	i := slices.IndexFunc(Figures(), func(f Figure) bool { // p99>20ms is nothing that a good figure keeps to
+		return limitName(&f) == parts[1] && (f.Better == More && l.least || f.Better == Less && !l.least)
+	})
+	if i < 0 {
+		return l, errNoLimit
+	}
+	l.Figure = Figures()[i]
+	digits, unit := strings.ReplaceAll(parts[3], "_", ""), parts[4]
+	var err error
+	if l.least {
+		factor, ok := map[string]float64{"": 1, "k": 1e3, "M": 1e6}[unit]
+		l.value, err = strconv.ParseFloat(digits, 64)
+		if l.value *= factor; !ok || unit == "" && thousands.MatchString(digits) {
+			return l, errNoLimit
+		}
+	} else {
+		var d time.Duration
+		d, err = time.ParseDuration(digits + unit)
+		l.value = float64(d) / 1e3
+	}
+	if err != nil || l.value <= 0 {
+		return l, errNoLimit
+	}
+	return l, nil
+}
+
+// Check checks each scenario of the engine in a source, whose name may be "". Ceilings and other libraries have no
+// limits. The limit is undecided if no scenario measures its figure.
+func (l *Limit) Check(s Source) (checks []Check) {
+	for _, g := range result.Groups(s.Results) {
+		if check, bad := unusable(s.Name, &g); bad && g.Key.Target == setting.Millrace {
+			checks = append(checks, check)
+		} else if l.covers(&g) {
+			checks = append(checks, l.check(s.Name, &g))
+		}
+	}
+	if len(checks) == 0 {
+		text := fmt.Sprintf("no result of %s has a %s", setting.Millrace, l.Figure.Name)
+		return []Check{{Source: s.Name, Figure: l.Figure.Name, Outcome: Undecided, Text: text}}
+	}
+	return checks
+}
+
+// Missing returns a check for each scenario of the first source that the limit covers and another source lacks.
+func (l *Limit) Missing(sources []Source) (checks []Check) {
+	cases, _ := Cases(sources)
+	for _, c := range cases {
+		for i := 1; i < len(sources) && c.In[0] == 0; i++ {
+			if l.covers(&c.Groups[0]) && !slices.Contains(c.In, i) {
+				checks = append(checks, missing(sources[i].Name, c.Groups[0].Key))
+			}
+		}
+	}
+	return checks
+}
+
+func (l *Limit) covers(g *result.Group) bool {
+	return g.Key.Target == setting.Millrace && l.Figure.in(g)
+}
+
+// within reports whether a value keeps to the limit.
+func (l *Limit) within(v float64) bool {
+	if l.least {
+		return v > l.value
+	}
+	return v < l.value
+}
+
+// check holds the interval of the median against the limit. With fewer than [RoundsMin] rounds there is no
+// interval, and the median decides alone.
+func (l *Limit) check(source string, g *result.Group) Check {
+	f := &l.Figure
+	undisturbed := f.values(quiet(g.Rounds))
+	values := undisturbed
+	if len(values) < RoundsMin {
+		values = f.values(g.Rounds)
+	}
+	median := result.Median(values)
+	check := Check{Source: source, Scenario: g.Key, Figure: f.Name, Text: f.Name + " " + f.text(median)}
+	interval := Interval{median, median}
+	if len(values) >= RoundsMin {
+		interval = medianInterval(values)
+		check.Interval = &interval
+		check.Text += fmt.Sprintf(" (interval %s to %s)", f.text(interval.Low), f.text(interval.High))
+	}
+	check.Text += ", want " + l.text
+	check.decide(interval, l.within, evidence{values: values, quiet: undisturbed, rounds: len(g.Rounds)})
+	return check
+}
