@@ -90,7 +90,13 @@ was interrupted, after the history until then was checked.`,
 }
 
 // plants describes the planted bugs.
-func plants() string { return fmt.Sprint("one of ", member.Faults()) }
+func plants() string {
+	var names []string
+	for _, f := range member.Faults() {
+		names = append(names, string(f))
+	}
+	return "one of " + strings.Join(names, ", ")
+}
 
 // runChaos runs chaos and shows the outcome.
 func runChaos(ctx context.Context, o chaos.Options, out *output) error {

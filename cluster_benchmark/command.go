@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -37,8 +38,33 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 	root.SetErr(stderr)
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(listCommand(stdout), runCommand(stdout, stderr), latencyCommand(stdout, stderr), peersCommand(stdout, stderr),
-		compareCommand(stdout, stderr), versusCommand(stdout, stderr), reportCommand(stdout, stderr), chaosCommand(stdout, stderr), nodeCommand(stdout, stderr))
+		interruptible(compareCommand(stdout, stderr)), versusCommand(stdout, stderr), interruptible(reportCommand(stdout, stderr)),
+		chaosCommand(stdout, stderr), nodeCommand(stdout, stderr))
+	root.InitDefaultHelpCmd()
+	if help, _, err := root.Find([]string{"help"}); err == nil {
+		help.Args = knownCommand // otherwise it succeeds for any word
+	}
 	return root
+}
+
+// interruptible makes a command that has nothing to save return [errInterrupted] at once after a
+// signal, even while it waits for a pipe.
+func interruptible(c *cobra.Command) *cobra.Command {
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ctx, stop := cleanup.Interrupted(c.Context())
+		defer stop()
+		done := make(chan error, 1)
+		// Goroutine: runs the command; after a signal it ends with the process.
+		go func() { done <- run(c, args) }()
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			return errInterrupted
+		}
+	}
+	return c
 }
 
 // knownCommand refuses unknown commands.
@@ -100,7 +126,7 @@ func printChoices(w io.Writer, title string, choices []setting.Choice) {
 func loadProfile(name string) (plan setting.Plan, err error) {
 	file, stem, data := name+".yaml", name, []byte(nil)
 	if strings.ContainsAny(name, `/\`) || filepath.Ext(name) != "" {
-		file, stem = name, strings.TrimSuffix(filepath.Base(name), filepath.Ext(name))
+		file, stem = name, strings.Map(printable, strings.TrimSuffix(filepath.Base(name), filepath.Ext(name)))
 		if data, err = setting.ReadFile(name, setting.YAMLBytesMax); err != nil {
 			return plan, usagef("profile %s: %v, want a YAML file or one of %s", brief.Value(name), cause(err), strings.Join(profiles.Names(), ", "))
 		}
@@ -113,6 +139,15 @@ func loadProfile(name string) (plan setting.Plan, err error) {
 	return plan, nil
 }
 
+// printable replaces a character that is unfit for the name of a profile, which becomes part of
+// file names and tables.
+func printable(r rune) rune {
+	if unicode.IsPrint(r) {
+		return r
+	}
+	return '_'
+}
+
 // withPlan calls run with a profile's plan, which adapt and then the flags have changed. Its context ends with a signal.
 func withPlan(c *cobra.Command, profile string, adapt func(*setting.Plan), run func(context.Context, setting.Plan) error) error {
 	plan, err := loadProfile(profile)
@@ -123,10 +158,13 @@ func withPlan(c *cobra.Command, profile string, adapt func(*setting.Plan), run f
 	ctx, stop := cleanup.Context(c.Context())
 	defer stop()
 	c.SetContext(ctx)
-	if err := override(c, &plan); err != nil {
-		return err
+	if err = override(c, &plan); err == nil {
+		err = run(ctx, plan)
 	}
-	return run(ctx, plan)
+	if failed := (*runError)(nil); err != nil && ctx.Err() != nil && !errors.As(err, &failed) {
+		return errInterrupted // the signal has ended a connection attempt or a call of git
+	}
+	return err
 }
 
 // cause returns an error of the file system without the path, which the caller adds.
@@ -163,8 +201,9 @@ Exit codes: 0 success; 1 a failed or incomplete safety check, no write answered 
 --limit, in most rounds a target above its ceiling or an open-loop generator that fell behind, or a run that could not be made; 2 a bad flag,
 profile or value; 130 ended early by ctrl-C, SIGTERM or a closed terminal, with nothing else wrong.
 
-Results are always written, and only to new files. Data is kept below --out during the run; the next run removes the data of a killed one. All
-targets run with GOGC=400.
+Each round measures every scenario and target once, in an order that rotates. Results are always written, and only to new files; --json, --csv
+and --benchfmt grow after each scenario of each round. Data is kept below --out during the run; the next run removes the data of a killed one.
+All targets run with GOGC=400.
 
 Settings of the profiles, where they differ from the defaults:
 ` + strings.TrimSuffix(profileValues(), "\n")
@@ -237,13 +276,19 @@ func profileValues() string {
 
 // profileLines lists the settings of a plan that differ from another plan.
 func profileLines(name string, plan, from *setting.Plan) string {
-	line := fmt.Sprintf("  %-20s", name)
+	const width = 118
+	all, line := "", fmt.Sprintf("  %-20s", name)
 	for _, r := range setting.Rules() {
-		if !r.ProfileOnly && (from == nil || r.Text(plan) != r.Text(from)) {
-			line += " --" + r.Name + "=" + r.Text(plan)
+		if r.ProfileOnly || (from != nil && r.Text(plan) == r.Text(from)) {
+			continue
 		}
+		word := " --" + r.Name + "=" + r.Text(plan)
+		if len(line)+len(word) > width {
+			all, line = all+line+"\n", strings.Repeat(" ", 22)
+		}
+		line += word
 	}
-	return line + "\n"
+	return all + line + "\n"
 }
 
 // wantsProfile describes the valid profiles.

@@ -55,6 +55,8 @@ func TestBadArguments(t *testing.T) {
 		want string
 	}{
 		{"bench", `unknown command "bench", want list, run, latency, peers, compare, versus, report, chaos or node`},
+		{"help bench", `unknown command "bench", want list, run, latency, peers, compare, versus, report, chaos or node`},
+		{"list --c", `--c: unknown flag of "list", want one of --help`},
 		{"--duration 1s", "--duration: a flag without a command, want one before it, as in: run quick --duration"},
 		{"list all", "list all: want no argument"},
 		{"list --clients 1", `--clients: unknown flag of "list", want one of --help`},
@@ -136,7 +138,7 @@ func TestBadArguments(t *testing.T) {
 		{"chaos --duration 1ms", "--duration 1ms: want 1s or more"},
 		{"chaos --faults kill", "--faults kill: want some of kill-leader, kill-minority, kill-majority, kill-all, halt-leader, cut-leader, leader-deaf, leader-mute, halves, bridge, star, flapping, " +
 			"delay, loss, repetition, reordering, disk-full, leader-disk-full, disk-hangs, disk-fails, power-leader, power-all, flipped-byte, transfers, snapshots, rolling-restart, exchange, leave-group, exchange-crash, restored-backup, import-beside-old, upgrades"},
-		{"chaos --plant x", "--plant x: want one of [read-without-quorum acknowledge-early forget-session answer-before-sync read-as-leader trust-clocks]"},
+		{"chaos --plant x", "--plant x: want one of read-without-quorum, acknowledge-early, forget-session, answer-before-sync, read-as-leader, trust-clocks"},
 		{"chaos --from " + dir + "/none", "--from " + dir + "/none: no such file or directory, want an older build of this program"},
 		{"chaos quick", "chaos quick: want no argument"},
 		{"run quick --peer etcd", `--peer: unknown flag of "run", want one of ` + flags},

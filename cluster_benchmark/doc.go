@@ -21,10 +21,10 @@
 // # Promises
 //
 //   - Exit codes: 0 success; 1 figures that can't be used or are beyond a gate, or a run that could not be made; 2 a flag, profile, key or value
-//     that can't be used, with one line that names it, before anything is measured; 130 a run ended early by ctrl-C, SIGTERM or a closed
+//     that can't be used, with one line that names it, before anything is measured; 130 a command ended early by ctrl-C, SIGTERM or a closed
 //     terminal, with nothing else wrong.
-//   - Each result is saved as soon as its target has ended, and again with its ceiling ratios at the end of the round. Files that flags name are
-//     checked before the run and written after it. Existing files are never overwritten.
+//   - Each result is saved as soon as its target has ended, and again with its ceiling ratios after the last target of its scenario.
+//     Files that flags name are checked before the run, and get the results at that point too. Existing files are never overwritten.
 //   - Scenarios and targets are interleaved: each round measures all of them once, in an order that rotates.
 //   - A library that is missing, does not support a scenario or fails is named with the reason, also in the results, and the others go on.
 //   - "versus" measures two builds through their command run, so that they need only its flags and result lines in common.
@@ -42,5 +42,6 @@
 // # Reading order
 //
 // main.go and command.go, the commands; flags.go; runner.go, a run; peers.go, a run with other libraries; compare.go; versus.go and checkout.go,
-// two interleaved builds; chaos.go; report.go; node_command.go; output.go and files.go, output files; errors.go.
+// two interleaved builds; chaos.go; report.go; node_command.go; output.go, files.go, filenames.go and directories.go, output files;
+// descriptors.go; errors.go.
 package main

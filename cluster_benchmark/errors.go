@@ -23,13 +23,21 @@ func (e *usageError) Error() string { return e.text }
 
 func usagef(format string, args ...any) error { return &usageError{fmt.Sprintf(format, args...)} }
 
+// runError has the failures of a run that has begun. Unlike other errors, they still count after a
+// signal, because the signal did not cause them.
+type runError struct{ error }
+
+// Unwrap returns the failures.
+func (e *runError) Unwrap() error { return e.error }
+
 // errNoValue is returned by a flag for an invalid value; [flagError] adds the details.
 var errNoValue = errors.New("invalid value")
 
 // errHere is the reason why ceilings are left out with --connect.
 var errHere = fmt.Errorf("%w: it would show what this machine allows, not those of the nodes", measure.ErrUnsupported)
 
-// errInterrupted is returned by an interrupted run if nothing else is wrong, after its results were written. main exits with 130.
+// errInterrupted is returned by an interrupted command if nothing else is wrong, after the results until
+// then were written. main exits with 130.
 var errInterrupted = errors.New("interrupted")
 
 // errNoProgram is wrapped by errors of [findProgram] for a missing program. The library is left out, with the reason.

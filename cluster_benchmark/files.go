@@ -6,46 +6,63 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"reflect"
 	"slices"
-	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/cluster_benchmark/profile"
 	"github.com/millrace/millrace/cluster_benchmark/result"
-	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/brief"
 )
 
 // format is a kind of result file, which has its own flag.
 type format struct {
 	name, wants, about string
-	title              string // stands before a path for people
+	title              string // precedes the path in the list of written files
 	single             bool   // each file holds one result, else all
-	write              func(io.Writer, []result.Result) error
+	// writer returns the function that adds results to w. planned has their scenarios.
+	writer func(w io.Writer, planned []result.Key) writeFunc
 }
+
+type writeFunc = func([]result.Result) error
 
 // baselineFlag is the flag that saves a baseline. Its value is a name, from which the run makes the path of the file.
 const baselineFlag = "save-baseline"
 
 var formats = []format{
-	{"json", wantsJSON, "also write the results to this new file, or to standard output (-), which then has nothing else", "Results: ", false, each(result.WriteLine)},
-	{"hgrm", wantsFile, "new file for the latency histogram; several results get a file each, with the scenario in its name", "Histogram: ", true, each(result.WriteHGRM)},
-	{"hlog", wantsFile, "new file for an HdrHistogram log with a histogram per interval; several results as with --hgrm", "Histogram log: ", true, each(result.WriteHLog)},
-	{"benchfmt", wantsFile, "new file for the results in the format of Go benchmarks, for benchstat", "Benchmarks: ", false, result.WriteBenchmarks},
-	{baselineFlag, wantsFile, "", "Baseline: ", false, each(result.WriteLine)},
-	{"csv", wantsJSON, "new file for the results as CSV with units in the header, or - for standard output", "Table: ", false, result.WriteCSV},
+	{
+		name: "json", wants: wantsJSON, title: "Results: ", writer: each(result.WriteLine),
+		about: "also write the results, as they are measured, to this new file, or to standard output (-), which then has nothing else",
+	}, {
+		name: "hgrm", wants: wantsFile, title: "Histogram: ", single: true, writer: each(result.WriteHGRM),
+		about: "new file for the latency histogram; several results get a file each, with the scenario in its name",
+	}, {
+		name: "hlog", wants: wantsFile, title: "Histogram log: ", single: true, writer: each(result.WriteHLog),
+		about: "new file for an HdrHistogram log with a histogram per interval; several results as with --hgrm",
+	}, {
+		name: "benchfmt", wants: wantsFile, title: "Benchmarks: ",
+		about:  "new file for the results in the format of Go benchmarks, for benchstat",
+		writer: func(w io.Writer, _ []result.Key) writeFunc { return result.NewBenchmarkWriter(w).Write },
+	}, {
+		name: baselineFlag, wants: wantsFile, title: "Baseline: ", writer: each(result.WriteLine),
+	}, {
+		name: "csv", wants: wantsJSON, title: "Table: ",
+		about:  "new file for the results as CSV with units in the header, or - for standard output",
+		writer: func(w io.Writer, planned []result.Key) writeFunc { return result.NewCSVWriter(w, planned).Write },
+	},
 }
 
-// each returns a function that writes results one after the other.
-func each(write func(io.Writer, *result.Result) error) func(io.Writer, []result.Result) error {
-	return func(w io.Writer, results []result.Result) (err error) {
-		for i := range results {
-			err = errors.Join(err, write(w, &results[i]))
+// each returns the writer of a format in which results do not depend on each other.
+func each(write func(io.Writer, *result.Result) error) func(io.Writer, []result.Key) writeFunc {
+	return func(w io.Writer, _ []result.Key) writeFunc {
+		return func(results []result.Result) error {
+			for i := range results {
+				if err := write(w, &results[i]); err != nil {
+					return err
+				}
+			}
+			return nil
 		}
-		return err
 	}
 }
 
@@ -53,7 +70,8 @@ func each(write func(io.Writer, *result.Result) error) func(io.Writer, []result.
 func addFiles(c *cobra.Command, out *output, names ...string) {
 	out.files = map[string]*string{}
 	for _, f := range formats {
-		if out.files[f.name] = new(string); slices.Contains(names, f.name) {
+		out.files[f.name] = new(string)
+		if slices.Contains(names, f.name) {
 			addPath(c, out.files[f.name], f.name, "FILE", f.wants, f.about)
 		}
 	}
@@ -67,59 +85,9 @@ func (o *output) path(flag string) string {
 	return ""
 }
 
-// addProfiles adds the flags for directories of profiles.
-func addProfiles(c *cobra.Command, out *output) {
-	addPath(c, &out.cpuprofile, "cpuprofile", "DIR", wantsDirectory, "directory for CPU profiles of the measured time, for \"go tool pprof\"; created if missing")
-	addPath(c, &out.trace, "trace", "DIR", wantsDirectory, "directory for execution traces of the measured time, for \"go tool trace\"; created if missing")
-}
-
-// plannedResults names the files of results that are to be measured.
-type plannedResults struct {
-	plan      *setting.Plan
-	scenarios []setting.Scenario
-}
-
-// name returns the file of one result: path itself, if there is only one.
-func (p *plannedResults) name(path string, s setting.Scenario, round int) string {
-	if len(p.scenarios)*p.plan.Rounds*len(p.plan.Targets) == 1 {
-		return path
-	}
-	return p.distinct(path, s, round)
-}
-
-// names returns the files of all results.
-func (p *plannedResults) names(path string) (all []string) {
-	for _, s := range p.scenarios {
-		for round := 1; round <= p.plan.Rounds; round++ {
-			for _, s.Target = range p.plan.Targets {
-				all = append(all, p.name(path, s, round))
-			}
-		}
-	}
-	return all
-}
-
-// distinct returns path with target, scenario and round in it.
-func (p *plannedResults) distinct(path string, s setting.Scenario, round int) string {
-	ext := filepath.Ext(path)
-	return fmt.Sprintf("%s.%s-%dn-%dc-%di-%db-%dB%s-r%d%s", strings.TrimSuffix(path, ext), s.Target,
-		s.Nodes, s.Clients, s.Inflight, s.Batch, s.Payload, p.more(s), round, ext)
-}
-
-// more names the other settings that vary in the run, so that each scenario has its own file.
-func (p *plannedResults) more(s setting.Scenario) (text string) {
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[setting.Scenario]()) {
-		value := func(s setting.Scenario) any { return reflect.ValueOf(s).FieldByIndex(f.Index).Interface() }
-		named := slices.Contains([]string{"Target", "Nodes", "Clients", "Inflight", "Batch", "Payload"}, f.Name)
-		if named || !slices.ContainsFunc(p.scenarios, func(other setting.Scenario) bool { return value(other) != value(s) }) {
-			continue
-		}
-		text += fmt.Sprintf("-%s%v", strings.ToLower(f.Name), value(s))
-	}
-	return text
-}
-
-// checkFiles refuses files that could not be written after the run. planned is nil for a command that measures nothing. Errors are usage errors.
+// checkFiles refuses files that could not be written later, and leaves none behind: a job that is
+// killed early can then be repeated. planned is nil for a command that measures nothing. Errors are
+// usage errors.
 func (o *output) checkFiles(planned *plannedResults) (err error) {
 	var made []string
 	defer func() {
@@ -139,14 +107,14 @@ func (o *output) checkFiles(planned *plannedResults) (err error) {
 			names = planned.names(path)
 		}
 		for _, name := range names {
+			if isDevice(name) { // a pipe would end if it were opened and closed
+				continue
+			}
 			file, err := create(name)
-			info, missing := os.Stat(name)
-			switch {
-			case err == nil:
+			if err == nil {
 				made, err = append(made, name), file.Close()
-			case missing == nil && !info.Mode().IsRegular() && !info.IsDir(): // a device, or a pipe, which a look would end
-				err = nil
-			case errors.Is(err, fs.ErrExist):
+			}
+			if errors.Is(err, fs.ErrExist) {
 				return usagef("--%s %s: is there, or named twice, and is not overwritten, want another name, or remove it", f.name, brief.Value(name))
 			}
 			if err != nil {
@@ -157,97 +125,159 @@ func (o *output) checkFiles(planned *plannedResults) (err error) {
 	return nil
 }
 
+// isDevice reports whether a path is that of a device or a pipe.
+func isDevice(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && !info.Mode().IsRegular() && !info.IsDir()
+}
+
 // create creates a file, and fails if it exists.
 func create(name string) (*os.File, error) {
+	if info, err := os.Stat(name); err == nil && info.IsDir() {
+		return nil, syscall.EISDIR
+	}
 	return os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 }
 
-// write writes results to the files that flags name: those that hold a single result, or all results.
-func (o *output) write(single bool, results []result.Result, name func(path string) string) (failure error) {
-	for _, f := range formats {
-		path := o.path(f.name)
-		if path == "" || f.single != single || len(results) == 0 {
-			continue
-		}
-		if path == "-" {
-			failure = errors.Join(failure, f.write(o.stdout, results))
-			continue
-		}
-		path = name(path)
-		file, err := create(path)
-		if info, missing := os.Stat(path); err != nil && missing == nil && !info.Mode().IsRegular() { // a device or a pipe
-			file, err = os.OpenFile(path, os.O_WRONLY, 0)
-		}
-		if err == nil {
-			err = errors.Join(f.write(file, results), file.Close())
-		}
-		if err != nil {
-			failure = errors.Join(failure, fmt.Errorf("--%s %s: %w", f.name, brief.Value(path), cause(err)))
-			continue
-		}
-		o.said = append(o.said, f.title+brief.Line(path))
+// stream is a file that a flag names, while results are added to it.
+type stream struct {
+	format
+	path    string
+	file    *os.File // nil for standard output
+	created bool     // the file is neither a device nor a pipe
+	size    int64    // of the created file's complete results
+	write   writeFunc
+	failed  bool
+}
+
+// openStream creates the file of a format.
+func (o *output) openStream(f format, path string, planned []result.Key) (*stream, error) {
+	s := &stream{format: f, path: path}
+	if path == "-" {
+		s.write = f.writer(o.stdout, planned)
+		return s, nil
 	}
-	return failure
+	var err error
+	if s.created = !isDevice(path); s.created {
+		s.file, err = create(path)
+	} else {
+		s.file, err = os.OpenFile(path, os.O_WRONLY, 0)
+	}
+	if err != nil {
+		return nil, s.named(err)
+	}
+	s.write = f.writer(s.file, planned)
+	return s, nil
 }
 
-// writeAll writes the files that hold all results.
-func (o *output) writeAll(results []result.Result) error {
-	return o.write(false, results, func(path string) string { return path })
+// named adds the flag and the path to an error.
+func (s *stream) named(err error) error {
+	return fmt.Errorf("--%s %s: %w", s.name, brief.Value(s.path), cause(err))
 }
 
-// writeSingle writes the files that hold one result. Its scenario has the plan's name for its target.
-func (o *output) writeSingle(s setting.Scenario, r *result.Result) error {
-	return o.write(true, []result.Result{*r}, func(path string) string { return o.planned.name(path, s, r.Round) })
+// add writes results. After an error, as on a full disk, the file keeps the results that it had.
+func (s *stream) add(results []result.Result) error {
+	err := s.write(results)
+	if err == nil && s.created {
+		s.size, err = s.file.Seek(0, io.SeekCurrent)
+	}
+	if err == nil {
+		return nil
+	}
+	s.failed = true
+	if s.created {
+		_ = s.file.Truncate(s.size) // the first error says more
+	}
+	return s.named(err)
 }
 
-// openProfiles creates the directories for profiles, so that an unusable one is an error before the run.
-func (o *output) openProfiles() error {
-	for flag, dir := range map[string]*string{"cpuprofile": &o.cpuprofile, "trace": &o.trace} {
-		if *dir == "" {
-			continue
-		}
-		path, err := filepath.Abs(*dir)
-		if err == nil {
-			err = os.MkdirAll(path, 0o755)
-		}
-		if err != nil {
-			return usagef("--%s %s: %v, want %s", flag, brief.Value(*dir), cause(err), wantsDirectory)
-		}
-		*dir = path
+// closeStream closes a file, and lists it if it is complete. It removes a file without results.
+func (o *output) closeStream(s *stream) error {
+	if s.file == nil {
+		return nil
+	}
+	err := s.file.Close()
+	if s.created && s.size == 0 {
+		err = errors.Join(err, os.Remove(s.path))
+	}
+	if err != nil {
+		return s.named(err)
+	}
+	if !s.failed {
+		o.said = append(o.said, s.title+brief.Line(s.path))
 	}
 	return nil
 }
 
-// profiles names the profiles of a measurement, whose names begin like that of the results.
-func (o *output) profiles(s setting.Scenario, round int) (f profile.Files) {
-	if o.cpuprofile != "" {
-		f.CPU = filepath.Join(o.cpuprofile, o.planned.distinct(o.stem+profile.CPUExtension, s, round))
+// writeFile writes a complete file.
+func (o *output) writeFile(f format, path string, results []result.Result) error {
+	var scenarios []result.Key
+	for _, g := range result.Groups(results) {
+		scenarios = append(scenarios, g.Key)
 	}
-	if o.trace != "" {
-		f.Trace = filepath.Join(o.trace, o.planned.distinct(o.stem+profile.TraceExtension, s, round))
+	s, err := o.openStream(f, path, scenarios)
+	if err != nil {
+		return err
 	}
-	return f
+	return errors.Join(s.add(results), o.closeStream(s))
 }
 
-// keepProfiles makes the names of a result's profiles relative to the directory of the results.
-func (o *output) keepProfiles(r *result.Result) {
-	dir, _ := filepath.Abs(o.dir)
-	for i, name := range r.ProfileFiles {
-		if near, err := filepath.Rel(dir, name); err == nil { // else it is on another drive
-			r.ProfileFiles[i] = filepath.ToSlash(near)
+// writeAll writes the files that hold all results, for a command that measures nothing.
+func (o *output) writeAll(results []result.Result) (failure error) {
+	for _, f := range formats {
+		if path := o.path(f.name); path != "" && !f.single && len(results) > 0 {
+			failure = errors.Join(failure, o.writeFile(f, path, results))
 		}
 	}
-	o.profiled = o.profiled || len(r.ProfileFiles) > 0
+	return failure
 }
 
-// listFiles says where the files lie that flags name.
+// writeSingle writes the files that hold one result. Its scenario has the plan's name for its target.
+func (o *output) writeSingle(s result.Key, r *result.Result) (failure error) {
+	for _, f := range formats {
+		if path := o.path(f.name); path != "" && f.single {
+			failure = errors.Join(failure, o.writeFile(f, o.planned.name(path, s, r.Round), []result.Result{*r}))
+		}
+	}
+	return failure
+}
+
+// writeMore adds a run's latest results to the files that hold all results, so that a job that is
+// killed has them. The baseline is left out: only a complete run may become one.
+func (o *output) writeMore(results []result.Result) (failure error) {
+	for _, f := range formats {
+		path := o.path(f.name)
+		if path == "" || f.single || f.name == baselineFlag || len(results) == 0 {
+			continue
+		}
+		i := slices.IndexFunc(o.streams, func(s *stream) bool { return s.name == f.name })
+		if i < 0 {
+			s, err := o.openStream(f, path, o.planned.scenarios)
+			if err != nil {
+				failure = errors.Join(failure, err)
+				continue
+			}
+			i, o.streams = len(o.streams), append(o.streams, s)
+		}
+		failure = errors.Join(failure, o.streams[i].add(results))
+	}
+	return failure
+}
+
+// writeBaseline saves the results of a complete run as its baseline.
+func (o *output) writeBaseline(results []result.Result) error {
+	f := formats[slices.IndexFunc(formats, func(f format) bool { return f.name == baselineFlag })]
+	if err := o.writeFile(f, o.path(baselineFlag), results); err != nil {
+		return err
+	}
+	o.said = append(o.said, "          In a git checkout, commit it: until then, builds count as modified.")
+	return nil
+}
+
+// listFiles prints the paths of the files that flags name.
 func (o *output) listFiles(w io.Writer) {
 	for _, line := range o.said {
 		fmt.Fprintln(w, line)
 	}
-	for _, p := range []struct{ title, dir string }{{"CPU profiles", o.cpuprofile}, {"Traces", o.trace}} {
-		if o.profiled && p.dir != "" {
-			fmt.Fprintf(w, "%s: %s\n", p.title, brief.Line(p.dir))
-		}
-	}
+	o.listProfiles(w)
 }

@@ -149,7 +149,11 @@ func flagError(c *cobra.Command, err error) error {
 	switch {
 	case errors.As(err, &unknownFlag):
 		name := unknownFlag.GetSpecifiedName()
-		name = strings.Repeat("-", min(2, len(name))) + brief.Value(name)
+		if unknownFlag.GetSpecifiedShortnames() != "" {
+			name = "-" + brief.Value(name)
+		} else {
+			name = "--" + brief.Value(name)
+		}
 		if !c.HasParent() {
 			return usagef("%s: a flag without a command, want one before it, as in: run quick %[1]s", name)
 		}

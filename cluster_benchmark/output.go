@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -33,24 +35,32 @@ type output struct {
 	prefix            string // comes before the profile in the name of the result file
 
 	planned  *plannedResults
-	stem     string       // of the file of results
-	data     *cleanup.Dir // of the run
-	file     *os.File     // of results, from the first one on
-	rounds   int64        // its bytes with whole rounds
-	profiled bool         // profiles were written
-	said     []string     // lines about files, for the end
+	stem     string         // of the file of results
+	data     *cleanup.Dir   // of the run
+	file     *os.File       // of results, from the first one on
+	settled  int64          // its bytes that will not be written again
+	streams  []*stream      // the open files that flags name
+	optional newDirectories // for profiles and baselines; removed if they stay empty
+	profiled bool           // profiles were written
+	said     []string       // lines about files, for the end
 }
 
-// open checks the files that flags name, and creates the directories. After an error nothing is left.
+// open creates the directories, and checks the files that flags name. After an error nothing is left.
 func (o *output) open(planned *plannedResults) (err error) {
+	var made newDirectories
+	defer func() {
+		if err != nil {
+			slices.Concat(made, o.optional).removeEmpty()
+		}
+	}()
+	if err := o.createDirectories(&made); err != nil {
+		return err
+	}
 	if err := o.checkFiles(planned); err != nil {
 		return err
 	}
-	if err := o.openProfiles(); err != nil {
-		return err
-	}
 	if o.data, err = cleanup.MakeDir(o.dir); err != nil {
-		return usagef("--out %s: %v, want a directory that can be written to", brief.Value(o.dir), cause(err))
+		return usagef("--out %s: %v, want %s", brief.Value(o.dir), cause(err), wantsDirectory)
 	}
 	o.planned, o.stem = planned, time.Now().UTC().Format("20060102T150405Z")+"-"+o.prefix+planned.plan.Profile
 	return nil
@@ -75,29 +85,44 @@ func (o *output) sweep() {
 	}
 }
 
-// save writes the results that a round has so far, or as a whole, over those of this round that were saved before.
-func (o *output) save(round []result.Result, whole bool) error {
+// save writes the results that one scenario has in a round, over those that it had before. Once
+// they are final, it also adds them to the files that flags name, which can't be changed later.
+func (o *output) save(results []result.Result, final bool) error {
 	var lines bytes.Buffer
-	for i := range round {
-		if err := result.WriteLine(&lines, &round[i]); err != nil {
+	for i := range results {
+		if err := result.WriteLine(&lines, &results[i]); err != nil {
 			return err
 		}
 	}
-	var err error
-	if o.file == nil && len(round) > 0 {
-		o.file, err = result.Create(filepath.Join(o.dir, o.stem))
-	}
-	if o.file != nil && err == nil {
-		_, err = o.file.WriteAt(lines.Bytes(), o.rounds)
-		err = errors.Join(err, o.file.Truncate(o.rounds+int64(lines.Len())))
-	}
+	err := o.rewrite(lines.Bytes())
 	if err != nil {
-		return fmt.Errorf("--out %s: %w", brief.Value(o.dir), err)
+		err = fmt.Errorf("--out %s: %w", brief.Value(o.dir), err)
+	} else if final {
+		o.settled += int64(lines.Len())
 	}
-	if whole {
-		o.rounds += int64(lines.Len())
+	if final {
+		err = errors.Join(err, o.writeMore(results))
 	}
-	return nil
+	return err
+}
+
+// rewrite replaces the lines at the end of the results file that are not settled. If the disk is
+// full, the file ends with its last complete line.
+func (o *output) rewrite(lines []byte) (err error) {
+	if len(lines) == 0 {
+		return nil
+	}
+	if o.file == nil {
+		if o.file, err = result.Create(filepath.Join(o.dir, o.stem)); err != nil {
+			return err
+		}
+	}
+	if _, err := o.file.Seek(o.settled, io.SeekStart); err != nil {
+		return err
+	}
+	n, err := o.file.Write(lines) // WriteAt does not count the bytes of a partial write
+	complete := bytes.LastIndexByte(lines[:n], '\n') + 1
+	return errors.Join(err, o.file.Truncate(o.settled+int64(complete)))
 }
 
 // told returns the stream for messages, which is not that of results.
@@ -119,25 +144,36 @@ func (o *output) finish(results []result.Result) {
 	o.listFiles(w)
 }
 
-// close closes the file of results and removes the data.
+// close closes the files and removes the data.
 func (o *output) close() error {
 	err := o.data.Remove()
 	if o.file != nil {
 		err = errors.Join(err, o.file.Close())
 	}
+	for _, s := range o.streams {
+		err = errors.Join(err, o.closeStream(s))
+	}
+	o.optional.removeEmpty()
 	return err
 }
 
 // progress returns the live line, if there is a terminal that supports it.
 func (o *output) progress() *measure.Progress {
 	f, ok := o.stderr.(*os.File)
-	if !ok || o.quiet || os.Getenv("TERM") == "dumb" || !term.IsTerminal(int(f.Fd())) {
+	if !ok || o.quiet || isDumb() || !term.IsTerminal(int(f.Fd())) {
 		return &measure.Progress{}
 	}
 	return measure.NewProgress(f, func() int {
 		columns, _, _ := term.GetSize(int(f.Fd()))
 		return columns
 	})
+}
+
+// isDumb reports whether the terminal supports no control codes. Only on Windows does a capable one
+// leave TERM unset.
+func isDumb() bool {
+	kind := os.Getenv("TERM")
+	return kind == "dumb" || (kind == "" && runtime.GOOS != "windows")
 }
 
 // checkedWriter keeps the first error, so that callers need not check each write. Control codes, as in a results file of somebody else, don't reach

@@ -73,13 +73,12 @@ func TestHistogramsAreTriedFirst(t *testing.T) {
 		second: briefly("--hgrm", filepath.Join(dir, "x.hgrm"), "--clients", "4,8"),
 	} {
 		code, stdout, stderr := try(append(args, "--out", filepath.Join(dir, "out"), "--json", filepath.Join(dir, "j"))...)
-		want := "--hgrm " + brief.Value(refused) +
-			": is there, or named twice, and is not overwritten, want another name, or remove it\n"
+		want := "--hgrm " + brief.Value(refused) + ": is a directory, want a file that can be written\n"
 		if code != exitUsage || stdout != "" || stderr != want {
 			t.Errorf("%v: exit code %d, %q, %q", args, code, stdout, stderr)
 		}
 	}
-	left, err := filepath.Glob(filepath.Join(dir, "[^o]*"))
+	left, err := filepath.Glob(filepath.Join(dir, "*"))
 	if err != nil || len(left) != 1 || left[0] != second {
 		t.Errorf("left are %v, %v, want %s", left, err, second)
 	}
@@ -140,11 +139,30 @@ func TestInterruptedBeforeAnything(t *testing.T) {
 
 // TestNamesOfSweeps: each result has its own file name, whichever setting a run sweeps.
 func TestNamesOfSweeps(t *testing.T) {
-	scenarios := []setting.Scenario{{Target: "t", Nodes: 3, Clients: 8, Store: "wal", Net: "tcp"}, {Target: "t", Nodes: 3, Clients: 8, Store: "memory", Net: "tcp"}}
 	plan := setting.Defaults()
-	p := plannedResults{&plan, scenarios}
-	if a, b := p.name("x.hgrm", scenarios[0], 1), p.name("x.hgrm", scenarios[1], 1); a != "x.t-3n-8c-0i-0b-0B-storewal-r1.hgrm" || b != "x.t-3n-8c-0i-0b-0B-storememory-r1.hgrm" {
-		t.Errorf("%s and %s", a, b)
+	for want, s := range map[string]setting.Scenario{
+		"storememory": {Store: "memory"}, "rate1000000": {Rate: 1e6}, "readratio0.00001": {ReadRatio: 1e-5},
+		"deadline500us": {Deadline: setting.Seconds(500 * time.Microsecond)},
+	} {
+		p := newPlannedResults(&plan, []setting.Scenario{{}, s})
+		s.Target = "t"
+		if got := p.name("x.hgrm", s, 1); got != "x.t-0n-0c-0i-0b-0B-"+want+"-r1.hgrm" {
+			t.Errorf("the file is %s, want %s in its name", got, want)
+		}
+	}
+}
+
+// TestFilesInNewDirectories: in a fresh checkout, flags can name files in the directories that the run creates.
+func TestFilesInNewDirectories(t *testing.T) {
+	names := []string{"results/new.jsonl", "results/new.hgrm", "cpu/new.csv"}
+	code, _, stderr := measured(func() (int, string, string) {
+		t.Chdir(t.TempDir())
+		return try(briefly("--json", names[0], "--hgrm", names[1], "--csv", names[2], "--cpuprofile", "cpu")...)
+	})
+	for _, name := range names {
+		if info, err := os.Stat(name); code != exitOK || err != nil || info.Size() == 0 {
+			t.Errorf("%s: exit code %d, %v, %s", name, code, err, stderr)
+		}
 	}
 }
 
@@ -238,7 +256,7 @@ func TestStandardOutputThatFails(t *testing.T) {
 	}
 }
 
-// TestRefusedRunLeavesNothing: a bad value for any flag leaves no file, and the error quotes only enough
+// TestRefusedRunLeavesNothing: a bad value for any flag leaves no file or directory, and the error quotes only enough
 // of the value to recognize it.
 func TestRefusedRunLeavesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
@@ -249,7 +267,7 @@ func TestRefusedRunLeavesNothing(t *testing.T) {
 		{"--arrivals", "never"}, {"--read-ratio", "2"}, {"--read", "x"}, {"--event", "rain"}, {"--duration", "1ns"}, {"--warmup", "-1s"},
 		{"--store", "x"}, {"--wal-backend", "x"}, {"--net", "x"}, {"--processes", "--net", "inproc"}, {"--gomaxprocs", "-1"}, {"--groups", "0"}, {"--rounds", "0"}, {"--connect", "x"}, {"--identity", long},
 		{"--out", "a/b/" + long}, {"--json", "none/x"}, {"--hgrm", "none/" + long}, {"--hlog", "none/x", "--out", "a/b/c"}, {"--benchfmt", "."}, {"--csv", "none/x"}, {"--limit", "p99"},
-		{"--save-baseline", "../x"},
+		{"--save-baseline", "../x"}, {"--save-baseline", "x", "--csv", "none/x"}, {"--capacity", "-1"}, {"--deadline", "x"}, {"--attempts", "0"},
 		{"--cpuprofile", "a/b/" + long}, {"--trace", os.DevNull, "--cpuprofile", "a/b", "--out", "c"},
 	} {
 		tested[strings.TrimPrefix(args[0], "--")] = true
@@ -257,8 +275,8 @@ func TestRefusedRunLeavesNothing(t *testing.T) {
 		if code != exitUsage || stdout != "" || len(stderr) > 1200 {
 			t.Errorf("%.50q: exit code %d, %.100s%.1500s", args, code, stdout, stderr)
 		}
-		err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-			if err == nil && !d.IsDir() {
+		err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+			if err == nil && path != "." {
 				err = errors.New(path)
 			}
 			return err

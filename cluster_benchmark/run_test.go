@@ -303,7 +303,7 @@ func TestInterrupted(t *testing.T) {
 			t.Fatalf("run: %v, want %v", err, errInterrupted)
 		}
 		if plan.Warmup > 0 {
-			if left, err := os.ReadDir(dir); err != nil || len(left) > 0 || stdout.Len() > 0 {
+			if left, err := os.ReadDir(dir); err != nil || len(left) > 0 || stdout.String() != "Interrupted before anything was measured.\n" {
 				t.Errorf("interrupted in the warm-up: %v left, %v, %s", left, err, stdout.String())
 			}
 			continue

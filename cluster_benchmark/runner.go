@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
@@ -21,8 +19,11 @@ type runner struct {
 	// make measures one target in one round.
 	make func(ctx context.Context, q measure.Request) (*result.Result, error)
 	// prepare does what takes time before the first measurement, and show tells the results in its own way; nil for nothing, and a table.
-	prepare  func(ctx context.Context) error
-	show     func() error
+	prepare func(ctx context.Context) error
+	show    func() error
+	// schedule calls [runner.step] for all measurements, and notice says before how long they take.
+	schedule func(ctx context.Context) error
+	notice   func() string
 	progress *measure.Progress
 	// scenarios are the plan's, once it is open.
 	scenarios []setting.Scenario
@@ -39,7 +40,7 @@ type runner struct {
 // newRunner returns a runner that measures in this process.
 func newRunner(plan setting.Plan, out *output) *runner {
 	r := &runner{plan: plan, out: out, name: result.NewRun(), failures: map[setting.Scenario]int{}}
-	r.make = r.here
+	r.make, r.schedule, r.notice = r.here, r.rounds, r.longRunNotice
 	return r
 }
 
@@ -49,26 +50,22 @@ func (r *runner) run(ctx context.Context) error {
 	if err := r.open(); err != nil {
 		return err
 	}
-	var failure error
 	r.progress = r.out.progress()
-	if d := r.estimate(); d >= estimateMin && !r.out.quiet {
-		fmt.Fprintf(r.out.stderr, "This takes about %s.\n", strings.TrimSuffix(d.Round(time.Minute).String(), "0s"))
+	if notice := r.notice(); notice != "" && !r.out.quiet {
+		fmt.Fprintln(r.out.stderr, notice)
 	}
-	if r.prepare != nil {
-		failure = r.prepare(ctx)
-		r.interrupted = failure != nil && ctx.Err() != nil
-	}
-	if failure == nil {
-		failure = r.rounds(ctx)
-	}
+	failure := r.measureAll(ctx)
 	r.progress.Clear()
 	result.FindDisturbed(r.results)
-	if failure = errors.Join(failure, r.out.close()); r.out.baseline != "" && r.outcome(failure) != nil {
-		*r.out.files[baselineFlag] = ""
-		fmt.Fprintln(r.out.stderr, "No baseline was saved, since something is wrong with the run.")
+	if r.out.baseline != "" && r.outcome(failure) == nil {
+		failure = r.out.writeBaseline(r.results)
+	} else if r.out.baseline != "" {
+		fmt.Fprintln(r.out.stderr, "No baseline was saved, since the run failed or was interrupted.")
 	}
-	failure = errors.Join(failure, r.out.writeAll(r.results))
+	failure = errors.Join(failure, r.out.close())
 	switch {
+	case len(r.results) == 0 && r.interrupted:
+		fmt.Fprintln(r.out.told(), "Interrupted before anything was measured.")
 	case len(r.results) == 0:
 	case r.show != nil:
 		failure = errors.Join(failure, r.show())
@@ -78,10 +75,45 @@ func (r *runner) run(ctx context.Context) error {
 	return r.outcome(failure)
 }
 
+// measureAll prepares the measurements and makes them.
+func (r *runner) measureAll(ctx context.Context) error {
+	if r.prepare == nil {
+		return r.schedule(ctx)
+	}
+	err := r.prepare(ctx)
+	switch {
+	case ctx.Err() != nil: // a build fails when it is interrupted
+		r.interrupted = true
+		return nil
+	case err != nil:
+		return err
+	}
+	return r.schedule(ctx)
+}
+
 const (
 	estimateMin = time.Minute             // what takes less needs no notice
 	aroundMax   = 1500 * time.Millisecond // to open, drain, check and close a target
 )
+
+// longRunNotice says how long the run takes, or is "" for a short run.
+func (r *runner) longRunNotice() string {
+	if d := r.estimate(); d >= estimateMin {
+		return "This takes about " + roughly(d) + "."
+	}
+	return ""
+}
+
+// roughly returns a time in words, rounded up to whole seconds, minutes or hours.
+func roughly(d time.Duration) string {
+	switch {
+	case d < time.Minute:
+		return setting.Plural(int(math.Ceil(d.Seconds())), "second")
+	case d <= 3*time.Hour:
+		return setting.Plural(int(math.Ceil(d.Minutes())), "minute")
+	}
+	return setting.Plural(int(math.Ceil(d.Hours())), "hour")
+}
 
 // estimate returns about how long the run takes.
 func (r *runner) estimate() (all time.Duration) {
@@ -100,13 +132,14 @@ func (r *runner) open() (err error) {
 	if r.scenarios, err = r.plan.Scenarios(); err != nil {
 		return err
 	}
+	if err := checkDescriptors(r.plan.Targets, r.scenarios, descriptorsMax()); err != nil {
+		return err
+	}
 	if r.out.baseline != "" {
-		file := baselineFile(result.ThisMachine("").Kind(), r.out.baseline)
-		_ = os.MkdirAll(filepath.Dir(file), 0o755) // else the file can't be created, which says why
-		*r.out.files[baselineFlag] = file
+		*r.out.files[baselineFlag] = baselineFile(result.ThisMachine("").Kind(), r.out.baseline)
 	}
 	r.out.sweep()
-	if err := r.out.open(&plannedResults{&r.plan, r.scenarios}); err != nil {
+	if err := r.out.open(newPlannedResults(&r.plan, r.scenarios)); err != nil {
 		return err
 	}
 	r.machine = result.ThisMachine(r.out.dir)
@@ -116,7 +149,7 @@ func (r *runner) open() (err error) {
 // outcome combines the errors of a run. Unusable figures come first, so that an interruption does not hide them.
 func (r *runner) outcome(failure error) error {
 	var wrong []error
-	if i := slices.IndexFunc(r.results, func(one result.Result) bool { return !one.OK() }); i >= 0 {
+	if i := slices.IndexFunc(r.results, failsRun); i >= 0 {
 		wrong = append(wrong, fmt.Errorf("the figures can't be used: %s; results: %s", r.results[i].Problem(), r.out.results()))
 	}
 	left := func(err error) bool { return errors.Is(err, measure.ErrUnsupported) || errors.Is(err, errNoProgram) }
@@ -127,13 +160,25 @@ func (r *runner) outcome(failure error) error {
 		wrong = append(wrong, fmt.Errorf("nothing was measured: %v", r.absent[0]))
 	}
 	wrong = append(wrong, failure)
-	if len(r.out.limits) > 0 && len(r.results) > 0 {
+	if len(r.out.limits) > 0 && len(r.results) > 0 && !r.interrupted { // a part of a run decides no gate
 		wrong = append(wrong, checkLimits(r.out.limits, "", r.results))
 	}
-	if err := errors.Join(wrong...); err != nil || !r.interrupted {
-		return err
+	if err := errors.Join(wrong...); err != nil {
+		return &runError{err}
 	}
-	return errInterrupted
+	if r.interrupted {
+		return errInterrupted
+	}
+	return nil
+}
+
+// failsRun reports whether a result makes the run fail. A failed safety check always does. Invalid
+// figures are expected of a measurement that was cut short, and of a probe beyond the highest rate.
+func failsRun(one result.Result) bool {
+	if one.Interrupted || one.Goal != nil {
+		one.Invalid = ""
+	}
+	return !one.OK()
 }
 
 // rounds measures every scenario and target once in each round, so that a machine that drifts
@@ -190,7 +235,11 @@ func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string,
 	}
 	done := r.results[begin:]
 	if r.show == nil { // else the ceilings are those of several builds
-		result.SetCeilings(done)
+		complete := done
+		if n := len(done); n > 0 && done[n-1].Interrupted { // a ceiling that was cut short bounds nothing
+			complete = done[:n-1]
+		}
+		result.SetCeilings(complete)
 	}
 	for i := range r.absent {
 		if len(done) > 0 {
@@ -212,7 +261,12 @@ func (r *runner) measure(ctx context.Context, s setting.Scenario, round int) (on
 	})
 	if one != nil {
 		r.out.keepProfiles(one)
+		r.interrupted = one.Interrupted
+	} else {
+		r.interrupted = err == nil || ctx.Err() != nil
 	}
-	r.interrupted = one == nil && (err == nil || ctx.Err() != nil) || one != nil && one.Interrupted
+	if r.interrupted && errors.Is(err, context.Canceled) {
+		err = nil
+	}
 	return one, err
 }

@@ -5,10 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -29,6 +34,8 @@ func TestUnusableOutranksInterrupted(t *testing.T) {
 	fine := result.Result{Key: result.Key{Target: "millrace"}, Safety: &result.Safety{OK: true}}
 	bad := fine
 	bad.Safety = &result.Safety{Reasons: []string{"node 2: put 7 of client 3 was acknowledged and is not applied"}}
+	cutShort, unsafe := fine, bad
+	cutShort.Interrupted, cutShort.Invalid, unsafe.Interrupted = true, result.GeneratorBehind, true
 	broken := errors.New("no space left on device")
 	etcd := absence(setting.Scenario{Target: "etcd", Clients: 8}, 2, errors.New("port in use"))
 	none := fmt.Errorf("openraft: %w", errNoProgram)
@@ -44,6 +51,8 @@ func TestUnusableOutranksInterrupted(t *testing.T) {
 		{[]result.Result{fine}, nil, false, nil, exitOK, nil},
 		{[]result.Result{fine}, nil, true, nil, exitInterrupted, []string{"interrupted"}},
 		{nil, nil, true, nil, exitInterrupted, nil},
+		{[]result.Result{cutShort}, nil, true, nil, exitInterrupted, nil},
+		{[]result.Result{unsafe}, nil, true, nil, exitFailed, []string{"put 7 of client 3"}},
 		{[]result.Result{fine}, nil, true, broken, exitFailed, []string{"no space left"}},
 		{[]result.Result{fine, bad}, nil, false, nil, exitFailed, []string{"SAFETY CHECK FAILED: millrace", "put 7 of client 3", out.results()}},
 		{[]result.Result{bad}, nil, true, nil, exitFailed, []string{"put 7 of client 3"}},
@@ -92,5 +101,79 @@ func TestSettingsAreInterleaved(t *testing.T) {
 	err := r.run(t.Context())
 	if want := "1:m4 1:c4 1:m8 1:c8 2:c8 2:m8 2:c4 2:m4 3:m4 3:c4 3:m8 3:c8"; err != nil || strings.Join(order, " ") != want {
 		t.Errorf("measured %v, %v, want %s", order, err, want)
+	}
+}
+
+// TestFilesGrowDuringTheRun: a job that is killed has the scenarios that it completed. In the end,
+// the files are the same as if they had been written at once, although only the second scenario
+// needs the columns of overload.
+func TestFilesGrowDuringTheRun(t *testing.T) {
+	t.Parallel()
+	out, dir := &output{}, t.TempDir()
+	addFiles(&cobra.Command{}, out)
+	flags := []string{"json", "csv", "benchfmt"}
+	for _, flag := range flags {
+		*out.files[flag] = filepath.Join(dir, flag)
+	}
+	made, sizes := 0, map[string]int{}
+	r := madeUpRunner(t, out, func(*result.Result) {
+		made++
+		for _, flag := range flags {
+			text, _ := os.ReadFile(out.path(flag)) // missing before the first result
+			afterScenario := made > 1 && made%2 == 1
+			if grew := len(text) > sizes[flag]; grew != afterScenario {
+				t.Errorf("--%s has %d bytes before result %d, and had %d", flag, len(text), made, sizes[flag])
+			}
+			sizes[flag] = len(text)
+		}
+	})
+	r.plan.Clients, r.plan.Capacity = []int{4}, []int{0, 1000}
+	if err := r.run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var csv, benchmarks strings.Builder
+	saved, err := os.ReadFile(out.results())
+	if err := errors.Join(err, result.WriteCSV(&csv, r.results), result.WriteBenchmarks(&benchmarks, r.results)); err != nil {
+		t.Fatal(err)
+	}
+	for flag, want := range map[string]string{"json": string(saved), "csv": csv.String(), "benchfmt": benchmarks.String()} {
+		if got, err := os.ReadFile(out.path(flag)); err != nil || string(got) != want {
+			t.Errorf("--%s: %v\n%s\nwant\n%s", flag, err, got, want)
+		}
+	}
+}
+
+// TestInterruptionIsNoFailure: the effects of a signal do not change the exit code.
+func TestInterruptionIsNoFailure(t *testing.T) {
+	t.Parallel()
+	limit, err := report.ParseLimit("put/s>1M")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The ceiling is cut short and so is below the engine, which is below its limit.
+	r := madeUpRunner(t, &output{limits: []report.Limit{limit}}, func(one *result.Result) {
+		if setting.IsCeiling(one.Target) {
+			one.Interrupted, one.PutPerS = true, 1
+		}
+	})
+	r.plan.Targets = []string{setting.Millrace, setting.CeilingHandoff}
+	if err := r.run(t.Context()); exitCode(err) != exitInterrupted {
+		t.Errorf("in a ceiling: %v", err)
+	}
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	r = madeUpRunner(t, &output{}, func(*result.Result) { t.Error("measured after the signal") })
+	r.prepare = func(context.Context) error {
+		interrupt()
+		return usagef("can't be built: signal: interrupt")
+	}
+	if err := r.run(ctx); exitCode(err) != exitInterrupted {
+		t.Errorf("in a build: %v", err)
+	}
+	root := rootCommand(io.Discard, io.Discard)
+	root.SetArgs([]string{"versus", "HEAD", "--out", t.TempDir()})
+	if err := root.ExecuteContext(ctx); exitCode(err) != exitInterrupted {
+		t.Errorf("in a call of git: %v", err)
 	}
 }

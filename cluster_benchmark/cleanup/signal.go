@@ -8,14 +8,19 @@ import (
 	"time"
 )
 
-// Context returns a context that ends with ctrl-C, SIGTERM or a closed terminal. Until stop is called, a closed pipe is a write error,
-// not the end of this process.
-func Context(parent context.Context) (ctx context.Context, stop context.CancelFunc) {
+// Interrupted returns a context that ends with ctrl-C, SIGTERM or a closed terminal.
+func Interrupted(parent context.Context) (ctx context.Context, stop context.CancelFunc) {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // as nohup wants it
 		signals = append(signals, syscall.SIGHUP)
 	}
-	ctx, end := signal.NotifyContext(parent, signals...)
+	return signal.NotifyContext(parent, signals...)
+}
+
+// Context is [Interrupted] for a command that has to clean up. Until stop is called, a closed pipe
+// is a write error, not the end of this process.
+func Context(parent context.Context) (ctx context.Context, stop context.CancelFunc) {
+	ctx, end := Interrupted(parent)
 	pipes := make(chan os.Signal, 1)
 	signal.Notify(pipes, syscall.SIGPIPE)
 	return ctx, func() {

@@ -9,13 +9,32 @@ import (
 	"golang.org/x/perf/benchfmt"
 )
 
-// WriteBenchmarks writes results in Go's benchmark format for benchstat, one line per round.
-//
-// Machine data goes into configuration lines, because benchstat makes a separate table for each. Version, commit and time go
-// into comments, so that benchstat compares across them.
+// WriteBenchmarks writes results in Go's benchmark format, as a [BenchmarkWriter] does.
 func WriteBenchmarks(w io.Writer, results []Result) error {
-	var all bytes.Buffer                                                                                  // no error before the end
-	format, build, declared := benchfmt.NewWriter(&all), "", map[string]bool{"ns/op": true, "B/op": true} // which benchstat knows
+	return NewBenchmarkWriter(w).Write(results)
+}
+
+// BenchmarkWriter writes results in Go's benchmark format for benchstat, one line per round.
+//
+// Machine data goes into configuration lines, because benchstat makes a separate table for each.
+// Version, commit and time go into comments, so that benchstat compares across them.
+type BenchmarkWriter struct {
+	to       io.Writer
+	text     bytes.Buffer // of one call of Write
+	format   *benchfmt.Writer
+	build    string          // the comments that describe the last result's build
+	declared map[string]bool // units that benchstat knows by now
+}
+
+// NewBenchmarkWriter returns a writer that writes to w.
+func NewBenchmarkWriter(w io.Writer) *BenchmarkWriter {
+	b := &BenchmarkWriter{to: w, declared: map[string]bool{"ns/op": true, "B/op": true}}
+	b.format = benchfmt.NewWriter(&b.text)
+	return b
+}
+
+// Write adds results.
+func (b *BenchmarkWriter) Write(results []Result) error {
 	for i := range results {
 		r := &results[i]
 		line := benchfmt.Result{Name: benchfmt.Name(benchName(r)), Iters: int(r.Ops)}
@@ -25,25 +44,25 @@ func WriteBenchmarks(w io.Writer, results []Result) error {
 				continue
 			}
 			line.Values = append(line.Values, benchfmt.Value{Value: r.Value(field), Unit: unit})
-			if !declared[unit] {
+			if !b.declared[unit] {
 				better := "lower"
 				if strings.HasSuffix(unit, "/s") {
 					better = "higher"
 				}
-				fmt.Fprintf(&all, "Unit %s better=%s\n", unit, better)
-				declared[unit] = true
+				fmt.Fprintf(&b.text, "Unit %s better=%s\n", unit, better)
+				b.declared[unit] = true
 			}
 		}
-		before := build
-		build = ""
+		build := ""
 		for _, c := range r.known(buildFields + " machine.kernel machine.memory_bytes") {
 			build += fmt.Sprintf("# %s: %s\n", c.Name, c.Value)
 		}
-		if build != before {
-			fmt.Fprintf(&all, "%s# started: %s\n", build, r.text("started"))
+		if build != b.build {
+			b.build = build
+			fmt.Fprintf(&b.text, "%s# started: %s\n", build, r.text("started"))
 		}
 		if !r.OK() || r.PutPerS <= 0 {
-			fmt.Fprintf(&all, "# left out: %s, round %d: its figures can't be used\n", r.Target, r.Round)
+			fmt.Fprintf(&b.text, "# left out: %s, round %d: its figures can't be used\n", r.Target, r.Round)
 			continue
 		}
 		for _, c := range []Condition{
@@ -55,11 +74,11 @@ func WriteBenchmarks(w io.Writer, results []Result) error {
 				line.Config[len(line.Config)-1].File = true
 			}
 		}
-		if err := format.Write(&line); err != nil {
+		if err := b.format.Write(&line); err != nil {
 			return err
 		}
 	}
-	_, err := all.WriteTo(w)
+	_, err := b.text.WriteTo(b.to)
 	return err
 }
 
