@@ -2,12 +2,15 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
@@ -275,5 +278,46 @@ func TestComparePage(t *testing.T) {
 	got, _ := os.ReadFile(compared)
 	if want, err := os.ReadFile(reported); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the pages differ: %d and %d bytes, %v", len(got), len(want), err)
+	}
+}
+
+// TestCompareHistograms: histogram files are compared with each other and with each scenario of results, but pass no gate.
+func TestCompareHistograms(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	measured := func(clients int, micros int64) result.Result {
+		h := hdrhistogram.New(1, 1e9, 3)
+		_ = h.RecordValues(1000*micros, 2000)
+		r := madeUp("millrace", 1, 1000)
+		r.Clients, r.Latency, r.Histogram = clients, result.NewLatency(h), result.Encode(h)
+		return r
+	}
+	hgrm := func(name string, r result.Result) string {
+		var text bytes.Buffer
+		if err := errors.Join(result.WriteHGRM(&text, &r), os.WriteFile(filepath.Join(dir, name), text.Bytes(), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(dir, name)
+	}
+	a, b := hgrm("a.hgrm", measured(1, 100)), hgrm("b.hgrm", measured(1, 200))
+	results := resultFile(t, "c.jsonl", measured(1, 300), measured(64, 400))
+	for _, c := range []struct {
+		args []string
+		code int
+		want []string
+	}{
+		{[]string{a, b}, exitOK, []string{"2,000 values", " 99 % 100 µs 200 µs 2.00x ", "┤BBB", "No verdict: a histogram file has no rounds"}},
+		{[]string{a, results}, exitOK, []string{" put/s – 1,000 ", " 99 % 100 µs 300 µs 3.00x ", " 99 % 100 µs 400 µs 4.00x "}},
+		{[]string{b, a, "--fail-above", "5"}, exitUsage, []string{"--fail-above 5 is undecided: B: p99: a histogram file"}},
+		{[]string{results, a, "--fail-above", "5"}, exitUsage, []string{"B: put/s: only one side has this figure"}},
+		{[]string{results, a, "--csv", "-"}, exitUsage, []string{"a.hgrm is a histogram, want files of results"}},
+		{[]string{a, "--baseline", "x"}, exitUsage, []string{"a.hgrm is a histogram and names no machine"}},
+	} {
+		code, stdout, stderr := try(append([]string{"compare"}, c.args...)...)
+		for _, want := range c.want {
+			if text := strings.Join(strings.Fields(stdout+stderr), " "); code != c.code || !strings.Contains(text, want) || strings.Contains(text, "differs") {
+				t.Errorf("%q: exit code %d, want %d and %q in\n%s%s", c.args, code, c.code, want, stdout, stderr)
+			}
+		}
 	}
 }

@@ -59,16 +59,17 @@ func (v *verdictFiles) open(out *output) error {
 		taken[filepath.Clean(path)] = f.flag
 		if path == "-" {
 			v.stdout, out.stdout = out.stdout, &checkedWriter{to: out.stderr}
-		} else if err := f.check(path); err != nil {
+		} else if err := f.prepare(path); err != nil {
 			return usagef("--%s %s: %v, want %s", f.flag, brief.Value(path), cause(err), wantsJSON)
 		}
 	}
 	return nil
 }
 
-// check returns why a file can't take verdicts. It creates missing directories. An existing file must be empty, as
-// the summary of a CI job is, or have earlier verdicts.
-func (f *verdictFormat) check(path string) error {
+// prepare returns why a file can't take verdicts. It creates missing directories. An existing file must be empty, as
+// the summary of a CI job is, or have earlier verdicts. It is emptied, so that these can't pass for the verdicts of a
+// command that fails before it has any.
+func (f *verdictFormat) prepare(path string) error {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -91,10 +92,13 @@ func (f *verdictFormat) check(path string) error {
 	}
 	defer file.Close()
 	begin, err := io.ReadAll(io.LimitReader(file, int64(len(f.mark))))
-	if err == nil && len(begin) > 0 && string(begin) != f.mark {
+	if err != nil {
+		return err
+	}
+	if len(begin) > 0 && string(begin) != f.mark {
 		return errors.New("the file has other content and is not overwritten")
 	}
-	return err
+	return file.Truncate(0)
 }
 
 // write writes the verdicts, and names their files on w.

@@ -81,6 +81,10 @@ func TestVerdictsAsMarkdown(t *testing.T) {
 			t.Errorf("%v, not one %q in\n%s", err, want, text)
 		}
 	}
+	try("compare", old, slow+".missing", "--verdict-markdown", file)
+	if text, err := os.ReadFile(file); err != nil || len(text) > 0 {
+		t.Errorf("%v, the earlier verdicts outlived a command without any:\n%s", err, text)
+	}
 }
 
 // TestBadVerdictFiles: they are refused before anything is compared, built or measured.

@@ -79,7 +79,7 @@ func (c *Case) Judge(f *Figure, i int) Verdict {
 func Judge(f *Figure, old, new *result.Group) Verdict {
 	v := Verdict{Old: side(f.values(old.Rounds)), New: side(f.values(new.Rounds))}
 	if !f.in(old) || !f.in(new) {
-		v.Why = "only one side has a " + f.Name
+		v.Why = "only one side has this figure"
 		return v
 	}
 	counted := choose(old.Rounds, new.Rounds)
@@ -140,7 +140,7 @@ func choose(old, new []result.Result) selection {
 // dropDisturbedPairs leaves out the rounds in which either side was disturbed, if enough others remain. Otherwise all
 // count: a disturbance that is as likely to hit either side widens the interval, but does not shift it.
 func (s *selection) dropDisturbedPairs() {
-	var old, new []result.Result
+	old, new := make([]result.Result, 0, s.measured), make([]result.Result, 0, s.measured)
 	onlyOld, onlyNew := 0, 0
 	for i := range s.old {
 		switch oldQuiet, newQuiet := s.old[i].Disturbed == "", s.new[i].Disturbed == ""; {
@@ -163,16 +163,18 @@ func (s *selection) dropDisturbedPairs() {
 
 // dropDisturbedRounds leaves out the disturbed rounds of separate runs. They never count, since nothing balances them.
 func (s *selection) dropDisturbedRounds() {
-	for _, rounds := range [][]result.Result{s.old, s.new} {
-		if n := len(quiet(rounds)); n < unpairedMin {
-			s.why = fmt.Sprintf("the machine was disturbed in %d of %d rounds, want at least %d undisturbed rounds",
-				len(rounds)-n, len(rounds), unpairedMin)
-			return
-		}
+	old, new := quiet(s.old), quiet(s.new)
+	left, all := len(old), len(s.old)
+	if len(new) < left {
+		left, all = len(new), len(s.new)
 	}
-	all := len(s.old) + len(s.new)
-	s.old, s.new = quiet(s.old), quiet(s.new)
-	s.leftOut = all - len(s.old) - len(s.new)
+	if left < unpairedMin {
+		s.why = fmt.Sprintf("the machine was disturbed in %d of %d rounds, want at least %d undisturbed rounds",
+			all-left, all, unpairedMin)
+		return
+	}
+	s.leftOut = len(s.old) - len(old) + len(s.new) - len(new)
+	s.old, s.new = old, new
 }
 
 // quiet returns the undisturbed rounds.

@@ -24,7 +24,9 @@ func TestStagesBelowTheTable(t *testing.T) {
 	var out bytes.Buffer
 	Print(&out, []result.Result{of(1, 1, 10), sample("ceiling-disk", 1, 1000), of(1, 2, 30), of(1, 3, 20), last}, true)
 	for _, want := range []string{
-		"intake quorum apply answer wal_sync network",
+		"mean intake quorum apply answer wal_sync network",
+		"p99 intake quorum apply answer network",
+		"millrace, 1 client 20.0 ms 40.0 ms 60.0 ms 80.0 ms 100 ms",
 		"millrace, 1 client 20.0 µs 40.0 µs 60.0 µs 80.0 µs – 100 µs",
 		"millrace, 64 clients 1.00 µs 2.00 µs 3.00 µs 4.00 µs 3.00 µs 5.00 µs",
 	} {

@@ -149,11 +149,21 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 	switch {
 	case all:
 		use := newTable("work", "", groups, slices.Concat(allowed(), work))
-		return []*Table{overload, summary, reads, ratioTable(groups), stagesTable(groups), use}
+		means, tails := stagesTable(groups), newTable("stages", "", groups, besides(stages()))
+		means.Head, tails.Head = "mean", "p99"
+		return []*Table{overload, summary, reads, ratioTable(groups), means, tails, use}
 	case len(overload.Rows) == len(groups): // it has the figures of the summary
 		return []*Table{overload, reads, ratioTable(groups)}
 	}
 	return []*Table{overload, summary, reads, ratioTable(groups)}
+}
+
+// besides returns the figures that a page shows beside these, within their cells.
+func besides(figures []Figure) (all []Figure) {
+	for _, f := range figures {
+		all = append(all, Figure{Name: f.Name, field: f.beside, text: f.text})
+	}
+	return all
 }
 
 // withSpread gives the spread of a table's first figure a column. A page shows it within the cell.

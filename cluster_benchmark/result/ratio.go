@@ -19,7 +19,8 @@ func Pairs(allOf, allTo []Result) (of, to []Result) {
 		run   string
 		round int
 	}
-	bases := map[key]int{}
+	bases := make(map[key]int, len(allTo))
+	of, to = make([]Result, 0, len(allOf)), make([]Result, 0, len(allOf))
 	for i := range allTo {
 		bases[key{allTo[i].Run, allTo[i].Round}] = i
 	}
