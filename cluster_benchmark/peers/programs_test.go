@@ -51,7 +51,7 @@ func programs(t *testing.T) []program {
 	all := []program{
 		{name: "openraft", library: "openraft 0.", notOffered: map[string]func(s *setting.Scenario){
 			"store wal: ": func(s *setting.Scenario) { s.Store, s.WALBackend = setting.StoreWAL, "direct" },
-			"net tcp: ":   func(s *setting.Scenario) { s.Net = setting.NetTCP },
+			"net gnet: ":  func(s *setting.Scenario) { s.Net = setting.NetGnet },
 		}},
 		{name: "raft-rs", library: "raft 0.", durable: true, notOffered: map[string]func(s *setting.Scenario){
 			"net gnet: ": func(s *setting.Scenario) { s.Net = setting.NetGnet },

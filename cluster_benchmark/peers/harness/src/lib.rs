@@ -8,9 +8,19 @@
 //! ```
 //!
 //! A program implements two traits: `Cluster`, its nodes, and `Proposer`, a client's handle to the leader. Its `Offer` rejects
-//! unsupported scenarios.
+//! unsupported scenarios. A program that also implements [`node::Member`] calls `serve_with_processes`, and its nodes can have a
+//! process each:
 //!
-//! # Differences from the suite's clients
+//! ```text
+//! scenario                 clients                          nodes
+//! one process              tasks of this program            all in this process
+//! processes, embedded      tasks of this program            node 1 in this process; it starts the others as its children
+//! processes, or connect    the suite's own, over TCP        the suite, or its command "node", starts each; see module node
+//! ```
+//!
+//! With a delay, the suite relays the bytes between nodes. The request then names the addresses that the nodes must use.
+//!
+//! # How this program's clients differ from the suite's
 //!
 //!   - Clients are tasks, not goroutines, but behave the same: a window issues all its writes, then awaits them all; a batch is
 //!     one call. Only closed loops of writes are supported; other scenarios are rejected, and the table says so.
@@ -27,33 +37,42 @@
 //!
 //! # Reading order
 //!
-//! request.rs; measure.rs, from the start to the result line; load.rs, the clients; recorder.rs; safety.rs; system.rs.
+//! request.rs; measure.rs, from the start to the result line; load.rs, the clients; recorder.rs; safety.rs and serials.rs;
+//! node/; wire.rs, connections; wait.rs; system.rs.
 
 #![recursion_limit = "256"] // for the result line, one json! with many fields
 
 mod load;
 mod measure;
+pub mod node;
 mod recorder;
 mod request;
 mod safety;
+mod serials;
 mod system;
+pub mod wait;
+pub mod wire;
 
+use std::iter::Sum;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
+use measure::{Outcome, measure};
+use node::{Embedded, Member};
 use request::Request;
 
-pub use request::{Offer, Scenario};
+pub use request::{Link, Offer, Scenario};
 pub use safety::{Applied, LogId};
 pub use system::cores;
 
 /// The outcome of a write: its log ID, or why the outcome is unknown.
 pub type Answer = Result<LogId, String>;
 
-/// The nodes, all in this process.
+/// The nodes of a measurement whose clients are in this process.
 pub trait Cluster: Sized + Send + Sync + 'static {
     type Proposer: Proposer;
 
@@ -66,22 +85,31 @@ pub trait Cluster: Sized + Send + Sync + 'static {
     const WAL_BACKEND: &'static str = "";
     const THREADS: Threads;
 
-    /// Starts the nodes and waits for a leader. `dir` is an empty directory for their files.
-    fn open(s: &Scenario, dir: &Path, patience: Duration) -> impl Future<Output = Result<Self, String>> + Send;
+    /// The configuration in a scenario, if it depends on the scenario.
+    fn configuration(_: &Scenario) -> String {
+        Self::CONFIGURATION.into()
+    }
+
+    /// Starts the nodes and waits for a leader. `dir` is an empty directory for their files. Nodes that use TCP must listen and
+    /// dial as `links` say, see [`wire::listen_all`].
+    fn open(
+        s: &Scenario,
+        links: &[Link],
+        dir: &Path,
+        patience: Duration,
+    ) -> impl Future<Output = Result<Self, String>> + Send;
 
     /// Returns a handle to the leader, or None while no node leads.
     fn leader(&self) -> Option<Self::Proposer>;
 
-    fn counters(&self) -> Counters;
+    /// The error names a node that could not be asked.
+    fn counters(&self) -> impl Future<Output = Result<Counters, String>> + Send;
 
     /// Waits until every node has applied all entries in any node's log. The error names a node that is behind.
     fn settle(&self, patience: Duration) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Stops all nodes. Pending writes are answered.
-    fn close(&self) -> impl Future<Output = Result<(), String>> + Send;
-
-    /// What each node applied. Called after all nodes have stopped.
-    fn applied(&self) -> Vec<Applied>;
+    /// Stops all nodes, and returns for each what it applied or why it failed. Pending writes are answered.
+    fn close(&self) -> impl Future<Output = Vec<Result<Applied, String>>> + Send;
 }
 
 /// A client's handle to the leader.
@@ -104,14 +132,35 @@ pub enum Threads {
     One,
 }
 
-/// Totals since the cluster was opened.
-#[derive(Clone, Copy, Default)]
+/// Totals since the nodes were opened. The serialized names are those of the suite's package target.
+#[derive(Clone, Copy, Default, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
 pub struct Counters {
     /// Batches of writes, and the writes in them.
     pub frames: u64,
     pub entries: u64,
+    #[serde(rename = "WALBytes")]
     pub wal_bytes: u64,
+    #[serde(rename = "WALSyncs")]
     pub wal_syncs: u64,
+    /// The CPU seconds and peak resident bytes of nodes in other processes. Only the harness sets them.
+    #[serde(rename = "CPU")]
+    pub cpu: f64,
+    #[serde(rename = "PeakRSS")]
+    pub peak_rss: u64,
+}
+
+impl Sum for Counters {
+    fn sum<I: Iterator<Item = Self>>(nodes: I) -> Self {
+        nodes.fold(Self::default(), |a, b| Self {
+            frames: a.frames + b.frames,
+            entries: a.entries + b.entries,
+            wal_bytes: a.wal_bytes + b.wal_bytes,
+            wal_syncs: a.wal_syncs + b.wal_syncs,
+            cpu: a.cpu + b.cpu,
+            peak_rss: a.peak_rss + b.peak_rss,
+        })
+    }
 }
 
 /// Exit codes, the same as in the suite's other programs.
@@ -119,20 +168,33 @@ const FAILED: u8 = 1;
 const REFUSED: u8 = 2;
 const INTERRUPTED: u8 = 130;
 
-/// The main function of every program.
+/// The main function of a program whose nodes share one process. Its `Offer` must reject processes.
 pub fn serve<C: Cluster>() -> ExitCode {
-    let target = C::OFFER.target;
+    answer(&C::OFFER, measure::<C>)
+}
+
+/// The main function of a program whose nodes can also have a process each.
+pub fn serve_with_processes<M: Member>() -> ExitCode {
+    if std::env::args().skip(1).eq([node::COMMAND]) {
+        return node::run::<M>();
+    }
+    answer(&M::Cluster::OFFER, |q| if q.scenario.processes { measure::<Embedded<M>>(q) } else { measure::<M::Cluster>(q) })
+}
+
+/// Answers the request on standard input.
+fn answer(offer: &Offer, measure: fn(&Request) -> Result<Outcome, String>) -> ExitCode {
+    let target = offer.target;
     if let Some(argument) = std::env::args().nth(1) {
         eprintln!(
             "{target}: argument {argument:?}, want none: cluster_benchmark starts this program and sends a request to its standard input"
         );
         return REFUSED.into();
     }
-    let request = match Request::read(std::io::stdin(), &C::OFFER) {
+    let request = match Request::read(std::io::stdin(), offer) {
         Ok(request) => request,
         Err(problem) => return fail(REFUSED, &problem),
     };
-    let outcome = match measure::measure::<C>(&request) {
+    let outcome = match measure(&request) {
         Ok(outcome) => outcome,
         Err(problem) => return fail(FAILED, &format!("{target}: {problem}")),
     };

@@ -16,7 +16,8 @@ use crate::recorder::{self, encode};
 use crate::request::Request;
 use crate::safety::{self, Verdict};
 use crate::system::{self, Machine, cores, cpu_seconds};
-use crate::{Cluster, Counters, Threads};
+use crate::wait::{block_on, race};
+use crate::{Applied, Cluster, Counters, Threads};
 
 /// Timeout for opening, draining and settling, each.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -36,11 +37,20 @@ pub struct Outcome {
 struct Reading {
     at: u64,
     cpu: f64,
-    counters: Counters,
+    counters: Result<Counters, String>,
 }
 
-fn read<C: Cluster>(run: &Run, cluster: &C) -> Reading {
-    Reading { at: run.now(), cpu: cpu_seconds(), counters: cluster.counters() }
+async fn read<C: Cluster>(run: &Run, cluster: &C) -> Reading {
+    Reading { at: run.now(), cpu: cpu_seconds(), counters: cluster.counters().await }
+}
+
+/// The state of a measurement after its cluster is closed.
+struct Ending<C> {
+    clients: Vec<Client<C>>,
+    /// None for a node that failed.
+    replicas: Vec<Option<Applied>>,
+    /// The steps that did not finish.
+    unfinished: Vec<String>,
 }
 
 /// Starts a runtime on its own threads. Dropping the returned sender shuts it down without waiting for its tasks.
@@ -66,16 +76,15 @@ pub fn measure<C: Cluster>(q: &Request) -> Result<Outcome, String> {
         Threads::One => (nodes.clone(), None),
         Threads::Apart => runtime("clients", workers).map(|(handle, end)| (handle, Some(end)))?,
     };
-    let control = Builder::new_current_thread().enable_all().build().map_err(|e| e.to_string())?;
-    control.block_on(run::<C>(q, &nodes, &clients))
+    block_on(run::<C>(q, &nodes, &clients)).flatten()
 }
 
 async fn run<C: Cluster>(q: &Request, nodes: &Handle, clients: &Handle) -> Result<Outcome, String> {
-    let (s, dir) = (q.scenario.clone(), PathBuf::from(&q.dir));
+    let (s, links, dir) = (q.scenario.clone(), q.links.clone(), PathBuf::from(&q.dir));
     let label = label(C::OFFER.target, q);
     eprintln!("> {label}  starting");
     let interrupt = interrupted()?;
-    let opening = nodes.spawn(async move { C::open(&s, &dir, PATIENCE).await });
+    let opening = nodes.spawn(async move { C::open(&s, &links, &dir, PATIENCE).await });
     let cluster = Arc::new(opening.await.map_err(|e| e.to_string())??);
 
     let run = Arc::new(Run::new(q));
@@ -92,16 +101,15 @@ async fn run<C: Cluster>(q: &Request, nodes: &Handle, clients: &Handle) -> Resul
         watched.stop();
     });
     until(&run, || run.warm_end.min(run.end())).await;
-    let before = read(&run, &*cluster);
+    let before = read(&run, &*cluster).await;
     until(&run, || run.end()).await;
-    let after = read(&run, &*cluster);
+    let after = read(&run, &*cluster).await;
     progress.abort();
     let interrupted = stop.is_finished();
     stop.abort();
     eprintln!("> {label}  checking");
-    let (done, unfinished) = finish(tasks, cluster.clone(), nodes).await?;
-    let outcome = report(q, &run, &*cluster, done, [before, after], unfinished, interrupted);
-    Ok(outcome)
+    let ending = finish(tasks, cluster, nodes).await?;
+    Ok(report(q, &run, ending, [before, after], interrupted))
 }
 
 /// Returns a future that ends at SIGINT or SIGTERM. Signals are caught from this call on.
@@ -110,8 +118,7 @@ fn interrupted() -> Result<impl Future<Output = ()> + Send, String> {
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|e| e.to_string())?;
     let mut terminate = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;
     Ok(async move {
-        let (interrupt, terminate) = (Box::pin(interrupt.recv()), Box::pin(terminate.recv()));
-        futures_util::future::select(interrupt, terminate).await;
+        race(interrupt.recv(), terminate.recv()).await;
     })
 }
 
@@ -152,12 +159,12 @@ async fn tell(warmup: Duration, label: String, run: Arc<Run>) {
     }
 }
 
-/// Waits until all writes are answered and applied, then closes the cluster. Returns the clients and the steps that did not finish.
+/// Waits until all writes are answered and applied, then closes the cluster.
 async fn finish<C: Cluster>(
     tasks: Vec<JoinHandle<Client<C>>>,
     cluster: Arc<C>,
     nodes: &Handle,
-) -> Result<(Vec<Client<C>>, Vec<String>), String> {
+) -> Result<Ending<C>, String> {
     let mut unfinished = Vec::new();
     let mut all = tokio::spawn(futures_util::future::join_all(tasks));
     let mut ended = timeout(PATIENCE, &mut all).await.ok();
@@ -170,37 +177,40 @@ async fn finish<C: Cluster>(
     }
     let closing = cluster.clone();
     let closed = nodes.spawn(async move { closing.close().await });
-    unfinished.extend(closed.await.map_err(|e| e.to_string())?.err());
+    let closed = closed.await.map_err(|e| e.to_string())?;
+    // The failure of a node says more than the steps that waited for it, so it comes first.
+    unfinished.splice(..0, closed.iter().filter_map(|node| node.as_ref().err().cloned()));
     if ended.is_none() {
         ended = timeout(PATIENCE, &mut all).await.ok();
     }
     let ended = ended.ok_or("closing the cluster did not answer the puts")?.map_err(|e| e.to_string())?;
     let clients = ended.into_iter().collect::<Result<Vec<_>, _>>().map_err(|e| e.to_string())?;
-    Ok((clients, unfinished))
+    Ok(Ending { clients, replicas: closed.into_iter().map(Result::ok).collect(), unfinished })
 }
 
 fn report<C: Cluster>(
     q: &Request,
     run: &Run,
-    cluster: &C,
-    clients: Vec<Client<C>>,
+    Ending { clients, replicas, mut unfinished }: Ending<C>,
     [before, after]: [Reading; 2],
-    unfinished: Vec<String>,
     interrupted: bool,
 ) -> Outcome {
+    let (from, to) = before.counters.and_then(|from| Ok((from, after.counters?))).unwrap_or_else(|why| {
+        unfinished.push(why);
+        Default::default()
+    });
     let ops: u64 = clients.iter().map(|c| c.ops).sum();
     let errors: u64 = clients.iter().map(|c| c.errors).sum();
     let first_error = clients.iter().find_map(|c| c.first_error.clone()).unwrap_or_default();
     let books: Vec<_> = clients.into_iter().map(|c| c.book).collect();
     let unfinished = unfinished.into_iter().map(|why| format!("did not finish: {why}")).collect();
-    let verdict = safety::check(&books, &cluster.applied(), unfinished);
+    let verdict = safety::check(&books, &replicas, unfinished);
     if interrupted && ops == 0 && verdict.reasons.is_empty() {
         return Outcome { line: None, problem: None, interrupted };
     }
     let invalid = if ops == 0 { "no put was answered in the measured time" } else { "" };
     let (measured, ends) = run.measured();
     let seconds = measured as f64 / 1e9;
-    let (from, to) = (before.counters, after.counters);
     let (frames, entries) = (to.frames - from.frames, to.entries - from.entries);
     let s = &q.scenario;
     let mut recorder = run.recorder.lock().expect("BUG: a panic in the recorder");
@@ -217,23 +227,26 @@ fn report<C: Cluster>(
     let series = series.collect();
     let wal_backend = if s.store == "wal" { C::WAL_BACKEND } else { "" };
     let machine = Machine::this(&q.dir);
-    let cores = machine.cores;
+    let (cores, build) = (machine.cores, system::build());
     let line = json!({
         "schema": 1, "profile": q.profile, "target": C::OFFER.target, "round": q.round,
-        "version": env!("CARGO_PKG_VERSION"), "commit": "unknown", "dirty": null, "go": "",
+        "version": build["version"], "commit": build["commit"], "dirty": build["dirty"], "go": build["go"],
         "machine": machine, "started": chrono::Utc::now().to_rfc3339(),
         "nodes": s.nodes, "groups": 1, "clients": s.clients, "inflight": s.inflight, "batch": s.batch,
-        "payload_bytes": s.payload_bytes, "rate": 0, "store": s.store, "wal_backend": wal_backend, "net": s.net, "processes": false,
-        "read_ratio": 0, "gogc": 0, "gomaxprocs": cores, "library": library(C::CRATES), "configuration": C::CONFIGURATION,
+        "payload_bytes": s.payload_bytes, "rate": 0, "store": s.store, "wal_backend": wal_backend, "net": s.net,
+        "processes": s.processes, "embedded": s.embedded, "delay_s": s.delay_s,
+        "read_ratio": 0, "gogc": 0, "gomaxprocs": cores,
+        "library": system::library(C::CRATES), "configuration": C::configuration(s),
+        "node_details": node_details::<C>(q), "warmup_s": q.warmup().as_secs_f64(),
         "duration_s": seconds, "ops": ops, "put_per_s": if seconds > 0.0 { ops as f64 / seconds } else { 0.0 },
         "errors": errors, "first_error": first_error,
         "latency_us": {
             "mean": recorder.total.mean() / 1e3, "p50": at(0.5), "p90": at(0.9), "p99": at(0.99), "p99_9": at(0.999), "p99_99": at(0.9999),
             "max": us(recorder.total.max()),
         },
-        "counted_s": (after.at - before.at) as f64 / 1e9, "cpu_s": after.cpu - before.cpu,
-        "max_rss_bytes": system::peak_memory(), "alloc_bytes_per_op": 0, "wal_bytes": to.wal_bytes - from.wal_bytes,
-        "wal_syncs": to.wal_syncs - from.wal_syncs,
+        "counted_s": (after.at - before.at) as f64 / 1e9, "cpu_s": after.cpu - before.cpu + to.cpu - from.cpu,
+        "max_rss_bytes": system::peak_memory() + to.peak_rss, "alloc_bytes_per_op": 0,
+        "wal_bytes": to.wal_bytes - from.wal_bytes, "wal_syncs": to.wal_syncs - from.wal_syncs,
         "frames": frames, "entries_per_frame": if frames > 0 { entries as f64 / frames as f64 } else { 0.0 },
         "safety": {
             "acknowledged": verdict.acknowledged, "unknown": verdict.unknown, "applied": verdict.applied, "state_hash": verdict.hashes,
@@ -244,26 +257,14 @@ fn report<C: Cluster>(
     Outcome { line: Some(line), problem: problem(&verdict, invalid), interrupted }
 }
 
+/// Describes each node that had a process of its own. All ran this program, on this machine.
+fn node_details<C: Cluster>(q: &Request) -> Vec<Value> {
+    let nodes = if q.scenario.processes { q.scenario.nodes } else { 0 };
+    let (machine, library) = (Machine::this(&q.dir), system::library(C::CRATES));
+    (1..=nodes).map(|node| json!({"node": node, "machine": machine, "build": system::build(), "library": library})).collect()
+}
+
 fn problem(v: &Verdict, invalid: &str) -> Option<String> {
     let words = v.reasons.first().or(v.unproven.first()).cloned();
     words.or((!invalid.is_empty()).then(|| invalid.to_string()))
-}
-
-/// The crates, with the versions this program was built with.
-fn library(crates: &[&str]) -> String {
-    let version = |name: &&str| {
-        let mut lines = include_str!("../../Cargo.lock").lines().skip_while(|line| *line != format!("name = {name:?}"));
-        let line = lines.nth(1).unwrap_or_default();
-        format!("{name} {}", line.trim_start_matches("version = ").trim_matches('"'))
-    };
-    crates.iter().map(version).collect::<Vec<_>>().join(", ")
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn library() {
-        let text = super::library(&["openraft", "tokio"]);
-        assert!(text.starts_with("openraft 0.") && text.contains(", tokio 1."), "{text}");
-    }
 }

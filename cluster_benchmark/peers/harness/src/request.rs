@@ -31,6 +31,19 @@ pub struct Request {
     /// Whether the result includes each interval's histogram.
     #[serde(default)]
     pub interval_histograms: bool,
+    /// Empty if the nodes choose their own addresses; otherwise at least one for each node, in order.
+    #[serde(default)]
+    pub links: Vec<Link>,
+}
+
+/// A node's addresses for its peers. With a delay, the suite runs a relay from `address` to `listen`.
+#[derive(Deserialize, Clone)]
+#[serde(deny_unknown_fields)]
+pub struct Link {
+    /// The node listens here.
+    pub listen: String,
+    /// Its peers dial this.
+    pub address: String,
 }
 
 #[derive(Deserialize, Clone)]
@@ -59,8 +72,15 @@ pub struct Scenario {
     #[serde(default, rename = "wal_backend")]
     _wal_backend: String,
     pub net: String,
+    /// The round trip that the links add between nodes, in seconds.
     #[serde(default)]
-    processes: bool,
+    pub delay_s: f64,
+    /// Each node has its own process.
+    #[serde(default)]
+    pub processes: bool,
+    /// With `processes`, the clients are in the leader's process.
+    #[serde(default)]
+    pub embedded: bool,
     /// For programs in Go; ignored here.
     #[serde(default, rename = "gomaxprocs_set")]
     _gomaxprocs_set: usize,
@@ -117,10 +137,16 @@ impl Request {
         if s.inflight > 1 && s.batch > 1 {
             return Err(format!("batch {}, want 1 beside inflight {}", s.batch, s.inflight));
         }
-        for (name, value, least) in [("warmup_s", self.warmup_s, 0.0), ("duration_s", self.duration_s, 0.1)] {
+        for (name, value, least) in
+            [("warmup_s", self.warmup_s, 0.0), ("duration_s", self.duration_s, 0.1), ("delay_s", s.delay_s, 0.0)]
+        {
             if !(least..=86_400.0).contains(&value) {
                 return Err(format!("{name} {value}, want {least} to 86400"));
             }
+        }
+        let needs_links = s.delay_s > 0.0 || (s.processes && s.embedded);
+        if (needs_links || !self.links.is_empty()) && self.links.len() < s.nodes {
+            return Err(format!("{} links, want one for each of {} nodes", self.links.len(), s.nodes));
         }
         let mut entries = fs::read_dir(&self.dir).map_err(|e| format!("dir {}: {e}, want an empty directory", self.dir))?;
         match entries.next() {
@@ -137,8 +163,16 @@ impl Scenario {
         if let Some(what) = (offer.lacks)(self) {
             return refused(what);
         }
-        if self.groups > 1 || self.processes {
-            return refused(format!("groups {}: this program has one group, in one process", self.groups));
+        if self.groups > 1 {
+            return refused(format!("groups {}: this program has one group", self.groups));
+        }
+        if self.processes && !self.embedded {
+            return refused(
+                "processes with remote clients: the suite runs these clients, and starts each node itself".into(),
+            );
+        }
+        if self.net == "inproc" && (self.processes || self.delay_s > 0.0) {
+            return refused("net inproc: processes and a delay need connections between the nodes".into());
         }
         if self.rate > 0 || !self.arrivals.is_empty() {
             return refused(format!("rate {}: this program has a closed loop only", self.rate));
@@ -193,6 +227,10 @@ mod tests {
             ("\"target\":\"mine\"", "\"target\":\"etcd\"", "target \"etcd\", want mine"),
             ("\"clients\":4", "\"clients\":0", "clients 0, want 1 to 65536"),
             ("\"nodes\":3", "\"nodes\":3,\"groups\":2", "mine: not supported: groups 2"),
+            ("\"nodes\":3", "\"nodes\":3,\"delay_s\":0.001", "0 links, want one for each of 3 nodes"),
+            ("\"nodes\":3", "\"nodes\":3,\"delay_s\":-1", "delay_s -1, want 0 to"),
+            ("\"nodes\":3", "\"nodes\":3,\"processes\":true,\"embedded\":true", "0 links, want one for each of 3 nodes"),
+            ("\"nodes\":3", "\"nodes\":3,\"processes\":true", "mine: not supported: processes with remote clients"),
             ("\"round\":2", "\"round\":2,\"colour\":1", "unknown field `colour`"),
             ("\"batch\":1", "\"batch\":0", "batch 0, want 1 to 4096"),
             ("\"duration_s\":1.5", "\"duration_s\":0.01", "duration_s 0.01, want 0.1 to 86400"),

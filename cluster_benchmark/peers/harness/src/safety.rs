@@ -1,9 +1,13 @@
 //! The suite's safety check. On each replica, acknowledged <= applied <= acknowledged + unknown, and each acknowledged write is
 //! found by its identity (client, serial). Replicas at the same index have the same hash over (log ID, payload).
 
-use std::collections::BTreeSet;
+use std::io;
 
+use bytes::{Buf, Bytes};
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::xxh64;
+
+use crate::serials::Serials;
 
 /// A write's position in the log, in its answer and on each replica. With one leader per term, `node` may stay unset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,37 +45,24 @@ fn mix_put(id: &LogId, client: u64, serial: u64) -> u64 {
     mix(flat(id).wrapping_add(serial.wrapping_mul(ODD_SERIAL)).wrapping_add(client.wrapping_mul(ODD_CLIENT)))
 }
 
-/// A set of serials that arrive nearly in order.
-#[derive(Clone, Default)]
-struct Serials {
-    /// All serials below this are in the set.
-    below: u64,
-    beyond: BTreeSet<u64>,
-}
+/// The ID of a run on nodes that serve several, one after the other.
+pub type RunId = [u8; 16];
 
-impl Serials {
-    /// Returns false if the serial is already in the set.
-    fn add(&mut self, serial: u64) -> bool {
-        if self.has(serial) {
-            return false;
-        }
-        if serial > self.below {
-            return self.beyond.insert(serial);
-        }
-        self.below += 1;
-        while self.beyond.remove(&self.below) {
-            self.below += 1;
-        }
-        true
-    }
+/// Starts the entry with which a run begins. No write looks like it: a write of that size starts with its client's number.
+const BEGIN_MAGIC: [u8; 8] = *b"run\x01\xff\xff\xff\xff";
 
-    fn has(&self, serial: u64) -> bool {
-        serial < self.below || self.beyond.contains(&serial)
-    }
+/// The size of that entry: the magic, the run, the number of clients and the size of their payloads.
+const BEGIN_BYTES: usize = 8 + 16 + 4 + 4;
 
-    fn len(&self) -> u64 {
-        self.below + self.beyond.len() as u64
+/// More than the suite ever starts. Each client takes memory on every replica.
+const CLIENTS_MAX: u32 = 1 << 20;
+
+/// Returns the entry with which a run begins: a replica that applies it starts over.
+pub fn begin_entry(run: RunId, clients: u32, payload: u32) -> Result<Bytes, String> {
+    if clients > CLIENTS_MAX {
+        return Err(format!("a run with {clients} clients, want at most {CLIENTS_MAX}"));
     }
+    Ok([&BEGIN_MAGIC[..], &run, &clients.to_le_bytes(), &payload.to_le_bytes()].concat().into())
 }
 
 /// A client's record of its writes.
@@ -110,30 +101,64 @@ impl Book {
     }
 }
 
-/// What one replica applied.
-#[derive(Clone)]
+/// What one replica applied. The serialized names are those of the suite's package safety, which checks nodes in processes.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(rename_all = "PascalCase")]
 pub struct Applied {
+    #[serde(skip)]
+    run: RunId,
     identified: bool,
     clients: Vec<Serials>,
+    #[serde(rename = "Applied")]
     pub count: u64,
     sum: u64,
     hash: u64,
-    last: Option<u64>,
-    violation: Option<String>,
+    /// The index of the last write, 0 before the first.
+    last: u64,
+    /// The first violation, empty without one.
+    violation: String,
 }
 
 impl Applied {
     pub fn new(clients: usize, payload: usize) -> Self {
         let identified = payload >= IDENTITY_BYTES;
         let clients = if identified { vec![Serials::default(); clients] } else { Vec::new() };
-        Self { identified, clients, count: 0, sum: 0, hash: 0, last: None, violation: None }
+        Self { identified, clients, ..Default::default() }
     }
 
+    /// The run that began last.
+    pub(crate) fn run(&self) -> RunId {
+        self.run
+    }
+
+    /// Returns the run, followed by the state as JSON.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = self.run.to_vec();
+        serde_json::to_writer(&mut out, self).expect("BUG: a state machine can't be encoded");
+        out
+    }
+
+    pub(crate) fn decode(encoded: &[u8]) -> io::Result<Self> {
+        let (&run, state) = encoded.split_first_chunk().ok_or(io::ErrorKind::UnexpectedEof)?;
+        Ok(Self { run, ..serde_json::from_slice(state)? })
+    }
+
+    fn begin(&mut self, mut fields: &[u8]) {
+        let mut run = RunId::default();
+        fields.copy_to_slice(&mut run);
+        let (clients, payload) = (fields.get_u32_le().min(CLIENTS_MAX), fields.get_u32_le());
+        *self = Self { run, ..Self::new(clients as usize, payload as usize) };
+    }
+
+    /// Applies a write, or the entry with which a run begins.
     pub fn apply(&mut self, id: &LogId, data: &[u8]) {
-        if self.last.is_some_and(|last| id.index <= last) {
-            self.violate(format!("entry {} applied after index {}", id.index, self.last.unwrap_or_default()));
+        if data.len() == BEGIN_BYTES && data.starts_with(&BEGIN_MAGIC) {
+            return self.begin(&data[BEGIN_MAGIC.len()..]);
         }
-        self.last = self.last.max(Some(id.index));
+        if id.index <= self.last {
+            self.violate(format!("entry {} applied after index {}", id.index, self.last));
+        }
+        self.last = self.last.max(id.index);
         self.count += 1;
         let mixed = if self.identified { self.identify(id, data) } else { mix(flat(id)) };
         self.sum = self.sum.wrapping_add(mixed);
@@ -165,7 +190,9 @@ impl Applied {
     }
 
     fn violate(&mut self, what: String) {
-        self.violation.get_or_insert(what);
+        if self.violation.is_empty() {
+            self.violation = what;
+        }
     }
 }
 
@@ -197,18 +224,25 @@ impl Verdict {
 }
 
 /// Compares the clients' records with what was applied. `unfinished` says why some replicas may not have applied everything.
-pub fn check(books: &[Book], replicas: &[Applied], unfinished: Vec<String>) -> Verdict {
+/// A replica that could not be read is None.
+pub fn check(books: &[Book], replicas: &[Option<Applied>], unfinished: Vec<String>) -> Verdict {
     let mut v = Verdict { unproven: unfinished, ..Default::default() };
     v.unknown = books.iter().map(|b| b.unknown.len()).sum();
     v.acknowledged = books.iter().map(|b| b.issued).sum::<u64>() - v.unknown;
     let sum = books.iter().fold(0_u64, |sum, b| sum.wrapping_add(b.sum));
     let finished = v.unproven.is_empty();
-    for (i, r) in replicas.iter().enumerate() {
-        let node = i + 1;
+    let mut reference = None;
+    for (node, r) in (1..).zip(replicas) {
+        let Some(r) = r else {
+            v.applied.push(0);
+            v.hashes.push(String::new());
+            v.unproven.push(format!("node {node} could not be looked at"));
+            continue;
+        };
         v.applied.push(r.count);
         v.hashes.push(format!("{:016x}", r.hash));
-        if let Some(violation) = &r.violation {
-            v.fail(format!("node {node}: {violation}"));
+        if !r.violation.is_empty() {
+            v.fail(format!("node {node}: {}", r.violation));
         }
         if r.count > v.acknowledged + v.unknown {
             v.fail(format!(
@@ -220,11 +254,11 @@ pub fn check(books: &[Book], replicas: &[Applied], unfinished: Vec<String>) -> V
             continue; // the replica may be behind
         }
         check_acknowledged(&mut v, node, r, books, sum);
-        let first = &replicas[0];
+        let (other, first) = *reference.get_or_insert((node, r));
         if r.last != first.last {
-            v.fail(format!("node {node} applied up to index {:?}, node 1 up to {:?}", r.last, first.last));
+            v.fail(format!("node {node} applied up to index {}, node {other} up to {}", r.last, first.last));
         } else if r.hash != first.hash {
-            v.fail(format!("node {node} has hash {:016x} at index {:?}, node 1 {:016x}", r.hash, r.last, first.hash));
+            v.fail(format!("node {node} has hash {:016x} at index {}, node {other} {:016x}", r.hash, r.last, first.hash));
         }
     }
     if v.acknowledged == 0 {
@@ -239,10 +273,10 @@ fn check_acknowledged(v: &mut Verdict, node: usize, r: &Applied, books: &[Book],
         v.fail(format!("node {node}: {} entries applied, but {} acknowledged", r.count, v.acknowledged));
     }
     for (b, serials) in books.iter().zip(&r.clients) {
-        if let Some(serial) = (serials.below..b.issued).find(|&s| !serials.has(s) && !b.unknown.has(s)) {
+        if let Some(serial) = serials.missing(b.issued).find(|&s| !b.unknown.has(s)) {
             v.fail(format!("node {node}: put {serial} of client {} was acknowledged and is not applied", b.client));
         }
-        if serials.below > b.issued || serials.beyond.last().is_some_and(|&last| last >= b.issued) {
+        if serials.end() > b.issued {
             v.fail(format!("node {node}: a put of client {} is applied and was never issued", b.client));
         }
     }
@@ -265,6 +299,12 @@ mod tests {
 
     fn id(index: u64) -> LogId {
         LogId { term: 3, node: 2, index }
+    }
+
+    /// Checks replicas as if they were in other processes.
+    fn check(books: &[Book], replicas: &[Applied], unfinished: Vec<String>) -> Verdict {
+        let fetched: Vec<_> = replicas.iter().map(|r| Some(Applied::decode(&r.encode()).unwrap())).collect();
+        super::check(books, &fetched, unfinished)
     }
 
     /// Two clients with 20 acknowledged writes in total, on three replicas.
@@ -348,12 +388,20 @@ mod tests {
         let v = check(&books, &replicas, vec!["a node is behind".into()]);
         assert!(!v.ok && v.reasons.is_empty() && v.unproven.len() == 1);
         assert!(!check(&[], &[Applied::new(0, 0)], Vec::new()).ok);
+        let v = super::check(&books, &[None, Some(replicas[1].clone())], Vec::new());
+        assert!(!v.ok && v.reasons.is_empty());
+        assert_eq!((v.applied, v.unproven), (vec![0, 20], vec!["node 1 could not be looked at".to_string()]));
     }
 
     #[test]
-    fn serials_out_of_order() {
-        let mut s = Serials::default();
-        assert!(s.add(1) && s.add(0) && s.add(3) && !s.add(1) && !s.add(3));
-        assert!(s.below == 2 && s.has(3) && !s.has(2) && s.len() == 3);
+    fn a_run_starts_over() {
+        let (_, mut replicas) = run(0);
+        let begin = begin_entry([7; 16], 1, 32).unwrap();
+        replicas.iter_mut().for_each(|r| r.apply(&id(30), &begin));
+        let mut books = [Book::new(0, 32)];
+        put(&mut books[0], &mut replicas, 32, Some(31), true);
+        let v = check(&books, &replicas, Vec::new());
+        assert!(v.ok && v.applied == [1, 1, 1] && replicas[0].run() == [7; 16], "{:?}", v.reasons);
+        assert!(begin_entry([7; 16], u32::MAX, 32).is_err());
     }
 }

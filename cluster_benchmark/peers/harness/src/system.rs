@@ -1,9 +1,10 @@
-//! Facts about this process and machine, from the operating system.
+//! Facts about this program, its process and its machine.
 
 use std::fs;
 use std::path::Path;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
 /// As in the suite's results. Unavailable values are "unknown" or 0.
 #[derive(Serialize)]
@@ -20,7 +21,8 @@ pub struct Machine {
 const UNKNOWN: &str = "unknown";
 
 impl Machine {
-    /// Describes this machine and the filesystem that holds a directory, with the Go programs' names.
+    /// Describes this machine and the filesystem that holds a directory, with the Go programs' names. `dir` is empty
+    /// for a node without files.
     pub fn this(dir: &str) -> Self {
         let arch = match std::env::consts::ARCH {
             "x86_64" => "amd64",
@@ -34,7 +36,7 @@ impl Machine {
             cores: cores(),
             memory_bytes: kilobytes("/proc/meminfo", "MemTotal").unwrap_or(0),
             kernel: fs::read_to_string("/proc/sys/kernel/osrelease").map_or_else(|_| UNKNOWN.into(), |s| s.trim().into()),
-            filesystem: filesystem(dir).unwrap_or_else(|| UNKNOWN.into()),
+            filesystem: if dir.is_empty() { "none".into() } else { filesystem(dir).unwrap_or_else(|| UNKNOWN.into()) },
         }
     }
 }
@@ -85,6 +87,38 @@ pub fn peak_memory() -> u64 {
     kilobytes("/proc/self/status", "VmHWM").unwrap_or(0)
 }
 
+/// Lets [`peak_memory`] start again from the present, where the system allows it.
+pub fn reset_peak_memory() {
+    let _ = fs::write("/proc/self/clear_refs", "5"); // otherwise the peak is that since the start
+}
+
+/// Raises the limit of open files as far as allowed, as Go programs do: the usual 1024 are too few for a connection per client.
+pub fn allow_all_descriptors() {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: both calls only use the given structure. If they fail, the limit stays as it is.
+    unsafe {
+        if libc::getrlimit(libc::RLIMIT_NOFILE, &mut limit) == 0 {
+            limit.rlim_cur = limit.rlim_max;
+            libc::setrlimit(libc::RLIMIT_NOFILE, &limit);
+        }
+    }
+}
+
+/// This program's build, as in the suite's results. Cargo does not record the commit.
+pub fn build() -> Value {
+    json!({"version": env!("CARGO_PKG_VERSION"), "commit": UNKNOWN, "dirty": null, "go": ""})
+}
+
+/// The crates, with the versions this program was built with.
+pub fn library(crates: &[&str]) -> String {
+    let version = |name: &&str| {
+        let mut lines = include_str!("../../Cargo.lock").lines().skip_while(|line| *line != format!("name = {name:?}"));
+        let line = lines.nth(1).unwrap_or_default();
+        format!("{name} {}", line.trim_start_matches("version = ").trim_matches('"'))
+    };
+    crates.iter().map(version).collect::<Vec<_>>().join(", ")
+}
+
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
@@ -99,5 +133,11 @@ mod tests {
         );
         assert!(peak_memory() > 1 << 16 && cpu_seconds() < 1e6);
         assert_eq!(filesystem("/proc/self").as_deref(), Some("proc"));
+    }
+
+    #[test]
+    fn names_crates() {
+        let text = library(&["openraft", "tokio"]);
+        assert!(text.starts_with("openraft 0.") && text.contains(", tokio 1."), "{text}");
     }
 }

@@ -8,17 +8,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryFutureExt};
-use harness::{Answer, Applied, Counters, Offer, Scenario, Threads};
-use openraft::{Config, EmptyNode};
-use tokio::time::{Instant, sleep};
+use harness::wait::poll;
+use harness::{Answer, Applied, Counters, Link, Offer, Scenario, Threads, wire};
+use openraft::network::NetSnapshot;
+use openraft::{Config, EmptyNode, RaftNetworkFactory};
 
 use crate::log::Log;
-use crate::machine::Replica;
-use crate::network::Network;
-use crate::types::{Put, Raft, flat};
-
-/// The polling interval for state that signals no event.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+use crate::machine::{Replica, State};
+use crate::types::{Put, Raft, Types, flat};
+use crate::{direct, tcp};
 
 pub struct Nodes {
     rafts: Vec<Raft>,
@@ -26,10 +24,53 @@ pub struct Nodes {
     replicas: Vec<Replica>,
 }
 
-fn config() -> Result<Arc<Config>, String> {
+impl Nodes {
+    /// Starts the nodes, which do not call each other before they are initialized.
+    async fn start<N>(s: &Scenario, network: N) -> Result<Self, String>
+    where
+        N: RaftNetworkFactory<Types, Network: NetSnapshot<Types, SnapshotData = Box<State>>> + Clone,
+    {
+        let config = config(s)?;
+        let mut cluster = Self { rafts: Vec::new(), logs: Vec::new(), replicas: Vec::new() };
+        for id in 1..=s.nodes as u64 {
+            let (log, replica) = (Log::default(), Replica::new(s.clients, s.payload_bytes));
+            let raft = Raft::new(id, config.clone(), network.clone(), log.clone(), replica.clone());
+            cluster.rafts.push(raft.await.map_err(|e| format!("open node {id}: {e}"))?);
+            cluster.logs.push(log);
+            cluster.replicas.push(replica);
+        }
+        Ok(cluster)
+    }
+
+    async fn start_direct(s: &Scenario) -> Result<Self, String> {
+        let network = direct::Network::default();
+        let cluster = Self::start(s, network.clone()).await?;
+        network.0.get_or_init(|| cluster.rafts.clone());
+        Ok(cluster)
+    }
+
+    async fn start_tcp(s: &Scenario, links: &[Link]) -> Result<Self, String> {
+        let (listeners, addresses) = wire::listen_all(s.nodes, links).await?;
+        let cluster = Self::start(s, tcp::Network(addresses.into())).await?;
+        for (listener, raft) in listeners.into_iter().zip(&cluster.rafts) {
+            // Task: accepts a node's peers; ends with the runtime.
+            tokio::spawn(tcp::serve(listener, raft.clone()));
+        }
+        Ok(cluster)
+    }
+}
+
+/// The heartbeat interval in milliseconds. openraft gives up on a heartbeat after one interval, so it must exceed the round trip.
+fn heartbeat_ms(s: &Scenario) -> u64 {
+    ((3e3 * s.delay_s).round() as u64).max(50)
+}
+
+fn config(s: &Scenario) -> Result<Arc<Config>, String> {
+    let heartbeat = heartbeat_ms(s);
     let config = Config {
-        election_timeout_min: 200,
-        election_timeout_max: 2000,
+        heartbeat_interval: heartbeat,
+        election_timeout_min: 4 * heartbeat,
+        election_timeout_max: (8 * heartbeat).max(2000),
         purge_batch_size: 1024,
         max_payload_entries: 1024,
         ..Default::default()
@@ -42,7 +83,10 @@ fn lacks(s: &Scenario) -> Option<String> {
     if s.store != "memory" {
         return Some(format!("store {}: openraft has no log in files; only store memory is measured", s.store));
     }
-    (s.net != "inproc").then(|| format!("net {}: openraft has no transport; only net inproc is measured", s.net))
+    if s.processes {
+        return Some("processes: this program has all nodes in one process".into());
+    }
+    (!matches!(s.net.as_str(), "inproc" | "tcp")).then(|| format!("net {}: this program has inproc and tcp", s.net))
 }
 
 impl harness::Cluster for Nodes {
@@ -54,28 +98,20 @@ impl harness::Cluster for Nodes {
          append streams, 1024 entries per append, snapshots every 5000 entries; tokio with a worker per core for nodes, and as many for clients";
     const THREADS: Threads = Threads::Apart;
 
-    async fn open(s: &Scenario, _dir: &Path, patience: Duration) -> Result<Self, String> {
-        let config = config()?;
-        let network = Network::default();
-        let mut cluster = Self { rafts: Vec::new(), logs: Vec::new(), replicas: Vec::new() };
-        for id in 1..=s.nodes as u64 {
-            let (log, replica) = (Log::default(), Replica::new(s.clients, s.payload_bytes));
-            let raft = Raft::new(id, config.clone(), network.clone(), log.clone(), replica.clone());
-            cluster.rafts.push(raft.await.map_err(|e| format!("open node {id}: {e}"))?);
-            cluster.logs.push(log);
-            cluster.replicas.push(replica);
+    fn configuration(s: &Scenario) -> String {
+        if s.net == "inproc" {
+            return Self::CONFIGURATION.into();
         }
-        network.0.get_or_init(|| cluster.rafts.clone());
+        let network = format!("the suite's own TCP transport with postcard, heartbeats every {} ms", heartbeat_ms(s));
+        Self::CONFIGURATION.replace("messages are calls", &network)
+    }
+
+    async fn open(s: &Scenario, links: &[Link], _dir: &Path, patience: Duration) -> Result<Self, String> {
+        let cluster = if s.net == "tcp" { Self::start_tcp(s, links).await? } else { Self::start_direct(s).await? };
         let members: BTreeMap<_, _> = (1..=s.nodes as u64).map(|id| (id, EmptyNode::new())).collect();
         cluster.rafts[0].initialize(members).await.map_err(|e| format!("initialize the cluster: {e}"))?;
-        let end = Instant::now() + patience;
-        while cluster.leader().is_none() {
-            if Instant::now() > end {
-                return Err(format!("no node leads after {} s", patience.as_secs()));
-            }
-            sleep(LOOK_EVERY).await;
-        }
-        cluster.settle(end - Instant::now()).await?;
+        poll(patience, || async { cluster.leader().ok_or("no node leads".into()) }).await?;
+        cluster.settle(patience).await?;
         Ok(cluster)
     }
 
@@ -84,35 +120,28 @@ impl harness::Cluster for Nodes {
     }
 
     /// Frames are the batches that the first node applied.
-    fn counters(&self) -> Counters {
+    async fn counters(&self) -> Result<Counters, String> {
         let (frames, entries) = self.replicas[0].counts();
-        Counters { frames, entries, ..Default::default() }
+        Ok(Counters { frames, entries, ..Default::default() })
     }
 
     async fn settle(&self, patience: Duration) -> Result<(), String> {
-        let end = Instant::now() + patience;
-        loop {
+        let attempt = || async {
             let want = self.logs.iter().map(Log::end).max().unwrap_or(0);
-            let behind = self.replicas.iter().position(|r| r.end() < want);
-            let Some(behind) = behind else { return Ok(()) };
-            if Instant::now() > end {
-                return Err(format!("node {} has applied {} of {want} entries", behind + 1, self.replicas[behind].end()));
+            match (1..).zip(self.replicas.iter().map(Replica::end)).find(|&(_, applied)| applied < want) {
+                Some((node, applied)) => Err(format!("node {node} has applied {applied} of {want} entries")),
+                None => Ok(()),
             }
-            sleep(LOOK_EVERY).await;
-        }
+        };
+        poll(patience, attempt).await
     }
 
-    async fn close(&self) -> Result<(), String> {
-        let mut problems = Vec::new();
-        for (i, raft) in self.rafts.iter().enumerate() {
-            if let Err(e) = raft.shutdown().await {
-                problems.push(format!("node {}: {e}", i + 1));
-            }
+    async fn close(&self) -> Vec<Result<Applied, String>> {
+        let mut all = Vec::new();
+        for ((node, raft), replica) in (1..).zip(&self.rafts).zip(&self.replicas) {
+            all.push(raft.shutdown().await.map(|()| replica.applied()).map_err(|e| format!("node {node}: {e}")));
         }
-        if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
-    }
-    fn applied(&self) -> Vec<Applied> {
-        self.replicas.iter().map(Replica::applied).collect()
+        all
     }
 }
 

@@ -7,11 +7,12 @@ use futures_util::{Stream, TryStreamExt};
 use harness::Applied;
 use openraft::EntryPayload;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use serde::{Deserialize, Serialize};
 
 use crate::types::{LogId, Membership, Types, flat};
 
-type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
-type Snapshot = openraft::alias::SnapshotOf<Types, Box<State>>;
+pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
+pub type Snapshot = openraft::alias::SnapshotOf<Types, Box<State>>;
 
 /// One node's state machine. Clones share it.
 #[derive(Clone)]
@@ -25,7 +26,7 @@ struct Content {
 }
 
 /// The whole state, as stored in a snapshot.
-#[derive(Clone)]
+#[derive(Clone, Deserialize, Serialize)]
 pub struct State {
     pub applied: Applied,
     last: Option<LogId>,

@@ -15,7 +15,11 @@
 //!
 //!   - Version 0.10.0-alpha.37, the newest published one: under load it is faster than the last 0.9.
 //!   - The log is in memory: a deque under a mutex, where the benchmark has a BTreeMap under an asynchronous lock.
-//!   - Messages are calls to the other node's Raft. Appends are streamed (stream_append), so several are in flight.
+//!   - With net inproc, messages are calls to the other node's Raft. Appends are streamed (stream_append), so several are in
+//!     flight.
+//!   - The crate has no transport, so that of net tcp is our own, like the one for raft-rs: messages are encoded with postcard,
+//!     512 appends are in flight, and those that wait for a connection leave in one write. With a delay above 16 ms, heartbeats
+//!     come every three round trips, and election timeouts grow with them.
 //!   - Config as in the benchmark: elections after 200 to 2000 ms, 1024 entries per append, purges of 1024 entries; by default
 //!     snapshots every 5000 entries, with 1000 kept behind. A snapshot holds the safety check's state, so a node that falls
 //!     behind can install it.
@@ -26,19 +30,21 @@
 //!
 //! # Differences from the other targets
 //!
-//!   - Store memory and net inproc only: the crate has neither a log in files nor a transport, and with our own we would measure
-//!     those instead.
+//!   - Store memory only: the crate has no log in files, and with our own we would measure that instead.
+//!   - All nodes share one process.
 //!   - Frames are the batches applied by the first node's state machine.
 //!   - openraft gives the same answer for a write it rejected as for one it appended before losing leadership.
 //!
 //! # Reading order
 //!
-//! cluster.rs; log.rs, machine.rs, network.rs and types.rs, the parts that openraft requires from its user.
+//! cluster.rs; the parts that openraft requires from its user: log.rs, machine.rs, types.rs, and the networks direct.rs and
+//! tcp.rs.
 
 mod cluster;
+mod direct;
 mod log;
 mod machine;
-mod network;
+mod tcp;
 mod types;
 
 use std::process::ExitCode;

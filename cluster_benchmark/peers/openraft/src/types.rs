@@ -4,10 +4,12 @@ use std::fmt;
 
 use bytes::Bytes;
 use openraft::EmptyNode;
+use openraft::errors::{RPCError, Unreachable};
 use openraft::impls::leader_id_adv::LeaderId;
+use serde::{Deserialize, Serialize};
 
 /// A write. Clones share its bytes.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Deserialize, Serialize)]
 pub struct Put(pub Bytes);
 
 impl fmt::Display for Put {
@@ -51,4 +53,9 @@ pub type Membership = openraft::alias::StoredMembershipOf<Types>;
 /// Converts a log ID for the safety check.
 pub fn flat(id: &LogId) -> harness::LogId {
     harness::LogId { term: id.leader_id.term, node: id.leader_id.node_id, index: id.index }
+}
+
+/// Converts the error of a call to another node.
+pub fn unreachable(e: impl std::error::Error + 'static) -> RPCError<Types> {
+    RPCError::Unreachable(Unreachable::new(&e))
 }

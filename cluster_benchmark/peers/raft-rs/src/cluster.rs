@@ -1,65 +1,28 @@
 //! The cluster: all nodes run in this process.
 
-use std::io;
 use std::path::Path;
-use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use harness::{Applied, Counters, Offer, Scenario, Threads};
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use harness::node::{Member as _, Status};
+use harness::wait::poll;
+use harness::{Applied, Counters, Link, Offer, Scenario, Threads, wire};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::call::{Client, Input};
-use crate::driver;
+use crate::member::Member;
 use crate::network::Links;
-use crate::node::{Node, Status};
-use crate::writer::{Writer, Written};
+use crate::node::Node;
 
-/// The polling interval for state that signals no event.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+pub struct Nodes(Vec<Member>);
 
-/// Raft's tick: a heartbeat every tick, elections after ten.
-const TICK: Duration = Duration::from_millis(100);
-
-/// A node's running loop, which returns what the node applied.
-type Loop = JoinHandle<Result<Applied, String>>;
-
-pub struct Nodes {
-    statuses: Arc<[Status]>,
-    /// To each node's loop.
-    inputs: Vec<UnboundedSender<Input>>,
-    written: Arc<Written>,
-    loops: Mutex<Vec<Loop>>,
-    applied: Mutex<Vec<Applied>>,
-}
-
-impl Nodes {
-    async fn start(&self, i: usize, inputs: UnboundedReceiver<Input>, s: &Scenario, dir: &Path) -> io::Result<Loop> {
-        let node = Node::new(i as u64 + 1, s, self.statuses.clone()).map_err(io::Error::other)?;
-        let links = match s.net.as_str() {
-            "tcp" => Links::connect(i, &self.inputs).await?,
-            _ => Links::Direct(self.inputs.clone()),
-        };
-        let writer = match s.store.as_str() {
-            "wal" => {
-                let dir = dir.join(format!("node-{}", i + 1));
-                Some(Writer::start(&dir, self.inputs[i].clone(), self.written.clone())?)
-            }
-            _ => None,
-        };
-        tokio::spawn(tick(self.inputs[i].clone()));
-        Ok(tokio::spawn(driver::run(node, inputs, links, writer)))
+/// Returns the links of each node, given the channel to each node's loop.
+async fn connect(s: &Scenario, links: &[Link], inputs: Vec<UnboundedSender<Input>>) -> Result<Vec<Links>, String> {
+    if s.net == "inproc" {
+        return Ok(inputs.iter().map(|_| Links::Direct(inputs.clone())).collect());
     }
-}
-
-/// Sends ticks to a loop until it has ended.
-async fn tick(input: UnboundedSender<Input>) {
-    let mut interval = tokio::time::interval(TICK);
-    while input.send(Input::Tick).is_ok() {
-        interval.tick().await;
-    }
+    let (listeners, addresses) = wire::listen_all(s.nodes, links).await?;
+    let nodes = (1..).zip(listeners).zip(inputs);
+    Ok(nodes.map(|((id, listener), input)| Links::tcp("benchmark", id, listener, &addresses, input)).collect())
 }
 
 /// Says which part of a scenario this program does not support.
@@ -81,71 +44,44 @@ impl harness::Cluster for Nodes {
     const WAL_BACKEND: &'static str = "segments";
     const THREADS: Threads = Threads::One;
 
-    async fn open(s: &Scenario, dir: &Path, patience: Duration) -> Result<Self, String> {
-        let statuses: Arc<[Status]> = (0..s.nodes).map(|_| Status::default()).collect();
-        let (inputs, loops): (Vec<_>, Vec<_>) = (0..s.nodes).map(|_| unbounded_channel()).unzip();
-        let mut cluster =
-            Self { statuses, inputs, written: Arc::default(), loops: Mutex::default(), applied: Mutex::default() };
-        for (i, inputs) in loops.into_iter().enumerate() {
-            let one = cluster.start(i, inputs, s, dir).await.map_err(|e| format!("open node {}: {e}", i + 1))?;
-            cluster.loops.get_mut().expect("BUG: a panic while the loops were held").push(one);
-        }
-        let end = Instant::now() + patience;
-        while harness::Cluster::leader(&cluster).is_none() {
-            if Instant::now() > end {
-                return Err(format!("no node leads after {} s", patience.as_secs()));
-            }
-            sleep(LOOK_EVERY).await;
-        }
+    async fn open(s: &Scenario, links: &[Link], dir: &Path, patience: Duration) -> Result<Self, String> {
+        let channels: Vec<_> = (0..s.nodes).map(|_| unbounded_channel()).collect();
+        let links = connect(s, links, channels.iter().map(|channel| channel.0.clone()).collect()).await?;
+        let members = (1..).zip(channels).zip(links).map(|((id, channel), links)| {
+            let node = Node::new(id, s.nodes, Applied::new(s.clients, s.payload_bytes))?;
+            let dir = (s.store == "wal").then(|| dir.join(format!("node-{id}")));
+            Member::start(node, channel, links, dir.as_deref())
+        });
+        let cluster = Self(members.collect::<Result<_, _>>()?);
+        poll(patience, || async { cluster.leader().ok_or("no node leads".into()) }).await?;
+        cluster.settle(patience).await?;
         Ok(cluster)
     }
 
     fn leader(&self) -> Option<Client> {
-        let leader = self.statuses.iter().position(|s| s.leading.load(Relaxed))?;
-        Some(Client(self.inputs[leader].clone()))
+        self.0.iter().find_map(Member::proposer)
     }
 
-    fn counters(&self) -> Counters {
-        let written = &self.written;
-        let (wal_bytes, wal_syncs) = (written.bytes.load(Relaxed), written.syncs.load(Relaxed));
-        let mut sum = Counters { wal_bytes, wal_syncs, ..Default::default() };
-        for s in self.statuses.iter() {
-            sum.frames += s.frames.load(Relaxed);
-            sum.entries += s.entries.load(Relaxed);
-        }
-        sum
+    async fn counters(&self) -> Result<Counters, String> {
+        Ok(self.0.iter().map(Member::counters).sum())
     }
 
     async fn settle(&self, patience: Duration) -> Result<(), String> {
-        let end = Instant::now() + patience;
-        loop {
-            let want = self.statuses.iter().map(|s| s.last.load(Relaxed)).max().unwrap_or(0);
-            let behind = self.statuses.iter().position(|s| s.applied.load(Relaxed) < want);
-            let Some(behind) = behind else { return Ok(()) };
-            if Instant::now() > end {
-                let applied = self.statuses[behind].applied.load(Relaxed);
-                return Err(format!("node {} has applied {applied} of {want} entries", behind + 1));
+        let attempt = || async {
+            let mut all = Vec::new();
+            for member in &self.0 {
+                all.extend(member.status().await.ok()); // `close` reports a node that has stopped
             }
-            sleep(LOOK_EVERY).await;
-        }
+            Status::settled(&all)
+        };
+        poll(patience, attempt).await
     }
 
-    async fn close(&self) -> Result<(), String> {
-        for input in &self.inputs {
-            let _ = input.send(Input::Close); // fails if the loop has ended
+    async fn close(&self) -> Vec<Result<Applied, String>> {
+        let mut all = Vec::new();
+        for member in &self.0 {
+            all.push(member.close().await);
         }
-        let loops = std::mem::take(&mut *self.loops.lock().expect("BUG: a panic while the loops were held"));
-        let mut problems = Vec::new();
-        for one in loops {
-            match one.await.map_err(|e| e.to_string()).flatten() {
-                Ok(applied) => self.applied.lock().expect("BUG: a panic while the state was held").push(applied),
-                Err(e) => problems.push(e),
-            }
-        }
-        if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
-    }
-
-    fn applied(&self) -> Vec<Applied> {
-        std::mem::take(&mut *self.applied.lock().expect("BUG: a panic while the state was held"))
+        all
     }
 }

@@ -32,17 +32,17 @@ pub async fn run(
         for input in batch.drain(..) {
             match input {
                 Input::Call(call) => calls.push(call),
-                Input::Message(message) => node.step(message),
+                Input::Message { message, replicated } => node.step(message, replicated)?,
+                Input::Unreachable(peer) => node.raw.report_unreachable(peer),
+                Input::Inspect(read) => read(&node),
                 Input::Saved(number) => {
                     saving.saved = number;
                     node.raw.on_persist_ready(number);
                     while let Some((_, messages)) = saving.held.pop_front_if(|(before, _)| *before <= number) {
-                        links.send(messages);
+                        links.send(messages, node.replicated);
                     }
                 }
-                Input::Tick => {
-                    node.raw.tick();
-                }
+                Input::Tick => node.tick(),
                 Input::Close => return Ok(node.applied),
                 Input::Failed(why) => return Err(why),
             }
@@ -61,7 +61,7 @@ fn handle(node: &mut Node, saving: &mut Saving, links: &Links, writer: Option<&W
     let number = ready.number();
     node.note(&ready);
     // A leader's appends may leave before its own write. All other messages promise durable state, so they wait.
-    links.send(ready.take_messages());
+    links.send(ready.take_messages(), node.replicated);
     if let Some(writer) = writer.filter(|_| ready.must_sync()) {
         saving.asked = number;
         let log = node.raw.store();
@@ -71,7 +71,7 @@ fn handle(node: &mut Node, saving: &mut Saving, links: &Links, writer: Option<&W
     if saving.asked > saving.saved {
         saving.held.push_back((saving.asked, messages));
     } else {
-        links.send(messages);
+        links.send(messages, node.replicated);
     }
     node.raw.mut_store().append(ready.take_entries());
     node.apply(&ready.take_committed_entries());
@@ -80,19 +80,18 @@ fn handle(node: &mut Node, saving: &mut Saving, links: &Links, writer: Option<&W
         node.raw.on_persist_ready(number);
     }
     node.raw.advance_apply();
+    node.release_calls();
+    node.purge();
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use harness::{Answer, LogId};
     use tokio::sync::mpsc::unbounded_channel;
     use tokio::sync::oneshot::{self, Receiver};
 
     use super::*;
-    use crate::call::Call;
-    use crate::node::Status;
+    use crate::call::{Call, Caller};
 
     /// Nodes without running loops, and their inboxes.
     struct World {
@@ -103,11 +102,7 @@ mod tests {
 
     impl World {
         fn open() -> Self {
-            let s = serde_json::from_str(
-                r#"{"target":"raft-rs","nodes":3,"clients":1,"inflight":1,"batch":1,"payload_bytes":0,"store":"memory","net":"inproc"}"#,
-            );
-            let (s, statuses) = (s.unwrap(), (0..3).map(|_| Status::default()).collect::<Arc<[_]>>());
-            let nodes = (1..=3).map(|id| Node::new(id, &s, statuses.clone()).unwrap()).collect();
+            let nodes = (1..=3).map(|id| Node::new(id, 3, Applied::default()).unwrap()).collect();
             let (links, inputs) = (0..3).map(|_| unbounded_channel()).unzip();
             let mut world = Self { nodes, links: Links::Direct(links), inputs };
             world.exchange(0);
@@ -117,7 +112,8 @@ mod tests {
 
         fn put(&mut self, node: usize, count: usize) -> Receiver<Answer> {
             let (answer, answered) = oneshot::channel();
-            let call = Call { rest: vec![Default::default(); count - 1], last: Default::default(), answer };
+            let call =
+                Call { rest: vec![Default::default(); count - 1], last: Default::default(), caller: Caller::Local(answer) };
             self.nodes[node].propose(&mut vec![call]);
             answered
         }
@@ -128,9 +124,9 @@ mod tests {
             while !idle {
                 idle = true;
                 for (node, inputs) in self.nodes.iter_mut().zip(&mut self.inputs) {
-                    while let Ok(Input::Message(m)) = inputs.try_recv() {
+                    while let Ok(Input::Message { message: m, replicated }) = inputs.try_recv() {
                         if m.from != lost && m.to != lost {
-                            node.step(m);
+                            node.step(m, replicated).unwrap();
                         }
                     }
                     while node.raw.has_ready() {
@@ -139,6 +135,18 @@ mod tests {
                     }
                 }
             }
+        }
+
+        /// Lets some ticks pass on one node.
+        fn tick(&mut self, node: usize, ticks: usize, lost: u64) {
+            for _ in 0..ticks {
+                self.nodes[node].tick();
+                self.exchange(lost);
+            }
+        }
+
+        fn purged(&self) -> Vec<u64> {
+            self.nodes.iter().map(|n| n.raw.store().purged()).collect()
         }
     }
 
@@ -169,11 +177,37 @@ mod tests {
         w.exchange(1);
         assert!(kept.try_recv().unwrap().is_ok() && lost.try_recv().is_err());
         // A heartbeat tells the first node about the new leader.
-        for _ in 0..3 {
-            w.nodes[leader].raw.tick();
-            w.exchange(0);
-        }
+        w.tick(leader, 3, 0);
         assert!(lost.try_recv().unwrap().is_err(), "a replaced put was acknowledged");
         assert_eq!(w.nodes.iter().map(|n| n.applied.count).collect::<Vec<_>>(), [2, 2, 2]);
+    }
+
+    #[test]
+    fn an_isolated_leader_answers_its_calls() {
+        let mut w = World::open();
+        let mut waiting = w.put(0, 1);
+        w.tick(0, 20, 1);
+        assert!(waiting.try_recv().unwrap().is_err());
+    }
+
+    #[test]
+    fn entries_are_kept_until_every_node_has_them() {
+        let mut w = World::open();
+        w.put(0, 1000);
+        w.tick(0, 2, 3);
+        assert_eq!((w.nodes[1].applied.count, w.purged()), (1000, vec![0, 0, 0]));
+        w.tick(0, 3, 0);
+        assert_eq!(w.nodes[2].applied.count, 1000);
+        assert!(w.purged().iter().all(|&purged| purged > 900), "{:?}", w.purged());
+    }
+
+    #[test]
+    fn the_node_with_the_clients_takes_over() {
+        let mut w = World::open();
+        w.tick(2, 1, 0);
+        assert!(w.nodes[0].leads());
+        w.nodes[2].must_lead = true;
+        w.tick(2, 1, 0);
+        assert!(w.nodes[2].leads());
     }
 }

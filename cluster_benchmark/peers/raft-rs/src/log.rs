@@ -6,7 +6,7 @@ use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::util::limit_size;
 use raft::{Error, GetEntriesContext, RaftState, StorageError};
 
-/// Entries kept behind the last one that every node has applied. More would only fill the CPU cache.
+/// Entries kept behind the last one that every node has. More would only fill the CPU cache.
 const KEPT: u64 = 64;
 
 /// Owner: the node's loop.
@@ -104,7 +104,7 @@ impl raft::Storage for Log {
         Ok(self.last())
     }
 
-    /// Never needed: entries are dropped only after all nodes have applied them.
+    /// Never needed: entries are dropped only after all nodes have them.
     fn snapshot(&self, _request_index: u64, _to: u64) -> raft::Result<Snapshot> {
         Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable))
     }

@@ -4,21 +4,18 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-use harness::{Answer, Applied, LogId, Scenario};
+use harness::node::{Failure, Role, Status};
+use harness::{Applied, LogId};
 use raft::eraftpb::{Entry, Message, MessageType};
-use raft::{Config, RawNode, Ready, StateRole};
-use tokio::sync::oneshot;
+use raft::{Config, INVALID_ID, RawNode, Ready, StateRole};
 
-use crate::call::Call;
+use crate::call::{Call, Caller};
 use crate::log::Log;
 
-/// A node's state, visible to the others.
+/// The part of a node's state that any thread may read.
 #[derive(Default)]
-pub struct Status {
+pub struct Published {
     pub leading: AtomicBool,
-    /// Indexes of the last entry in the log and the last one applied.
-    pub last: AtomicU64,
-    pub applied: AtomicU64,
     /// Proposals, and the writes in them.
     pub frames: AtomicU64,
     pub entries: AtomicU64,
@@ -29,27 +26,30 @@ struct Waiting {
     first: u64,
     count: u64,
     term: u64,
-    answer: oneshot::Sender<Answer>,
+    caller: Caller,
 }
 
 /// Owner: the node's loop.
 pub struct Node {
     pub raw: RawNode<Log>,
     pub applied: Applied,
-    id: u64,
-    /// Of all nodes.
-    statuses: Arc<[Status]>,
+    pub published: Arc<Published>,
+    /// Whether the node takes over the leadership from any other.
+    pub must_lead: bool,
+    /// Entries up to this index are committed and in every node's log, so no node will ask for them. The leader computes it,
+    /// and the others learn it from its messages.
+    pub replicated: u64,
     /// Ordered by index.
     waiting: VecDeque<Waiting>,
     /// Of the last applied entry.
     term: u64,
 }
 
-const LOST: &str = "another leader has replaced the put";
-const NOT_LEADING: &str = "the node does not lead";
+const LOST: &str = "the node lost its leadership before the put was committed";
 
 impl Node {
-    pub fn new(id: u64, s: &Scenario, statuses: Arc<[Status]>) -> Result<Self, String> {
+    /// Returns a node with an empty log. Node 1 stands for election at once.
+    pub fn new(id: u64, members: usize, applied: Applied) -> Result<Self, String> {
         let config = Config {
             id,
             election_tick: 10,
@@ -62,34 +62,59 @@ impl Node {
             ..Default::default()
         };
         let quiet = slog::Logger::root(slog::Discard, slog::o!());
-        let mut raw = RawNode::new(&config, Log::new(s.nodes as u64), &quiet).map_err(|e| e.to_string())?;
+        let mut raw = RawNode::new(&config, Log::new(members as u64), &quiet).map_err(|e| e.to_string())?;
         if id == 1 {
             raw.campaign().map_err(|e| e.to_string())?;
         }
-        let applied = Applied::new(s.clients, s.payload_bytes);
-        Ok(Self { raw, applied, id, statuses, waiting: VecDeque::new(), term: 0 })
+        let (published, waiting) = (Arc::default(), VecDeque::new());
+        Ok(Self { raw, applied, published, must_lead: false, replicated: 0, waiting, term: 0 })
     }
 
-    fn status(&self) -> &Status {
-        &self.statuses[self.id as usize - 1]
+    pub fn status(&self) -> Status {
+        let raft = &self.raw.raft;
+        let role = match raft.state {
+            StateRole::Follower => Role::Follower,
+            StateRole::PreCandidate | StateRole::Candidate => Role::Candidate,
+            StateRole::Leader => Role::Leader,
+        };
+        let (last, applied) = (raft.raft_log.last_index(), raft.raft_log.applied);
+        Status { node: raft.id, role, term: raft.term, leader: raft.leader_id, last, applied }
     }
 
-    /// Stores a Ready's hard state and publishes the node's status.
+    /// Stores a Ready's hard state and publishes whether the node leads.
     pub fn note(&mut self, ready: &Ready) {
         if let Some(state) = ready.hs() {
             self.raw.mut_store().set_hard_state(state.clone());
         }
         if let Some(state) = ready.ss() {
-            self.status().leading.store(state.raft_state == StateRole::Leader, Relaxed);
-        }
-        if let Some(last) = ready.entries().last() {
-            self.status().last.store(last.index, Relaxed);
+            self.published.leading.store(state.raft_state == StateRole::Leader, Relaxed);
         }
     }
 
-    pub fn step(&mut self, message: Message) {
+    /// Takes a peer's message. The error says that this node was restarted while the others went on: raft would panic.
+    pub fn step(&mut self, message: Message, replicated: u64) -> Result<(), String> {
+        // A heartbeat's commit index is never beyond what its receiver has acknowledged.
+        let committed = if message.get_msg_type() == MessageType::MsgHeartbeat { message.commit } else { 0 };
+        let (acknowledged, last) = (replicated.max(committed), self.raw.raft.raft_log.last_index());
+        if acknowledged > last {
+            return Err(format!(
+                "its log ends at index {last}, but node {} knows that it had {acknowledged} entries: a node can't rejoin after \
+                 a restart; stop all nodes, then start them again",
+                message.from
+            ));
+        }
+        self.replicated = self.replicated.max(replicated);
         // An error means that the message came too late to matter, which happens on any network.
         let _ = self.raw.step(message);
+        Ok(())
+    }
+
+    pub fn tick(&mut self) {
+        self.raw.tick();
+        let (id, leader) = (self.raw.raft.id, self.raw.raft.leader_id);
+        if self.must_lead && leader != id && leader != INVALID_ID {
+            self.raw.transfer_leader(id);
+        }
     }
 
     pub fn leads(&self) -> bool {
@@ -103,7 +128,7 @@ impl Node {
         }
         if !self.leads() {
             for call in calls.drain(..) {
-                let _ = call.answer.send(Err(NOT_LEADING.into()));
+                call.caller.answer(Err(Failure::NotLeader { leader: self.raw.raft.leader_id }));
             }
             return;
         }
@@ -115,20 +140,20 @@ impl Node {
             let first = entries.len() as u64;
             entries.extend(call.rest.into_iter().chain([call.last]).map(|data| Entry { data, ..Default::default() }));
             let count = entries.len() as u64 - first;
-            self.waiting.push_back(Waiting { first: start + first, count, term, answer: call.answer });
+            self.waiting.push_back(Waiting { first: start + first, count, term, caller: call.caller });
         }
         let count = entries.len() as u64;
-        let mut message = Message { from: self.id, ..Default::default() };
+        let mut message = Message { from: self.raw.raft.id, ..Default::default() };
         message.set_msg_type(MessageType::MsgPropose);
         message.set_entries(entries.into());
         if let Err(e) = self.raw.step(message) {
             for w in self.waiting.drain(waited..) {
-                let _ = w.answer.send(Err(e.to_string()));
+                w.caller.answer(Err(Failure::Busy(e.to_string())));
             }
             return;
         }
-        self.status().frames.fetch_add(1, Relaxed);
-        self.status().entries.fetch_add(count, Relaxed);
+        self.published.frames.fetch_add(1, Relaxed);
+        self.published.entries.fetch_add(count, Relaxed);
     }
 
     /// Applies committed entries and answers the calls they complete.
@@ -147,14 +172,31 @@ impl Node {
                 break;
             }
             let entry = &entries[(end - entries[0].index) as usize];
-            let answer =
-                if entry.term == w.term { Ok(LogId { term: w.term, node: 0, index: w.first }) } else { Err(LOST.into()) };
+            let first = LogId { term: w.term, node: 0, index: w.first };
+            let answer = if entry.term == w.term { Ok(first) } else { Err(Failure::Unknown(LOST.into())) };
             if let Some(w) = self.waiting.pop_front() {
-                let _ = w.answer.send(answer);
+                w.caller.answer(answer);
             }
         }
-        self.status().applied.store(last.index, Relaxed);
-        let everyone = self.statuses.iter().map(|s| s.applied.load(Relaxed)).min().unwrap_or(0);
-        self.raw.mut_store().purge(everyone);
+    }
+
+    /// Answers the calls that wait at a node that no longer leads. Its entries may never be committed nor replaced.
+    pub fn release_calls(&mut self) {
+        if !self.leads() {
+            for w in self.waiting.drain(..) {
+                w.caller.answer(Err(Failure::Unknown(LOST.into())));
+            }
+        }
+    }
+
+    /// Drops the entries that this node has applied and every node has in its log.
+    pub fn purge(&mut self) {
+        let raft = &self.raw.raft;
+        if self.leads() {
+            let matched = raft.prs().iter().map(|(_, progress)| progress.matched);
+            self.replicated = self.replicated.max(matched.fold(raft.raft_log.committed, u64::min));
+        }
+        let up_to = self.replicated.min(raft.raft_log.applied);
+        self.raw.mut_store().purge(up_to);
     }
 }

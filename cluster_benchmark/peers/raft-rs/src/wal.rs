@@ -92,9 +92,10 @@ fn create(dir: &Path, number: u64) -> io::Result<File> {
 }
 
 impl Wal {
-    /// Creates an empty log in a new directory. The first segment stays empty, for reuse when the second is full.
+    /// Creates an empty log in an empty or new directory. The first segment stays empty, for reuse when the
+    /// second is full.
     pub fn create(dir: &Path) -> io::Result<Self> {
-        fs::create_dir(dir)?;
+        fs::create_dir_all(dir)?;
         create(dir, 1)?;
         let file = create(dir, 2)?;
         Ok(Self { dir: dir.into(), file, length: SEGMENT_BYTES, at: 0, segments: VecDeque::from([(1, 0), (2, 0)]) })

@@ -30,7 +30,7 @@ pub struct Written {
 pub struct Writer(Sender<Job>);
 
 impl Writer {
-    /// Creates an empty log in a new directory. The node's loop is told about completed saves and errors.
+    /// Creates an empty log in a directory. The node's loop is told about completed saves and errors.
     pub fn start(dir: &Path, done: UnboundedSender<Input>, written: Arc<Written>) -> io::Result<Self> {
         let wal = Wal::create(dir)?;
         let (jobs, inbox) = channel();

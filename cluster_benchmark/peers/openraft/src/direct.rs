@@ -13,7 +13,7 @@ use openraft::raft::{
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 
 use crate::machine::State;
-use crate::types::{Raft, Types, Vote};
+use crate::types::{Raft, Types, Vote, unreachable};
 
 /// All nodes, ordered by ID from 1. Set once all have been created.
 #[derive(Clone, Default)]
@@ -30,10 +30,6 @@ impl RaftNetworkFactory<Types> for Network {
 
 /// A link to one node.
 pub struct Link(Raft);
-
-fn unreachable(e: impl std::error::Error + 'static) -> RPCError<Types> {
-    RPCError::Unreachable(Unreachable::new(&e))
-}
 
 impl RaftNetworkV2<Types> for Link {
     type SnapshotData = Box<State>;
