@@ -37,9 +37,11 @@ func rootCommand(stdout, stderr io.Writer) *cobra.Command {
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(listCommand(stdout), runCommand(stdout, stderr), latencyCommand(stdout, stderr), peersCommand(stdout, stderr),
-		interruptible(compareCommand(stdout, stderr)), versusCommand(stdout, stderr), interruptible(reportCommand(stdout, stderr)),
-		chaosCommand(stdout, stderr), nodeCommand(stdout, stderr))
+	root.AddCommand(
+		listCommand(stdout), runCommand(stdout, stderr), latencyCommand(stdout, stderr), maxRateCommand(stdout, stderr),
+		peersCommand(stdout, stderr), interruptible(compareCommand(stdout, stderr)), versusCommand(stdout, stderr),
+		interruptible(reportCommand(stdout, stderr)), chaosCommand(stdout, stderr), nodeCommand(stdout, stderr),
+	)
 	root.InitDefaultHelpCmd()
 	if help, _, err := root.Find([]string{"help"}); err == nil {
 		help.Args = knownCommand // otherwise it succeeds for any word
@@ -70,7 +72,7 @@ func interruptible(c *cobra.Command) *cobra.Command {
 // knownCommand refuses unknown commands.
 func knownCommand(c *cobra.Command, args []string) error {
 	if found, _, err := c.Root().Find(args); len(args) > 0 && (err != nil || found == c.Root()) {
-		return usagef("unknown command %s, want list, run, latency, peers, compare, versus, report, chaos or node", brief.Quote(args[0]))
+		return usagef("unknown command %s, want list, run, latency, max-rate, peers, compare, versus, report, chaos or node", brief.Quote(args[0]))
 	}
 	return nil
 }

@@ -54,8 +54,8 @@ func TestBadArguments(t *testing.T) {
 		args string
 		want string
 	}{
-		{"bench", `unknown command "bench", want list, run, latency, peers, compare, versus, report, chaos or node`},
-		{"help bench", `unknown command "bench", want list, run, latency, peers, compare, versus, report, chaos or node`},
+		{"bench", `unknown command "bench", want list, run, latency, max-rate, peers, compare, versus, report, chaos or node`},
+		{"help bench", `unknown command "bench", want list, run, latency, max-rate, peers, compare, versus, report, chaos or node`},
 		{"list --c", `--c: unknown flag of "list", want one of --help`},
 		{"--duration 1s", "--duration: a flag without a command, want one before it, as in: run quick --duration"},
 		{"list all", "list all: want no argument"},

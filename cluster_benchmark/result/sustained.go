@@ -33,10 +33,19 @@ func (g Goal) String() string {
 
 // latency returns the goal's percentile of a result, in microseconds; 0 if the result lacks it.
 func (g Goal) latency(r *Result) float64 {
-	l := &r.Latency
-	summary := map[float64]float64{50: l.P50, 90: l.P90, 99: l.P99, 99.9: l.P999, 99.99: l.P9999, 100: l.Max}
-	if us, ok := summary[g.Percentile]; ok || g.Bound == 0 {
-		return us
+	switch g.Percentile {
+	case 0:
+		return 0
+	case 50:
+		return r.Latency.P50
+	case 90:
+		return r.Latency.P90
+	case 99:
+		return r.Latency.P99
+	case 99.9:
+		return r.Latency.P999
+	case 99.99:
+		return r.Latency.P9999
 	}
 	if h := Decode(r.Histogram); h != nil {
 		return float64(ValueAt(h, g.Percentile)) / 1e3
@@ -93,13 +102,13 @@ func (g Goal) judge(r *Result) (Outcome, string) {
 	case us < g.Bound:
 		return Met, ""
 	case g.Percentile >= 99 && r.Generator.Late99 >= g.Bound: // even an instant answer would have missed it
-		return Unknown, "the load generator was " + millis(r.Generator.Late99) + " late"
+		return Unknown, "the load generator was " + Millis(r.Generator.Late99) + " late"
 	}
-	return Missed, g.Name() + " was " + millis(us)
+	return Missed, g.Name() + " was " + Millis(us)
 }
 
-// millis returns microseconds as milliseconds, with at least three digits.
-func millis(us float64) string {
+// Millis formats microseconds as milliseconds, with three significant digits or as a whole number.
+func Millis(us float64) string {
 	if us >= 999.5e3 {
 		return setting.Count(us/1e3) + " ms"
 	}

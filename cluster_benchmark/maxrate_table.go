@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/cluster_benchmark/report"
+	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/brief"
+)
+
+// printAnswers prints a row for each subject that was measured, and then notes and the paths of
+// the files. There is at least one result.
+func (f *rateFinder) printAnswers() error {
+	w, goal := f.out.told(), f.search.goal
+	measured := slices.DeleteFunc(slices.Clone(f.subjects), func(s *subject) bool { return len(s.probes) == 0 })
+	var scenarios []setting.Scenario
+	for _, s := range measured {
+		scenario := s.scenario
+		scenario.Rate = 0
+		scenarios = append(scenarios, scenario)
+	}
+	same, differ := setting.Common(scenarios)
+	build, machine := report.Conditions(result.ThisBuild(), f.machine)
+	fmt.Fprintf(w, "Highest rate of writes with %v\n%s: %s\n%s, %s\n\n", goal, f.plan.Profile, strings.Join(same, ", "), build, machine)
+
+	table := report.Table{Columns: []report.Column{
+		{Title: "rate"}, {Title: "achieved"}, {Title: goal.Name()}, {Title: "probes"}, {Title: "limit", Words: true},
+	}}
+	var notes []string
+	for _, s := range measured {
+		name := s.scenario.Target
+		for _, d := range differ {
+			name += ", " + d.Say(&s.scenario)
+		}
+		a := result.Sustained(s.probes, goal)
+		achieved, latency := "", ""
+		if a.Best != nil {
+			achieved, latency = setting.Count(a.Best.Achieved)+"/s", result.Millis(a.Best.Latency)
+		}
+		table.Add(name, a.Rate(), achieved, latency, setting.Count(len(s.probes)), a.Limit())
+		if _, unfinished := f.next(s); unfinished {
+			notes = append(notes, name+": the search did not finish, so this answer is not confirmed.")
+		}
+		if lacksClients(s, a) {
+			notes = append(notes, name+": all clients were busy above this rate; more --clients may raise it.")
+		}
+	}
+	table.Print(w, true)
+	fmt.Fprintln(w)
+	for _, note := range notes {
+		fmt.Fprintln(w, note)
+	}
+	f.printConditions(w)
+	fmt.Fprintf(w, "Results: %s\n", brief.Line(f.out.results()))
+	f.out.listFiles(w)
+	return nil
+}
+
+// lacksClients reports whether the number of clients may have limited an answer. By Little's law,
+// a target that answers just within the bound needs rate x bound writes in flight.
+func lacksClients(s *subject, a result.Answer) bool {
+	if a.Above == nil || a.Above.Outcome != result.Missed {
+		return false
+	}
+	inFlight := float64(s.scenario.Clients * s.scenario.Inflight * s.scenario.Batch)
+	waited := func(r result.Result) bool {
+		return r.Rate == a.Above.Rate && r.Generator != nil && r.Generator.Waited > 0
+	}
+	return inFlight < a.Above.Rate*a.Goal.Bound/1e6 && slices.ContainsFunc(s.probes, waited)
+}
+
+// printConditions prints the targets that were not measured, other load on the machine, and the
+// outcome of the safety checks.
+func (f *rateFinder) printConditions(w io.Writer) {
+	if len(f.absent) > 0 {
+		fmt.Fprintln(w, "Not measured:")
+	}
+	for _, err := range f.absent {
+		fmt.Fprintf(w, "    %s\n", brief.Line(err.Error()))
+	}
+	disturbed := slices.DeleteFunc(slices.Clone(f.results), func(r result.Result) bool { return r.Disturbed == "" })
+	if len(disturbed) > 0 {
+		fmt.Fprintf(w, "The machine was disturbed in %d of %s, so the rates may be too low. The first: %s.\n",
+			len(disturbed), setting.Plural(len(f.results), "probe"), disturbed[0].Disturbed)
+	}
+	title := "Safety:"
+	for _, line := range report.Safe(f.results) {
+		fmt.Fprintf(w, "%-7s %s\n", title, line)
+		title = ""
+	}
+}
