@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/brief"
@@ -37,47 +38,99 @@ func Create(stem string) (*os.File, error) {
 	}
 }
 
-// fileBytesMax bounds a results file, to about a day of measurements.
-const fileBytesMax = 64 << 20
+// Bounds of a results file: about a day of measurements.
+const (
+	fileBytesMax = 64 << 20
+	resultsMax   = 50_000
+)
 
-// ReadFile reads a results file: one JSON object per line, or jq's output on several lines or in a list. It returns a [setting.FileError], or
-// the reason why the file can't be read.
+// ReadFile reads a results file: one JSON object per line, or jq's output on several lines or in a
+// list. It skips nothing: for any text that is not a complete result it returns a
+// [setting.FileError] with the line. Other errors say why the file can't be read.
 func ReadFile(name string) ([]Result, error) {
 	text, err := setting.ReadText(name, fileBytesMax)
 	if err != nil {
 		return nil, err
 	}
 	values := json.NewDecoder(bytes.NewReader(text))
-	isList := values.More() && text[values.InputOffset()] == '['
+	// next returns the offset of the text that the decoder reads next.
+	next := func() int { return len(text) - len(bytes.TrimLeft(text[values.InputOffset():], " \t\n,")) }
+	wrong := func(at int, problem string) error {
+		return &setting.FileError{File: name, Line: setting.Line(text, at), Problem: problem}
+	}
+	isList := listStart.Match(text)
 	if isList {
-		_, _ = values.Token()
+		_, _ = values.Token() // the bracket
 	}
 	var results []Result
-	at := 0 // the first word of a value
-	for err == nil && values.More() {
-		at = int(values.InputOffset())
-		at += len(text[at:]) - len(bytes.TrimLeft(text[at:], " \t\r\n,"))
+	for values.More() {
+		at := next()
+		if len(results) == resultsMax {
+			return nil, wrong(at, "more than "+setting.Plural(resultsMax, "result"))
+		}
 		var r Result
-		if err = values.Decode(&r); err == nil && r.Schema != Schema {
-			err = fmt.Errorf("schema %d, want %d", r.Schema, Schema)
+		if err := values.Decode(&r); err != nil {
+			return nil, wrong(at, explain(text[at:], err))
+		}
+		if r.Schema != Schema {
+			return nil, wrong(at, fmt.Sprintf("not a result: schema %d, want %d", r.Schema, Schema))
+		}
+		if err := r.checkHistograms(); err != nil {
+			return nil, wrong(at, err.Error())
 		}
 		results = append(results, r)
 	}
-	if err == nil && isList {
-		_, err = values.Token()
-	}
-	if err == nil {
-		if _, err = values.Token(); err == io.EOF {
-			err = nil
-		} else if err == nil {
-			err = errors.New("something after the last result")
+	if isList {
+		if end, _ := values.Token(); end != json.Delim(']') {
+			return nil, wrong(len(bytes.TrimSpace(text)), "the list is cut short after "+setting.Plural(len(results), "result"))
 		}
 	}
-	if err != nil {
-		return nil, &setting.FileError{File: name, Line: setting.Line(text, at), Problem: fmt.Sprintf("not a result of a run, which has one JSON object a line: %v", brief.Error(err))}
+	at := next()
+	if _, err := values.Token(); err != io.EOF {
+		return nil, wrong(at, noResult(text[at:]))
 	}
 	if len(results) == 0 {
 		return nil, &setting.FileError{File: name, Problem: "no results in it, want one JSON object a line"}
 	}
 	return results, nil
+}
+
+var (
+	// listStart matches the start of a list of results, but not a log line such as "[INFO] started".
+	listStart = regexp.MustCompile(`^\s*\[\s*[{\]]`)
+	// csvHeader matches the start of a CSV file of the suite, also as spreadsheets save it.
+	csvHeader = regexp.MustCompile(`^"?run"?[,;\t]"?profile"?[,;\t]`)
+)
+
+// explain says why a text does not begin with a result. err is the decoder's error.
+func explain(text []byte, err error) string {
+	line, _, _ := bytes.Cut(text, []byte("\n"))
+	// If a line is cut short, the decoder fails only in the next one. A lone brace is jq's.
+	lineIsCut := len(line) > 1 && json.NewDecoder(bytes.NewReader(line)).Decode(new(json.RawMessage)) == io.ErrUnexpectedEOF
+	var field *json.UnmarshalTypeError
+	switch {
+	case !bytes.HasPrefix(line, []byte("{")):
+		return noResult(text)
+	case errors.As(err, &field):
+		return fmt.Sprintf("not a result: %s is a JSON %s, want %v", brief.Value(field.Field), brief.Value(field.Value), field.Type)
+	case err == io.ErrUnexpectedEOF || lineIsCut:
+		return "the result is cut short, want it complete or removed"
+	}
+	var syntax *json.SyntaxError
+	// The decoder's offset counts from an earlier result, so the text is scanned again.
+	if errors.As(err, &syntax) && errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
+		const around = 30 // bytes
+		near := text[max(0, int(syntax.Offset)-around):min(len(text), int(syntax.Offset)+around)]
+		return fmt.Sprintf("the result is damaged: %v, near %s", syntax, brief.Quote(string(near)))
+	}
+	return fmt.Sprintf("not a result: %v", brief.Error(err))
+}
+
+// noResult describes the first line of a text, which is no result.
+func noResult(text []byte) string {
+	line, _, _ := bytes.Cut(text, []byte("\n"))
+	if csvHeader.Match(line) {
+		return "not a result but a CSV file, want the .jsonl file of its run"
+	}
+	return "not a result: " + brief.Quote(string(line)) + ", want one JSON object a line and no other text"
 }

@@ -1,9 +1,14 @@
 package result
 
 import (
+	"fmt"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/millrace/millrace/internal/brief"
 )
 
 // Encode returns the base64 of HdrHistogram's V2 compressed encoding, which its readers in every language accept; "" for nil.
@@ -18,7 +23,7 @@ func Encode(h *hdrhistogram.Histogram) string {
 	return string(text)
 }
 
-// Decode returns nil for "" and for text that is no histogram.
+// Decode returns nil for "" and for text that is no histogram, which [ReadFile] refuses.
 func Decode(text string) *hdrhistogram.Histogram {
 	if text == "" {
 		return nil
@@ -30,6 +35,26 @@ func Decode(text string) *hdrhistogram.Histogram {
 	return h
 }
 
+// checkHistograms returns an error that names the first damaged histogram of a result.
+func (r *Result) checkHistograms() error {
+	texts := map[string]string{"histogram": r.Histogram}
+	if r.Reads != nil {
+		texts["reads.histogram"] = r.Reads.Histogram
+	}
+	for stage, text := range r.StageHistograms {
+		texts["stage_histograms."+stage] = text
+	}
+	for _, field := range slices.Sorted(maps.Keys(texts)) {
+		if texts[field] == "" {
+			continue
+		}
+		if _, err := hdrhistogram.Decode([]byte(texts[field])); err != nil {
+			return fmt.Errorf("%s of %s is damaged: %v", brief.Value(field), brief.Text(r.Measurement()), brief.Error(err))
+		}
+	}
+	return nil
+}
+
 // Merged returns the combined histogram of all rounds, or nil if no round has one.
 func Merged(rounds []Result, of func(*Result) string) (all *hdrhistogram.Histogram) {
 	for i := range rounds {
@@ -39,9 +64,12 @@ func Merged(rounds []Result, of func(*Result) string) (all *hdrhistogram.Histogr
 		}
 		if all == nil {
 			all = h
-		} else {
-			all.Merge(h)
+			continue
 		}
+		if h.HighestTrackableValue() > all.HighestTrackableValue() { // Merge drops values beyond the range
+			all, h = h, all
+		}
+		all.Merge(h)
 	}
 	return all
 }

@@ -135,3 +135,18 @@ func TestThisBuild(t *testing.T) {
 		t.Errorf("this build is %+v", b)
 	}
 }
+
+// TestMergedKeepsValuesOfAWiderRange: histograms of other programs may have different ranges.
+func TestMergedKeepsValuesOfAWiderRange(t *testing.T) {
+	var rounds []Result
+	for _, highest := range []int64{1e4, 1e9} {
+		h := hdrhistogram.New(1, highest, 3)
+		if err := h.RecordValue(highest); err != nil {
+			t.Fatal(err)
+		}
+		rounds = append(rounds, Result{Histogram: Encode(h)})
+	}
+	if all := Merged(rounds, func(r *Result) string { return r.Histogram }); all.TotalCount() != 2 {
+		t.Errorf("%d values, want 2", all.TotalCount())
+	}
+}

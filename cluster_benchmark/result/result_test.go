@@ -168,16 +168,25 @@ func TestReadFile(t *testing.T) {
 	}
 	for _, c := range []struct{ content, want string }{
 		{"", "r.jsonl: no results in it, want one JSON object a line"},
-		{`{"schema":1}` + "\n" + `{"schema":2}`, "r.jsonl:2: not a result of a run, which has one JSON object a line: schema 2, want 1"},
-		{`{"schema":1,"ops":"many"}`, "ops of type uint64"},
+		{`{"schema":1}` + "\n" + `{"schema":2}`, "r.jsonl:2: not a result: schema 2, want 1"},
+		{`{"schema":1,"ops":"many"}`, "r.jsonl:1: not a result: ops is a JSON string, want uint64"},
 		{`{"schema":1}` + "\n" + `{"schema":1,"profile":"f` + "\xfc" + `r"}`, "r.jsonl:2: not UTF-8, want the file saved in that encoding"},
 		{`{"schema":1}` + "\n\n" + `{"schema":1}}`, "r.jsonl:3: not a result"},
 		{`[]`, "r.jsonl: no results in it, want one JSON object a line"},
 		{`[{"schema":1},` + "\n" + `{"schema":2}]`, "r.jsonl:2: not a result"},
-		{`[{"schema":1}`, "r.jsonl:1: not a result"},
+		{`[{"schema":1}`, "r.jsonl:1: the list is cut short after 1 result"},
+		{`{"schema":1}` + "\r" + `{"schema":1,"ops":1` + "\r" + `{"schema":1}`, "r.jsonl:2: the result is cut short"},
+		{`{"schema":1}` + "\n" + `{"schema":1,"put_per_s":1,5}`, `r.jsonl:2: the result is damaged: invalid character '5' looking for beginning of object key string, near "{\"schema\":1,\"put_per_s\":1,5}"`},
+		{"[INFO] start\n" + `{"schema":1}`, `r.jsonl:1: not a result: "[INFO] start", want one JSON object a line and no other text`},
+		{"2026-01-02T03:04:05Z " + `{"schema":1}`, `r.jsonl:1: not a result: "2026-01-02T03:04:05Z {`},
+		{`{"schema":1}` + "\nResults: x\n", `r.jsonl:2: not a result: "Results: x", want`},
+		{`{"schema":1}` + "\n" + `{"schema":1,"target":"t","histogram":"HISTFAAAACR4"}`, "r.jsonl:2: histogram of t, payload 0 B, round 0 is damaged: "},
+		{`{"schema":1,"reads":{"histogram":"?"}}`, "r.jsonl:1: reads.histogram of "},
+		{`{"schema":1,"stage_histograms":{"apply":"?"}}`, "r.jsonl:1: stage_histograms.apply of "},
+		{strings.Repeat(`{"schema":1}`+"\n", resultsMax+1), "r.jsonl:50001: more than 50,000 results"},
 		{`[{"schema":1}]{"schema":1}`, "r.jsonl:1: not a result"},
 		{"PK\x03\x04\x00", "r.jsonl:1: a zero byte: this is no text"},
-		{"run,profile,target\na,quick,millrace\n", "r.jsonl:1: not a result"},
+		{"run,profile,target\na,quick,millrace\n", "r.jsonl:1: not a result but a CSV file"},
 	} {
 		if err := os.WriteFile(name, []byte(c.content), 0o600); err != nil {
 			t.Fatal(err)
@@ -185,7 +194,7 @@ func TestReadFile(t *testing.T) {
 		_, err := ReadFile(name)
 		var format *setting.FileError
 		if !errors.As(err, &format) || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%q: %v, want %s", c.content, err, c.want)
+			t.Errorf("%.100q: %v, want %s", c.content, err, c.want)
 		}
 	}
 	if err := os.Truncate(name, fileBytesMax+1); err != nil {
@@ -240,7 +249,7 @@ func TestResultsAsToolsPrintThem(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err := ReadFile(name)
-			if err == nil || !strings.HasPrefix(err.Error(), name+":2: not a result") {
+			if err == nil || !strings.HasPrefix(err.Error(), name+":2: the result is cut short") {
 				t.Errorf("cut off at %d of %d: %v", at, len(text), err)
 			}
 		}

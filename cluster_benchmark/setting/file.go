@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/klauspost/compress/zstd"
@@ -72,8 +73,8 @@ func ReadText(name string, bytesMax int64) ([]byte, error) {
 	return nil, &FileError{File: name, Line: Line(text, bytes.IndexRune(text, utf8.RuneError)), Problem: "not UTF-8, want the file saved in that encoding"}
 }
 
-// Text converts UTF-16 with a byte order mark to UTF-8, and removes all marks: joined files have one at each beginning. For data that is not
-// text it returns a [FileError].
+// Text converts UTF-16 with a byte order mark to UTF-8 and all line ends to "\n". It removes all
+// marks: joined files have one at each beginning. For data that is not text it returns a [FileError].
 func Text(file string, data []byte) ([]byte, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	if err != nil {
@@ -82,11 +83,17 @@ func Text(file string, data []byte) ([]byte, error) {
 	if mark := []byte("\ufeff"); bytes.Contains(text, mark) {
 		text = bytes.ReplaceAll(text, mark, nil)
 	}
+	if bytes.IndexByte(text, '\r') >= 0 {
+		text = []byte(lineEnds.Replace(string(text)))
+	}
 	if at := bytes.IndexByte(text, 0); at >= 0 {
 		return nil, &FileError{File: file, Line: Line(text, at), Problem: "a zero byte: this is no text, or UTF-16 without a byte order mark, want UTF-8"}
 	}
 	return text, nil
 }
+
+// lineEnds replaces the line ends of Windows, also if they were converted twice, and of old Macs.
+var lineEnds = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n")
 
 // Line returns the number of the line at an offset, from 1.
 func Line(text []byte, at int) int { return 1 + bytes.Count(text[:at], []byte("\n")) }

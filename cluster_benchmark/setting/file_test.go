@@ -29,7 +29,7 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 	want := []string{"nodes=3", "clients=[32, 64]", "about=für alle"}
 	variants := map[string]string{
 		"as it is": sample, "a byte order mark": "\ufeff" + sample, "CRLF": strings.ReplaceAll(sample, "\n", "\r\n"),
-		"no end of line": strings.TrimSpace(sample), "document marks": "%YAML 1.2\n---\n" + sample + "...\n",
+		"CR": strings.ReplaceAll(sample, "\n", "\r"), "no end of line": strings.TrimSpace(sample), "document marks": "%YAML 1.2\n---\n" + sample + "...\n",
 	}
 	for name, order := range map[string]unicode.Endianness{"UTF-16LE": unicode.LittleEndian, "UTF-16BE": unicode.BigEndian} {
 		text, err := unicode.UTF16(order, unicode.UseBOM).NewEncoder().String(variants["CRLF"])
@@ -53,6 +53,8 @@ func TestWhatIsNoSettings(t *testing.T) {
 		"a: 1\n\x7fELF\x00":           "s.yaml:2: a zero byte: ",
 		"nodes\n":                     `s.yaml:1: nodes, want a mapping, a line "key: value" for each`,
 		"a: 1\nb:\n\t- 1\n":           `s.yaml:3: not YAML: found character that cannot start any token, in "\t- 1"`,
+		"nodes:\u00a03\n":             `s.yaml:1: "nodes:\u00a03", want a mapping`,
+		"a:1\nb: 2\n":                 `s.yaml:1: not YAML: mapping values are not allowed in this context, in "a:1", want a plain space after the colon`,
 		"a: 1\na: 2\n":                `s.yaml:2: key "a" again, first in line 1`,
 		"a: 1\n---\na: 2\n":           "s.yaml:3: 2 YAML documents, want 1",
 		strings.Repeat("a: 1\n", 1e6): "s.yaml: more than 65,536 bytes, want a file of settings",
@@ -61,6 +63,22 @@ func TestWhatIsNoSettings(t *testing.T) {
 		var problem *FileError
 		if !errors.As(err, &problem) || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%.20q: %v, want %s", data, err, want)
+		}
+	}
+}
+
+// TestSyntaxErrorsNameTheirLine: the line is the one to correct, wherever it stands and however lines end.
+func TestSyntaxErrorsNameTheirLine(t *testing.T) {
+	for _, bad := range []string{"x:\u00a04", "x:4", "x 4", "x: [1, 2", "x: \"open", "x: a: b", "x: *nowhere", "\tx: 4", "x: [1] 2", "x: 5 %: @"} {
+		for at := range 4 {
+			lines := slices.Insert([]string{"a: 1", "b: [2] # \u2028", "c: 3"}, at, bad)
+			for _, end := range []string{"\n", "\r\n", "\r"} {
+				_, err := read(strings.Join(lines, end) + end)
+				var problem *FileError
+				if !errors.As(err, &problem) || problem.Line != at+1 || !strings.Contains(problem.Problem, strconv.Quote(bad)) {
+					t.Errorf("%q in line %d, ends %q: %v", bad, at+1, end, err)
+				}
+			}
 		}
 	}
 }

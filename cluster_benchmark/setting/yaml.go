@@ -42,24 +42,9 @@ func YAML(file string, data []byte, set func(key string, v Value) error) error {
 	if err != nil {
 		return err
 	}
-	readable := bytes.Map(func(r rune) rune { // which replaces what is not UTF-8, as in a comment
-		if unicode.IsControl(r) && !strings.ContainsRune("\t\r\n", r) {
-			return ' '
-		}
-		return r
-	}, text)
-	in := yaml.NewDecoder(bytes.NewReader(version.ReplaceAll(readable, nil)))
-	var documents []*yaml.Node
-	for {
-		var d yaml.Node
-		if err := in.Decode(&d); err == io.EOF {
-			break
-		} else if err != nil {
-			return syntaxError(file, text, err)
-		}
-		if top := d.Content[0]; top.Tag != "!!null" {
-			documents = append(documents, top)
-		}
+	documents, err := parse(text)
+	if err != nil {
+		return syntaxError(file, text, err)
 	}
 	switch len(documents) {
 	case 0:
@@ -68,6 +53,29 @@ func YAML(file string, data []byte, set func(key string, v Value) error) error {
 		return valueOf(file, documents[0].Line, documents[0]).Each(set)
 	}
 	return &FileError{File: file, Line: documents[1].Line, Problem: fmt.Sprintf("%d YAML documents, want 1", len(documents))}
+}
+
+// parse returns the documents of a text that are not empty.
+func parse(text []byte) (documents []*yaml.Node, err error) {
+	readable := bytes.Map(func(r rune) rune { // which replaces what is not UTF-8, as in a comment
+		breaksLine := r == '\u2028' || r == '\u2029' // for the parser, but not for editors
+		if breaksLine || (unicode.IsControl(r) && r != '\t' && r != '\n') {
+			return ' '
+		}
+		return r
+	}, text)
+	in := yaml.NewDecoder(bytes.NewReader(version.ReplaceAll(readable, nil)))
+	for {
+		var d yaml.Node
+		if err := in.Decode(&d); err == io.EOF {
+			return documents, nil
+		} else if err != nil {
+			return nil, err
+		}
+		if top := d.Content[0]; top.Tag != "!!null" {
+			documents = append(documents, top)
+		}
+	}
 }
 
 // valueOf follows an alias.
@@ -153,22 +161,49 @@ func (v Value) String() string {
 	if n.Anchor = ""; n.Kind != yaml.ScalarNode {
 		text, _ = yaml.Marshal(&n) // what was parsed can be written
 	}
-	return brief.Value(strings.Join(strings.Fields(string(text)), " "))
+	plainSpace := func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' } // others must stay visible
+	return brief.Value(strings.Join(strings.FieldsFunc(string(text), plainSpace), " "))
 }
 
-var syntax = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
+var (
+	syntax = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
+	// gluedValue matches a key whose colon is not followed by a plain space, so that it is no key.
+	gluedValue = regexp.MustCompile(`^\s*\w+:[^ \t]`)
+)
 
-// syntaxError returns the parser's message with the line that it is about, in which quotes make tabs and unusual spaces visible.
+// syntaxError returns the parser's message with the line at fault, in which quotes make tabs and
+// unusual spaces visible.
 func syntaxError(file string, text []byte, err error) error {
 	parts := append(syntax.FindStringSubmatch(err.Error()), "", "", err.Error())
-	e := &FileError{File: file, Problem: "not YAML: " + brief.Text(parts[2])}
-	if e.Line, _ = strconv.Atoi(parts[1]); !strings.Contains(parts[2], "anchor") { // whose place is not told, as is the first line
-		e.Line = max(1, e.Line)
+	e := &FileError{File: file, Line: firstBadLine(text), Problem: "not YAML: " + brief.Text(parts[2])}
+	if e.Line == 0 {
+		e.Line, _ = strconv.Atoi(parts[1])
 	}
 	if lines := strings.Split(string(text), "\n"); e.Line > 0 && e.Line <= len(lines) {
-		e.Problem += ", in " + brief.Quote(strings.TrimRight(lines[e.Line-1], "\r"))
+		e.Problem += ", in " + brief.Quote(lines[e.Line-1])
+		if gluedValue.MatchString(lines[e.Line-1]) {
+			e.Problem += ", want a plain space after the colon"
+		}
 	}
 	return e
+}
+
+// searchBytesMax bounds the text that [firstBadLine] parses in all its attempts.
+const searchBytesMax = 1 << 20
+
+// firstBadLine returns the line after the longest beginning of a text that is a valid mapping, or 0
+// if the search takes too long. The parser names another line: the one where it gave up, or the one
+// before the enclosing mapping.
+func firstBadLine(text []byte) int {
+	isNoMapping := func(n *yaml.Node) bool { return n.Kind != yaml.MappingNode }
+	for parsed := 0; parsed < searchBytesMax; parsed += len(text) {
+		text = bytes.TrimSuffix(text, []byte("\n"))
+		text = text[:bytes.LastIndexByte(text, '\n')+1]
+		if documents, err := parse(text); err == nil && !slices.ContainsFunc(documents, isNoMapping) {
+			return Line(text, len(text))
+		}
+	}
+	return 0
 }
 
 // ParseProfile parses a profile: a YAML mapping from settings to a value or, for a sweep, a list of values. Other settings have their
