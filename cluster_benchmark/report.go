@@ -2,15 +2,19 @@ package main
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"math"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -26,8 +30,9 @@ func reportCommand(stdout, stderr io.Writer) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "report RESULT...",
 		Short: "Write results as one HTML page with charts, or as CSV",
-		Long: `Write the results of one or more files as one HTML page that works offline: differences between the files, throughput and latency against
-settings that vary, latency by percentile and over time, the stages of a write, settings, environment and safety checks.
+		Long: `Write the results of one or more files as one HTML page that works offline. It begins with the answer in a
+sentence and a chart: latency by percentile or, for open loops at several rates, by achieved throughput.
+Tables and further charts follow, and then warnings, safety checks and set-ups, folded.
 
 Duplicate results count once. Results of several commits or machines in one file are shown side by side.
 
@@ -99,6 +104,7 @@ func reportOn(out *output, files []string, reading histogramFlags, name string) 
 	return err
 }
 
+// writePage writes the page on the sources to a file. It replaces a report, and no other file.
 func writePage(sources []report.Source, name string) error {
 	result.FindDisturbed(report.Results(sources)...)
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() { // others may wait
@@ -107,15 +113,107 @@ func writePage(sources []report.Source, name string) error {
 		}
 	}
 	var page bytes.Buffer
-	if err := report.Write(&page, sources); err != nil {
+	if err := report.Write(&page, portable(sources, filepath.Dir(name))); err != nil {
 		return err
 	}
-	err := os.WriteFile(name, page.Bytes(), 0o644)
-	if path := (*fs.PathError)(nil); errors.As(err, &path) && path.Op == "write" { // not the name is at fault, but the disk
-		return fmt.Errorf("--html %s: %w", brief.Value(name), path.Err)
+	err := replaceFile(name, page.Bytes())
+	var failed *fs.PathError
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, syscall.ENOSPC), errors.As(err, &failed) && slices.Contains([]string{"write", "sync", "close"}, failed.Op):
+		return fmt.Errorf("--html %s: %w", brief.Value(name), cause(err)) // the disk is at fault, not the name
+	}
+	return usagef("--html %s: %v, want %s", brief.Value(name), cause(err), wantsFile)
+}
+
+// replaceFile writes a file beside the old one and then renames it, so that a failure leaves the
+// old one intact. It writes in place to a device or pipe, and in a directory that takes no new files.
+func replaceFile(name string, data []byte) error {
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		name = target
+	}
+	old, missing := os.Stat(name)
+	if missing == nil && !old.Mode().IsRegular() {
+		return os.WriteFile(name, data, 0o644)
+	}
+	beside := filepath.Join(filepath.Dir(name), ".report-"+rand.Text())
+	f, err := os.OpenFile(beside, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if errors.Is(err, fs.ErrPermission) {
+		return os.WriteFile(name, data, 0o644)
 	}
 	if err != nil {
-		return usagef("--html %s: %v, want %s", brief.Value(name), cause(err), wantsFile)
+		return err
 	}
-	return nil
+	if missing == nil {
+		_ = f.Chmod(old.Mode().Perm()) // some file systems have no permissions
+	}
+	_, err = f.Write(data)
+	if err = cmp.Or(err, f.Sync(), f.Close()); err == nil { // some disks report that they are full only at the sync
+		err = os.Rename(beside, name)
+	}
+	if err != nil {
+		_ = os.Remove(beside) // the error at hand says more
+	}
+	return err
+}
+
+// portable returns a copy of the sources for a page in a directory. The page is read elsewhere, so
+// their names lose the directories that they can do without, and profiles become relative links.
+func portable(sources []report.Source, dir string) []report.Source {
+	sources = slices.Clone(sources)
+	for i, name := range shortNames(sources) {
+		s := &sources[i]
+		s.Name, s.Results = name, slices.Clone(s.Results)
+		for j := range s.Results {
+			s.Results[j].ProfileFiles = links(s.Results[j].ProfileFiles, dir)
+		}
+	}
+	return sources
+}
+
+// shortNames returns the names of sources with as few directories as keep them distinct.
+func shortNames(sources []report.Source) (names []string) {
+	var paths [][]string
+	distinct := func(join func(path []string) []string) int {
+		names = nil
+		for _, path := range paths {
+			names = append(names, strings.Join(join(path), "/"))
+		}
+		return len(slices.Compact(slices.Sorted(slices.Values(names))))
+	}
+	for _, s := range sources {
+		paths = append(paths, splitDirectories(s.Name))
+	}
+	all := distinct(func(path []string) []string { return path })
+	for kept := 1; distinct(func(path []string) []string { return path[max(0, len(path)-kept):] }) < all; {
+		kept++
+	}
+	return names
+}
+
+// splitDirectories returns the directories in the name of a source, and then the rest. The rest may
+// have slashes of its own, as in "all.jsonl (go.etcd.io/raft v3.6.0)".
+func splitDirectories(name string) []string {
+	parts := strings.Split(filepath.ToSlash(name), "/")
+	n := 0
+	for ; n+1 < len(parts); n++ {
+		if info, err := os.Stat(strings.Join(parts[:n+1], "/") + "/"); err != nil || !info.IsDir() {
+			break
+		}
+	}
+	return append(parts[:n:n], strings.Join(parts[n:], "/"))
+}
+
+// links returns URLs, relative to a directory, of those files that still exist.
+func links(files []string, dir string) (urls []string) {
+	dir, _ = filepath.Abs(dir) // if it fails, so does Rel
+	for _, file := range files {
+		file, _ = filepath.Abs(file)
+		relative, err := filepath.Rel(dir, file)
+		if info, missing := os.Stat(file); err == nil && missing == nil && info.Mode().IsRegular() {
+			urls = append(urls, (&url.URL{Path: filepath.ToSlash(relative)}).String())
+		}
+	}
+	return urls
 }

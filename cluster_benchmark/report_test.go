@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -72,5 +73,76 @@ func TestReportRefuses(t *testing.T) {
 		if data, err := os.ReadFile("mine.html"); err != nil || string(data) != "<p>mine" {
 			t.Errorf("%v: a file that is no report holds %q, %v", c.args, data, err)
 		}
+	}
+}
+
+// pageOf runs the report command and returns the page.
+func pageOf(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	var out bytes.Buffer
+	c := rootCommand(&out, &out)
+	c.SetArgs(append([]string{"report", "--html", name}, args...))
+	if err := c.Execute(); err != nil {
+		t.Fatal(err)
+	}
+	page, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
+}
+
+// TestReportHasNoLocalPaths: files keep the directories that tell them apart, and profiles are linked from the page.
+func TestReportHasNoLocalPaths(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "someone")
+	var files []string
+	for _, side := range []string{"old", "new"} {
+		var line bytes.Buffer
+		r := result.Result{Schema: result.Schema, Key: result.Key{Target: "millrace", Clients: 1}, ProfileFiles: []string{"a #1.pprof", "gone.pprof"}}
+		files = append(files, filepath.Join(dir, side, "r.jsonl"))
+		err := errors.Join(os.MkdirAll(filepath.Join(dir, side), 0o755), result.WriteLine(&line, &r),
+			os.WriteFile(files[len(files)-1], line.Bytes(), 0o644), os.WriteFile(filepath.Join(dir, side, "a #1.pprof"), nil, 0o644))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	page := pageOf(t, filepath.Join(dir, "new", "page.html"), files...)
+	for _, want := range []string{"<bdi>old/r.jsonl</bdi>", `<a href="../old/a%20%231.pprof">a #1.pprof</a>`, `<a href="a%20%231.pprof">`} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %s in the page", want)
+		}
+	}
+	if strings.Contains(page, "someone") || strings.Contains(page, "gone.pprof") {
+		t.Error("the page has a local path, or a link to nothing")
+	}
+	if got := shortNames([]report.Source{{Name: files[0] + " (go.etcd.io/raft v3)"}}); got[0] != "r.jsonl (go.etcd.io/raft v3)" {
+		t.Errorf("a part of a file is named %q", got[0])
+	}
+}
+
+// TestReportOnHistograms: the page claims no more of them than their latencies.
+func TestReportOnHistograms(t *testing.T) {
+	if _, _, err := reported(t, "old.jsonl"); err != nil {
+		t.Fatal(err)
+	}
+	writeHistograms(t)
+	page := pageOf(t, "x.html", "a.hgrm", "us.hgrm", "--unit", "ms")
+	for _, want := range []string{
+		"The p99 latency is 2.00 ms for A and 2.00 µs for B.", `id="chart-percentiles"`, "Compared with A, a.hgrm", "in milliseconds (by --unit)",
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %s in the page", want)
+		}
+	}
+	for _, claim := range []string{"Safety checks", "single round", ">put/s<", "payload 0", "unknown machine", "0001-01-01"} {
+		if strings.Contains(page, claim) {
+			t.Errorf("%s is in the page", claim)
+		}
+	}
+	if page := pageOf(t, "x.html", "old.jsonl", "us.hgrm"); !strings.Contains(page, "<small>10 values</small>") {
+		t.Error("a histogram beside results has a throughput")
+	}
+	if err := reportOn(&output{files: map[string]*string{"csv": new("x.csv")}}, []string{"us.hgrm"}, histogramFlags{}, ""); err == nil {
+		t.Error("a histogram is written as CSV")
 	}
 }

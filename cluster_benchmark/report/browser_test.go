@@ -150,11 +150,13 @@ func checkWindow(t *testing.T, name string, width int, w seen) {
 	}
 }
 
-// lines returns the class of each run in the summary, by its name, and the text of the legends, as a browser has made them.
+// lines returns the class of each run in the summary, by its name, and the text of the legends, as a browser has made them
+// once all runs are ticked.
 func lines(t *testing.T, sources ...Source) (marks map[string]string, legends string) {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "page.html")
-	if err := os.WriteFile(name, []byte(written(t, sources...)), 0o644); err != nil {
+	tickAll := `<script>document.querySelectorAll("[data-run]:not(:checked)").forEach(box => box.click())</script>`
+	if err := os.WriteFile(name, []byte(written(t, sources...)+tickAll), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	dom, console := browse(t, name, "--dump-dom")
@@ -162,8 +164,9 @@ func lines(t *testing.T, sources ...Source) (marks map[string]string, legends st
 		t.Errorf("the console says %q", console)
 	}
 	tags := regexp.MustCompile(`<[^>]*>`)
-	_, summary, _ := strings.Cut(dom, `<h2 id="summary">`)
-	summary, rest, _ := strings.Cut(summary, "</table>")
+	_, rest, _ := strings.Cut(dom, "<main>")
+	_, summary, _ := strings.Cut(rest, `<h2 id="summary">`)
+	summary, _, _ = strings.Cut(summary, "</table>")
 	marks = map[string]string{}
 	for _, row := range regexp.MustCompile(`<tr data-line="\d+" class="(c\d d\d)"><th scope="row">(.*?)</th>`).FindAllStringSubmatch(summary, -1) {
 		marks[tags.ReplaceAllString(row[2], "")] = row[1]
@@ -214,18 +217,35 @@ func TestLinesInBrowser(t *testing.T) {
 	if len(marks) != 32 || len(looks) != 32 {
 		t.Errorf("%d runs of 16 files have %d looks, want 32", len(marks), len(looks))
 	}
-	// Of a long sweep, charts begin with one scenario. A closed loop is at no rate.
-	var rates []result.Result
-	for i := range 60 {
-		r := measured([]string{"millrace", "etcd"}[i%2], 64, 1, 1000, 10)
-		r.Rate = float64(1000 * (i / 2))
-		rates = append(rates, r)
+}
+
+// TestAnswerInBrowser: on a phone the sentence and its chart are on the first screen, a scenario's button draws its runs, and the
+// curves over achieved throughput are there, with the part that turns back.
+func TestAnswerInBrowser(t *testing.T) {
+	var sweep []result.Result
+	for _, clients := range []int{1, 64} {
+		sweep = append(sweep, measured("millrace", clients, 1, 2000, 10), measured("etcd", clients, 1, 1000, 20))
 	}
-	_, legends = lines(t, Source{"a", rates})
-	for _, want := range []string{"latency by due/s ", "percentile – millrace, 29,000 put/s due – etcd, 29,000 put/s due – Over time"} {
-		if !strings.Contains(legends, want) {
-			t.Errorf("no %q in %.3000s", want, legends)
+	sweep[0].Errors = 1
+	dir := t.TempDir()
+	harness, err := os.ReadFile("testdata/answer.html")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"answer.html": string(harness), "sweep.html": written(t, Source{"f", sweep}), "search.html": written(t, Source{"f", search()}),
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
 		}
+	}
+	dom, console := browse(t, filepath.Join(dir, "answer.html"), "--virtual-time-budget=20000", "--dump-dom")
+	_, got, _ := strings.Cut(dom, `<pre id="seen">`)
+	got, _, _ = strings.Cut(got, "</pre>")
+	const want = "chart-percentiles on the first screen; ticked 2,3, then 0,1; warnings open false, then true; " +
+		"chart-load on the first screen; 2 curves; turns back true"
+	if got != want || console != "" {
+		t.Errorf("the page says %q, want %q; the console says %q", got, want, console)
 	}
 }
 

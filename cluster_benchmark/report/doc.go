@@ -22,9 +22,12 @@
 // # The page
 //
 //   - A [Page] is written by one template, whoever fills it in: a report on results, or fault injection with its [Timeline].
+//   - A report begins with results that can't be used, if any, and then with the answer: one sentence, and a chart of the runs that it names.
+//     Tables and other charts follow; warnings and set-ups come last, folded. The sentence rests on usable results only.
+//   - Each table of ratios names its base. No message on a page has the directories of a path.
 //   - It loads nothing: a content security policy in it forbids that. What is in it as text is escaped.
-//   - All figures stand in tables, so that they can be read without script. What only charts need is in page.js: colors and dashes, which runs
-//     are drawn at first, and lines by a setting. It gets the runs as JSON.
+//   - All figures stand in tables, so that they can be read without script. What only charts need is in page.js: colors and dashes, and
+//     lines by a setting. It gets the runs as JSON.
 //   - The color-blind can tell lines apart: a test simulates how they see the colors.
 //   - On a phone the summary shows p99 without scrolling sideways. On paper the page is black on white and whole.
 //   - uPlot draws the charts: small enough to be in every file, without dependencies. It lies in assets/uplot as it was released (1.6.32).
@@ -33,5 +36,6 @@
 //
 // figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks; share.go, interval.go and judge.go,
 // verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
-// results; html.go, what any page has. browser_test.go opens pages in Chromium, where go test has the tag browser.
+// results, with answer.go, page_tables.go and charts.go; rates.go, open loops at several rates; imported.go, histogram
+// files; html.go, what any page has. browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

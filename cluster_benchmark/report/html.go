@@ -16,6 +16,7 @@ var pageTemplate = template.Must(template.New("page.html").Funcs(template.FuncMa
 	"css":  func(name string) template.CSS { return template.CSS(asset(name)) },
 	"js":   func(name string) template.JS { return template.JS(asset(name)) },
 	"text": asset,
+	"next": func(n int) int { return n + 1 },
 }).ParseFS(assets, "assets/page.html"))
 
 func asset(name string) string {
@@ -26,7 +27,7 @@ func asset(name string) string {
 	return string(data)
 }
 
-// Page is an HTML page that needs nothing else, in the order in which it is read. What is empty is left out.
+// Page is an HTML page that needs nothing else. What is empty is left out.
 type Page struct {
 	Title, Lead string
 	About       []string // lines
@@ -84,10 +85,14 @@ type Table struct {
 	ID, Title string
 	About     string // explains it
 	// Folded says that only the title is shown until somebody opens it.
-	Folded  bool
-	Head    string // of the first column, which names the rows
-	Columns []Column
-	Rows    []Row
+	Folded bool
+	// Sectioned says that the rows stand below headings, which name their settings.
+	Sectioned bool
+	Class     string   // for page.css
+	Legend    []string // names the shares of bars
+	Head      string   // of the first column, which names the rows
+	Columns   []Column
+	Rows      []Row
 }
 
 // Column is one beside the names of the rows.
@@ -99,10 +104,11 @@ type Column struct {
 
 // Row has a cell for each column.
 type Row struct {
-	Name  string
-	Cells []Cell
-	Run   *run // instead of a name
-	group int  // of those that the table was made from
+	Name    string
+	Cells   []Cell
+	Run     *run   // stands before the name
+	Section string // a heading above the row
+	group   int    // of those that the table was made from
 }
 
 // Cell has a text, and on a page what stands beside it.
@@ -112,7 +118,18 @@ type Cell struct {
 	Word   string  // a verdict
 	Meter  float64 // in percent of the greatest in the column
 	Strong bool
+	Bar    []Share
+	Links  []Link
 }
+
+// Share is a part of a bar.
+type Share struct {
+	About   string
+	Percent float64
+}
+
+// Link leads to a file beside the page.
+type Link struct{ URL, Text string }
 
 // Add adds a row.
 func (t *Table) Add(name string, texts ...string) {

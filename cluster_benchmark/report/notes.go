@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
@@ -61,91 +60,148 @@ const (
 	lateNoted   = 0.25
 )
 
-// Notes returns missing, incomplete and disturbed measurements, how other libraries are set up, and the knee of an open loop. What is true of several
-// sources is said once.
-func Notes(sources ...Source) (all []Note) {
-	for i := range sources {
-		remark(sources[i].Results, func(text, of string) {
-			at := slices.IndexFunc(all, func(n Note) bool { return n.Text == text })
-			if at < 0 {
-				at = len(all)
-				all = append(all, Note{Text: text})
-			}
-			one := Saying{Letter: letterOf(sources, i), Text: of}
-			if !slices.ContainsFunc(all[at].Of, func(other Saying) bool { return other.Letter == one.Letter && other.Text == one.Text }) {
-				all[at].Of = append(all[at].Of, one)
-			}
-		})
+// Notes returns missing, incomplete and disturbed measurements, events, how other libraries are set
+// up, and the highest rate of open loops. What is true of several sources is said once.
+func Notes(sources ...Source) []Note {
+	return collect(sources, noteWarnings, noteEvents, noteLibraries, noteHighestRates)
+}
+
+// A noter says what must be known beside the figures of one source, each time with what it is true of.
+type noter func(results []result.Result, say func(text, of string))
+
+// collect returns what the noters say about the sources.
+func collect(sources []Source, noters ...noter) (all []Note) {
+	for _, note := range noters {
+		for i := range sources {
+			note(sources[i].Results, func(text, of string) {
+				at := slices.IndexFunc(all, func(n Note) bool { return n.Text == text })
+				if at < 0 {
+					at = len(all)
+					all = append(all, Note{Text: text})
+				}
+				one := Saying{Letter: letterOf(sources, i), Text: of}
+				if !slices.ContainsFunc(all[at].Of, func(other Saying) bool { return other.Letter == one.Letter && other.Text == of }) {
+					all[at].Of = append(all[at].Of, one)
+				}
+			})
+		}
 	}
 	return all
 }
 
-// remark says what must be known beside the figures of one source, each time with what it is true of.
-func remark(results []result.Result, say func(text, of string)) {
+// eachRound calls visit for all results, with the words that tell a result's run from the others.
+func eachRound(results []result.Result, visit func(r *result.Result, run string)) {
 	groups := result.Groups(results)
-	names := settings(groups)
-	for i, g := range groups {
-		name := join(g.Key.Target, names[i])
-		for j := range g.Rounds {
-			r, round := &g.Rounds[j], fmt.Sprintf("%s, round %d: ", name, g.Rounds[j].Round)
-			if r.Disturbed != "" {
-				say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
-			}
-			for k := range r.Events {
-				about := "Events under load; a leader's kill is over with the next acknowledged write, other events once the node has caught up"
-				if r.Event == setting.EventStall {
-					about = "Stalls of all state machines; the recovery lasts from the end of the stall until 90 % of the full rate is answered for good"
-				}
-				say(about, round+describeEvent(&r.Events[k]))
-			}
-			if o := r.Overload; o != nil && o.Refused > 0 && o.FirstRefused != "" {
-				say("Refused writes, and the first error", fmt.Sprintf("%sp50 after %s: %s", round, latency(o.RefusedAfter.P50), o.FirstRefused))
-			}
-			reads := cmp.Or(r.Reads, &result.Reads{})
-			for _, f := range []struct {
-				errors      uint64
-				noun, first string
-			}{{r.Errors, "write", r.FirstError}, {reads.Errors, "read", reads.FirstError}} {
-				if f.errors > 0 {
-					say("Not included in the latency: failed operations and, in a closed loop, the time that their clients then waited for a node that answers",
-						fmt.Sprintf("%s%s failed, first error: %s", round, setting.Plural(f.errors, f.noun), f.first))
-				}
-			}
-			if r.Interrupted {
-				say("Interrupted before the whole duration was measured", fmt.Sprintf("%sinterrupted after %.1f s", round, r.Duration))
-			}
-			gen := r.Generator
-			if gen == nil || gen.Offered == 0 {
-				continue
-			}
-			if part := float64(gen.Waited) / float64(gen.Offered); part >= waitedNoted {
-				say("Writes that had to wait for a free client: the target was saturated, or there were too few clients", fmt.Sprintf("%s: %.0f %%", name, 100*part))
-			}
-			if gen.Unissued > 0 && r.Overload != nil {
-				say("Writes never issued, because the load generator was later than their deadline", name+": "+setting.Count(gen.Unissued))
-			} else if gen.Unissued > 0 && !r.Interrupted {
-				say("Writes never issued; their latency counts only the time that they had waited by the end", name+": "+setting.Count(gen.Unissued))
-			}
-			if r.Ops > 0 && gen.Late99 > lateNoted*r.Latency.P99 {
-				say("Much of p99 is the load generator's own delay: other work, or the target, kept this machine busy", name+": "+latency(gen.Late99)+" of "+latency(r.Latency.P99))
-			}
+	for i, words := range settings(groups) {
+		for j := range groups[i].Rounds {
+			visit(&groups[i].Rounds[j], join(groups[i].Key.Target, words))
 		}
 	}
+}
+
+func roundOf(run string, r *result.Result) string { return fmt.Sprintf("%s, round %d: ", run, r.Round) }
+
+// noteWarnings says what makes figures less certain or less complete.
+func noteWarnings(results []result.Result, say func(text, of string)) {
+	eachRound(results, func(r *result.Result, run string) {
+		round := roundOf(run, r)
+		if r.Disturbed != "" {
+			say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
+		}
+		if o := r.Overload; o != nil && o.Refused > 0 && o.FirstRefused != "" {
+			say("Refused writes, and the first error", fmt.Sprintf("%sp50 after %s: %s", round, latency(o.RefusedAfter.P50), o.FirstRefused))
+		}
+		reads := cmp.Or(r.Reads, &result.Reads{})
+		for _, f := range []struct {
+			errors      uint64
+			noun, first string
+		}{{r.Errors, "write", r.FirstError}, {reads.Errors, "read", reads.FirstError}} {
+			if f.errors > 0 {
+				say("Not included in the latency: failed operations and, in a closed loop, the time that their clients then waited for a node that answers",
+					fmt.Sprintf("%s%s failed, first error: %s", round, setting.Plural(f.errors, f.noun), f.first))
+			}
+		}
+		if r.Interrupted {
+			say("Interrupted before the whole duration was measured", fmt.Sprintf("%sinterrupted after %.1f s", round, r.Duration))
+		}
+		if r.Generator != nil && r.Generator.Offered > 0 {
+			noteGenerator(r, func(text, of string) { say(text, run+": "+of) })
+		}
+	})
 	for i := range results {
-		r := &results[i]
-		for _, line := range r.Absent {
+		for _, line := range results[i].Absent {
 			say("Not measured", line)
 		}
-		if r.Library != "" {
+	}
+}
+
+// noteGenerator says where an open loop did not issue its writes in time.
+func noteGenerator(r *result.Result, say func(text, of string)) {
+	gen := r.Generator
+	if part := float64(gen.Waited) / float64(gen.Offered); part >= waitedNoted {
+		say("Writes that had to wait for a free client: the target was saturated, or there were too few clients", fmt.Sprintf("%.0f %%", 100*part))
+	}
+	if gen.Unissued > 0 && r.Overload != nil {
+		say("Writes never issued, because the load generator was later than their deadline", setting.Count(gen.Unissued))
+	} else if gen.Unissued > 0 && !r.Interrupted {
+		say("Writes never issued; their latency counts only the time that they had waited by the end", setting.Count(gen.Unissued))
+	}
+	if r.Ops > 0 && gen.Late99 > lateNoted*r.Latency.P99 {
+		say("Much of p99 is the load generator's own delay: other work, or the target, kept this machine busy", latency(gen.Late99)+" of "+latency(r.Latency.P99))
+	}
+}
+
+// noteEvents describes each event. A page has a table instead.
+func noteEvents(results []result.Result, say func(text, of string)) {
+	eachRound(results, func(r *result.Result, run string) {
+		about := "Events under load; a leader's kill is over with the next acknowledged write, other events once the node has caught up"
+		if r.Event == setting.EventStall {
+			about = "Stalls of all state machines; the recovery lasts from the end of the stall until 90 % of the full rate is answered for good"
+		}
+		for i := range r.Events {
+			say(about, roundOf(run, r)+describeEvent(&r.Events[i]))
+		}
+	})
+}
+
+// noteLibraries says how other libraries were set up.
+func noteLibraries(results []result.Result, say func(text, of string)) {
+	for i := range results {
+		if r := &results[i]; r.Library != "" {
 			say("Other libraries", strings.TrimSuffix(r.Target+": "+r.Library+"; "+r.Configuration, "; "))
 		}
 	}
-	knees(groups, say)
+}
+
+// noteNodes gives the machine and build of nodes that the clients connected to.
+func noteNodes(results []result.Result, say func(text, of string)) {
+	for i := range results {
+		for _, place := range results[i].Places {
+			say("Nodes", results[i].Target+", "+place)
+		}
+	}
+}
+
+// noteHistograms says how a histogram file was read.
+func noteHistograms(results []result.Result, say func(text, of string)) {
+	if r := &results[0]; r.Imported() {
+		say("Histogram files, which have no scenario, rounds or safety check", r.Configuration)
+	}
 }
 
 // describeEvent says what is known of an event.
 func describeEvent(e *result.Event) string {
-	text := fmt.Sprintf("%s at %.1f s", e.Kind, e.At)
+	text := fmt.Sprintf("%s at %.1f s%s", e.Kind, e.At, eventDetails(e))
+	for i, s := range []*result.Stretch{e.Before, e.During, e.After} {
+		if s != nil {
+			text += fmt.Sprintf(", %s put/s %s (p99 %s)", setting.Count(s.PutPerS), []string{"before", "during", "after"}[i], latency(s.P99))
+		}
+	}
+	return text
+}
+
+// eventDetails returns the facts of an event, each after a comma.
+func eventDetails(e *result.Event) (text string) {
 	add := func(known bool, format string, args ...any) {
 		if known {
 			text += fmt.Sprintf(", "+format, args...)
@@ -161,11 +217,6 @@ func describeEvent(e *result.Event) string {
 	add(e.Recovery > 0, "recovered after %s", ms(e.Recovery))
 	add(e.Recovery == 0 && e.Kind != setting.EventSnapshot, "not recovered when the measurement ended")
 	add(e.Rejoined > 0, "restarted and caught up after %s", ms(e.Rejoined))
-	for i, s := range []*result.Stretch{e.Before, e.During, e.After} {
-		if s != nil {
-			add(true, "%s put/s %s (p99 %s)", setting.Count(s.PutPerS), []string{"before", "during", "after"}[i], latency(s.P99))
-		}
-	}
 	return text
 }
 
@@ -238,55 +289,4 @@ func firstProblem(rounds []result.Result) string {
 		}
 	}
 	return ""
-}
-
-// Conditions that a rate before the knee must meet, and the number of rates that a knee takes.
-const (
-	// kneeAnswered is the part of the writes due in the measured time that must be answered within it.
-	kneeAnswered = 0.99
-	// kneeTimes limits a rate's p99, as a multiple of the lowest p99 of all rates. It is well above 1 because batches, and
-	// with them latency, grow with the rate long before a queue does.
-	kneeTimes = 5
-	kneeRates = 3
-)
-
-// knees says for each target and scenario that was measured at enough rates where the latency of the open loop runs away.
-func knees(groups []result.Group, say func(text, of string)) {
-	families := map[result.Key][]result.Group{}
-	family := func(g result.Group) result.Key { g.Key.Rate = 0; return g.Key }
-	for _, g := range groups {
-		if g.Key.Rate > 0 && g.Key.Deadline == 0 { // a deadline keeps the latency from running away
-			families[family(g)] = append(families[family(g)], g)
-		}
-	}
-	for _, g := range groups {
-		if rates := families[family(g)]; len(rates) >= kneeRates {
-			slices.SortFunc(rates, func(a, b result.Group) int { return cmp.Compare(a.Key.Rate, b.Key.Rate) })
-			say("Knee, where the latency of an open loop runs away", g.Key.Target+": "+knee(rates))
-		}
-		delete(families, family(g))
-	}
-}
-
-// knee names the last rate that meets the conditions, and the first that does not. Higher rates are ignored, even if they happen to meet them.
-func knee(rates []result.Group) string {
-	lowest := math.Inf(1)
-	for _, g := range rates {
-		if p99 := g.Value("latency_us.p99"); p99 > 0 {
-			lowest = min(lowest, p99)
-		}
-	}
-	last := ""
-	for _, g := range rates {
-		rate, answered, times := setting.Count(g.Key.Rate), g.Value("answered_ratio"), g.Value("latency_us.p99")/lowest
-		switch {
-		case answered >= kneeAnswered && times <= kneeTimes && g.OK():
-			last = rate
-		case last == "":
-			return fmt.Sprintf("below %s/s, the lowest rate, at which %.1f %% were answered in time", rate, 100*answered)
-		default:
-			return fmt.Sprintf("%s/s. At %s/s, %.1f %% were answered in time, and p99 was %s times its lowest", last, rate, 100*answered, significant(times))
-		}
-	}
-	return fmt.Sprintf("not reached at %s/s, the highest rate", last)
 }

@@ -52,8 +52,8 @@ func TestOverloadIsShown(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, out.String())
 		}
 	}
-	if strings.Contains(text, "Knee") || strings.Contains(text, "p99.9") {
-		t.Errorf("a knee or the summary in\n%s", out.String())
+	if strings.Contains(text, "Highest rate") || strings.Contains(text, "p99.9") {
+		t.Errorf("a highest rate or the summary in\n%s", out.String())
 	}
 	page := written(t, Source{Name: "overload.jsonl", Results: results})
 	for _, want := range []string{`id="chart-overload"`, `id="chart-stall"`, ">never<", `"overload":{"due":20000,"capacity":2000,"stall":false}`} {

@@ -3,6 +3,7 @@ package report
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,9 +51,9 @@ func TestReport(t *testing.T) {
 		Source{Name: "old.jsonl", Results: []result.Result{measured("millrace", 64, 1, 1000, 10), measured("millrace", 64, 2, 3000, 10), measured("millrace", 256, 1, 123456, 20)}},
 		Source{Name: "new.jsonl", Results: []result.Result{measured("millrace", 64, 1, 2000, 10)}})
 	for _, want := range []string{
-		Mark, "<title>a &lt;profile&gt;: millrace on a cpu, 2 cores</title>", `<b class="letter" data-file="A">A</b> <bdi>millrace</bdi> <small>64 clients</small>`, `<b class="letter" data-file="B">B</b> <bdi>millrace</bdi> <small>64 clients</small>`,
+		Mark, "<title>a &lt;profile&gt;: millrace on a cpu, 2 cores</title>", `<b class="letter" data-file="A">A</b> <bdi>millrace</bdi> <small class="settings">64 clients</small>`, `<b class="letter" data-file="B">B</b> <bdi>millrace</bdi> <small class="settings">64 clients</small>`,
 		"<b>2,000</b><small>±50 %</small>", "<b>123,456</b>", `style="width:100.0%"`, "add up to the time in the engine", "quorum ends with the first majority", `<b class="letter" data-file="A">A</b> <bdi>old.jsonl</bdi>`, `<b class="letter" data-file="B">B</b> <bdi>new.jsonl</bdi>`,
-		`clients</th><td>64, 256</td><td>64</td>`, "400,000 acknowledged writes, warm-up included: every node has applied each of them once, in the same order (4 checks)", "<br>v1, abc, go1<br>", "Permission is hereby granted, free of charge",
+		`clients</th><td>64, 256</td><td>64</td>`, "400,000 acknowledged writes, warm-up included: every node has applied each of them once, in the same order (4 checks)", "<br>v1, abc, 2001-09-09 01:46 UTC", "Permission is hereby granted, free of charge",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in the page", want)
@@ -65,19 +66,87 @@ func TestReport(t *testing.T) {
 	}
 }
 
-// TestOrderOfSections: what went wrong comes first, what is fine has a line, then comes the comparison, with what differs behind it.
-func TestOrderOfSections(t *testing.T) {
-	good, bad := measured("millrace", 64, 1, 1000, 10), measured("millrace", 64, 1, 1000, 10)
-	bad.Invalid, bad.Commit, bad.CPU = "disturbed", "def", 5
-	page := written(t, Source{Name: "a", Results: []result.Result{good}}, Source{Name: "b", Results: []result.Result{bad}})
+// inOrder checks that each text is in the page once, behind the previous one.
+func inOrder(t *testing.T, page string, texts ...string) {
+	t.Helper()
 	at := 0
-	for _, want := range []string{`role="alert"`, `class="safe"`, `id="compared"`, `id="differences"`, `id="summary"`, `id="curves"`, `id="time"`, `id="stages"`, `id="work"`, `id="settings"`} {
+	for _, want := range texts {
 		next := strings.Index(page[at:], want)
 		if next < 0 || strings.Count(page, want) != 1 {
 			t.Fatalf("%s is not there once, behind the section before it", want)
 		}
 		at += next
 	}
+}
+
+// TestOrderOfSections: what went wrong comes first, then the answer, its chart and the tables. The rest is folded.
+func TestOrderOfSections(t *testing.T) {
+	good, bad := measured("millrace", 64, 1, 1000, 10), measured("millrace", 64, 1, 1000, 10)
+	bad.Invalid, bad.Commit, bad.CPU, bad.Errors = "disturbed", "def", 5, 1
+	good.Library, good.Places = "a library", []string{"node 1 at a:1: its cpu"}
+	inOrder(t, written(t, Source{"a", []result.Result{good}}, Source{"b", []result.Result{bad}}),
+		`role="alert"`, `id="answer"`, `id="curves"`, `id="summary"`, `id="compared"`, `id="time"`, `id="stages"`, `id="work"`,
+		`<details><summary id="warnings">`, `<details><summary id="safety">`, `<details><summary id="differences">`,
+		"<details><summary>Other libraries", "<details><summary>Nodes", "millrace, node 1 at a:1: its cpu", `<details><summary id="settings">`)
+}
+
+// TestFailedSafetyCheckComesFirst: invalid rounds don't push it into the folded part of the list.
+func TestFailedSafetyCheckComesFirst(t *testing.T) {
+	results := judgeable("millrace", 1, 1000, 900)
+	results = append(edited(results, func(r *result.Result) { r.Invalid = "too slow" }), sample("etcd", 1, 1000))
+	results[len(results)-1].Safety = &result.Safety{Reasons: []string{"a write is lost"}}
+	if first := newPage([]Source{{"f", results}}).Problems[0].Text; !strings.HasPrefix(first, "SAFETY CHECK FAILED") {
+		t.Errorf("the first problem is %q", first)
+	}
+}
+
+func TestMessagesHaveNoDirectories(t *testing.T) {
+	r := measured("millrace", 64, 1, 1000, 10)
+	r.Absent = []string{"etcd: no program at /home/someone/bin/etcd: 5 put/s and/or more"}
+	r.Errors, r.FirstError, r.Invalid = 1, `open "C:\Users\someone\log": full`, "write /home/someone/wal/1.log: full"
+	page := written(t, Source{"f", []result.Result{r}})
+	if strings.Contains(page, "someone") || !strings.Contains(page, "no program at …/etcd: 5 put/s and/or more") {
+		t.Error("the page has a directory, or has lost more than that")
+	}
+}
+
+// TestEachRatioNamesItsBase: a scenario that the first file lacks is compared with the second.
+func TestEachRatioNamesItsBase(t *testing.T) {
+	p := newPage([]Source{
+		{"a", judgeable("millrace", 1, 1000, 900)},
+		{"b", append(judgeable("millrace", 1, 500, 900), judgeable("millrace", 64, 1000, 900)...)},
+		{"c", judgeable("millrace", 64, 3000, 900)},
+	})
+	var got []string
+	for _, table := range p.Compared {
+		for _, r := range table.Rows {
+			c := r.Cells[0]
+			got = append(got, strings.Join([]string{table.Title, r.Run.Letter, c.Text, c.Small, c.Word}, " | "))
+		}
+	}
+	want := []string{"Compared with A, a | B | 0.50x | 0.50–0.50 | worse", "Compared with B, b | C | 3.00x | 3.00–3.00 | better"}
+	if !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestRoundsAreCounted(t *testing.T) {
+	six := judgeable("millrace", 1, 1000, 900)
+	for want, results := range map[string][]result.Result{
+		"<span>A single round</span>": six[:1], "<span>Medians of 6 rounds</span>": six,
+		`<small class="rounds">2 rounds</small>`: append(judgeable("etcd", 1, 1000, 900)[:2], six...),
+	} {
+		if !strings.Contains(written(t, Source{"f", results}), want) {
+			t.Errorf("no %s in the page", want)
+		}
+	}
+}
+
+func TestStageBars(t *testing.T) {
+	r := sample("millrace", 1, 1000)
+	r.Stages = map[string]result.Latency{"intake": {Mean: 10}, "quorum": {Mean: 80}, "apply": {Mean: 10}, "network": {Mean: 70}}
+	inOrder(t, written(t, Source{"f", []result.Result{r}}),
+		`<span class="stage s1">quorum</span>`, `<i class="s1" style="width:80.0%" title="quorum 80.0 µs">`, "<b>100 µs</b>")
 }
 
 // TestWhatCanNotBeUsedIsSaid: a failed check stands above everything, and its row is marked.
@@ -92,8 +161,12 @@ func TestWhatCanNotBeUsedIsSaid(t *testing.T) {
 			t.Errorf("no %q in the page", want)
 		}
 	}
-	if strings.Contains(page, `class="safe"`) {
+	if strings.Contains(page, "Safety checks") {
 		t.Error("claims safety")
+	}
+	p := newPage([]Source{{"f", []result.Result{r, measured("etcd", 64, 1, 500, 10)}}})
+	if c := p.Compared[0].Rows[0].Cells[0]; c.Text != "–" {
+		t.Errorf("a ratio of %s to a result that can't be used", c.Text)
 	}
 }
 
@@ -112,22 +185,11 @@ func TestNotesOfTheTable(t *testing.T) {
 	}
 }
 
-// TestKneeInTheReport: an open loop has its knee and what became of its puts below the summary.
-func TestKneeInTheReport(t *testing.T) {
-	var results []result.Result
-	for _, rate := range []float64{1000, 2000, 3000} {
-		r := measured("millrace", 64, 1, 1000, 10)
-		r.Rate, r.Generator = rate, &result.Generator{Offered: r.Ops, Waited: 0}
-		results = append(results, r)
-	}
-	last := results[2].Generator
-	last.Offered, last.Waited, last.Unissued = 2*last.Offered, last.Offered, 4321
-	page := written(t, Source{Name: "f", Results: results})
-	for _, want := range []string{"<li>millrace: 2,000/s. At 3,000/s, 50.0 % were answered in time", "Writes that had to wait for a free client", "<li>millrace, 3,000 put/s due: 4,321</li>"} {
-		if !strings.Contains(page, want) {
-			t.Errorf("no %q in the page", want)
-		}
-	}
+// TestOpenLoopWarnings: the page says what became of the writes that were due.
+func TestOpenLoopWarnings(t *testing.T) {
+	r := openLoop("millrace", 3000, 0.5, 100, nil)
+	r.Generator.Waited, r.Generator.Unissued = 500, 4321
+	inOrder(t, written(t, Source{"f", []result.Result{r}}), "2 warnings", "had to wait for a free client", "<li>millrace: 50 %</li>", "<li>millrace: 4,321</li>")
 }
 
 // TestReadsAreListed: runs that read have a table of their own.
@@ -176,14 +238,14 @@ func TestEventsAreListed(t *testing.T) {
 	}
 	page := written(t, Source{Name: "f", Results: results})
 	for _, want := range []string{
-		"<li>Events under load; ", "<ul><li>millrace, round 1: leader-kill at 3.0 s, node 2, took 1.50 s, recovered after 1.50 s",
-		", 4,321 put/s before (p99 1.00 µs)</li>", `"events":[[3,4.5]]`, "Shaded bands are events",
+		`<td class="n">1</td><td class="n">3.0 s</td><td class="n"><b>1.50 s</b></td><td class="n">4,321<small>p99 1.00 µs</small></td>`,
+		"leader-kill, node 2, took 1.50 s, not recovered when the measurement ended</td>", `"events":[[3,4.5]]`, "Shaded bands are events",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in the page", want)
 		}
 	}
-	if plain := written(t, Source{Name: "f", Results: []result.Result{measured("millrace", 64, 1, 1000, 10)}}); strings.Contains(plain, "Events under load") || strings.Contains(plain, "bands are") {
+	if plain := written(t, Source{Name: "f", Results: []result.Result{measured("millrace", 64, 1, 1000, 10)}}); strings.Contains(plain, `id="events"`) || strings.Contains(plain, "bands are") {
 		t.Error("events where there are none")
 	}
 }
@@ -239,11 +301,11 @@ func TestFilesAreToldApart(t *testing.T) {
 func TestCompared(t *testing.T) {
 	engine, other := measured("millrace", 64, 1, 1000, 10), measured("etcd", 64, 1, 1500, 20)
 	ceiling := measured("ceiling-disk", 64, 1, 9999, 1)
-	within := written(t, Source{Name: "a", Results: []result.Result{engine, other, ceiling}})
+	within := written(t, Source{Name: "a", Results: []result.Result{ceiling, other, engine}})
 	files := written(t, Source{Name: "a", Results: []result.Result{engine}}, Source{Name: "b", Results: []result.Result{engine}})
 	for page, list := range map[string][]string{
-		within: {"Compared with millrace</h2>", "<bdi>etcd</bdi></span></th><td class=\"n\"><b>1.50x</b><small>1,000 → 1,500</small>", "No verdicts: too few rounds to tell"},
-		files:  {"Compared with A</h2>", `<b class="letter" data-file="B">B</b> <bdi>millrace</bdi></span></th><td class="n"><b>1.00x</b><small>1,000 → 1,000</small>`, "A ratio is the median"},
+		within: {"Compared with millrace</h2>", "<bdi>etcd</bdi></span></th><td class=\"n\"><b>1.50x</b>", "missing: too few rounds to tell"},
+		files:  {"Compared with A, a</h2>", `<b class="letter" data-file="B">B</b> <bdi>millrace</bdi></span></th><td class="n"><b>1.00x</b>`, "A ratio is the median"},
 	} {
 		for _, want := range list {
 			if !strings.Contains(page, want) {
@@ -255,7 +317,7 @@ func TestCompared(t *testing.T) {
 	disturbed[2].Round, disturbed[2].Disturbed, disturbed[2].PutPerS = 3, "stolen", 1
 	disturbed[1].Round = 2
 	page := written(t, Source{Name: "a", Results: disturbed}, Source{Name: "b", Results: []result.Result{engine}})
-	if want := "round 3: stolen"; !strings.Contains(page, want) || !strings.Contains(page, "<small>1,000 → 1,000</small>") {
+	if want := "round 3: stolen"; !strings.Contains(page, want) || !strings.Contains(page, "<b>1.00x</b>") {
 		t.Errorf("no %q in the page, or a disturbed round changes its figures", want)
 	}
 	if alone := written(t, Source{Name: "a", Results: []result.Result{engine, ceiling}}); strings.Contains(alone, "Compared with") {
@@ -309,7 +371,7 @@ func TestOneRanking(t *testing.T) {
 			t.Errorf("run %d, %s: %s %s put/s, want %s", i, p.Runs[i].Name, c.Text, c.Small, want)
 		}
 	}
-	if c := p.Compared.Rows[0].Cells[0]; c.Small != "2,000 → 1,000" {
+	if c := p.Compared[0].Rows[0].Cells[0]; c.Text != "0.50x" {
 		t.Errorf("compared: %+v", c)
 	}
 }

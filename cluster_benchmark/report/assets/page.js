@@ -31,17 +31,15 @@
 
   // spread returns at most so many of a list, from the first to the last.
   const spread = (list, most) => list.length <= most ? list : Array.from({ length: most }, (_, i) => list[Math.floor(i * (list.length - 1) / (most - 1))]);
-  // Charts begin with the scenario that most runs have, since curves of several can't be told apart; where each has one run, with some far apart.
-  const able = data.runs.some(run => !run.ceiling) ? data.runs.filter(run => !run.ceiling) : data.runs, scenarios = new Map();
-  able.forEach(run => scenarios.set(run.others, [...scenarios.get(run.others) ?? [], run]));
-  let first = [...scenarios.values()].reduce((most, runs) => runs.length >= most.length ? runs : most).slice(0, colors);
-  if (first.length === 1) first = spread(able, 4);
-  const plainest = first[0].dash;
-  data.runs.forEach(run => run.dash = (run.dash + colors - plainest) % colors);
-  document.querySelectorAll("[data-line]").forEach(element => {
-    const { color, dash } = data.runs[element.dataset.line];
-    element.classList.add("c" + color, "d" + dash);
-  });
+  // Each run has a solid line unless an earlier one of its color is drawn too. The tables show the same lines.
+  const dash = drawn => {
+    data.runs.forEach(run => run.dash = 0);
+    drawn.forEach((run, i) => run.dash = drawn.slice(0, i).filter(other => other.color === run.color).length % colors);
+    document.querySelectorAll("[data-line]").forEach(element => {
+      const { color, dash } = data.runs[element.dataset.line];
+      element.setAttribute("class", `${element.matches(".key") ? "key " : ""}c${color} d${dash}`);
+    });
+  };
   if (byFile) document.querySelectorAll("[data-file]").forEach(letter => letter.classList.add("c" + sides.indexOf(letter.dataset.file) % colors));
 
   // A sweep has throughput and latency by a setting, with a line for each target and file whose other settings stayed the same.
@@ -64,14 +62,29 @@
     return { setting, lines, left: all.length - lines.length, most: Math.max(0, ...lines.map(line => line.runs.length)) };
   }).filter(({ lines }) => lines.length).sort((a, b) => b.most - a.most);
   if (!sweeps.length) document.querySelector("[aria-labelledby=sweep]").remove();
-  sweeps.forEach(({ setting }, i) => {
-    const label = document.getElementById("sweep-choice").appendChild(document.createElement("label"));
-    const choose = () => { sweep = i; draw(); };
-    label.append(Object.assign(document.createElement("input"), { type: "radio", name: "sweep", checked: !i, hidden: sweeps.length === 1, onchange: choose }), setting);
-  });
+  // offer adds a radio button for each name to an element, and returns the buttons.
+  let offers = 0;
+  const offer = (place, names, chosen, choose) => {
+    const group = "offer" + offers++;
+    return names.map((name, i) => {
+      const label = place.appendChild(document.createElement("label")), onchange = () => { choose(i); draw(); };
+      const button = Object.assign(document.createElement("input"), { type: "radio", name: group, checked: i === chosen, hidden: names.length === 1, onchange });
+      label.append(button, name);
+      return button;
+    });
+  };
+  if (sweeps.length) offer(document.getElementById("sweep-choice"), sweeps.map(({ setting }) => setting), 0, i => sweep = i);
 
   const boxes = [...document.querySelectorAll("[data-run]")];
-  boxes.forEach(box => box.checked = first.includes(data.runs[+box.dataset.run]));
+  const tick = ids => boxes.forEach(box => box.checked = ids.includes(+box.dataset.run));
+  tick(data.featured);
+  // A scenario's button ticks its runs, and is on as long as exactly these are ticked.
+  const choices = [...document.querySelectorAll("[data-choices]")].map(place =>
+    offer(place, data.choices.map(({ name }) => name), -1, i => tick(data.choices[i].runs)));
+  const showChoice = () => {
+    const ticked = boxes.filter(box => box.checked).map(box => box.dataset.run).join();
+    choices.forEach(buttons => buttons.forEach((button, i) => button.checked = data.choices[i].runs.join() === ticked));
+  };
   const drawn = () => boxes.filter(box => box.checked).map(box => data.runs[+box.dataset.run]);
 
   const css = name => getComputedStyle(root).getPropertyValue(name).trim();
@@ -123,6 +136,11 @@
     return all;
   };
 
+  // snug is a logarithmic scale that ends at 1, 2 or 5 times a power of ten. uPlot's own ends at powers, which can waste half the chart.
+  const steps = v => [.5, 1, 2, 5, 10, 20].map(m => m * Math.pow(10, Math.floor(Math.log10(v))));
+  const around = (low, high) => low > 0 ? [steps(low).findLast(v => v < low), steps(high).find(v => v > high)] : [1, 10];
+  const snug = { distr: 3, range: (u, low, high) => around(low, high) };
+
   const chart = (id, x, ys, options) => {
     const place = document.getElementById(id);
     if (!place) return;
@@ -168,15 +186,20 @@
     }));
   };
 
+  // briefly leaves the settings out of the names of runs if a button above the chart shows them.
+  const briefly = runs => choices[0]?.some(button => button.checked)
+    ? runs.map(run => ({ ...run, name: `${run.letter} ${run.target}`.trim() })) : runs;
+
   const percentiles = (id, field) => {
-    const runs = drawn().filter(run => run[field]);
+    const runs = briefly(drawn().filter(run => run[field]));
     // The part of the axis that some curve reaches.
     let end = 1;
     runs.forEach(run => run[field].forEach((v, i) => { if (v != null) end = Math.max(end, i + 1); }));
+    const marks = (u, to) => apart([2, ...data.axis.filter((v, k) => k && k % 20 === 0 && v <= to * 1.001)], v => Math.log(v) / Math.log(to), 64 / (u.width - 100));
     chart(id, data.axis.slice(0, end), runs.map(run => run[field].slice(0, end)), {
-      scales: { x: { time: false, distr: 3 }, y: { distr: 3 } },
+      scales: { x: { time: false, distr: 3, range: [1, data.axis[Math.max(end - 1, 20)]] }, y: snug },
       axes: [
-        { ...axis((u, ticks) => ticks.map(nines)), splits: (u, i, from, to) => data.axis.filter((v, k) => k % (u.width < 480 ? 40 : 20) === 0 && v >= from * .999 && v <= to * 1.001) },
+        { ...axis((u, ticks) => ticks.map(nines)), splits: (u, i, from, to) => marks(u, to) },
         { ...axis((u, ticks) => ticks.map(time)), splits: powers, size: 64 },
       ],
       series: [{ label: "percentile", value: (u, v) => nines(v) }, ...runs.map(run => series(run, (u, v) => time(v)))],
@@ -185,7 +208,7 @@
 
   const upwards = { range: (u, low, high) => [0, high > 0 ? high * 1.08 : 1] };
   const overTime = (id, field, value, tick, y) => {
-    const runs = drawn().filter(run => run.t);
+    const runs = briefly(drawn().filter(run => run.t));
     // 2: a gap of one run reaches over the places on the axis that only others have.
     const joined = runs.length ? uPlot.join(runs.map(run => [run.t, run[field]]), runs.map(() => [0, 2])) : [[]];
     chart(id, joined[0], joined.slice(1), {
@@ -208,7 +231,7 @@
     const all = [...new Set(lines.flatMap(line => line.x))].sort((a, b) => a - b), least = all[0], most = all[all.length - 1];
     const logarithmic = least > 0 && most / least >= 8;
     const place = v => logarithmic ? Math.log(v / least) / Math.log(most / least) : (v - least) / (most - least);
-    const text = v => setting === "payload" ? bytes(v) : v >= 1e4 ? short(v) : v.toLocaleString("en");
+    const text = v => setting === "payload" ? bytes(v) : ["delay", "deadline"].includes(setting) ? time(v * 1e6) : v >= 1e4 ? short(v) : v.toLocaleString("en");
     const room = 12 + 7 * Math.max(...all.map(v => text(v).length));
     const keys = document.getElementById("sweep-keys");
     const row = (kind, ...cells) => {
@@ -230,7 +253,7 @@
       const joined = uPlot.join(lines.map(line => [line.x, line[field]]));
       chart("chart-sweep-" + field, joined[0], joined.slice(1), {
         legend: { show: false }, height: 260, hooks: { setCursor: [u => say(u.cursor.idx == null ? null : joined[0][u.cursor.idx])] },
-        scales: { x: { time: false, distr: logarithmic ? 3 : 1, range: [least, most] }, y: field === "rate" ? upwards : { distr: 3 } },
+        scales: { x: { time: false, distr: logarithmic ? 3 : 1, range: [least, most] }, y: field === "rate" ? upwards : snug },
         axes: [
           { ...axis((u, ticks) => ticks.map(text)), splits: u => apart(all, place, room / (u.width - 88)) },
           { ...axis((u, ticks) => ticks.map(tick)), size: 58, ...field === "rate" ? {} : { splits: powers } },
@@ -292,16 +315,74 @@
     });
   };
 
+  // The percentiles that all open loops have. The chart begins with that of the goal.
+  const loadPercentiles = Object.keys(data.loads[0]?.points[0].latencies ?? {})
+    .filter(name => data.loads.every(load => name in load.points[0].latencies)).sort((a, b) => a.slice(1) - b.slice(1));
+  let loadPercentile = loadPercentiles.includes(data.loads[0]?.percentile) ? data.loads[0].percentile : "p99";
+  if (data.loads.length) offer(document.getElementById("load-choice"), loadPercentiles, loadPercentiles.indexOf(loadPercentile), i => loadPercentile = loadPercentiles[i]);
+
+  // loads draws latency by achieved throughput. Past saturation a higher offered rate achieves less, so a curve joins its points in the
+  // order of their offered rates, not from left to right as uPlot would.
+  const loads = () => {
+    const lines = data.loads.map(({ run, settings, points }) => ({
+      letter: data.runs[run].letter, target: data.runs[run].target, others: settings,
+      points: points.map(point => ({ ...point, y: point.latencies[loadPercentile] })).filter(point => point.y > 0),
+    })).filter(line => line.points.length);
+    if (!lines.length) return;
+    mark(lines);
+    const x = unique(lines.flatMap(line => line.points.map(point => point.achieved))).sort((a, b) => a - b);
+    const at = (line, v) => line.points.find(point => point.achieved === v);
+    const bounds = unique(data.loads.filter(load => load.bound && load.percentile === loadPercentile).map(load => load.bound));
+    const position = (u, point) => [u.valToPos(point.achieved, "x", true), u.valToPos(point.y, "y", true)];
+    const path = line => u => {
+      const stroke = new Path2D();
+      line.points.forEach(point => stroke.lineTo(...position(u, point)));
+      line.points.filter(point => point.best).map(point => position(u, point)).forEach(([left, top]) => {
+        stroke.moveTo(left + 8 * devicePixelRatio, top);
+        stroke.arc(left, top, 8 * devicePixelRatio, 0, 2 * Math.PI);
+      });
+      return { stroke };
+    };
+    const goals = u => bounds.forEach(bound => {
+      const { ctx, bbox } = u, top = u.valToPos(bound, "y", true);
+      ctx.save();
+      Object.assign(ctx, { fillStyle: css("--text"), font: `${12 * devicePixelRatio}px system-ui, sans-serif`, textAlign: "left", textBaseline: "middle" });
+      ctx.fillRect(bbox.left, top, bbox.width, devicePixelRatio);
+      ctx.fillText("goal", bbox.left + bbox.width + 4 * devicePixelRatio, top);
+      ctx.restore();
+    });
+    const logarithmic = x.at(-1) / x[0] >= 20;
+    const roomy = (u, ...range) => apart(powers(u, ...range), v => Math.log(v) / Math.log(range[2] / range[1]), 44 / (u.width - 100));
+    chart("chart-load", x, lines.map(line => x.map(v => at(line, v)?.y)), {
+      scales: {
+        x: { time: false, distr: logarithmic ? 3 : 1, range: logarithmic ? [x[0] / 1.15, x.at(-1) * 1.15] : [0, x.at(-1) * 1.05] },
+        y: { distr: 3, range: (u, low, high) => around(Math.min(low, ...bounds), Math.max(high, ...bounds)) },
+      },
+      hooks: { draw: [goals] },
+      axes: [
+        { ...axis((u, ticks) => ticks.map(v => short(v) + "/s")), space: 70, ...logarithmic ? { splits: roomy } : {} },
+        { ...axis((u, ticks) => ticks.map(time)), splits: powers, size: 64 },
+      ],
+      series: [{ label: "achieved put/s", value: (u, v) => rate(v) }, ...lines.map(line => ({
+        ...series(line, (u, v, index, i) => v == null ? "–" : `${time(v)}, ${rate(at(line, x[i]).offered)} offered`),
+        paths: path(line), points: { show: true, size: 6, fill: color(line) },
+      }))],
+    });
+  };
+
   const draw = () => {
     plots.forEach(u => u.destroy());
     plots = [];
+    dash(drawn());
+    showChoice();
+    loads();
     overload();
     stall();
     if (sweeps.length) against(sweeps[sweep]);
     percentiles("chart-percentiles", "curve");
     percentiles("chart-reads", "reads");
     overTime("chart-rate", "ops", rate, short, { scale: upwards });
-    overTime("chart-latency", percentile, time, time, { scale: { distr: 3 }, axis: { splits: powers } });
+    overTime("chart-latency", percentile, time, time, { scale: snug, axis: { splits: powers } });
     root.dataset.charts = plots.length;
     if (root.scrollWidth > root.clientWidth) root.dataset.overflow = root.scrollWidth - root.clientWidth;
   };
@@ -309,6 +390,8 @@
   boxes.forEach(box => box.addEventListener("change", draw));
   document.querySelectorAll("[name=p]").forEach(choice => choice.addEventListener("change", () => { percentile = choice.value; draw(); }));
   document.addEventListener("theme", draw);
+  // A link to a folded part unfolds it.
+  document.querySelectorAll(".status a").forEach(link => link.addEventListener("click", () => document.querySelector(link.hash).parentNode.open = true));
   let width = innerWidth;
   addEventListener("resize", () => { if (innerWidth !== width) { width = innerWidth; draw(); } });
   const print = (theme, is) => { printing = is; root.dataset.theme = theme; draw(); };

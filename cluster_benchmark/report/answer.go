@@ -1,0 +1,311 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+)
+
+// answer returns the sentence with which the page begins, and the runs that it is about, with which
+// the charts begin. It never rests on a result that can't be used.
+func (p *page) answer() (sentence string, featured []*run) {
+	usable := only(p.Runs, func(r *run) bool { return r.Problem == "" })
+	if slices.ContainsFunc(p.Runs, func(r *run) bool { return !r.ceiling() }) {
+		usable = only(usable, func(r *run) bool { return !r.ceiling() })
+	}
+	if len(usable) == 0 {
+		return "None of the results can be used.", p.Runs
+	}
+	scenarios := groupBy(usable, func(r *run) string { return r.Settings })
+	rivals := headline(scenarios)
+	pairs := only(p.pairs, func(c pair) bool { return slices.Contains(usable, c.run) && slices.Contains(usable, c.base) })
+	targets := len(groupBy(usable, func(r *run) string { return r.Name }))
+	switch {
+	case slices.ContainsFunc(usable, (*run).imported):
+		return p.answerLatency(usable)
+	case len(p.ladders) > 0:
+		return p.answerHighest()
+	case rivals[0].group.Key.Deadline > 0:
+		return p.answerOverload(usable)
+	case len(pairs) > 0 && (len(p.Files) > 1 || targets == 1):
+		return p.answerChange(pairs)
+	case len(rivals) > 1:
+		return p.answerRanking(rivals, scenarios), rivals
+	}
+	return p.answerBest(usable), usable
+}
+
+// headline returns the scenario with the most runs. Of several it returns the last, which in a
+// sweep has the highest load.
+func headline(scenarios [][]*run) (most []*run) {
+	for _, runs := range scenarios {
+		if len(runs) >= len(most) {
+			most = runs
+		}
+	}
+	return most
+}
+
+// label names a run in a sentence, without its settings.
+func (p *page) label(r *run) string {
+	targets := groupBy(only(p.measured(), func(r *run) bool { return !r.ceiling() }), func(r *run) string { return r.Name })
+	switch {
+	case r.Letter == "":
+		return r.Name
+	case r.imported() || len(targets) == 1 && !r.ceiling():
+		return r.Letter
+	}
+	return r.Name + " in " + r.Letter
+}
+
+// with returns the start of a sentence about a run's scenario, "" if there is no other scenario.
+func with(r *run) string {
+	if r.Settings == "" {
+		return ""
+	}
+	return "With " + r.Settings + ", "
+}
+
+// aside returns words in brackets, "" if there are none.
+func aside(words string) string {
+	if words == "" {
+		return ""
+	}
+	return " (" + words + ")"
+}
+
+// listedMax is the number of items that a sentence lists.
+const listedMax = 6
+
+// enumerate returns "a, b and c".
+func enumerate(items []string) string {
+	if n := len(items); n > listedMax {
+		return fmt.Sprintf("%s; the tables have %d more", enumerate(items[:listedMax]), n-listedMax)
+	}
+	if n := len(items); n > 1 {
+		return strings.Join(items[:n-1], ", ") + " and " + items[n-1]
+	}
+	return items[0]
+}
+
+func (r *run) throughput() float64 { return r.group.Value("put_per_s") }
+
+// latency returns a figure of the latency as text.
+func (r *run) latency(name string) string { return figuresNamed(name)[0].of(r.group) }
+
+// answerLatency is for pages with histogram files, which have nothing but latencies.
+func (p *page) answerLatency(usable []*run) (string, []*run) {
+	if r := usable[0]; len(p.Runs) == 1 {
+		return fmt.Sprintf("Of %s, half took at most %s, 99 %% at most %s, and the slowest took %s.",
+			setting.Plural(r.group.Rounds[0].Ops, "operation"), r.latency("p50"), r.latency("p99"), r.latency("max")), usable
+	}
+	measured := headline(groupBy(only(usable, func(r *run) bool { return !r.imported() }), func(r *run) string { return r.Settings }))
+	featured := only(usable, func(r *run) bool { return r.imported() || slices.Contains(measured, r) })
+	var items []string
+	for _, r := range featured {
+		items = append(items, r.latency("p99")+" for "+p.label(r)+aside(r.Settings))
+	}
+	return "The p99 latency is " + enumerate(items) + ".", featured
+}
+
+// answerHighest is for open loops at several rates. It prefers a search with a goal.
+func (p *page) answerHighest() (sentence string, featured []*run) {
+	first := max(0, slices.IndexFunc(p.ladders, func(l ladder) bool { return l.answer.Goal.Bound > 0 }))
+	question := p.ladders[first].question()
+	ladders := only(p.ladders, func(l ladder) bool { return l.question() == question })
+	if engines := only(ladders, func(l ladder) bool { return !setting.IsCeiling(l.key.Target) }); len(engines) > 0 {
+		ladders = engines
+	}
+	slices.SortStableFunc(ladders, func(a, b ladder) int { return cmp.Compare(b.best(), a.best()) })
+	var items []string
+	for _, l := range ladders {
+		r := p.shown(&l)
+		items, featured = append(items, l.rate()+" for "+p.label(r)+aside(l.settings)), append(featured, r)
+	}
+	return "The highest write " + question + " is " + enumerate(items) + ".", featured
+}
+
+// answerOverload is for writes with a deadline, at the highest offered rate.
+func (p *page) answerOverload(usable []*run) (string, []*run) {
+	limited := only(usable, func(r *run) bool { return r.group.Key.Deadline > 0 })
+	highest := slices.MaxFunc(limited, func(a, b *run) int { return cmp.Compare(a.group.Key.Rate, b.group.Key.Rate) })
+	featured := only(limited, func(r *run) bool { return r.Settings == highest.Settings })
+	slices.SortStableFunc(featured, func(a, b *run) int { return cmp.Compare(b.throughput(), a.throughput()) })
+	var items []string
+	for _, r := range featured {
+		items = append(items, setting.Count(r.throughput())+" for "+p.label(r))
+	}
+	key := &highest.group.Key
+	return fmt.Sprintf("Of %s writes offered a second, the number answered within %v is %s.",
+		setting.Count(key.Rate), key.Deadline, enumerate(items)), featured
+}
+
+// change is the verdicts on a pair's throughput and p99.
+type change struct {
+	pair
+	throughput, p99 Verdict
+}
+
+func (c *change) has(word string) bool { return c.throughput.Word == word || c.p99.Word == word }
+
+// weight ranks changes: worse before better before none, and then by the size of a ratio that has
+// this verdict.
+func (c *change) weight() (kind int, size float64) {
+	for _, v := range []*Verdict{&c.throughput, &c.p99} {
+		k, s := slices.Index([]string{"better", "worse"}, v.Word)+1, 0.0
+		if v.Compared {
+			s = math.Abs(math.Log(v.Ratio))
+		}
+		if k > kind || k == kind && s > size {
+			kind, size = k, s
+		}
+	}
+	return kind, size
+}
+
+// answerChange is for files, or for set-ups of one target. It leads with the greatest loss.
+func (p *page) answerChange(pairs []pair) (string, []*run) {
+	var changes []change
+	for _, c := range pairs {
+		changes = append(changes, change{c, c.judge("put/s"), c.judge("p99")})
+	}
+	c := slices.MaxFunc(changes, func(a, b change) int {
+		kindA, sizeA := a.weight()
+		kindB, sizeB := b.weight()
+		return cmp.Or(kindA-kindB, cmp.Compare(sizeA, sizeB))
+	})
+	lead, name, base := with(c.run), p.label(c.run), p.label(c.base)
+	featured := only(p.Runs, func(r *run) bool { return r.Settings == c.run.Settings && !r.ceiling() })
+	if c.run.Settings != c.base.Settings || len(featured) == 0 {
+		featured = []*run{c.base, c.run}
+		lead, name, base = "", name+aside(c.run.Settings), base+aside(c.base.Settings)
+	}
+	sentence := fmt.Sprintf("%s%s has %s throughput of %s%s and %s p99%s",
+		lead, name, multiple(&c.throughput, "the"), base, aside(c.throughput.Word), multiple(&c.p99, "its"), aside(c.p99.Word))
+	return sentence + tally(changes, &c) + ".", featured
+}
+
+// multiple returns "1.50 times the", or words for a ratio that does not exist.
+func multiple(v *Verdict, article string) string {
+	if !v.Compared {
+		return "no ratio to " + article
+	}
+	return ratioDigits(v.Ratio) + " times " + article
+}
+
+// word returns the verdict on a change as a whole: a loss in one figure outweighs a gain in the other.
+func (c *change) word() string {
+	switch {
+	case c.has("worse"):
+		return "worse"
+	case c.has("better"):
+		return "better"
+	case c.has(wordNoise):
+		return "within noise"
+	}
+	return "without a verdict"
+}
+
+// tally returns the end of a sentence about one of the changes, which says how the others went.
+func tally(changes []change, told *change) string {
+	if !slices.ContainsFunc(changes, func(c change) bool { return c.throughput.Word != "" || c.p99.Word != "" }) {
+		return ", but there is no verdict (" + told.throughput.Why + ")"
+	}
+	others := only(changes, func(c change) bool { return c.pair != told.pair })
+	alike := groupBy(others, func(c change) string { return c.word() })
+	switch {
+	case len(others) == 0:
+		return ""
+	case len(others) == 1:
+		return "; the other comparison is " + others[0].word()
+	case len(alike) == 1:
+		return fmt.Sprintf("; the other %d comparisons are %s", len(others), others[0].word())
+	}
+	var counts []string
+	for _, same := range alike {
+		counts = append(counts, fmt.Sprintf("%d %s", len(same), same[0].word()))
+	}
+	return "; the other comparisons come out as " + enumerate(counts)
+}
+
+// leaders returns the best run of a scenario paired with the second, and the verdict on the figure
+// that ranks them: the recovery after an event, p99 at a fixed rate, otherwise the throughput.
+func leaders(rivals []*run) (pair, Figure, Verdict) {
+	f := figuresNamed("put/s")[0]
+	if key := &rivals[0].group.Key; recovery.expected(key) {
+		f = recovery
+	} else if key.Rate > 0 {
+		f = figuresNamed("p99")[0]
+	}
+	ranked := slices.SortedStableFunc(slices.Values(rivals), func(a, b *run) int {
+		if f.Better == More {
+			a, b = b, a
+		}
+		return cmp.Compare(side(f.values(a.group.Rounds)).Median, side(f.values(b.group.Rounds)).Median)
+	})
+	c := pair{run: ranked[0], base: ranked[1]}
+	return c, f, c.judge(f.Name)
+}
+
+// answerRanking is for several targets. It also names the targets that lead in other scenarios,
+// so that the choice of one scenario flatters nobody.
+func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
+	c, f, v := leaders(rivals)
+	best, next := p.label(c.run), p.label(c.base)
+	sentence := fmt.Sprintf("%s%s has the shortest %s (%s)", with(c.run), best, f.Name, f.text(v.New.Median))
+	second := f.text(v.Old.Median)
+	if f.Better == More {
+		sentence = fmt.Sprintf("%s%s answers the most writes a second (%s at a p99 of %s)",
+			with(c.run), best, f.text(v.New.Median), c.run.latency("p99"))
+		second += " at " + c.base.latency("p99")
+	}
+	sentence += fmt.Sprintf(", followed by %s (%s)", next, second)
+	if len(rivals) > 2 {
+		sentence += " and " + setting.Plural(len(rivals)-2, "other")
+	}
+	switch v.Word {
+	case wordNoise:
+		sentence += ", but its lead is within noise"
+	case "":
+		sentence += ", but there is no verdict on its lead"
+	}
+	var others []string
+	for _, runs := range only(scenarios, func(runs []*run) bool { return len(runs) > 1 }) {
+		if other, _, _ := leaders(runs); p.label(other.run) != best {
+			others = append(others, p.label(other.run)+" leads with "+cmp.Or(other.run.Settings, "default settings"))
+		}
+	}
+	if len(others) > 0 {
+		sentence += "; " + enumerate(others)
+	}
+	return sentence + "."
+}
+
+// answerBest is for runs that have no rival. It is about the one with the highest throughput.
+func (p *page) answerBest(usable []*run) string {
+	r := slices.MaxFunc(usable, func(a, b *run) int { return cmp.Compare(a.throughput(), b.throughput()) })
+	if r.throughput() == 0 {
+		return "No write was answered."
+	}
+	lead := with(r)
+	if len(usable) > 1 {
+		lead = "At its best" + aside(r.Settings) + ", "
+	}
+	sentence := fmt.Sprintf("%s%s answers %s writes a second, half of them within %s and 99 %% within %s",
+		lead, p.label(r), setting.Count(r.throughput()), r.latency("p50"), r.latency("p99"))
+	if reads := r.group.Value("reads.per_s"); reads > 0 {
+		sentence += ", beside " + setting.Count(reads) + " reads a second"
+	}
+	if key := &r.group.Key; recovery.expected(key) {
+		took := side(recovery.values(r.group.Rounds)).Median
+		if math.IsInf(took, 1) {
+			return sentence + "; it did not recover from the event " + key.Event + "."
+		}
+		sentence += "; it recovers from the event " + key.Event + " in " + latency(took)
+	}
+	return sentence + "."
+}

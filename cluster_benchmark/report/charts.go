@@ -1,0 +1,179 @@
+package report
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+)
+
+// data is what page.js draws charts from. Latencies are microseconds, null where there are none.
+type data struct {
+	// Axis has 1/(1-q) of each percentile that curves have a value for.
+	Axis []float64 `json:"axis"`
+	Runs []drawn   `json:"runs"`
+	// Featured has the runs that the charts begin with, and Choices those of each scenario, if there are few.
+	Featured []int    `json:"featured"`
+	Choices  []choice `json:"choices"`
+	Loads    []load   `json:"loads"`
+	// What there is to draw of any run.
+	Curves, Reads, Series, Events, Overload, Stall bool `json:"-"`
+}
+
+// choice is a scenario whose runs a reader can draw with one click.
+type choice struct {
+	Name string `json:"name"`
+	Runs []int  `json:"runs"`
+}
+
+// drawn is a run with the medians of its rounds, its curves over all of them and, over time, the round whose put/s is in the middle.
+type drawn struct {
+	Letter   string              `json:"letter"`
+	Target   string              `json:"target"`
+	Settings []value             `json:"settings"`        // that differ between runs
+	Medians  map[string]*float64 `json:"medians"`         // rate, p50 and p99, null where they can't be used
+	Curve    []*float64          `json:"curve"`           // null beyond what so many puts can tell
+	Reads    []*float64          `json:"reads,omitempty"` // the same of reads, where there were any
+	T        []float64           `json:"t"`               // seconds; as what follows, of each interval
+	Ops      []float64           `json:"ops"`             // a second
+	P50      []*float64          `json:"p50"`
+	P99      []*float64          `json:"p99"`
+	Max      []*float64          `json:"max"`
+	// Events are from when to when something was done to the cluster.
+	Events [][2]float64 `json:"events"`
+	// Overload is nil without a deadline.
+	Overload *overloaded `json:"overload,omitempty"`
+}
+
+// value is that of a setting.
+type value struct {
+	Name   string   `json:"name"`
+	Text   string   `json:"text"`
+	Number *float64 `json:"number"`
+}
+
+// curveSteps is how many points a curve has between one nine and the next; nines, how many nines there are.
+const curveSteps, curveNines = 20, 7
+
+// Limits of what a chart can tell apart.
+const (
+	featuredMax  = 8 // runs of one scenario, as many as there are colors
+	scatteredMax = 4 // runs of one target, which differ by their dashes only
+	choicesMax   = 8
+)
+
+// charts returns what charts show. They begin with the featured runs, or with some of them.
+func (p *page) charts(featured []*run) data {
+	d := data{Choices: []choice{}, Loads: p.loads()}
+	for i := range curveNines*curveSteps + 1 {
+		d.Axis = append(d.Axis, math.Pow(10, float64(i)/curveSteps))
+	}
+	_, differ := common(groupsOf(p.measured()))
+	for _, r := range p.Runs {
+		one := newDrawn(r, differ, d.Axis)
+		if one.Overload != nil {
+			d.Overload, d.Stall = d.Overload || r.group.Key.Event == "", d.Stall || one.Overload.Stall
+		}
+		d.Curves, d.Reads = d.Curves || one.Curve != nil, d.Reads || one.Reads != nil
+		d.Series, d.Events = d.Series || len(one.T) > 0, d.Events || len(one.Events) > 0
+		d.Runs = append(d.Runs, one)
+	}
+	most := featuredMax
+	if len(groupBy(featured, func(r *run) string { return r.Letter + r.Name })) == 1 {
+		most = scatteredMax
+	}
+	d.Featured = ids(evenly(featured, most))
+	for _, runs := range p.scenarios {
+		runs = only(runs, func(r *run) bool { return !r.ceiling() })
+		if p.sectioned() && len(p.scenarios) <= choicesMax && len(runs) > 1 {
+			d.Choices = append(d.Choices, choice{cmp.Or(runs[0].Settings, "default settings"), ids(evenly(runs, featuredMax))})
+		}
+	}
+	return d
+}
+
+// evenly returns at most so many of the runs, from the first to the last.
+func evenly(runs []*run, most int) (some []*run) {
+	if len(runs) <= most {
+		return runs
+	}
+	for i := range most {
+		some = append(some, runs[i*(len(runs)-1)/(most-1)])
+	}
+	return some
+}
+
+func ids(runs []*run) (all []int) {
+	for _, r := range runs {
+		all = append(all, r.ID)
+	}
+	return all
+}
+
+// newDrawn returns a run for the charts. differ has the settings that vary on the page.
+func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
+	g := r.group
+	d := drawn{Letter: r.Letter, Target: r.Name, Settings: []value{}, Events: [][2]float64{}, Overload: newOverloaded(g)}
+	for _, s := range differ {
+		one := value{Name: s.Title}
+		if s.Of(&g.Key) != "" && !r.imported() {
+			one.Text = s.Say(&g.Key)
+		}
+		if number, ok := s.Number(&g.Key); ok && !r.imported() {
+			one.Number = &number
+		}
+		d.Settings = append(d.Settings, one)
+	}
+	answered := g.OK() && g.Value("latency_us.max") > 0
+	d.Medians = map[string]*float64{
+		"rate": some(g.Value("put_per_s"), g.OK()),
+		"p50":  some(g.Value("latency_us.p50"), answered),
+		"p99":  some(g.Value("latency_us.p99"), answered),
+	}
+	d.Curve = curve(g.Rounds, axis, func(r *result.Result) string { return r.Histogram })
+	d.Reads = curve(g.Rounds, axis, func(r *result.Result) string { return cmp.Or(r.Reads, &result.Reads{}).Histogram })
+	d.overTime(g.Rounds)
+	return d
+}
+
+// overTime fills in what the round in the middle tells.
+func (d *drawn) overTime(rounds []result.Result) {
+	rounds = slices.Clone(rounds)
+	slices.SortStableFunc(rounds, func(a, b result.Result) int { return cmp.Compare(a.PutPerS, b.PutPerS) })
+	shown := &rounds[(len(rounds)-1)/2]
+	for i := range shown.Events {
+		d.Events = append(d.Events, [2]float64{round(shown.Events[i].At), round(shown.Events[i].End())})
+	}
+	begin := 0.0
+	for _, p := range shown.Series {
+		d.T, d.Ops = append(d.T, round(p.End)), append(d.Ops, math.Round(float64(p.Ops)/max(p.End-begin, 1e-9)))
+		begin = p.End
+		d.P50, d.P99, d.Max = append(d.P50, some(p.P50, p.Ops > 0)), append(d.P99, some(p.P99, p.Ops > 0)), append(d.Max, some(p.Max, p.Ops > 0))
+	}
+}
+
+// curve returns the latency of all rounds together, by percentile; nil if no round has a histogram.
+func curve(rounds []result.Result, axis []float64, of func(*result.Result) string) []*float64 {
+	h := result.Merged(rounds, of)
+	if h == nil {
+		return nil
+	}
+	points := make([]*float64, len(axis))
+	for i, x := range axis {
+		// The fastest of all says nothing, and would stretch the axis.
+		points[i] = some(float64(result.ValueAt(h, 100*(1-1/x)))/1e3, i > 0 && x <= float64(h.TotalCount()))
+	}
+	return points
+}
+
+func some(v float64, ok bool) *float64 {
+	if !ok {
+		return nil
+	}
+	v = round(v)
+	return &v
+}
+
+func round(v float64) float64 { return math.Round(v*1000) / 1000 }

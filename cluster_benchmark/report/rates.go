@@ -1,0 +1,222 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+)
+
+// ladder is a target's open loops that differ only in their rate, with the highest rate that met
+// their goal. Without a goal, that is the highest rate that was answered in full.
+type ladder struct {
+	key      result.Key // its Rate is 0
+	settings string     // by which it differs from the other ladders of its source, or of the page
+	answer   result.Answer
+	unsafe   bool // a safety check did not pass, at whatever rate
+	file     int
+}
+
+// withoutRate returns the key that the open loops of a ladder share.
+func withoutRate(k result.Key) result.Key {
+	k.Rate = 0
+	return k
+}
+
+// ladders returns those with several rates, or with a goal. Open loops with a deadline have none,
+// since their writes are meant to be refused.
+func ladders(results []result.Result) (all []ladder) {
+	type search struct {
+		key  result.Key
+		goal result.Goal
+	}
+	of := func(r result.Result) search { return search{withoutRate(r.Key), *cmp.Or(r.Goal, &result.Goal{})} }
+	open := only(results, func(r result.Result) bool { return r.Rate > 0 && r.Deadline == 0 })
+	for _, probes := range groupBy(open, of) {
+		s := of(probes[0])
+		if answer := result.Sustained(probes, s.goal); len(answer.Trials) > 1 || probes[0].Goal != nil {
+			all = append(all, ladder{key: s.key, answer: answer, unsafe: slices.ContainsFunc(probes, isUnsafe)})
+		}
+	}
+	nameLadders(all)
+	return all
+}
+
+func isUnsafe(r result.Result) bool { return r.Safety != nil && !r.Safety.OK }
+
+// rate returns the answer in a few words. A target that was not safe has none.
+func (l *ladder) rate() string {
+	if l.unsafe {
+		return "not valid"
+	}
+	return l.answer.Rate()
+}
+
+// limit says why the rate is not higher.
+func (l *ladder) limit() string {
+	if l.unsafe {
+		return "a safety check did not pass"
+	}
+	return l.answer.Limit()
+}
+
+// best returns the answer in writes per second, 0 if there is none.
+func (l *ladder) best() float64 {
+	if l.unsafe || l.answer.Best == nil {
+		return 0
+	}
+	return l.answer.Best.Rate
+}
+
+// nameLadders sets the settings of each ladder.
+func nameLadders(all []ladder) {
+	var groups []result.Group
+	for _, l := range all {
+		groups = append(groups, result.Group{Key: l.key})
+	}
+	for i, words := range settings(groups) {
+		all[i].settings = words
+	}
+}
+
+// question returns the words for the rate that a ladder answers, after "the highest".
+func (l *ladder) question() string {
+	if l.answer.Goal.Bound == 0 {
+		return "rate answered in full"
+	}
+	return "rate with " + l.answer.Goal.String()
+}
+
+// noteHighestRates says what each ladder answers.
+func noteHighestRates(results []result.Result, say func(text, of string)) {
+	for _, l := range ladders(results) {
+		say("Highest "+l.question(), join(l.key.Target, l.settings)+": "+l.rate()+"; "+l.limit())
+	}
+}
+
+// byRate sorts the open loops of each target and scenario by their rate: a search measures them in
+// any order. Other groups keep their places.
+func byRate(groups []result.Group) []result.Group {
+	var open []int
+	for i := range groups {
+		if groups[i].Key.Rate > 0 {
+			open = append(open, i)
+		}
+	}
+	sorted := slices.Clone(groups)
+	for _, places := range groupBy(open, func(i int) result.Key { return withoutRate(groups[i].Key) }) {
+		rising := slices.SortedFunc(slices.Values(places), func(a, b int) int { return cmp.Compare(groups[a].Key.Rate, groups[b].Key.Rate) })
+		for i, at := range places {
+			sorted[at] = groups[rising[i]]
+		}
+	}
+	return sorted
+}
+
+// addLadders finds the ladders of all files.
+func (p *page) addLadders(sources []Source) {
+	for i, s := range sources {
+		for _, l := range ladders(s.Results) {
+			l.file = i
+			p.ladders = append(p.ladders, l)
+		}
+	}
+	nameLadders(p.ladders)
+}
+
+// runAt returns the run of a ladder's trial.
+func (p *page) runAt(l *ladder, t *result.Trial) *run {
+	key := l.key
+	key.Rate = t.Rate
+	return p.find(l.file, key)
+}
+
+// shown returns the run that stands for a ladder: at its answer, or else at its lowest rate.
+func (p *page) shown(l *ladder) *run { return p.runAt(l, cmp.Or(l.answer.Best, l.answer.Above)) }
+
+// highestTable has the answer of each ladder, with its evidence.
+func (p *page) highestTable() *Table {
+	t := &Table{ID: "highest", Title: "Highest rate", Columns: []Column{
+		{Title: "offered"}, {Title: "achieved/s", Far: 1}, {Title: "latency"}, {Title: "why not higher", Words: true},
+	}}
+	t.About = "A rate counts if most of its rounds were answered in full and met the goal, if there is one."
+	if questions := groupBy(p.ladders, func(l ladder) string { return l.question() }); len(questions) == 1 {
+		t.Title = "Highest " + p.ladders[0].question()
+	}
+	most := 0.0
+	for _, l := range p.ladders {
+		most = max(most, l.best())
+	}
+	for _, l := range p.ladders {
+		r := *p.shown(&l)
+		r.Settings = l.settings
+		row := Row{Run: &r, Cells: []Cell{{Text: l.rate(), Strong: true}, {Text: "–"}, {Text: "–"}, {Text: l.limit()}}}
+		if t.Title != "Highest "+l.question() {
+			row.Name = l.question()
+		}
+		if best := l.answer.Best; l.best() > 0 {
+			name := l.percentile()
+			row.Cells[0].Meter = 100 * best.Rate / most
+			row.Cells[1].Text = setting.Count(best.Achieved)
+			row.Cells[2] = Cell{Text: latency(p.latencies(&l, best)[name]), Small: name}
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// percentile returns the name of the percentile that matters most for a ladder.
+func (l *ladder) percentile() string {
+	if l.answer.Goal.Bound == 0 {
+		return "p99"
+	}
+	return l.answer.Goal.Name()
+}
+
+// latencies returns percentiles of a trial by their names, in microseconds. That of the goal is
+// the figure on which the answer rests.
+func (p *page) latencies(l *ladder, t *result.Trial) map[string]float64 {
+	g, all := p.runAt(l, t).group, map[string]float64{}
+	for _, f := range figuresNamed("p50", "p99", "p99.9") {
+		all[f.Name] = g.Value(f.field)
+	}
+	if l.answer.Goal.Bound > 0 {
+		all[l.percentile()] = t.Latency
+	}
+	return all
+}
+
+// load is a ladder for the chart of latency over achieved throughput.
+type load struct {
+	Run        int         `json:"run"` // whose color and name it has
+	Settings   string      `json:"settings"`
+	Percentile string      `json:"percentile"`
+	Bound      float64     `json:"bound"` // of that percentile in microseconds, 0 without a goal
+	Points     []loadPoint `json:"points"`
+}
+
+type loadPoint struct {
+	Offered   float64            `json:"offered"`
+	Achieved  float64            `json:"achieved"`
+	Latencies map[string]float64 `json:"latencies"`
+	Best      bool               `json:"best"`
+}
+
+// loads returns the curves of the ladders, without unsafe ones and rates that say nothing about their target.
+func (p *page) loads() []load {
+	all := []load{}
+	for _, l := range p.ladders {
+		one := load{Run: p.shown(&l).ID, Settings: l.settings, Percentile: l.percentile(), Bound: l.answer.Goal.Bound}
+		for i := range l.answer.Trials {
+			t := &l.answer.Trials[i]
+			if t.Outcome != result.Unknown && t.Achieved > 0 && !l.unsafe {
+				one.Points = append(one.Points, loadPoint{t.Rate, round(t.Achieved), p.latencies(&l, t), t == l.answer.Best})
+			}
+		}
+		if len(one.Points) > 0 {
+			all = append(all, one)
+		}
+	}
+	return all
+}
