@@ -70,20 +70,20 @@ func (v *verdictFiles) open(out *output) error {
 // the summary of a CI job is, or have earlier verdicts. It is emptied, so that these can't pass for the verdicts of a
 // command that fails before it has any.
 func (f *verdictFormat) prepare(path string) error {
-	info, err := os.Stat(path)
+	_, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}
-		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+		file, err := create(path)
 		if err != nil {
 			return err
 		}
 		return errors.Join(file.Close(), os.Remove(path))
 	case err != nil:
 		return err
-	case !info.Mode().IsRegular() && !info.IsDir(): // a device, or a pipe, which opening and closing would end
+	case isDevice(path): // a pipe would end if it were opened and closed
 		return nil
 	}
 	file, err := os.OpenFile(path, os.O_RDWR, 0)

@@ -36,7 +36,7 @@ in a temporary directory below --out. The result file, for "compare" and "report
 commit and modification state; --hgrm makes a file for each build and round, with the commit or "this" in its name.
 
 Exit codes: as for "compare"; 1 also if a safety check failed; 2 also if a commit is unknown, can't be built or does not know a setting; 130 if a
-signal ended it early and nothing else is wrong.`,
+signal ended it early and nothing else is wrong. A run that ends early is compared, but passes no gate.`,
 		Example: `  cluster_benchmark versus main
   cluster_benchmark versus HEAD~10 durable --clients 256 --duration 5s
   cluster_benchmark versus HEAD~1 quick --rounds 12 --fail-above 5 --verdict-markdown verdict.md
@@ -104,13 +104,11 @@ func runVersus(ctx context.Context, commit string, plan setting.Plan, out *outpu
 		return measured, err
 	}
 	r.show = func() error {
-		err := compareSides(sides, out, asked)
-		// An interrupted run exits with 130, although its gates lack rounds.
-		if r.interrupted && exitCode(err) == exitUsage {
-			fmt.Fprintln(&checkedWriter{to: out.stderr}, err)
-			return nil
+		complete := len(r.results) == len(r.scenarios)*len(r.plan.Targets)*r.plan.Rounds
+		if complete && !r.interrupted {
+			return compareSides(sides, out, asked)
 		}
-		return err
+		return comparePart(sides, out, asked, r.interrupted)
 	}
 	return r.run(ctx)
 }
@@ -129,6 +127,15 @@ func profileFlags(out *output, b *side, round int) (args []string) {
 		}
 	}
 	return args
+}
+
+// comparePart compares the sides of a run that ended early. It applies no gates, since it may lack scenarios.
+func comparePart(sides []*side, out *output, asked *comparison, interrupted bool) error {
+	err := compareSides(sides, out, &comparison{verdicts: asked.verdicts})
+	if !interrupted && (asked.failAbove != nil || len(asked.limits) > 0) {
+		err = errors.Join(err, errors.New("the run is incomplete, so it passes no gate"))
+	}
+	return err
 }
 
 // compareSides compares what both sides have measured, if they have.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -95,5 +96,14 @@ func TestVersusIsCompared(t *testing.T) {
 	var percent float64
 	if err := compareSides(sides, out, &comparison{failAbove: &percent}); exitCode(err) != exitUsage {
 		t.Errorf("a gate without a verdict: %v", err)
+	}
+	// A run that ended early passes no gate. After an interruption, the runner sets the exit code.
+	limit, _ := report.ParseLimit("put/s>1")
+	for interrupted, want := range map[bool]int{false: exitFailed, true: exitOK} {
+		stdout.Reset()
+		err := comparePart(sides, out, &comparison{limits: []report.Limit{limit}}, interrupted)
+		if exitCode(err) != want || !strings.Contains(stdout.String(), "2.00x") || strings.Contains(stdout.String(), "passed") {
+			t.Errorf("interrupted %t: %v\n%s", interrupted, err, stdout.String())
+		}
 	}
 }
