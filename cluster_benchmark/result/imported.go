@@ -87,7 +87,7 @@ func ReadHistograms(name string) ([]*Histogram, error) {
 	if err != nil {
 		return nil, err
 	}
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), "\n")
+	lines := plainLines(string(text))
 	var all []*Histogram
 	var problem *setting.FileError
 	switch {
@@ -106,6 +106,16 @@ func ReadHistograms(name string) ([]*Histogram, error) {
 		h.file = name
 	}
 	return all, nil
+}
+
+// colorCode matches what a terminal's log has around colored text.
+var colorCode = regexp.MustCompile("\x1b\\[[0-9;]*[mK]")
+
+// plainLines returns the lines of a text without the changes that a terminal, a web page or a word
+// processor makes to pasted output.
+func plainLines(text string) []string {
+	pasted := strings.NewReplacer("\u00a0", " ", "–", "-", "—", "-", "“", `"`, "”", `"`)
+	return strings.Split(pasted.Replace(colorCode.ReplaceAllString(text, "")), "\n")
 }
 
 // ErrNoHistogram is returned by [ReadHistograms] for text that has neither a table nor a log. The

@@ -78,11 +78,15 @@ func readLog(lines []string) (all []*Histogram, problem *setting.FileError) {
 			}
 			continue
 		}
+		if !strings.HasPrefix(match[3], "HISTF") {
+			return nil, problemAt(at, "a histogram that begins with %s, want HISTF: older encodings than V2, and fractions, can't be read",
+				brief.Quote(match[3][:min(5, len(match[3]))]))
+		}
 		tag, dots := match[0], strings.NewReplacer(",", ".")
 		fmt.Fprintf(&next, "%s,%s,0,%s\n", dots.Replace(match[1]), dots.Replace(match[2]), match[3])
 		decoded, err := reader.NextIntervalHistogram()
 		if err != nil || decoded == nil {
-			return nil, problemAt(at, "the histogram can't be read (%v), want a whole one of integers in encoding V2", err)
+			return nil, problemAt(at, "the histogram is damaged or cut short: %v", err)
 		}
 		i := slices.IndexFunc(all, func(h *Histogram) bool { return h.Tag == tag })
 		if i < 0 {

@@ -128,7 +128,12 @@ func (h *Histogram) recognizeTable(around []string) {
 // fields returns the cells of a line, without the logger's prefix and without empty cells.
 func (t *table) fields(at int) []string {
 	words := strings.Fields(t.lines[at])
-	words = words[min(t.prefix, len(words)):]
+	// Some loggers put a prefix only before the first line of a message.
+	bareRow := (len(words) == 3 || len(words) == 4) && decimalNumber.MatchString(words[0])
+	bareComment := len(words) > 0 && strings.HasPrefix(words[0], "#")
+	if !bareRow && !bareComment {
+		words = words[min(t.prefix, len(words)):]
+	}
 	if t.separator != "" {
 		words = strings.Split(strings.Join(words, " "), t.separator)
 	}

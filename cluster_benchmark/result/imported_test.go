@@ -116,9 +116,11 @@ func TestHistogramsAsPeopleSaveThem(t *testing.T) {
 	for name, change := range map[string]func(string) string{
 		"Windows": replace("\n", "\r\n"), "carriage returns": replace("\n", "\r"), "a byte order mark": replace(`^`, "\ufeff"),
 		"no last line end": strings.TrimSpace, "decimal commas": commas, "empty lines": replace("\n", "\n \n"),
-		"a log around it":   func(text string) string { return "12:00 started, 3 nodes\n" + text + "12:01 done in 1.5 s\n" },
-		"a logger's prefix": replace(`(?m)^`, "2026-01-02T03:04:05.678Z [info] "),
-		"CSV":               replace(`(?m)^ +(\S+) +(\S+) +(\S+) +(\S+)$`, `"$1","$2","$3","$4"`),
+		"a log around it":            func(text string) string { return "12:00 started, 3 nodes\n" + text + "12:01 done in 1.5 s\n" },
+		"a logger's prefix":          replace(`(?m)^`, "2026-01-02T03:04:05.678Z [info] "),
+		"a prefix on the first line": replace(`^`, "INFO "), "pasted from a web page": replace(" ", "\u00a0"),
+		"colors": replace(`(?m)^(.*)$`, "\x1b[32m$1\x1b[0m"),
+		"CSV":    replace(`(?m)^ +(\S+) +(\S+) +(\S+) +(\S+)$`, `"$1","$2","$3","$4"`),
 		"a German spreadsheet": func(text string) string {
 			return commas(replace(`(?m)^ *([^\s,#]+)[ ,]+([^\s,]+)[ ,]+([^\s,]+)[ ,]+(\S+)$`, "$1;$2;$3;$4")(text))
 		},
@@ -147,10 +149,10 @@ func TestDamagedHistograms(t *testing.T) {
 		{"# unit: ms\n" + plainLog + "# unit: ns\n", "f:7: the unit is nanoseconds here and milliseconds above"},
 		{strings.Repeat(plainTable, histogramsMax+1), "more than 100 tables"},
 		{logHead, "f: the log has no latencies"},
-		{plainLog[:len(plainLog)-9], "f:5: the histogram can't be read"},
+		{plainLog[:len(plainLog)-9], "f:5: the histogram is damaged or cut short"},
 		{before(plainLog, "IST"), `f:5: "1.250,1.000,0.100,H" is a damaged interval`},
 		{strings.Replace(plainLog, "1.000,", "", 1), "f:4: \"0.250,0.100,HIST"},
-		{strings.Replace(plainLog, "HISTF", "HISTI", 1), "only V2 is supported"},
+		{strings.Replace(plainLog, "HISTF", "HISTI", 1), `f:4: a histogram that begins with "HISTI"`},
 	} {
 		if got := imported(t, c.text); !strings.Contains(got, c.want) {
 			t.Errorf("%s, want %s, of\n%.1000s", got, c.want, c.text)
