@@ -104,6 +104,11 @@ func runChaos(ctx context.Context, o chaos.Options, out *output) error {
 	if o.Program, err = os.Executable(); err != nil {
 		return err
 	}
+	if o.From != "" {
+		if o.From, err = filepath.Abs(o.From); err != nil { // a name alone would be looked up in PATH
+			return err
+		}
+	}
 	o.Dir = out.dir
 	o.Tell = func(line string) { fmt.Fprintln(out.stderr, line) }
 	began := time.Now().UTC()
@@ -122,7 +127,7 @@ func runChaos(ctx context.Context, o chaos.Options, out *output) error {
 	came.Table(out.stdout)
 	name := filepath.Join(out.dir, began.Format("20060102T150405Z")+"-chaos.html")
 	var page bytes.Buffer
-	if writeErr := errors.Join(came.Page(&page), os.WriteFile(name, page.Bytes(), 0o644)); writeErr != nil {
+	if writeErr := errors.Join(came.Page(&page), replaceFile(name, page.Bytes())); writeErr != nil {
 		return errors.Join(err, writeErr)
 	}
 	fmt.Fprintf(out.stdout, "Timeline: %s\n", name)

@@ -40,6 +40,7 @@ func releasedLines(t *testing.T, name string, f func(words []string)) {
 	}
 }
 
+// TestReleasedCommands: the lines are accepted as they stand, with the bounds of their values.
 func TestReleasedCommands(t *testing.T) {
 	releasedLines(t, "commands.txt", func(words []string) {
 		command, rest, err := rootCommand(io.Discard, io.Discard).Find(words)

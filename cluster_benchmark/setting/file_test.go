@@ -2,6 +2,7 @@ package setting
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -79,6 +80,18 @@ func TestSyntaxErrorsNameTheirLine(t *testing.T) {
 					t.Errorf("%q in line %d, ends %q: %v", bad, at+1, end, err)
 				}
 			}
+		}
+	}
+}
+
+func TestDecimalCommas(t *testing.T) {
+	for text, want := range map[string]string{
+		"read_ratio: 0,5":   "p.yaml:1: read_ratio: 0,5 has a decimal comma, want 0.5, or a list in brackets",
+		"duration: 1,5 s":   "p.yaml:1: duration: 1,5 s has a decimal comma, want 1.5 s",
+		"read_ratio: 0,0.5": "<nil>", "clients: 1,5": "<nil>",
+	} {
+		if _, err := ParseProfile("p.yaml", "p", []byte(text)); fmt.Sprint(err) != want {
+			t.Errorf("%s: %v, want %s", text, err, want)
 		}
 	}
 }

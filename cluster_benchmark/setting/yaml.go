@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -245,6 +247,9 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	return p, nil
 }
 
+// decimalComma matches a number such as 0,5 or 0,5ms, which would otherwise be a list of 0 and 5.
+var decimalComma = regexp.MustCompile(`^[0-9]+,[0-9]+ ?[a-zµμ]*$`)
+
 // setValue sets a value of a profile.
 func (r *Rule) setValue(p *Plan, v Value) error {
 	wrong := &ValueError{Want: r.Wants}
@@ -252,6 +257,13 @@ func (r *Rule) setValue(p *Plan, v Value) error {
 	if text, isText := v.Text(); isText {
 		if r.List && thousands.MatchString(text) {
 			return fmt.Errorf("%s: %v is one number or several, want %s, or a list in brackets", r.Key(), v, strings.ReplaceAll(text, ",", ""))
+		}
+		if fractional := r.kind.Kind() == reflect.Float64 || r.kind == reflect.TypeFor[time.Duration](); fractional && decimalComma.MatchString(text) {
+			want := strings.Replace(text, ",", ".", 1)
+			if r.List {
+				want += ", or a list in brackets"
+			}
+			return fmt.Errorf("%s: %v has a decimal comma, want %s", r.Key(), v, want)
 		}
 		values, ok = []string{text}, true
 		if r.List {
