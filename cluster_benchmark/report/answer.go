@@ -121,12 +121,24 @@ func (p *page) answerHighest() (sentence string, featured []*run) {
 		ladders = engines
 	}
 	slices.SortStableFunc(ladders, func(a, b ladder) int { return cmp.Compare(b.best(), a.best()) })
-	var items []string
+	var found, lacking []string
 	for _, l := range ladders {
 		r := p.shown(&l)
-		items, featured = append(items, l.rate()+" for "+p.label(r)+aside(l.settings)), append(featured, r)
+		featured = append(featured, r)
+		if name := p.label(r) + aside(l.settings); l.best() > 0 {
+			found = append(found, l.rate()+" for "+name)
+		} else {
+			lacking = append(lacking, name+aside(l.limit()))
+		}
 	}
-	return "The highest write " + question + " is " + enumerate(items) + ".", featured
+	if len(found) == 0 {
+		return "No write " + question + " was found for " + enumerate(lacking) + ".", featured
+	}
+	sentence = "The highest write " + question + " is " + enumerate(found)
+	if len(lacking) > 0 {
+		sentence += "; none was found for " + enumerate(lacking)
+	}
+	return sentence + ".", featured
 }
 
 // answerOverload is for writes with a deadline, at the highest offered rate.
@@ -137,10 +149,10 @@ func (p *page) answerOverload(usable []*run) (string, []*run) {
 	slices.SortStableFunc(featured, func(a, b *run) int { return cmp.Compare(b.throughput(), a.throughput()) })
 	var items []string
 	for _, r := range featured {
-		items = append(items, setting.Count(r.throughput())+" for "+p.label(r))
+		items = append(items, p.label(r)+" answers "+setting.Count(r.throughput()))
 	}
 	key := &highest.group.Key
-	return fmt.Sprintf("Of %s writes offered a second, the number answered within %v is %s.",
+	return fmt.Sprintf("Of %s writes offered a second with a deadline of %v, %s in time.",
 		setting.Count(key.Rate), key.Deadline, enumerate(items)), featured
 }
 

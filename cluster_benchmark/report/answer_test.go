@@ -56,7 +56,7 @@ func TestAnswer(t *testing.T) {
 		"B has 2.00 times the throughput of A and 0.50 times its p99, but there is no verdict " +
 			"(too few rounds to tell a difference from noise: 1, want at least 6).": {
 			file(judgeable("millrace", 1, 1000, 900)[:1]), file(judgeable("millrace", 1, 2000, 450)[:1])},
-		"Of 20,000 writes offered a second, the number answered within 1s is 1,900 for millrace and 0 for etcd.": {file(
+		"Of 20,000 writes offered a second with a deadline of 1s, millrace answers 1,900 and etcd answers 0 in time.": {file(
 			[]result.Result{overloadOf("millrace", 20_000, 1900), overloadOf("etcd", 20_000, 0), overloadOf("millrace", 1000, 1000)})},
 	} {
 		if got := newPage(sources).Answer; got != want {

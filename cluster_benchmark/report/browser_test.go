@@ -140,7 +140,7 @@ func checkWindow(t *testing.T, name string, width int, w seen) {
 			t.Errorf("%s: %s has %v pixels of its curves without the first target", name, id, fewer)
 		}
 	}
-	for _, want := range []string{"99 %", "10 ms", "100 k", "5 s", "1,024"} {
+	for _, want := range []string{"|99 %", "10 ms", "100 k", "5 s", "1,024"} {
 		if !strings.Contains(w.Labels, want) {
 			t.Errorf("%s: no label %q in %s", name, want, w.Labels)
 		}

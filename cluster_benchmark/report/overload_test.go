@@ -61,6 +61,7 @@ func TestOverloadIsShown(t *testing.T) {
 			t.Errorf("no %q in the page", want)
 		}
 	}
+	inOrder(t, page, `id="answer"`, `id="chart-overload"`, `id="chart-percentiles"`)
 	if page := written(t, Source{Name: "quick.jsonl", Results: []result.Result{measured("millrace", 1, 1, 10, 10)}}); strings.Contains(page, `id="overload"`) {
 		t.Error("a page without deadlines has the section on overload")
 	}

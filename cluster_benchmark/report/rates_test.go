@@ -38,8 +38,11 @@ func TestHighestRate(t *testing.T) {
 		"a stall at the lowest rate": {[]result.Result{openLoop("a", 2000, 1, 38_000, nil), openLoop("a", 100_000, 1, 5000, nil)},
 			"Highest rate answered in full:\n    a: at least 100,000/s; no higher rate was tried\n",
 			"The highest write rate answered in full is at least 100,000/s for a."},
-		"a failed safety check": {unsafe, "millrace: not valid; a safety check did not pass", "is 1,000/s for etcd and not valid for millrace."},
-		"one rate":              {[]result.Result{openLoop("a", 2000, 1, 100, nil)}, "", "a answers 2,000 writes a second"},
+		"a failed safety check": {unsafe, "millrace: not valid; a safety check did not pass",
+			"is 1,000/s for etcd; none was found for millrace (a safety check did not pass)."},
+		"no rate is low enough": {search()[1:2], "etcd: none; at 2,000/s",
+			"No write rate with p99 below 5 ms was found for etcd (at 2,000/s, the lowest rate, p99 was 7 ms)."},
+		"one rate": {[]result.Result{openLoop("a", 2000, 1, 100, nil)}, "", "a answers 2,000 writes a second"},
 	} {
 		var out bytes.Buffer
 		Print(&out, c.results, true)

@@ -195,7 +195,11 @@
     // The part of the axis that some curve reaches.
     let end = 1;
     runs.forEach(run => run[field].forEach((v, i) => { if (v != null) end = Math.max(end, i + 1); }));
-    const marks = (u, to) => apart([2, ...data.axis.filter((v, k) => k && k % 20 === 0 && v <= to * 1.001)], v => Math.log(v) / Math.log(to), 64 / (u.width - 100));
+    // The labels spread from 99 % to both sides, so that a narrow chart keeps that one.
+    const marks = (u, to) => {
+      const spaced = values => apart(values.filter(v => v <= to * 1.001), v => Math.abs(Math.log(v / 100)) / Math.log(to), 60 / (u.width - 96));
+      return unique([...spaced([100, 10, 2]).reverse(), ...spaced([100, 1e3, 1e4, 1e5, 1e6, 1e7])]);
+    };
     chart(id, data.axis.slice(0, end), runs.map(run => run[field].slice(0, end)), {
       scales: { x: { time: false, distr: 3, range: [1, data.axis[Math.max(end - 1, 20)]] }, y: snug },
       axes: [
@@ -265,7 +269,7 @@
   };
 
   // ideal is the thin line of what can be answered at best.
-  const ideal = label => ({ label, value: (u, v) => rate(v), stroke: css("--dim"), width: 1, points: { show: false } });
+  const ideal = label => ({ label: `— ${label}`, value: (u, v) => rate(v), stroke: css("--dim"), width: 1, points: { show: false } });
   const rates = { ...axis((u, ticks) => ticks.map(short)), size: 64 };
 
   // overload draws the writes answered in time by the offered rate, with a line for each target and file whose other settings are the same.
