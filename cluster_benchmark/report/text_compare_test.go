@@ -247,8 +247,9 @@ func TestDisturbedMachine(t *testing.T) {
 	if err := Compare(&out, []Source{{Name: "a", Results: old}, {Name: "b", Results: busy}}); err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("%v, no %q in\n%s", err, want, out.String())
 	}
-	if got := fields(t, out.String(), "put/s"); !strings.Contains(got, "1.00x 1.00–1.00 noise") {
-		t.Errorf("got %s", got)
+	if got := fields(t, out.String(), "put/s"); !strings.Contains(got, "1.00x 1.00–1.00 noise") ||
+		!strings.Contains(out.String(), "\nB / A includes 2 disturbed rounds, ") {
+		t.Errorf("got %s in\n%s", got, out.String())
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -61,7 +62,9 @@ func (v *Verdicts) WriteMarkdown(w io.Writer) error {
 		markdownList(&text, "", b.remarks)
 	}
 	markdownList(&text, "", all.unshared())
-	fmt.Fprintf(&text, "\n%s %s\n", ratiosAbout, intervalsAbout)
+	text.WriteString("\n")
+	explain(&text, result.Groups(slices.Concat(Results(v.Sources)...)))
+	fmt.Fprintln(&text, ratiosAbout, intervalsAbout)
 	_, err := io.WriteString(w, text.String())
 	return err
 }
