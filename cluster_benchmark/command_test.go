@@ -153,6 +153,13 @@ func TestBadArguments(t *testing.T) {
 	}
 }
 
+func TestSpacesAreVisible(t *testing.T) {
+	t.Parallel()
+	if _, _, stderr := try("run", "quick", "--store", "wal "); stderr != "--store \"wal \": want memory or wal\n" {
+		t.Errorf("standard error is %q", stderr)
+	}
+}
+
 func TestList(t *testing.T) {
 	t.Parallel()
 	code, stdout, stderr := try("list")

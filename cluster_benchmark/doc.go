@@ -41,8 +41,8 @@
 //
 // # Reading order
 //
-// main.go and command.go, the commands; flags.go; runner.go, a run; peers.go, a run with other libraries; maxrate.go and
-// maxrate_search.go, the search for the highest rate; compare.go; versus.go and checkout.go,
-// two interleaved builds; chaos.go; report.go; node_command.go; output.go, files.go, filenames.go and directories.go, output files;
-// descriptors.go; errors.go.
+// main.go and command.go, the commands; flags.go; runner.go, a run; peers.go, a run with other
+// libraries; maxrate.go and maxrate_search.go, the search for the highest rate; compare.go;
+// versus.go and checkout.go, two interleaved builds; chaos.go; report.go; node_command.go;
+// output.go, files.go, filenames.go and directories.go, output files; descriptors.go; errors.go.
 package main

@@ -170,9 +170,17 @@ func flagError(c *cobra.Command, err error) error {
 		if errors.As(err, &value) {
 			want = value.Want
 		}
-		return usagef("--%s %s: want %s", f.Name, brief.Value(badValue.GetValue()), want)
+		return usagef("--%s %s: want %s", f.Name, visible(badValue.GetValue()), want)
 	}
 	return usagef("%s: %s", c.Name(), brief.Text(strings.Join(strings.Fields(err.Error()), " ")))
+}
+
+// visible returns a value for an error message, in quotes if it begins or ends with a space.
+func visible(value string) string {
+	if strings.TrimSpace(value) != value {
+		return brief.Quote(value)
+	}
+	return brief.Value(value)
 }
 
 // wants returns the valid values of a flag.

@@ -47,7 +47,8 @@ it, as when the load generator fell behind.
 The libraries are those of "latency", and each node has its own process unless a setting rules that out. Without a
 profile, the cluster is that of ` + maxRateProfile + `, and a probe measures for 2s after a warm-up of 500ms. A profile
 without rates gets 16,384 clients, so that writes don't wait for one. Flags override all of this, and each scenario of
-a sweep has its own search. Use a longer --duration to include rare pauses, such as snapshots.
+a sweep has its own search. Use a longer --duration to include rare pauses, such as snapshots, and for a bound above
+1 % of it: writes that are outstanding when a probe ends count as unanswered.
 
 The probes are ordinary results: "report" finds the same answers in their file.
 
@@ -81,15 +82,31 @@ func maxRateCommand(stdout, stderr io.Writer) *cobra.Command {
 	}
 	asked.add(c)
 	addSettings(c, "peers")
-	c.Flags().Lookup("rate").Usage = "the lowest rate to try, or the lowest and the highest; by default the profile's, else 1000,10M"
-	c.Flags().Lookup("rounds").Usage = fmt.Sprint("number of probes that must agree on a rate; by default ", probesAgree)
-	c.Flags().Lookup("peer").Usage = "other libraries to measure, by their names in \"list\"; by default " + strings.Join(latencyPeers, ",")
+	describeForSearch(c)
 	addOutput(c, &out, stdout, stderr)
 	c.Flags().BoolVar(&asked.programs, "programs", false,
 		"print the programs around other libraries that this run needs, one a line, and measure nothing")
 	return c
 }
 
+// describeForSearch corrects the help of the settings that mean something else in a search, and
+// hides those that it refuses.
+func describeForSearch(c *cobra.Command) {
+	for name, usage := range map[string]string{
+		"rate":     "the lowest rate to try, or the lowest and the highest; by default the profile's, else 1000,10M",
+		"rounds":   fmt.Sprint("number of probes that must agree on a rate; by default ", probesAgree),
+		"duration": "measured time of a probe, as 500ms or 10s",
+		"stages":   "whether the engine measures the stages of its writes, for the results: on or off",
+		"peer":     `other libraries to measure, by their names in "list"; by default ` + strings.Join(latencyPeers, ","),
+	} {
+		c.Flags().Lookup(name).Usage = usage
+	}
+	for _, name := range []string{"deadline", "attempts", "read-ratio", "read"} {
+		c.Flags().Lookup(name).Hidden = true
+	}
+}
+
+// add adds the flags for the goal and the time limit.
 func (f *maxRateFlags) add(c *cobra.Command) {
 	const wants = "a time above 0 with its unit, as 5ms or 10m"
 	addTime := func(name, about string, set func(time.Duration)) {
@@ -109,7 +126,7 @@ func (f *maxRateFlags) add(c *cobra.Command) {
 			f.goals = append(f.goals, goal)
 		})
 	}
-	addTime("time-limit", fmt.Sprintf("start no probe after this time; by default %d times the usual time of the run", timeLimitFactor),
+	addTime("time-limit", fmt.Sprintf("start no probe after this time; by default about %d times the usual time of the run", timeLimitFactor),
 		func(d time.Duration) { f.timeLimit = d })
 }
 
@@ -219,7 +236,7 @@ func (f *rateFinder) begin() string {
 	}
 	usual := time.Duration(len(f.subjects)*f.search.usualProbes()) * (f.plan.Warmup + f.plan.Duration + aroundMax)
 	if f.timeLimit == 0 {
-		f.timeLimit = timeLimitFactor * usual
+		f.timeLimit = (timeLimitFactor * usual).Truncate(time.Minute) + time.Minute
 	}
 	return fmt.Sprintf("Searching for the highest rate with %v. This takes about %s; no probe starts after %s.",
 		f.search.goal, roughly(usual), roughly(f.timeLimit))

@@ -11,6 +11,7 @@
 //
 //   - While "schema" is 1, fields are only added, never renamed. Files with another schema are refused.
 //   - Tools may reformat files: results on several lines or in a list, UTF-16 with a byte order mark, gzip or zstd.
+//   - Nothing is skipped: other text, a result that is cut short and a damaged histogram are refused with their line.
 //   - CSV has a header and a line per result, with units in the column names. Columns are only added, at the end. Those of
 //     overload are there only if a result has a capacity, a deadline or a stall.
 //   - In Go's benchmark format, versions are in comments, so that benchstat compares across them; machines are in configuration lines.
@@ -41,5 +42,6 @@
 //
 // result.go, the line, with the fields of [setting.Scenario]; histogram.go; event.go; overload.go; file.go; group.go, rounds and medians; ratio.go, ratios within
 // a round; disturbance.go; field.go, with CSV, benchfmt.go and hgrm.go, files for other tools; build.go and machine.go.
+// sustained.go finds the highest rate that met a latency goal.
 // imported.go reads histogram files, by imported_table.go and imported_log.go.
 package result
