@@ -3,6 +3,7 @@
 #
 #   ./bench.sh              the same as: ./bench.sh run quick
 #   ./bench.sh latency      compares the latency of this engine with that of other Raft libraries, which it builds first
+#   ./bench.sh max-rate     finds the highest rate at which each library keeps a latency
 #   ./bench.sh versus main  compares this checkout with another commit
 #   ./bench.sh chaos        injects faults into a cluster and checks that no acknowledged write is lost
 #   ./bench.sh --help       lists all commands
@@ -63,7 +64,7 @@ build_peer() {
 
 # Programs around other libraries lie in bin/peers. Beside one that could not be built lies a file that says why. The suite looks
 # at the arguments first and names the programs that they take: none for --help, whose text has no line that is a name alone.
-if [ "${1:-}" = peers ] || [ "${1:-}" = latency ]; then
+if [[ ${1:-} =~ ^(peers|latency|max-rate|node)$ ]]; then
 	needed=$("$root/bin/cluster_benchmark" "$1" --programs "${@:2}") || exit
 	case " $* " in
 	*" --programs "*) # that was the question

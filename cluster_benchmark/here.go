@@ -2,32 +2,94 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
+	"os/exec"
+	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/child"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/node"
+	"github.com/millrace/millrace/cluster_benchmark/relay"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
+	"github.com/millrace/millrace/internal/loopback"
 )
 
-// here measures in this process: a cluster in it, in child processes or of running nodes, or a ceiling.
+// relayName is the first argument of the relay's process.
+const relayName = "relay-process"
+
+// here measures with the clients in this process: a cluster in it, in child processes or of running nodes, or a ceiling.
 func (r *runner) here(ctx context.Context, q measure.Request) (*result.Result, error) {
-	open := func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
-		switch {
-		case s.Target != setting.Millrace && s.Connect:
+	self, err := os.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("find this program: %w", err)
+	}
+	return r.withNodesOf(ctx, self, q)
+}
+
+// withNodesOf is [runner.here] with the program that runs the nodes, if each has its own process.
+func (r *runner) withNodesOf(ctx context.Context, program string, q measure.Request) (*result.Result, error) {
+	open := func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+		switch ceiling := setting.IsCeiling(s.Target); {
+		case s.Connect && ceiling:
 			return nil, errHere
 		case s.Connect:
 			return node.Connect(ctx, s, r.plan.Connect, r.plan.Identity)
-		case s.Target == setting.Millrace && s.Processes:
-			self, err := os.Executable()
-			if err != nil {
-				return nil, err
-			}
-			return node.OpenProcesses(ctx, s, dir, node.Command{Path: self, Args: []string{nodeName}, Profiles: q.Profiles})
+		case s.Processes && !ceiling:
+			return node.OpenProcesses(ctx, s, site, node.Command{Path: program, Args: []string{node.ChildCommand}, Profiles: q.Profiles})
 		}
-		return target.Open(ctx, s.Target, s, dir)
+		return target.Open(ctx, s.Target, s, site)
 	}
-	job := &measure.Job{Request: q, Target: measure.Target{Open: open}, Build: result.ThisBuild(), Machine: r.machine, Progress: r.progress}
-	return job.Run(ctx)
+	return linked(ctx, q, func(q measure.Request) (*result.Result, error) {
+		job := &measure.Job{Request: q, Target: measure.Target{Open: open}, Build: result.ThisBuild(), Machine: r.machine, Progress: r.progress}
+		return job.Run(ctx)
+	})
+}
+
+// linked makes a measurement with the links that its scenario needs, and with a delay runs the relay meanwhile.
+func linked(ctx context.Context, q measure.Request, run func(measure.Request) (*result.Result, error)) (*result.Result, error) {
+	s := q.Scenario
+	if (s.Delay == 0 && !s.Embedded) || setting.IsCeiling(s.Target) {
+		return run(q)
+	}
+	site, err := target.Site{}.WithLinks(s.Nodes + 1)
+	if err != nil {
+		return nil, err
+	}
+	q.Links = site.Links
+	if s.Delay == 0 {
+		return run(q)
+	}
+	process, err := startRelay(ctx, q.Links, time.Duration(s.Delay))
+	if ctx.Err() != nil && err != nil {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	one, err := run(q)
+	if stopped := process.Stop(); stopped != nil {
+		return nil, errors.Join(stopped, err) // the figures are those of a broken network
+	}
+	if one != nil {
+		one.SetRelay(process.ProcessState.UserTime() + process.ProcessState.SystemTime())
+	}
+	return one, err
+}
+
+// startRelay gives each link another address, and starts the relay from there to its node.
+func startRelay(ctx context.Context, links []target.Link, roundTrip time.Duration) (*child.Process, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("find this program: %w", err)
+	}
+	for i := range links {
+		if links[i].Address, err = loopback.Free(); err != nil {
+			return nil, err
+		}
+	}
+	return child.Start(ctx, "the relay", exec.Command(self, relayName), relay.Config{Links: links, RoundTrip: roundTrip}, new(struct{}))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/node"
+	"github.com/millrace/millrace/cluster_benchmark/relay"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
@@ -56,9 +57,9 @@ func exitCode(err error) int {
 
 // The first arguments of the processes that runs start. They are no commands for users.
 const (
-	measureName = "measure"      // one measurement: a request on standard input, a result on standard output
-	nodeName    = "node-process" // a node for --processes: its configuration on standard input, which it ends with
-	chaosName   = "chaos-node"   // a node for chaos: its configuration is the next argument
+	measureName = "measure"         // one measurement: a request on standard input, a result on standard output
+	nodeName    = node.ChildCommand // a node for --processes: its configuration on standard input, which it ends with
+	chaosName   = "chaos-node"      // a node for chaos: its configuration is the next argument
 )
 
 // serve runs a process of a run and returns its exit code, or false if the arguments are a user's.
@@ -70,6 +71,9 @@ func serve(args []string, in io.Reader, stdout, stderr io.Writer) (code int, is 
 	case len(args) == 1 && args[0] == nodeName:
 		debug.SetGCPercent(measure.GCPercent)
 		err = node.Child(in, stdout, result.ThisBuild())
+	case len(args) == 1 && args[0] == relayName:
+		debug.SetGCPercent(measure.GCPercent)
+		err = relay.Child(in, stdout)
 	case len(args) == 2 && args[0] == chaosName:
 		ctx, stop := cleanup.Served(context.Background())
 		defer stop()
@@ -90,8 +94,8 @@ func ownTargets() measure.Peer {
 	for _, t := range setting.Choices("target") {
 		p.Targets = append(p.Targets, measure.Target{
 			Name: t.Name,
-			Open: func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
-				return target.Open(ctx, t.Name, s, dir)
+			Open: func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+				return target.Open(ctx, t.Name, s, site)
 			},
 		})
 	}

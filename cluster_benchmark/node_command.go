@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -24,7 +26,7 @@ import (
 
 func nodeCommand(stdout, stderr io.Writer) *cobra.Command {
 	var file string
-	var insecure bool
+	var insecure, programs bool
 	c := &cobra.Command{
 		Use:   "node --config FILE",
 		Short: "Run one node of a cluster, for \"run --connect\" from another machine",
@@ -40,6 +42,8 @@ FILE is YAML:
 ` + indent(node.Example) + `
 Numbers are decimal, as in profiles: 010 is 10. More keys:
 
+  library       ` + strings.Join(setting.LibrariesWithNodes(), ", ") + `: run a node of that library, as "peers"
+                sets it up; "run --connect" then measures it. Such a node has none of the keys below, and needs an empty directory.
   stages        on or off: measure the stages of writes; by default on
   http          host:port for /metrics (Prometheus), /readyz and /livez, which answer 200, or 503 and the reason; by default none
   certificate, key, authorities
@@ -49,7 +53,7 @@ Numbers are decimal, as in profiles: 010 is 10. More keys:
 Without certificates nothing is authenticated and nothing is encrypted: anyone who reaches the ports can destroy the cluster. Addresses beyond
 loopback then need --insecure or the key "insecure". For http they always do.
 
-A node that is restarted with its directory applies its log again and continues. To start over, remove the directories of all nodes. All machines
+A node of this engine that is restarted with its directory applies its log again and continues. To start over, remove the directories of all nodes. All machines
 need the same build.
 
 A node prints when it is ready and when the leader changes. Standard error has warnings about unreachable or rejected peers, rejected clients and
@@ -65,6 +69,15 @@ used, or another process has one of its addresses or the directory.`,
 			if err != nil {
 				return err
 			}
+			switch {
+			case programs && cfg.Library != "":
+				fmt.Fprintln(stdout, setting.ProgramOf(cfg.Library))
+				return nil
+			case programs:
+				return nil
+			case cfg.Library != "":
+				return runLibraryNode(ctx, cfg, stdout)
+			}
 			cfg.Log = slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 			return runNode(ctx, cfg, stdout)
 		},
@@ -72,6 +85,7 @@ used, or another process has one of its addresses or the directory.`,
 	c.Flags().SortFlags = false
 	addPath(c, &file, "config", "FILE", "a YAML file", "the node's configuration, a YAML file")
 	c.Flags().BoolVar(&insecure, "insecure", false, "allow addresses beyond loopback without TLS")
+	c.Flags().BoolVar(&programs, "programs", false, "print the program around another library that this node needs, and run nothing")
 	return c
 }
 
@@ -104,12 +118,7 @@ func runNode(ctx context.Context, cfg node.Config, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("node %d: %w", cfg.Node, err)
 	}
-	place := "memory"
-	if cfg.Store == setting.StoreWAL {
-		place = cfg.Dir
-	}
-	fmt.Fprintf(stdout, "node %d of %d of cluster %s is ready: peers %s, clients %s, log in %s\n",
-		cfg.Node, len(cfg.Members), brief.Line(cfg.Cluster), n.About().Peers, n.Addr(), brief.Line(place))
+	sayReady(stdout, cfg, node.Ready{Peers: n.About().Peers, Clients: n.Addr()})
 	if at := n.HTTP(); at != "" {
 		fmt.Fprintf(stdout, "node %d has its metrics at http://%s/metrics\n", cfg.Node, at)
 	}
@@ -139,10 +148,45 @@ func runNode(ctx context.Context, cfg node.Config, stdout io.Writer) error {
 	return nil
 }
 
+func sayReady(stdout io.Writer, cfg node.Config, at node.Ready) {
+	fmt.Fprintf(stdout, "node %d of %d of cluster %s is ready: peers %s, clients %s, log in %s\n",
+		cfg.Node, len(cfg.Members), brief.Line(cfg.Cluster), at.Peers, at.Clients, brief.Line(cmp.Or(cfg.Dir, "memory")))
+}
+
+// runLibraryNode runs a node of another library, by its program, until ctx ends or it fails.
+func runLibraryNode(ctx context.Context, cfg node.Config, stdout io.Writer) error {
+	self, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find this program: %w", err)
+	}
+	program, err := findProgram(peersDir(self), setting.ProgramOf(cfg.Library))
+	if err != nil {
+		return usagef("library %s: %v", cfg.Library, err)
+	}
+	process, at, err := node.Command{Path: program, Args: []string{node.ChildCommand}}.Start(ctx, cfg)
+	if err != nil && ctx.Err() != nil {
+		return errInterrupted
+	}
+	if err != nil {
+		return usagef("%v", err)
+	}
+	sayReady(stdout, cfg, at)
+	select {
+	case <-ctx.Done():
+		fmt.Fprintf(stdout, "node %d is closing\n", cfg.Node)
+	case <-process.Ended(): // Stop says why
+	}
+	if err := process.Stop(); err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "node %d is closed\n", cfg.Node)
+	return nil
+}
+
 // describeTimeout bounds the questions to all nodes.
 const describeTimeout = 10 * time.Second
 
-// connect sets number, store and log of the running nodes in the plan. Flags must agree with them.
+// connect sets library, number, store and log of the running nodes in the plan. Flags must agree with them.
 func connect(ctx context.Context, plan *setting.Plan, given func(name string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
@@ -157,6 +201,12 @@ func connect(ctx context.Context, plan *setting.Plan, given func(name string) bo
 			return usagef("%s", line)
 		}
 		return errors.New(line)
+	}
+	if d.Target != setting.Millrace {
+		if given("target") || given("wal-backend") {
+			return usagef("--connect %s: the nodes are of %s, want neither --target nor --wal-backend beside it", strings.Join(plan.Connect, ","), brief.Value(d.Target))
+		}
+		plan.Targets, d.WALBackend = []string{d.Target}, ""
 	}
 	nodes := fmt.Sprint(d.Nodes)
 	for _, rule := range setting.Rules() {

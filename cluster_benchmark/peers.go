@@ -35,16 +35,19 @@ configuration of each library stands below the table and in the results.
 
 With --groups above 1, dragonboat is measured with as many Raft groups. Other libraries are left out.
 
-The libraries in Go are also measured with --rate, --capacity, --deadline and --event stall, as in the profile overload. Those in Rust are left out.
+The libraries in Go are also measured with --rate, --capacity, --deadline and --event stall, as in the profile overload. Of those in Rust,
+raft-rs takes a --rate with --processes.
 
 Flags override the profile, but not its targets: unless --target names others, they are millrace, ceiling-handoff and, with --store wal,
-ceiling-disk. With a capacity there are no ceilings.
+ceiling-disk. With a capacity, a delay or a process per node there are no ceilings.
 
-With --processes=false,true, this engine is also measured with each node in a process of its own, and clients that reach the leader over TCP. Other
-libraries always have their nodes and clients in one process.
+With --processes, each node of every library but openraft runs in a process of its own, behind the same front end. The clients reach the leader over
+--connections, or with --connections 0 are embedded in its process. --delay adds a round trip between the nodes. The profiles one-rack, three-zones
+and three-regions set these.
 
 Exit code: as of "run"; 1 also when a measurement failed.`,
 		Example: `  cluster_benchmark peers
+  cluster_benchmark peers three-zones
   cluster_benchmark peers minimized --clients 256 --rounds 6
   cluster_benchmark peers durable --clients 256 --rounds 6 --peer etcd,hashicorp
   cluster_benchmark peers durable --clients 1024 --groups 16 --peer dragonboat-tan`,
@@ -59,19 +62,21 @@ var latencyPeers = []string{"etcd", "hashicorp", "dragonboat-tan", "raft-rs"}
 
 func latencyCommand(stdout, stderr io.Writer) *cobra.Command {
 	return comparisonOfPeers(stdout, stderr, true, &cobra.Command{
-		Use:   "latency",
+		Use:   "latency [PROFILE]",
 		Short: "Compare the latency of durable writes with that of other Raft libraries",
 		Long: `Compare this engine with other Raft libraries on this machine: throughput, p50 and p99 of durable writes for 1, 64 and 256 clients, each of
-which waits for its write before it makes the next one. This engine is measured twice: with nodes and clients in one process, as the others are, and
+which waits for its write before it makes the next one. Each library is measured twice: with nodes and clients in one process, and
 as it is deployed, with a process per node and clients that reach the leader over TCP. Writes an HTML report beside the results.
 
 This is "peers ` + latencyProfile + `" with --target ` + setting.Millrace + `, --processes=false,true and --peer ` + strings.Join(latencyPeers, ",") + `; flags override each of these. More --rounds
-give steadier figures. "peers --help" says how libraries are measured.
+give steadier figures. Another PROFILE replaces that load; one with a process per node, such as three-zones, is measured only so.
+"peers --help" says how libraries are measured.
 
 Exit code: as of "peers"; 1 also when the report could not be written.`,
 		Example: `  cluster_benchmark latency
+  cluster_benchmark latency three-zones
   cluster_benchmark latency --clients 64 --rounds 10 --peer etcd`,
-		Args: arguments(0, 0, "no argument"),
+		Args: arguments(0, 1, wantsProfile()),
 	})
 }
 
@@ -82,7 +87,7 @@ func comparisonOfPeers(stdout, stderr io.Writer, latency bool, c *cobra.Command)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		profile := append(args, peersProfile)[0]
 		if latency {
-			profile = latencyProfile
+			profile = append(args, latencyProfile)[0]
 		}
 		adapt := func(p *setting.Plan) {
 			if p.Targets = nil; latency {
@@ -90,10 +95,7 @@ func comparisonOfPeers(stdout, stderr io.Writer, latency bool, c *cobra.Command)
 			}
 		}
 		return withPlan(c, profile, adapt, func(ctx context.Context, plan setting.Plan) error {
-			if !slices.Contains(plan.Processes, false) {
-				return usagef("--processes true: want false, or false,true: other libraries are measured with their nodes in one process")
-			}
-			if latency && !c.Flags().Changed(setting.ProcessesName) {
+			if latency && !c.Flags().Changed(setting.ProcessesName) && !slices.Contains(plan.Processes, true) {
 				both := plan
 				both.Processes = []bool{false, true}
 				if _, err := both.Scenarios(); err == nil { // else a flag asks for what nodes in processes of their own don't have, as several groups
@@ -146,6 +148,12 @@ var inRust = []string{"openraft", "raft-rs"}
 
 // lacks returns an error that wraps [measure.ErrUnsupported] for a scenario that the program of a library could not even parse.
 func lacks(library string, s setting.Scenario) error {
+	if s.Processes && !slices.Contains(setting.LibrariesWithNodes(), library) {
+		return fmt.Errorf("%w: a process per node: its program has no network", measure.ErrUnsupported)
+	}
+	if err := measure.CheckNet(s); err != nil {
+		return err
+	}
 	if slices.Contains(inRust, library) && (s.Throttled() || s.Deadline > 0) {
 		return fmt.Errorf("%w: a capacity, a deadline or a stall: the programs in Rust have only a closed loop and state machines at full speed", measure.ErrUnsupported)
 	}
@@ -170,11 +178,13 @@ func absence(s setting.Scenario, round int, err error) error {
 // attempts is the number of failures after which a target is skipped in a scenario.
 const attempts = 2
 
-// givenUp reports whether a target is skipped in a scenario. In a comparison with other libraries, only this engine is also measured with a
-// process per node.
+// givenUp reports whether a target is skipped in a scenario. In a comparison of libraries, ceilings are only for nodes in one process.
 func (r *runner) givenUp(s setting.Scenario) bool {
-	return r.goesOn && s.Processes && s.Target != setting.Millrace || r.failures[s] >= attempts
+	return (r.goesOn && setting.IsCeiling(s.Target) && !hasCeilings(s)) || r.failures[s] >= attempts
 }
+
+// hasCeilings reports whether ceilings can be compared with a scenario. They have no state machines, links or processes.
+func hasCeilings(s setting.Scenario) bool { return !s.Throttled() && !s.Processes && s.Delay == 0 }
 
 // newPeersRunner returns a runner with a process for each measurement.
 func newPeersRunner(plan setting.Plan, out *output) (*runner, error) {
@@ -188,7 +198,7 @@ func newPeersRunner(plan setting.Plan, out *output) (*runner, error) {
 	}
 	switch {
 	case len(plan.Targets) > 0:
-	case !slices.ContainsFunc(scenarios, func(s setting.Scenario) bool { return !s.Throttled() }): // ceilings have no state machines
+	case !slices.ContainsFunc(scenarios, hasCeilings):
 		plan.Targets = []string{setting.Millrace}
 	default:
 		plan.Targets = []string{setting.Millrace, setting.CeilingHandoff}
@@ -207,7 +217,7 @@ func newPeersRunner(plan setting.Plan, out *output) (*runner, error) {
 		if !plan.Measures(p) {
 			continue
 		}
-		path, err := findProgram(filepath.Join(filepath.Dir(self), "peers"), p.Program)
+		path, err := findProgram(peersDir(self), p.Program)
 		if err = cmp.Or(lacksAll(p.Name, scenarios), err); err != nil {
 			r.absent = append(r.absent, fmt.Errorf("%s: %w", p.Name, err))
 			continue
@@ -216,21 +226,30 @@ func newPeersRunner(plan setting.Plan, out *output) (*runner, error) {
 	}
 	r.plan.Targets = slices.Concat(plan.Targets[:1], found, plan.Targets[1:]) // ceilings last
 	r.make = func(ctx context.Context, q measure.Request) (*result.Result, error) {
-		if q.Scenario.Processes {
-			return r.here(ctx, q)
-		}
-		if err := lacks(q.Scenario.Target, q.Scenario); err != nil {
-			return nil, err
-		}
-		r.progress.Say(q.Label() + "  starting")
-		return commands[q.Scenario.Target].Measure(ctx, q, r.progress.Say)
+		return r.byProgram(ctx, commands[q.Scenario.Target], slices.Contains(found, q.Scenario.Target), q)
 	}
 	out.prefix = "peers-"
 	return r, nil
 }
 
+// byProgram measures a target with its program. That has the clients too, unless they are remote: then it runs only the nodes.
+func (r *runner) byProgram(ctx context.Context, program measure.Command, otherLibrary bool, q measure.Request) (*result.Result, error) {
+	s := q.Scenario
+	if err := lacks(s.Target, s); otherLibrary && err != nil {
+		return nil, err
+	}
+	if s.Processes && !(s.Embedded && otherLibrary) {
+		return r.withNodesOf(ctx, program.Path, q)
+	}
+	r.progress.Say(q.Label() + "  starting")
+	return linked(ctx, q, func(q measure.Request) (*result.Result, error) { return program.Measure(ctx, q, r.progress.Say) })
+}
+
 // whyExtension is the extension of the file in which ./bench.sh says why a program could not be built.
 const whyExtension = ".why"
+
+// peersDir returns the directory of the programs around other libraries, which lies beside this program.
+func peersDir(self string) string { return filepath.Join(filepath.Dir(self), "peers") }
 
 // findProgram returns the path of a program, or an error that wraps [errNoProgram] with the reason why it is missing.
 func findProgram(dir, name string) (string, error) {

@@ -21,7 +21,7 @@ import (
 // playPeer acts as the program around another library if name is one: etcd works, hashicorp can't keep a log in memory, and
 // etcd-new panics. Otherwise it returns.
 func playPeer(name string) {
-	open := func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
+	open := func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 		switch {
 		case name == "etcd-new":
 			panic("index out of range")
@@ -30,7 +30,7 @@ func playPeer(name string) {
 		case s.Groups > 1:
 			return nil, fmt.Errorf("%w: groups", measure.ErrUnsupported)
 		}
-		return target.Open(ctx, setting.Millrace, s, dir)
+		return target.Open(ctx, setting.Millrace, s, site)
 	}
 	if slices.ContainsFunc(setting.Choices("peer"), func(p setting.Choice) bool { return p.Program == name }) {
 		measure.Main(measure.Peer{Targets: []measure.Target{{Name: name, Library: "example.org/" + name + " v1", Configuration: "batched", Open: open}}})

@@ -7,7 +7,9 @@
 //	latency.yaml    one client, one put at a time
 //	pipelined.yaml, batch.yaml, sweep-clients.yaml, sweep-payload.yaml
 //	                one setting varied: puts in flight, puts in a call, clients, payload
-//	open-loop.yaml  puts that become due at a rate, up to saturation; finds the knee
+//	one-rack.yaml, three-zones.yaml, three-regions.yaml
+//	                a process per node, and the round trip between them
+//	open-loop.yaml  puts that become due at a rate, up to saturation
 //	overload.yaml   puts with a deadline, up to ten times the capacity; the recovery after a stall
 //	read-mix.yaml   reads beside puts, made in each of the ways there are
 //	snapshot-under-load.yaml, slow-follower.yaml, leader-kill.yaml

@@ -15,7 +15,7 @@ var files embed.FS
 // order is how profiles are listed: the one to begin with first.
 var order = []string{
 	"quick", "minimized", "durable", "latency", "one-in-flight", "pipelined", "batch", "sweep-clients", "sweep-payload", "open-loop",
-	"read-mix", "snapshot-under-load", "slow-follower", "leader-kill", "many-groups", "overload",
+	"read-mix", "snapshot-under-load", "slow-follower", "leader-kill", "many-groups", "overload", "one-rack", "three-zones", "three-regions",
 }
 
 // Names returns the names of all profiles, the one to begin with first.

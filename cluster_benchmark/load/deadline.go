@@ -10,6 +10,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/millrace/millrace/cluster_benchmark/pause"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
@@ -46,8 +47,8 @@ func newCallers(r *Run) *callers {
 }
 
 // generate starts each write when it is due. It returns when the measured time is over, or the target gone, and all writes have ended.
-func (c *callers) generate(p pauser) {
-	defer p.close()
+func (c *callers) generate(p pause.Timer) {
+	defer p.Close()
 	r := c.run
 	var writes sync.WaitGroup
 	defer writes.Wait()
@@ -58,7 +59,7 @@ func (c *callers) generate(p pauser) {
 			return
 		}
 		if due > now {
-			p.pause(min(max(time.Duration(min(due, end)-now), pauseLeast), pauseMost))
+			p.Pause(min(max(time.Duration(min(due, end)-now), pauseLeast), pauseMost))
 			continue
 		}
 		if c.offer(due, now) {

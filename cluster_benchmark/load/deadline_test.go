@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/pause"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -28,11 +29,11 @@ func (s scripted) Propose(ctx context.Context, data []byte) (pipeline.Result, er
 }
 
 // startTimed starts 1,000 writes a second from only two clients, for 2 s after a warm-up of 1 s.
-func startTimed(source Source, attempts int, p pauser) *Run {
+func startTimed(source Source, attempts int, p pause.Timer) *Run {
 	return start(Config{
 		Clients: 2, Inflight: 1, Batch: 1, Payload: 16, Rate: 1000, Arrivals: setting.ArrivalsConstant,
 		Deadline: 100 * time.Millisecond, Attempts: attempts, Warmup: time.Second, Duration: 2 * time.Second,
-	}, source, func() pauser { return p })
+	}, source, func() pause.Timer { return p })
 }
 
 func answerAfter(d time.Duration) func(*server, context.Context, []byte) (pipeline.Result, error) {
@@ -89,7 +90,7 @@ func TestOutcomesWithADeadline(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := scripted{newServer(2, 16, nil), c.call}
-				m := s.check(t, startTimed(s, c.attempts, sleeper{}))
+				m := s.check(t, startTimed(s, c.attempts, pause.Coarse{}))
 				o := m.Overload
 				if o.Offered != 2000 || o.Answered != c.answered || o.Refused != c.refused || o.Late != c.late || o.Calls != c.calls {
 					t.Errorf("%+v, want 2000 offered, %d answered, %d refused, %d late, %d calls", o, c.answered, c.refused, c.late, c.calls)
@@ -118,7 +119,7 @@ func TestRefusedWriteThatIsAppliedFailsTheCheck(t *testing.T) {
 			s.apply(data, nil)
 			return refuseAtDeadline(s, ctx, data)
 		}}
-		r := startTimed(s, 1, sleeper{})
+		r := startTimed(s, 1, pause.Coarse{})
 		r.Drain(t.Context())
 		v := safety.Check(r.Measurement().Books, []*safety.Machine{s.machine}, nil)
 		if !strings.Contains(fmt.Sprint(v.Reasons), "was refused and is applied") {
@@ -146,7 +147,7 @@ func TestCallersWithoutAProposer(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := scripted{newServer(2, 16, nil), nil}
 			s.noProposer = c.err
-			if o := s.check(t, startTimed(s, 1, sleeper{})).Overload; o.Refused != c.refused || o.Offered != c.refused || o.Calls != 0 {
+			if o := s.check(t, startTimed(s, 1, pause.Coarse{})).Overload; o.Refused != c.refused || o.Offered != c.refused || o.Calls != 0 {
 				t.Errorf("%v: %+v, want %d refused and no calls", c.err, o, c.refused)
 			}
 		})
@@ -156,7 +157,7 @@ func TestCallersWithoutAProposer(t *testing.T) {
 func TestStopEndsCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := scripted{newServer(2, 16, nil), applyAndTimeOut}
-		r := startTimed(s, 100, sleeper{})
+		r := startTimed(s, 100, pause.Coarse{})
 		pass(1500 * time.Millisecond)
 		r.Stop()
 		if m := s.check(t, r); m.Duration != 500*time.Millisecond || r.Elapsed() > 1600*time.Millisecond {

@@ -49,6 +49,6 @@
 //
 // # Reading order
 //
-// load.go, a run from start to drain; client.go, the loops; open.go and pause_linux.go, when calls of an open loop are due; deadline.go;
+// load.go, a run from start to drain; client.go, the loops; open.go, when calls of an open loop are due; deadline.go;
 // read.go; histogram.go; errors.go.
 package load

@@ -9,6 +9,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/millrace/millrace/cluster_benchmark/pause"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/pipeline"
@@ -104,12 +105,12 @@ func newGroups(source Source) []*group {
 // Start starts the clients and, once all run, the clock.
 func Start(cfg Config, source Source) *Run {
 	if cfg.Coarse {
-		return start(cfg, source, func() pauser { return sleeper{} })
+		return start(cfg, source, func() pause.Timer { return pause.Coarse{} })
 	}
-	return start(cfg, source, newPauser)
+	return start(cfg, source, pause.Precise)
 }
 
-func start(cfg Config, source Source, newPauser func() pauser) *Run {
+func start(cfg Config, source Source, newTimer func() pause.Timer) *Run {
 	r := &Run{
 		cfg: cfg, groups: newGroups(source), drained: make(chan struct{}),
 		warmEnd: int64(cfg.Warmup), interval: cmp.Or(cfg.Interval, Interval(cfg.Duration, intervalsMin)), writes: newLatencies(cfg.Intervals), reads: newLatencies(false),
@@ -119,7 +120,7 @@ func start(cfg Config, source Source, newPauser func() pauser) *Run {
 	}
 	begin := make(chan struct{})
 	var ready, ended sync.WaitGroup
-	for _, loop := range r.loops(newPauser) {
+	for _, loop := range r.loops(newTimer) {
 		ready.Add(1)
 		// Goroutine: one client, or the generator of all writes; ends with the run.
 		ended.Go(func() {
@@ -141,7 +142,7 @@ func start(cfg Config, source Source, newPauser func() pauser) *Run {
 	go func() {
 		ended.Wait()
 		if r.schedule != nil {
-			(<-r.schedule.line).close()
+			(<-r.schedule.line).Close()
 		}
 		close(r.drained)
 		r.stop()
@@ -150,14 +151,14 @@ func start(cfg Config, source Source, newPauser func() pauser) *Run {
 }
 
 // loops prepares the kind of load, and returns the functions that make it, a goroutine each.
-func (r *Run) loops(newPauser func() pauser) (all []func()) {
+func (r *Run) loops(newTimer func() pause.Timer) (all []func()) {
 	if r.cfg.Deadline > 0 {
 		r.callers = newCallers(r)
-		p := newPauser()
+		p := newTimer()
 		return []func(){func() { r.callers.generate(p) }}
 	}
 	if r.cfg.Rate > 0 {
-		r.schedule = newSchedule(r, newPauser())
+		r.schedule = newSchedule(r, newTimer())
 	}
 	for _, c := range r.clients {
 		all = append(all, c.loop)

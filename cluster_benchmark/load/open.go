@@ -7,6 +7,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/millrace/millrace/cluster_benchmark/pause"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -51,8 +52,8 @@ func (a *arrivals) next() int64 {
 // schedule has the due calls of an open loop, for all clients.
 type schedule struct {
 	run   *Run
-	batch uint64      // puts per call
-	line  chan pauser // idle clients wait for it in line; whoever has it watches the clock
+	batch uint64           // puts per call
+	line  chan pause.Timer // idle clients wait for it in line; whoever has it watches the clock
 
 	// mu guards the fields below. There is no single owner: at saturation each client takes its next call as soon as it has an answer,
 	// and a goroutine in between would become the bottleneck.
@@ -67,9 +68,9 @@ type schedule struct {
 	late     *hdrhistogram.Histogram // how long after it was due, and a client was free, each write was issued
 }
 
-func newSchedule(r *Run, p pauser) *schedule {
+func newSchedule(r *Run, p pause.Timer) *schedule {
 	s := &schedule{
-		run: r, batch: uint64(r.cfg.Batch), line: make(chan pauser, 1), late: NewHistogram(),
+		run: r, batch: uint64(r.cfg.Batch), line: make(chan pause.Timer, 1), late: NewHistogram(),
 		arrivals: newArrivals(r.cfg.Arrivals, r.cfg.Rate/float64(r.cfg.Batch)),
 	}
 	s.due = s.arrivals.next()
@@ -119,7 +120,7 @@ func (s *schedule) wait(now int64) int64 {
 	for now = s.run.now(); s.due > now && !s.ended(now); now = s.looked {
 		pause := min(max(s.due-now, int64(pauseLeast)-(now-s.looked)), int64(pauseMost))
 		s.mu.Unlock()
-		p.pause(time.Duration(pause))
+		p.Pause(time.Duration(pause))
 		s.mu.Lock()
 		s.looked = s.run.now()
 	}
@@ -164,17 +165,3 @@ func (s *schedule) finish(h *hdrhistogram.Histogram) *result.Generator {
 	}
 	return &s.seen
 }
-
-// pauser lets a client sleep until a call is due. Oversleeping is part of every latency.
-type pauser interface {
-	// pause returns after about d, never before.
-	pause(d time.Duration)
-	close()
-}
-
-// sleeper is the runtime's own timer. On an idle machine it may be a millisecond late, since Go waits for timers and network in one
-// system call that takes whole milliseconds.
-type sleeper struct{}
-
-func (sleeper) pause(d time.Duration) { time.Sleep(d) }
-func (sleeper) close()                {}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/millrace/millrace/cluster_benchmark/pause"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/pipeline"
@@ -28,7 +29,7 @@ func startOpen(cfg Config, source Source) *Run {
 		cfg.Arrivals = setting.ArrivalsConstant
 	}
 	cfg.Payload = 16
-	return start(cfg, source, func() pauser { return sleeper{} })
+	return start(cfg, source, func() pause.Timer { return pause.Coarse{} })
 }
 
 // stalls makes a server that takes service for a put and answers nothing from one time after now to another.
@@ -274,8 +275,8 @@ func TestArrivals(t *testing.T) {
 // oversleeper is a clock on a busy machine.
 type oversleeper struct{ by func() time.Duration }
 
-func (o oversleeper) pause(d time.Duration) { sleeper{}.pause(d + o.by()) }
-func (oversleeper) close()                  {}
+func (o oversleeper) Pause(d time.Duration) { pause.Coarse{}.Pause(d + o.by()) }
+func (oversleeper) Close()                  {}
 
 // TestLateGenerator: what a client sleeps too long is in the latency and is told; what it did not issue in time is owed.
 func TestLateGenerator(t *testing.T) {
@@ -285,7 +286,7 @@ func TestLateGenerator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(200, 16, always(0)) // no client comes back later and takes what is due meanwhile
 		cfg := Config{Clients: 200, Inflight: 1, Batch: 1, Payload: 16, Rate: 1000, Arrivals: setting.ArrivalsConstant, Duration: 10 * time.Second}
-		r := start(cfg, s, func() pauser { return oversleeper{func() time.Duration { return 50 * ms }} })
+		r := start(cfg, s, func() pause.Timer { return oversleeper{func() time.Duration { return 50 * ms }} })
 		m := s.check(t, r)
 		late := func(q float64) time.Duration { return time.Duration(r.schedule.late.ValueAtPercentile(q)) }
 		if !near(late(50), 25*ms, 2*ms) || !near(late(99), 50*ms, ms) || !near(percentile(m, 50), 25*ms, 2*ms) || !near(percentile(m, 99), 50*ms, ms) {
@@ -299,7 +300,7 @@ func TestLateGenerator(t *testing.T) {
 		begun := time.Now()
 		s := newServer(2000, 16, always(0))
 		cfg := Config{Clients: 2000, Inflight: 1, Batch: 1, Payload: 16, Rate: 1000, Arrivals: setting.ArrivalsConstant, Duration: 10 * time.Second}
-		m := s.check(t, start(cfg, s, func() pauser {
+		m := s.check(t, start(cfg, s, func() pause.Timer {
 			return oversleeper{func() time.Duration {
 				if time.Since(begun) > 9500*ms && time.Since(begun) < 10*time.Second {
 					return time.Second
@@ -415,21 +416,6 @@ func TestBooksOfAnOpenLoop(t *testing.T) {
 				t.Errorf("%+v", v)
 			}
 		})
-	}
-}
-
-// TestPrecisePause: a pause is never too short, and the timer can be used again and again.
-func TestPrecisePause(t *testing.T) {
-	p := newPauser()
-	defer p.close()
-	for _, d := range []time.Duration{0, time.Microsecond, 100 * time.Microsecond, 3 * ms, -ms} {
-		for range 3 {
-			begun := time.Now()
-			p.pause(d)
-			if took := time.Since(begun); took < d {
-				t.Errorf("a pause of %v took %v", d, took)
-			}
-		}
 	}
 }
 

@@ -31,7 +31,7 @@ func (e eventTarget) Play(ctx context.Context, duration time.Duration) ([]result
 func eventJob(t target.Target, f *fakeTarget) *Job {
 	j := job(f)
 	j.Scenario.Event = setting.EventSnapshot
-	j.Open = func(context.Context, setting.Scenario, string) (target.Target, error) { return t, nil }
+	j.Open = func(context.Context, setting.Scenario, target.Site) (target.Target, error) { return t, nil }
 	return j
 }
 

@@ -71,17 +71,17 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	debug.FreeOSMemory()
 	result.ResetPeak()
 	trip := roundTrip()
-	if n := j.Scenario.Procs; n > 0 && !j.Scenario.Processes {
+	if n := j.Scenario.Procs; n > 0 && (!j.Scenario.Processes || j.Scenario.Embedded) {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(n))
 	}
 
 	s := j.Scenario
 	if s.Rate > 0 { // a client of an open loop has one call in flight
-		s.Clients, s.Inflight = s.Clients*s.Inflight, 1
+		s.Clients, s.Inflight = s.Callers(), 1
 	}
 	opening, cancel := context.WithTimeout(ctx, openTimeout+time.Duration(s.Groups)*groupTimeout)
 	defer cancel()
-	t, err := j.Open(opening, s, j.Dir)
+	t, err := j.Open(opening, s, target.Site{Dir: j.Dir, Links: j.Links})
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, nil
@@ -93,7 +93,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	}
 	one := j.newResult()
 	if placed, ok := t.(target.Placed); ok {
-		one.Places = placed.Places()
+		j.place(one, placed.Nodes())
 	}
 	begun := load.Start(load.Config{
 		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload,
@@ -127,6 +127,18 @@ func (j *Job) newResult() *result.Result {
 		one.WALPrepared, one.SnapshotInterval = target.LogSetUp(j.Scenario)
 	}
 	return one
+}
+
+// place adds what nodes in other processes say about themselves to a result.
+func (j *Job) place(one *result.Result, nodes []result.Node) {
+	first := &nodes[0]
+	one.NodeDetails, one.Key = nodes, j.key(first.WALBackend)
+	one.Library, one.Configuration = first.Library, first.Configuration
+	if one.Connect { // else they all ran on this machine, with this build
+		for i := range nodes {
+			one.Places = append(one.Places, nodes[i].Place())
+		}
+	}
 }
 
 // supports returns an error that wraps [target.ErrUnsupported] if the target lacks the reads, events, groups or state machines of the scenario.

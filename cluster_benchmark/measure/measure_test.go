@@ -89,7 +89,7 @@ func job(f *fakeTarget) *Job {
 			Profile: "quick", Round: 1, Scenario: setting.Scenario{Target: "fake", Nodes: 1, Groups: 1, Clients: 1, Inflight: 1, Batch: 1, Payload: 16},
 			Warmup: 1, Duration: 1, GOGC: GCPercent,
 		},
-		Target:   Target{Open: func(context.Context, setting.Scenario, string) (target.Target, error) { return f, nil }},
+		Target:   Target{Open: func(context.Context, setting.Scenario, target.Site) (target.Target, error) { return f, nil }},
 		Progress: &Progress{},
 	}
 }
@@ -143,7 +143,9 @@ func TestStagesAreOfTheMeasuredTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeTarget(10 * time.Millisecond)
 		j := job(f)
-		j.Open = func(context.Context, setting.Scenario, string) (target.Target, error) { return stagedTarget{f}, nil }
+		j.Open = func(context.Context, setting.Scenario, target.Site) (target.Target, error) {
+			return stagedTarget{f}, nil
+		}
 		one, err := j.Run(t.Context())
 		if err != nil || len(one.Stages) != 1 || one.Stages["intake"].Max < 2e6 || one.Stages["intake"].Max > 2.002e6 ||
 			result.Decode(one.StageHistograms["intake"]).TotalCount() != 1 {
@@ -216,7 +218,7 @@ func TestTargetThatDoesNotOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broken := errors.New("port in use")
 		j := job(nil)
-		j.Open = func(ctx context.Context, _ setting.Scenario, dir string) (target.Target, error) {
+		j.Open = func(ctx context.Context, _ setting.Scenario, site target.Site) (target.Target, error) {
 			<-ctx.Done()
 			return nil, broken
 		}

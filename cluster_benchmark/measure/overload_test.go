@@ -75,7 +75,7 @@ func overload(t *testing.T, length int, rate float64, attempts int, event string
 		j.Warmup, j.Duration = 2, 20
 		s := &j.Scenario
 		s.Nodes, s.Rate, s.Capacity, s.Deadline, s.Attempts, s.Event = 1, rate, 100, setting.Seconds(time.Second), attempts, event
-		j.Open = func(_ context.Context, s setting.Scenario, _ string) (target.Target, error) {
+		j.Open = func(_ context.Context, s setting.Scenario, _ target.Site) (target.Target, error) {
 			return newQueueTarget(s, length), nil
 		}
 		begun := time.Now()

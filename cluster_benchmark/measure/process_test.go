@@ -40,9 +40,9 @@ func TestMain(m *testing.M) {
 func library(change func(t target.Target) (target.Target, error)) Peer {
 	return Peer{Targets: []Target{{
 		Name: "fake", Library: "example.org/raft v1.2.3", Configuration: "as its experts would", WALBackend: "fake-wal",
-		Open: func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
+		Open: func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 			fmt.Println("a library that prints")
-			t, err := target.Open(ctx, setting.Millrace, s, dir)
+			t, err := target.Open(ctx, setting.Millrace, s, site)
 			if err != nil || change == nil {
 				return t, err
 			}

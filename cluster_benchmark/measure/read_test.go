@@ -33,7 +33,7 @@ func (r readTarget) Read(context.Context) (codec.Index, error) {
 func readJob(t target.Target, f *fakeTarget) *Job {
 	j := job(f)
 	j.Scenario.ReadRatio, j.Scenario.Read = 0.5, setting.ReadLease
-	j.Open = func(context.Context, setting.Scenario, string) (target.Target, error) { return t, nil }
+	j.Open = func(context.Context, setting.Scenario, target.Site) (target.Target, error) { return t, nil }
 	return j
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/profile"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
 // RequestSchema is the version of [Request]. While it is the same, fields are only added.
@@ -23,6 +24,8 @@ type Request struct {
 	Duration float64          `json:"duration_s"`
 	Dir      string           `json:"dir"`  // an empty directory that the target may use; who asks removes it
 	GOGC     int              `json:"gogc"` // is set for the process that measures, and stays
+	// Links has the addresses of the nodes if there is a delay or a process per node; see [target.Site].
+	Links []target.Link `json:"links,omitempty"`
 	// Intervals asks for a histogram of each interval of the series.
 	Intervals bool `json:"interval_histograms,omitempty"`
 	// Profiles are the new files for a CPU profile and an execution trace of the measured time, in Go's formats.

@@ -26,9 +26,8 @@ type Target struct {
 	Configuration string
 	// WALBackend names its log, for results with store wal.
 	WALBackend string
-	// Open starts it, ready for writes; dir is an empty directory for its files. For a scenario that it does not support, it returns an
-	// error that wraps [ErrUnsupported].
-	Open func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error)
+	// Open starts it, ready for writes. For a scenario that it does not support, it returns an error that wraps [ErrUnsupported].
+	Open func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error)
 }
 
 // Peer is a program that measures.
@@ -65,8 +64,8 @@ func (p Peer) Serve(ctx context.Context, in io.Reader, out, words io.Writer) err
 	if i < 0 {
 		return requestf("target %q, which this program does not have", q.Scenario.Target)
 	}
-	if own := []string{setting.NetPlain, setting.NetGnet, setting.NetTLS}; p.Targets[i].Library != "" && slices.Contains(own, q.Scenario.Net) {
-		return fmt.Errorf("%s: %w: net %s, which is Millrace's own, want %s or %s", q.Scenario.Target, ErrUnsupported, q.Scenario.Net, setting.NetTCP, setting.NetInproc)
+	if err := CheckNet(q.Scenario); err != nil && p.Targets[i].Library != "" {
+		return fmt.Errorf("%s: %w", q.Scenario.Target, err)
 	}
 	one, err := p.job(q, p.Targets[i], words).Run(ctx)
 	if one == nil && err == nil {
@@ -79,6 +78,14 @@ func (p Peer) Serve(ctx context.Context, in io.Reader, out, words io.Writer) err
 		return err
 	}
 	return errors.Join(err, result.WriteLine(out, one))
+}
+
+// CheckNet returns an error that wraps [ErrUnsupported] for a network that other libraries don't have.
+func CheckNet(s setting.Scenario) error {
+	if s.Net == setting.NetTCP || s.Net == setting.NetInproc {
+		return nil
+	}
+	return fmt.Errorf("%w: net %s, which is Millrace's own, want %s or %s", ErrUnsupported, s.Net, setting.NetTCP, setting.NetInproc)
 }
 
 func (p Peer) job(q Request, t Target, words io.Writer) *Job {

@@ -16,10 +16,6 @@ type Config struct {
 	Clients string
 	// Groups is the number of Raft groups, whose IDs begin with 1. With more than one, the node is an [engine.Host]. Default: 1.
 	Groups int
-	// Engine opens the member of the only group; nil for one with a state machine that is a list.
-	Engine func(engine.Config) (*engine.Raft, error)
-	// Server has the settings for clients, and takes their requests; it may leave them to [Node.Take]. Default: plain connections.
-	Server *Server
 	// Drift is the clock error in parts per million: slow while the node leads, fast otherwise, the worst case for a lease. With several
 	// groups, nodes with an even ID are always slow and the others fast. With it Clock must be nil, and ClockDriftMax at least twice as
 	// large. Default: none.
@@ -59,7 +55,7 @@ func (c *Config) listen() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("clients %s: %w", c.Clients, err)
 	}
-	if !address.IP.IsLoopback() && !c.Insecure && (c.Server == nil || c.Server.Secure == nil) {
+	if !address.IP.IsLoopback() && !c.Insecure {
 		return nil, fmt.Errorf("clients %s: other machines reach it, and Insecure is not set: %w", c.Clients, netio.ErrInsecure)
 	}
 	return net.ListenTCP("tcp", address)

@@ -1,11 +1,11 @@
 // Package member is a part of the benchmark suite and not for programs: it runs a node in a process
 // of its own: for fault injection, tests of upgrades and, through package node, measurements.
 //
-//	Client   --- requests --->  [Node]  ---  engine.Raft  ---  machine: a list that only grows; or one of the program's
+//	Client   --- requests --->  [Node]  ---  engine.Raft  ---  machine: a list that only grows
 //	Session      by a [Way]        |              |
 //	         <--- answers -----    +-- Fault      +-- other members, log and snapshots in Config.Dir
 //
-// [Run] serves a node until it is told to end; a node's process is this call. A program that has requests or a state machine of its own calls [Open]
+// [Run] serves a node until it is told to end; a node's process is this call. A program that has requests and a state machine of its own uses a [Server]
 // instead. [Dial] connects to a node. A [Client] appends and reads by every way of the engine, initializes clusters, changes memberships, transfers
 // leadership, takes snapshots and exports, and fetches the whole state.
 //
@@ -14,7 +14,7 @@
 //   - An append of a [Session] takes effect once, however often it is sent and to whichever nodes.
 //   - A state is captured at one moment while the node goes on.
 //
-// Unless Config.Server says otherwise, clients are not authenticated, and nothing is encrypted.
+// Clients of a [Node] are not authenticated, and nothing is encrypted.
 //
 // # Protocol
 //

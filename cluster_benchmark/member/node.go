@@ -3,7 +3,6 @@ package member
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
@@ -49,11 +48,8 @@ func Open(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, clients: cfg.Server, replicas: map[codec.GroupID]*replica{}, ended: make(chan struct{})}
-	if n.clients == nil {
-		n.clients = &Server{Take: n.Take}
-	}
-	n.clients.Listener = listener
+	n := &Node{cfg: cfg, replicas: map[codec.GroupID]*replica{}, ended: make(chan struct{})}
+	n.clients = &Server{Listener: listener, Take: n.Take}
 	if err = n.prepare(); err == nil {
 		err = n.open()
 	}
@@ -98,12 +94,9 @@ func (n *Node) open() (err error) {
 // join opens the node's member of a group.
 func (n *Node) join(id codec.GroupID) (err error) {
 	m := &replica{Node: n, machine: new(machine)}
-	switch {
-	case n.host != nil:
+	if n.host != nil {
 		m.raft, err = n.host.join(id, m.machine)
-	case n.cfg.Engine != nil:
-		m.raft, err = n.cfg.Engine(n.cfg.Config)
-	default:
+	} else {
 		m.raft, err = engine.Open(n.cfg.Config, m.machine)
 	}
 	if err != nil {
@@ -190,10 +183,7 @@ var operations = [256]func(m *replica, ctx context.Context, r *request) ([]byte,
 		return state.Bytes(), err
 	},
 	KindStatus: func(m *replica, _ context.Context, _ *request) ([]byte, error) {
-		now := m.raft.Metrics()
-		return binary.Append(nil, binary.LittleEndian, Status{
-			Node: m.raft.NodeID(), Role: now.Role, Term: now.Term, Leader: now.Leader, Last: now.Last.Index, Applied: now.Applied, Snapshot: now.Snapshot.Index,
-		})
+		return StatusOf(m.raft).Bytes()
 	},
 	KindInitialize: func(m *replica, ctx context.Context, r *request) ([]byte, error) {
 		return nil, m.raft.Initialize(ctx, r.nodes)

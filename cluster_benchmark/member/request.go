@@ -151,3 +151,15 @@ type Status struct {
 	Applied  codec.Index  // whatever kind the entry has
 	Snapshot codec.Index  // last one in the newest snapshot
 }
+
+// StatusOf returns the position of a node of this engine.
+func StatusOf(node *engine.Raft) Status {
+	now := node.Metrics()
+	return Status{
+		Node: node.NodeID(), Role: now.Role, Term: now.Term, Leader: now.Leader,
+		Last: now.Last.Index, Applied: now.Applied, Snapshot: now.Snapshot.Index,
+	}
+}
+
+// Bytes returns the answer to a [KindStatus].
+func (s Status) Bytes() ([]byte, error) { return binary.Append(nil, binary.LittleEndian, s) }

@@ -16,7 +16,7 @@ import (
 
 // Bounds for clients.
 const (
-	connectionsMax = 1024
+	connectionsMax = 5000 // a run has up to 4,096
 	callsMax       = 4096 // concurrent ones of a client; more must wait
 	greetTimeout   = 10 * time.Second
 	refusedBytes   = 32 << 10 // read from a client whose certificate is refused, since closing a connection with unread bytes discards the reason

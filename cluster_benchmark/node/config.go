@@ -22,6 +22,10 @@ type Config struct {
 	// Cluster is the name of the cluster, Node the number of this node, from 1 to the number of members.
 	Cluster string       `json:"cluster"`
 	Node    codec.NodeID `json:"node"`
+	// Library is the name of another Raft library, as in --peer; "" for this engine.
+	Library string `json:"library,omitempty"`
+	// Advertise is the address of the relay in front of Peers, for a node of this engine that a run starts; "" for none.
+	Advertise string `json:"advertise,omitempty"`
 	// Peers and Clients are the host:port to listen on for other nodes and for clients. Port 0 takes a free one.
 	Peers   string `json:"peers"`
 	Clients string `json:"clients"`
@@ -30,7 +34,7 @@ type Config struct {
 	Dir   string `json:"dir"`
 	// WALBackend is the implementation of the log with store wal; "" is the default of a run.
 	WALBackend string `json:"wal_backend,omitempty"`
-	// Members has the peer addresses of all nodes. It is empty for a node that a run starts: the run initializes the cluster.
+	// Members has the peer addresses of all nodes. A node of this engine without them waits for a leader to tell it.
 	Members map[codec.NodeID]string `json:"members"`
 	// HTTP is the host:port for Prometheus metrics and probes; "" for none.
 	HTTP string `json:"http,omitempty"`
@@ -70,7 +74,7 @@ insecure: true              # allows addresses beyond loopback: nobody who conne
 `
 
 // configKeys lists what a configuration may hold.
-const configKeys = "cluster, node, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities"
+const configKeys = "cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities"
 
 // ParseConfig parses a node's configuration, YAML as in [Example]. file is the name for errors; insecure has the effect of the key.
 // Every error is a [setting.FileError].
@@ -97,7 +101,7 @@ func ParseConfig(file string, data []byte, insecure bool) (Config, error) {
 // set puts the value of a key into the configuration.
 func (c *Config) set(key string, v setting.Value) error {
 	texts := map[string]*string{
-		"cluster": &c.Cluster, "peers": &c.Peers, "clients": &c.Clients, "store": &c.Store, "dir": &c.Dir,
+		"cluster": &c.Cluster, "library": &c.Library, "peers": &c.Peers, "clients": &c.Clients, "store": &c.Store, "dir": &c.Dir,
 		"wal_backend": &c.WALBackend, "stages": &c.Stages, "http": &c.HTTP,
 		"certificate": &c.Certificate, "key": &c.Key, "authorities": &c.Authorities,
 	}
@@ -154,7 +158,13 @@ func nodeID(text string) (codec.NodeID, bool) {
 // check returns the first problem, on one line, and sets the default of the log implementation.
 func (c *Config) check() error {
 	stores, backends := []string{setting.StoreMemory, setting.StoreWAL}, setting.Names(setting.Choices("wal-backend"))
-	if c.Store == setting.StoreWAL {
+	if c.Library == setting.Millrace {
+		c.Library = ""
+	}
+	if err := c.checkLibrary(); err != nil {
+		return err
+	}
+	if c.Store == setting.StoreWAL && c.Library == "" {
 		c.WALBackend = cmp.Or(c.WALBackend, setting.Defaults().WALBackend)
 	}
 	info, err := os.Stat(c.Dir)
@@ -185,6 +195,24 @@ func (c *Config) check() error {
 		}
 	}
 	return c.checkMembers()
+}
+
+// checkLibrary refuses what only this engine has.
+func (c *Config) checkLibrary() error {
+	if c.Library == "" {
+		return nil
+	}
+	if libraries := setting.LibrariesWithNodes(); !slices.Contains(libraries, c.Library) {
+		return configf("library", c.Library, "one of %s, %s", setting.Millrace, strings.Join(libraries, ", "))
+	}
+	for _, own := range [][2]string{
+		{"wal_backend", c.WALBackend}, {"http", c.HTTP}, {"certificate", c.Certificate}, {"key", c.Key}, {"authorities", c.Authorities}, {"event", c.Event},
+	} {
+		if own[1] != "" {
+			return configf(own[0], own[1], "none with library %s: it is for nodes of %s", c.Library, setting.Millrace)
+		}
+	}
+	return nil
 }
 
 // secured reports whether peers and clients have TLS.

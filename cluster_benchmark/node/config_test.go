@@ -20,7 +20,7 @@ func TestExampleIsTaken(t *testing.T) {
 func TestBadConfigs(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ from, to, want string }{
-		{"node: 1 ", "nodes: 1 ", `n.yaml:2: unknown key "nodes", known: cluster, node, peers, clients, store, dir, wal_backend, members, insecure, stages`},
+		{"node: 1 ", "nodes: 1 ", `n.yaml:2: unknown key "nodes", known: cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages`},
 		{"node: 1 ", "node: 4 ", `n.yaml:2: node "4": want one of the members, 1 to 3`},
 		{"node: 1 ", "node: 0 ", `n.yaml:2: node: 0, want this node's number, from 1`},
 		{"node: 1 ", "node: x ", `n.yaml:2: node: x, want this node's number, from 1`},
@@ -36,6 +36,8 @@ func TestBadConfigs(t *testing.T) {
 		{"/var/tmp/millrace-1", "config_test.go", `n.yaml:6: dir "config_test.go": want a directory, and there is a file`},
 		{"  3: 10.0.0.3:7001", "  3: 10.0.0.3:99999", `n.yaml:7: members "3: 10.0.0.3:99999": want host:port at which the other nodes reach it`},
 		{"  3: 10.0.0.3:7001", "  3: 10.0.0.3:0", `n.yaml:7: members "3: 10.0.0.3:0": want host:port at which the other nodes reach it`},
+		{"insecure: true", "library: openraft\ninsecure: true", `n.yaml:11: library "openraft": want one of millrace, etcd, `},
+		{"insecure: true", "library: etcd\nhttp: 127.0.0.1:0\ninsecure: true", `n.yaml:12: http "127.0.0.1:0": want none with library etcd`},
 		{"insecure: true", "event: leader-kill\ninsecure: true", `n.yaml:11: unknown key "event", known: `},
 		{"insecure: true", "wal_backend: bolt\ninsecure: true", `n.yaml:11: wal_backend "bolt": want direct or tidwall`},
 		{"insecure: true", "stages: perhaps\ninsecure: true", `n.yaml:11: stages "perhaps": want on or off`},

@@ -1,20 +1,22 @@
 // Package node is a part of the benchmark suite and not for programs: it measures nodes outside of
 // the clients' process: child processes of a run, or nodes that were started by hand on several
-// machines. They are those of package member, with requests for measurements. Clients use their own
-// protocol and port; the port for peers accepts only peers.
+// machines. A node is a front end for clients and a [Replica] behind it, of this engine or of another
+// [Library]. Clients use their own protocol and port; the port for peers accepts only peers.
 //
 //	the run's process                                              a node's process
-//	clients -> [pipeline.Intake] -> stream ---- frames of puts ---> requests -> engine.Raft -> [safety.Machine]
+//	clients -> [pipeline.Intake] -> stream ---- frames of puts ---> requests -> [Replica] -> [safety.Machine]
 //	clients <- answers ------------ stream <------- log ids --------  requests <- answers
-//	            remote ------------ peer ------ questions --------> requests: what it counted, what the machine was given;
-//	                                peer <----- replies -----------  member.Node: where it stands, the first membership
+//	            remote ------------ peer ------ questions --------> requests: where it stands, what it counted,
+//	                                peer <----- replies -----------  what the state machine was given
 //
 // Requests and answers are those of package member. Questions and replies, which are rare, are JSON. Writes are a frame of package codec, like the
 // engine's own batches. The answer to a frame has the log ids of its writes, or one error for all of them.
 //
 // # Promises
 //
-//   - All writes that wait while a connection is busy form one frame, so that a write needs no system call of its own.
+//   - All writes that wait while a connection is busy form one frame, so that a write needs no system call of its own. With several
+//     connections, the clients are divided evenly; with one for each client, every write is a request of its own.
+//   - Embedded clients call the replica of node 1, which runs in their process. Any other leader is asked to transfer its leadership to it.
 //   - The client follows the leader: after a refusal, or if the leader falls silent because its machine is gone, the client asks all nodes. Writes on
 //     a broken connection have an unknown outcome; those that were not sent were certainly not applied.
 //   - A node serves one run at a time, until its last connection is closed and all accepted writes are answered. Other runs are refused, with the address
@@ -24,8 +26,8 @@
 //     and the others are checked.
 //   - Child processes take part in events like nodes in the clients' process ([target.Play]); a leader is killed by SIGKILL and restarted with its
 //     directory. Nodes started by hand take part in none.
-//   - A child process ends with its standard input, and so with its parent, however that ended. It has its own process group, so that ctrl-C reaches
-//     only the parent.
+//   - A child process has its own process group, so that ctrl-C reaches only the parent.
+//   - Nodes of other libraries have no TLS and no events, and start from an empty directory.
 //   - A node with certificates uses mutual TLS with peers and clients, which have different roles. A node without them listens on loopback only,
 //     unless Insecure is set: then nobody is authenticated, and nothing is encrypted.
 //   - Nothing that a client sends is decompressed.
@@ -45,6 +47,6 @@
 //
 // # Reading order
 //
-// protocol.go, what requests and answers say; node.go, requests.go and puts.go, the node's end; config.go; secure.go, certificates; stream.go and remote.go,
-// the client's end; processes.go, nodes that a run starts.
+// protocol.go, the requests and answers. The node's end: node.go, replica.go, millrace.go, requests.go and puts.go; config.go; secure.go,
+// certificates. The clients' end: stream.go, pool.go, remote.go and leader.go. Nodes that a run starts: processes.go and event.go.
 package node

@@ -148,6 +148,9 @@ func TestSnapshotsOfProcesses(t *testing.T) {
 // TestEventsWithoutTime: what has no time to happen did not, and the same processes run as before.
 func TestEventsWithoutTime(t *testing.T) {
 	for _, event := range setting.Choices("event")[1:] {
+		if event.Name == setting.EventStall { // the measurement plays it, not the target
+			continue
+		}
 		p := playUnderLoad(t, event.Name, setting.StoreMemory, time.Hour, 10*time.Millisecond)
 		if !errors.Is(p.err, target.ErrOver) || len(p.events) != 0 || !slices.Equal(p.before, p.left) {
 			t.Errorf("%s: %+v, want %v", event.Name, p, target.ErrOver)

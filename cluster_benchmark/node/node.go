@@ -1,16 +1,18 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -19,38 +21,40 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
-	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/engine/metrics"
-	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// Node is a node that serves measurements.
+// Node is a node that serves measurements: the front end for clients, and a replica behind it.
 type Node struct {
-	*member.Node
 	cfg       Config
 	build     result.Build
+	library   Library // zero for this engine
 	machine   *safety.Machine
-	actor     target.Actor
-	raft      *engine.Raft // the actor's
-	stages    target.Stages
+	replica   Replica
+	clients   *member.Server
 	profiling atomic.Pointer[func() error] // completes the profiles, nil for none
 	trust     *trust.Credentials           // nil without TLS
 	refusals  prometheus.Counter
-	web       *http.Server    // for metrics and probes, nil without
 	ctx       context.Context // ends with Close
 	end       context.CancelFunc
 	serving   sync.WaitGroup
 
+	// These are for this engine alone.
+	actor  target.Actor
+	raft   *engine.Raft // the actor's
+	stages target.Stages
+	web    *http.Server // for metrics and probes, nil without
+
 	// mu guards claims, the run of each connection that has claimed the node. There is no single owner: each has its own goroutine.
+	// Invariant: all claims are of one run.
 	mu     sync.Mutex
 	claims map[*member.Guest]safety.Run
 }
 
-// Open starts a node and initializes its cluster if the configuration names one. build is reported to clients. It returns a
-// [setting.ValueError] for an unusable configuration.
-func Open(cfg Config, build result.Build) (*Node, error) {
+// Open starts a node and initializes its cluster if the configuration names one. build is reported to clients. libraries are those
+// that this program has beside this engine. It returns a [setting.ValueError] for an unusable configuration.
+func Open(cfg Config, build result.Build, libraries ...Library) (*Node, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
@@ -58,103 +62,75 @@ func Open(cfg Config, build result.Build) (*Node, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	n := &Node{cfg: cfg, build: build, machine: safety.NewMachine(0, 0), claims: map[*member.Guest]safety.Run{}, refusals: newRefusals()}
-	n.ctx, n.end = context.WithCancel(context.Background())
-	clients := &member.Server{Take: n.take, Refused: refused(cfg.Log, n.refusals), Left: n.leave, Uses: func(g *member.Guest) bool {
-		_, claimed := n.runOf(g)
-		return claimed
-	}}
-	if cfg.secured() {
-		var err error
-		if n.trust, err = openTrust(&cfg); err != nil {
-			return nil, err
-		}
-		clients.Secure = n.trust.Server(trust.Client)
-	}
-	var err error
-	ec := engine.Config{NodeID: cfg.Node, ClusterID: cfg.Cluster, Listen: cfg.Peers, Insecure: cfg.Insecure, Logger: cfg.Log}
-	if n.Node, err = member.Open(member.Config{Config: ec, Clients: cfg.Clients, Server: clients, Engine: n.open}); err != nil {
+	if err := n.listen(); err != nil {
 		return nil, err
+	}
+	n.ctx, n.end = context.WithCancel(context.Background())
+	if err := n.openReplica(libraries); err != nil {
+		return nil, errors.Join(err, n.Close())
 	}
 	if n.trust != nil {
 		// Goroutine: reloads changed certificates; ended and awaited by Close.
 		n.serving.Go(func() { n.trust.Watch(n.ctx) })
 	}
-	if n.web != nil {
-		listener, err := net.Listen("tcp", cfg.HTTP)
-		if err != nil {
-			return nil, errors.Join(fmt.Errorf("http %s: %w", cfg.HTTP, err), n.Close())
-		}
-		n.web.Addr = listener.Addr().String()
-		// Goroutine: serves metrics; ended and awaited by Close.
-		n.serving.Go(func() { _ = n.web.Serve(listener) }) // it ends by Close alone
-	}
-	n.Serve()
-	if len(cfg.Members) > 0 {
-		if err := n.found(); err != nil {
-			return nil, errors.Join(err, n.Close())
-		}
-	}
+	n.clients.Serve()
 	return n, nil
 }
 
-// open opens the engine.
-func (n *Node) open(ec engine.Config) (*engine.Raft, error) {
-	cfg := &n.cfg
-	if err := target.OpenLog(&ec, cfg.Store, cfg.Dir, cfg.WALBackend); err != nil {
-		return nil, fmt.Errorf("dir %s: %w", brief.Value(cfg.Dir), brief.Error(err))
+// listen opens the port for clients.
+func (n *Node) listen() (err error) {
+	n.clients = &member.Server{Take: n.take, Refused: refused(n.cfg.Log, n.refusals), Left: n.leave, Uses: func(g *member.Guest) bool {
+		_, claimed := n.runOf(g)
+		return claimed
+	}}
+	if n.cfg.secured() {
+		if n.trust, err = openTrust(&n.cfg); err != nil {
+			return err
+		}
+		n.clients.Secure = n.trust.Server(trust.Client)
 	}
-	if cfg.secured() {
-		ec.TLS = &engine.TLS{Certificate: cfg.Certificate, Key: cfg.Key, Authorities: cfg.Authorities}
-	}
-	ec.Stages = n.stages.Observe
-	var collector *metrics.Collector
-	if cfg.HTTP != "" {
-		collector = metrics.NewCollector(&ec)
-	}
-	if cfg.Stages == "off" {
-		ec.Stages = nil
-	}
-	var err error
-	if n.actor, err = target.OpenActor(ec, n.machine, cfg.Event, cfg.Snapshots); err != nil {
-		return nil, err // the log is closed
-	}
-	n.raft = n.actor.Raft()
-	if collector != nil {
-		n.web = &http.Server{Handler: pages(collector, n.raft, n.refusals), ReadTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
-	}
-	return n.raft, nil
+	n.clients.Listener, err = net.Listen("tcp", n.cfg.Clients)
+	return err
 }
 
-// foundTimeout bounds the wait for the first entry of a new cluster.
-const foundTimeout = 30 * time.Second
-
-// found initializes the cluster with the configured membership, as all of its nodes do. An existing member stays what it is.
-func (n *Node) found() error {
-	var nodes []codec.Node
-	for id := codec.NodeID(1); id <= codec.NodeID(len(n.cfg.Members)); id++ {
-		nodes = append(nodes, codec.Node{ID: id, Address: n.cfg.Members[id]})
+func (n *Node) openReplica(libraries []Library) error {
+	if n.cfg.Library == "" {
+		return n.openMillrace()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), foundTimeout)
-	defer cancel()
-	if err := n.raft.Initialize(ctx, engine.NewMembership(nodes...)); err != nil && !errors.Is(err, engine.ErrInitialized) {
-		return fmt.Errorf("initialize the cluster: %w", err)
+	i := slices.IndexFunc(libraries, func(l Library) bool { return l.Name == n.cfg.Library })
+	if i < 0 {
+		return configf("library", n.cfg.Library, "one that this program has")
 	}
+	if files, _ := os.ReadDir(n.cfg.Dir); len(files) > 0 { // an error is one of Open too
+		return configf("dir", n.cfg.Dir, "an empty directory: a node of %s keeps no state of earlier runs, so all nodes must start over", n.cfg.Library)
+	}
+	n.library = libraries[i]
+	replica, err := n.library.Open(n.cfg, n.machine)
+	if err != nil {
+		return fmt.Errorf("%s: %w", n.cfg.Library, err)
+	}
+	n.replica = replica
 	return nil
 }
 
-// HTTP returns the address for metrics and probes, "" for none.
-func (n *Node) HTTP() string {
-	if n.web == nil {
-		return ""
-	}
-	return n.web.Addr
-}
+// Addr returns the address for clients.
+func (n *Node) Addr() string { return n.clients.Listener.Addr().String() }
+
+// Ended is closed when the replica has stopped by itself.
+func (n *Node) Ended() <-chan struct{} { return n.replica.Done() }
 
 // About returns the node's description.
 func (n *Node) About() About {
 	a := About{
-		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Members: len(n.cfg.Members), Peers: n.raft.Addr(), Store: n.cfg.Store,
-		WALBackend: n.cfg.WALBackend, Build: n.build, Machine: result.ThisMachine(n.cfg.Dir), GOMAXPROCS: runtime.GOMAXPROCS(0),
+		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Members: len(n.cfg.Members), Peers: n.cfg.Peers, Store: n.cfg.Store,
+		Target: n.library.Name, Library: n.library.Version, Configuration: n.library.Configuration,
+		Build: n.build, Machine: result.ThisMachine(n.cfg.Dir), GOMAXPROCS: runtime.GOMAXPROCS(0),
+	}
+	if n.raft != nil {
+		a.Peers = n.raft.Addr()
+	}
+	if n.cfg.Store == setting.StoreWAL {
+		a.WALBackend = cmp.Or(n.library.WALBackend, n.cfg.WALBackend)
 	}
 	if n.trust != nil {
 		a.Net = setting.NetTLS
@@ -162,17 +138,14 @@ func (n *Node) About() About {
 	return a
 }
 
-// OnLeader calls tell with each new leader, 0 for none, until the node has stopped.
-func (n *Node) OnLeader(tell func(codec.NodeID)) error {
-	_, err := n.raft.OnLeaderChange(func(leader codec.Node, _ codec.Vote) { tell(leader.ID) })
-	return err
-}
-
 // Close answers all accepted writes, closes the node and all connections, and returns when nothing of it runs any more. It returns the
 // node's failure.
-func (n *Node) Close() error {
+func (n *Node) Close() (err error) {
 	n.end()
-	err := n.Node.Close()
+	if n.replica != nil {
+		err = n.replica.Close()
+	}
+	err = errors.Join(err, n.clients.Close())
 	if n.web != nil {
 		err = errors.Join(err, n.web.Close())
 	}

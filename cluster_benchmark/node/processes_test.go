@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
 )
 
@@ -28,7 +30,7 @@ func openProcesses(t *testing.T, s setting.Scenario) *processes {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	p, err := OpenProcesses(ctx, s, t.TempDir(), ownCommand())
+	p, err := OpenProcesses(ctx, s, target.Site{Dir: t.TempDir()}, ownCommand())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +69,7 @@ func TestProcesses(t *testing.T) {
 		r.more()
 		v, m, err := r.finish()
 		proven(t, v, err)
-		if troubled(m) || len(pids) != 3 || pids[0] == os.Getpid() || p.Places() != nil {
+		if troubled(m) || len(pids) != 3 || pids[0] == os.Getpid() || len(p.Nodes()) != 3 {
 			t.Errorf("%d errors, first %v; processes %v", m.Errors, m.FirstError, pids)
 		}
 		for _, pid := range pids {
@@ -76,6 +78,62 @@ func TestProcesses(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestClientsAreSpreadOverTheirConnections: each connection carries writes, before and after the leader is lost.
+func TestClientsAreSpreadOverTheirConnections(t *testing.T) {
+	t.Parallel()
+	s := scenario(3, 8, 32, setting.StoreWAL)
+	s.Connections = 4
+	p := openProcesses(t, s)
+	r := startLoad(t, p, s)
+	for _, failover := range []bool{false, true} {
+		var used *stream
+		await(t, "answers on all connections", func() bool {
+			if used = p.current.Load(); used == nil || !used.client.Open() {
+				return false
+			}
+			used.pool.mu.Lock()
+			defer used.pool.mu.Unlock()
+			return len(used.pool.more) == 3 && !slices.ContainsFunc(used.pool.more, func(s *stream) bool {
+				_, heard := s.client.Waiting()
+				return heard < 10
+			})
+		})
+		if !failover {
+			if _, err := p.Kill(used.node); err != nil {
+				t.Fatal(err)
+			}
+			if err := p.Restart(used.node); err != nil {
+				t.Fatal(err)
+			}
+			await(t, "the end of the connections", func() bool { return !used.client.Open() })
+		}
+	}
+	r.more()
+	v, _, err := r.finish()
+	proven(t, v, err)
+}
+
+// TestEmbeddedClientsKeepTheirLeader: node 1 runs in this process, and gets the leadership back if it loses it.
+func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
+	t.Parallel()
+	s := scenario(3, 8, 32, setting.StoreMemory)
+	s.Processes, s.Embedded = true, true
+	p := openProcesses(t, s)
+	r := startLoad(t, p, s)
+	r.more()
+	await(t, "a transfer", func() bool { return p.local.replica.Transfer(t.Context(), 2) == nil })
+	r.more()
+	await(t, "node 1 as the proposer", func() bool {
+		proposer, _ := p.Proposer()
+		return proposer == p.local.replica
+	})
+	if p.Counters(); len(p.PIDs()) != 2 || p.counted[0].CPU != 0 {
+		t.Errorf("children %v and %v s of node 1, want two, and this process not counted twice", p.PIDs(), p.counted[0].CPU)
+	}
+	v, _, err := r.finish()
+	proven(t, v, err)
 }
 
 // TestKilledProcess: a node that is killed does not end the run, nor hide what the others can prove.
@@ -141,27 +199,27 @@ func TestProcessThatCannotStart(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenProcesses(t.Context(), s, file, ownCommand()); err == nil || !strings.Contains(err.Error(), "node 1 did not start") || !strings.Contains(err.Error(), "want a directory") {
+	if _, err := OpenProcesses(t.Context(), s, target.Site{Dir: file}, ownCommand()); err == nil || !strings.Contains(err.Error(), "node 3 did not start") || !strings.Contains(err.Error(), "want a directory") {
 		t.Errorf("below a file: %v", err)
 	}
-	if _, err := OpenProcesses(t.Context(), s, t.TempDir(), Command{Path: "/no/such/program"}); err == nil || !strings.Contains(err.Error(), "start the process of node 1") {
+	if _, err := OpenProcesses(t.Context(), s, target.Site{Dir: t.TempDir()}, Command{Path: "/no/such/program"}); err == nil || !strings.Contains(err.Error(), "start the process of node 3") {
 		t.Errorf("no program: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := OpenProcesses(ctx, s, t.TempDir(), ownCommand()); !errors.Is(err, context.Canceled) {
+	if _, err := OpenProcesses(ctx, s, target.Site{Dir: t.TempDir()}, ownCommand()); !errors.Is(err, context.Canceled) {
 		t.Errorf("ended before it began: %v", err)
 	}
 }
 
 // startAndWait starts nodes, says which processes they are, and waits until it is killed.
 func startAndWait(dir string) {
-	target, err := OpenProcesses(context.Background(), scenario(3, 1, 32, setting.StoreMemory), dir, ownCommand())
+	p, err := OpenProcesses(context.Background(), scenario(3, 1, 32, setting.StoreMemory), target.Site{Dir: dir}, ownCommand())
 	if err != nil {
 		fmt.Println(err)
 		os.Exit(1)
 	}
-	fmt.Println(strings.Trim(fmt.Sprint(target.(*processes).PIDs()), "[]"))
+	fmt.Println(strings.Trim(fmt.Sprint(p.(*processes).PIDs()), "[]"))
 	select {}
 }
 
@@ -192,7 +250,7 @@ func TestOrphans(t *testing.T) {
 // PIDs returns the process of each node.
 func (p *processes) PIDs() []int {
 	var list []int
-	for _, n := range p.all() {
+	for _, n := range p.children() {
 		list = append(list, n.process.Process.Pid)
 	}
 	return list

@@ -23,6 +23,7 @@ const (
 	askAbout    = "about"    // -> About
 	askClaim    = "claim"    // -> nothing; the node then serves this run alone, as long as the connection lasts
 	askBegin    = "begin"    // Clients, Payload -> nothing; of the leader
+	askTransfer = "transfer" // To -> nothing; of the leader, if the clients are embedded in another node
 	askCounters = "counters" // -> counted
 	askAct      = "act"      // Act -> [target.Standing]; of a node that the run has started for an event
 	askProfile  = "profile"  // Stop -> nothing; of a node that the run has started with Profiles
@@ -31,26 +32,31 @@ const (
 
 // question is the body of a kindAsk.
 type question struct {
-	Ask     string      `json:"ask"`
-	Run     safety.Run  `json:"run"` // drawn by the client, the same on all of its connections
-	Clients int         `json:"clients,omitempty"`
-	Payload int         `json:"payload_bytes,omitempty"`
-	Act     *target.Act `json:"act,omitempty"`
-	Stop    bool        `json:"stop,omitempty"` // else start
+	Ask     string       `json:"ask"`
+	Run     safety.Run   `json:"run"` // drawn by the client, the same on all of its connections
+	Clients int          `json:"clients,omitempty"`
+	Payload int          `json:"payload_bytes,omitempty"`
+	Act     *target.Act  `json:"act,omitempty"`
+	To      codec.NodeID `json:"to,omitempty"`
+	Stop    bool         `json:"stop,omitempty"` // else start
 }
 
 // About describes a node.
 type About struct {
-	Node       codec.NodeID   `json:"node"`
-	Cluster    string         `json:"cluster"`
-	Members    int            `json:"members"` // how many it was configured with, 0 for a node that waits to be told
-	Peers      string         `json:"peers"`   // where it listens for its peers
-	Store      string         `json:"store"`
-	WALBackend string         `json:"wal_backend,omitempty"`
-	Net        string         `json:"net,omitempty"` // "" is that of plain connections
-	Build      result.Build   `json:"build"`
-	Machine    result.Machine `json:"machine"`
-	GOMAXPROCS int            `json:"gomaxprocs"`
+	Node       codec.NodeID `json:"node"`
+	Cluster    string       `json:"cluster"`
+	Members    int          `json:"members"` // how many it was configured with, 0 for a node that waits to be told
+	Peers      string       `json:"peers"`   // where it listens for its peers
+	Store      string       `json:"store"`
+	WALBackend string       `json:"wal_backend,omitempty"`
+	Net        string       `json:"net,omitempty"` // "" is that of plain connections
+	// Target, Library and Configuration are as in results, and "" for this engine.
+	Target        string         `json:"target,omitempty"`
+	Library       string         `json:"library,omitempty"`
+	Configuration string         `json:"configuration,omitempty"`
+	Build         result.Build   `json:"build"`
+	Machine       result.Machine `json:"machine"`
+	GOMAXPROCS    int            `json:"gomaxprocs"`
 }
 
 // counted has the counters of a node since its start.

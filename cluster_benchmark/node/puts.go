@@ -31,10 +31,10 @@ func (n *Node) put(g *member.Guest, m member.Message) error {
 	}
 	p := newPending(g, m.Number, len(entries))
 	for i := range entries {
-		err := n.raft.ProposeAsync(entries[i].Data, p.answers[i])
+		err := n.replica.ProposeAsync(entries[i].Data, p.answers[i])
 		if errors.Is(err, engine.ErrBusy) { // waits for room, and with it the client behind this connection
 			var applied engine.Result
-			applied, err = n.raft.Propose(context.Background(), entries[i].Data)
+			applied, err = n.replica.Propose(context.Background(), entries[i].Data)
 			p.answers[i](applied, err)
 		} else if err != nil {
 			p.answers[i](engine.Result{}, err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
@@ -27,10 +28,12 @@ import (
 //
 // Owner: the measuring goroutine, except as noted.
 type remote struct {
-	run     safety.Run         // zero for one that only asks
-	secure  *trust.Credentials // nil for plain connections
-	begun   bool
-	machine []*safety.Machine // since Close; nil for nodes that could not be asked
+	run         safety.Run         // zero for one that only asks
+	secure      *trust.Credentials // nil for plain connections
+	connections int                // to the leader, for clients
+	local       *Node              // node 1, if it runs in this process with the clients embedded; else nil
+	begun       bool
+	machine     []*safety.Machine // since Close; nil for nodes that could not be asked
 
 	// mu guards the fields below. There is no single owner: an event replaces and adds nodes while clients wait for a leader and the
 	// run reads counters.
@@ -58,6 +61,7 @@ func (e *ClusterError) Error() string { return e.Problem }
 
 // Description describes a cluster.
 type Description struct {
+	Target     string // this engine, or another library
 	Nodes      int
 	Store      string
 	WALBackend string
@@ -74,7 +78,12 @@ func Describe(ctx context.Context, addresses []string, identity string) (Descrip
 	}
 	r.hangUp()
 	first := &r.nodes[0].about
-	return Description{Nodes: len(r.nodes), Store: first.Store, WALBackend: first.WALBackend, Net: cmp.Or(first.Net, setting.NetTCP)}, nil
+	if first.Target != "" && !slices.Contains(setting.LibrariesWithNodes(), first.Target) {
+		return Description{}, &ClusterError{fmt.Sprintf("the nodes are of library %q, which this build does not know", first.Target)}
+	}
+	return Description{
+		Target: cmp.Or(first.Target, setting.Millrace), Nodes: len(r.nodes), Store: first.Store, WALBackend: first.WALBackend, Net: cmp.Or(first.Net, setting.NetTCP),
+	}, nil
 }
 
 // Connect opens a running cluster as a target for one measurement. addresses are those for clients, in any order. Errors: as
@@ -116,19 +125,19 @@ func meet(ctx context.Context, run safety.Run, addresses []string, identity stri
 			r.hangUp()
 		}
 	}()
-	for _, p := range r.nodes {
-		a, err := askFor[About](ctx, p, question{Ask: askAbout})
-		if err != nil {
-			return nil, err
-		}
-		p.node, p.stream.node, p.about = a.Node, a.Node, a
+	if err := r.askAbout(ctx); err != nil {
+		return nil, err
 	}
 	slices.SortFunc(r.nodes, func(a, b *peer) int { return cmp.Compare(a.node, b.node) })
 	whole, found := true, ""
 	for i, p := range r.nodes {
 		first, a := &r.nodes[0].about, &p.about
-		whole = whole && int(a.Node) == i+1 && a.Members == len(addresses) && a.Cluster == first.Cluster && a.Store == first.Store && a.WALBackend == first.WALBackend
+		whole = whole && int(a.Node) == i+1 && a.Members == len(addresses) && a.Cluster == first.Cluster &&
+			a.Store == first.Store && a.WALBackend == first.WALBackend && a.Target == first.Target
 		found += fmt.Sprintf("; %s is node %d of %d of cluster %q with store %s", p.address, a.Node, a.Members, a.Cluster, strings.TrimSpace(a.Store+" "+a.WALBackend))
+		if a.Target != "" {
+			found += " of " + a.Target
+		}
 	}
 	if !whole {
 		return nil, &ClusterError{"want the address of each node of one cluster" + found}
@@ -136,8 +145,21 @@ func meet(ctx context.Context, run safety.Run, addresses []string, identity stri
 	return r, nil
 }
 
+// askAbout asks each node for its description.
+func (r *remote) askAbout(ctx context.Context) error {
+	for _, p := range r.nodes {
+		a, err := askFor[About](ctx, p, question{Ask: askAbout})
+		if err != nil {
+			return err
+		}
+		p.node, p.stream.node, p.about = a.Node, a.Node, a
+	}
+	return nil
+}
+
 // begin claims every node, waits for a leader and starts the run in its log.
 func (r *remote) begin(ctx context.Context, s setting.Scenario) error {
+	r.connections = s.Connections
 	for _, p := range r.all() {
 		if _, err := p.connect(ctx); err != nil {
 			return err
@@ -170,119 +192,6 @@ func (r *remote) all() []*peer {
 }
 
 func (r *remote) node(id codec.NodeID) *peer { return r.all()[id-1] }
-
-// lookTimeout bounds the wait for a single node.
-const lookTimeout = 2 * time.Second
-
-// leader asks all nodes for the leader.
-func (r *remote) leader(ctx context.Context) (codec.NodeID, error) {
-	_, leader, errs := r.stand(ctx, false)
-	if leader == 0 {
-		return 0, errors.Join(append([]error{target.ErrNoLeader}, errs...)...)
-	}
-	return leader, nil
-}
-
-// stand asks nodes where they stand, and who leads, 0 for nobody; see [member.Look].
-func (r *remote) stand(ctx context.Context, all bool) (heard []*member.Status, leader codec.NodeID, errs []error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
-	defer cancel()
-	nodes := r.all()
-	heard, at, errs := member.Look(ctx, len(nodes), all, func(ctx context.Context, i int) (*member.Client, error) {
-		s, err := nodes[i].connect(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return s.client, nil
-	})
-	return heard, codec.NodeID(at + 1), errs
-}
-
-// goneAfter is the time without a leader after which clients give up.
-const goneAfter = 30 * time.Second
-
-// A leader that owes answers and sends nothing may have lost its machine. After two pauses the other nodes are asked for another leader. If there is
-// none, the connection fails after 80, 20 s: a disk may stall for seconds, after which a leader steps down by itself.
-const (
-	lookPause     = 250 * time.Millisecond
-	silenceDoubts = 2
-	silenceMax    = 80
-)
-
-// errSilent ends a connection on which a node owes answers and sends nothing. The outcome of those writes is unknown.
-var errSilent = errors.New("no answer in time")
-
-// look finds the new leader whenever the old one is lost or silent.
-func (r *remote) look() {
-	ticker := time.NewTicker(r.pause)
-	defer ticker.Stop()
-	for before, since := uint64(0), time.Now(); ; {
-		select {
-		case <-ticker.C:
-		case <-r.lost:
-		case <-r.ctx.Done():
-			return
-		}
-		if s := r.current.Load(); s != nil && s.client.Open() {
-			owed, heard := s.client.Waiting()
-			if heard != before || owed == 0 {
-				before, since = heard, time.Now()
-			}
-			if time.Since(since) < silenceDoubts*r.pause {
-				continue
-			}
-			if leader, err := r.leader(r.ctx); (err != nil || leader == s.node) && time.Since(since) < silenceMax*r.pause {
-				continue // nobody would do better
-			}
-			s.client.Fail(errSilent)
-			r.current.CompareAndSwap(s, nil)
-		}
-		ctx, cancel := context.WithTimeout(r.ctx, goneAfter)
-		err := target.Await(ctx, func() error {
-			leader, err := r.leader(ctx)
-			if err != nil {
-				return err
-			}
-			return r.follow(ctx, leader)
-		})
-		cancel()
-		if err != nil {
-			r.gone.Store(true)
-			return
-		}
-		since = time.Now()
-	}
-}
-
-// follow makes clients write to a node.
-func (r *remote) follow(ctx context.Context, leader codec.NodeID) error {
-	s, err := r.node(leader).connect(ctx)
-	if err == nil {
-		r.current.Store(s)
-	}
-	return err
-}
-
-// lose makes look find another leader than the one at the other end of a connection, if it is that.
-func (r *remote) lose(s *stream) {
-	if r.current.CompareAndSwap(s, nil) {
-		select {
-		case r.lost <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// Proposer returns the connection to the leader.
-func (r *remote) Proposer() (load.Proposer, error) {
-	if s := r.current.Load(); s != nil {
-		return s, nil
-	}
-	if r.gone.Load() {
-		return nil, fmt.Errorf("no leader within %v: %w", goneAfter, load.ErrGone)
-	}
-	return nil, target.ErrNoLeader
-}
 
 // Counters returns the sum over all nodes and their earlier processes. For a node that does not answer, the last known values count.
 func (r *remote) Counters() target.Counters {
@@ -322,6 +231,9 @@ func (r *remote) count(i int, p *peer) error {
 	c, err := askFor[counted](ctx, p, question{Ask: askCounters})
 	if err != nil {
 		return err
+	}
+	if r.local != nil && i == 0 { // the measurement reads these for its own process
+		c.CPU, c.Alloc, c.PeakRSS = 0, 0, 0
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -399,14 +311,14 @@ func (r *remote) hangUp() {
 // Replicas returns the state machine of each node, nil for one that did not answer.
 func (r *remote) Replicas() []*safety.Machine { return r.machine }
 
-// Places implements [target.Placed].
-func (r *remote) Places() []string {
-	var list []string
+// Nodes implements [target.Placed].
+func (r *remote) Nodes() (all []result.Node) {
 	for _, p := range r.all() {
-		if a := &p.about; p.process == nil { // else it runs here, with this build
-			list = append(list, fmt.Sprintf("node %d at %s: %s, %d cores, %s, %s, %s %s", a.Node, p.address,
-				a.Machine.CPU, a.Machine.Cores, a.Machine.Kernel, a.Machine.Filesystem, a.Build.Version, a.Build.Commit))
-		}
+		a := &p.about
+		all = append(all, result.Node{
+			ID: int(p.node), Address: p.address, Machine: a.Machine, Build: a.Build, GOMAXPROCS: a.GOMAXPROCS,
+			Library: a.Library, Configuration: a.Configuration, WALBackend: a.WALBackend,
+		})
 	}
-	return list
+	return all
 }

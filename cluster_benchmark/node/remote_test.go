@@ -19,7 +19,7 @@ func TestRuns(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			_, addresses := startNodes(t, 3, store)
 			d, err := Describe(t.Context(), addresses, "")
-			if backend := map[string]string{setting.StoreWAL: "direct"}[store]; err != nil || d != (Description{3, store, backend, setting.NetTCP}) {
+			if backend := map[string]string{setting.StoreWAL: "direct"}[store]; err != nil || d != (Description{setting.Millrace, 3, store, backend, setting.NetTCP}) {
 				t.Errorf("described as %+v, %v", d, err)
 			}
 			addresses[0], addresses[2] = addresses[2], addresses[0] // in any order
@@ -47,7 +47,10 @@ func TestRuns(t *testing.T) {
 				if stages["quorum"].TotalCount() == 0 {
 					t.Errorf("stages are %v", stages)
 				}
-				places := remote.(target.Placed).Places()
+				var places []string
+				for _, n := range remote.(target.Placed).Nodes() {
+					places = append(places, n.Place())
+				}
 				if len(places) != 3 || !strings.HasPrefix(places[0], "node 1 at "+addresses[2]+": ") || !strings.HasSuffix(places[2], ", v1 abc") {
 					t.Errorf("places are %q", places)
 				}

@@ -26,25 +26,26 @@ func (n *Node) take(g *member.Guest, m member.Message) error {
 	case kindPut:
 		return n.put(g, m)
 	case member.KindStatus:
-		return n.Take(g, m)
-	case member.KindInitialize:
-		if len(n.cfg.Members) == 0 { // the run that has started the node does it
-			return n.Take(g, m)
-		}
+		answerLater(g, m.Number, func(ctx context.Context) ([]byte, error) { return n.replica.Status(ctx).Bytes() })
+		return nil
 	case kindAsk:
 		var q question
 		if err := json.Unmarshal(m.Body, &q); err != nil {
 			return fmt.Errorf("%w: %w", codec.ErrCorrupt, err)
 		}
-		number := m.Number
-		// Goroutine: answers one request; awaited by Close.
-		g.Go(func(ctx context.Context) {
-			given, err := n.reply(ctx, g, &q)
-			g.Answer(number, given, err, 0)
-		})
+		answerLater(g, m.Number, func(ctx context.Context) ([]byte, error) { return n.reply(ctx, g, &q) })
 		return nil
 	}
 	return fmt.Errorf("message of kind %d from a client: %w", m.Kind, codec.ErrCorrupt)
+}
+
+// answerLater answers a request without holding up the client's next ones.
+func answerLater(g *member.Guest, number uint64, reply func(context.Context) ([]byte, error)) {
+	// Goroutine: answers one request; awaited by Close.
+	g.Go(func(ctx context.Context) {
+		given, err := reply(ctx)
+		g.Answer(number, given, err, 0)
+	})
 }
 
 // reply answers a question.
@@ -60,6 +61,8 @@ func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte,
 		err = fmt.Errorf("%s of a run that has not claimed node %d", brief.Quote(q.Ask), n.cfg.Node)
 	case q.Ask == askBegin:
 		err = n.begin(ctx, q)
+	case q.Ask == askTransfer:
+		err = n.replica.Transfer(ctx, q.To)
 	case q.Ask == askCounters:
 		value, err = n.counted()
 	case q.Ask == askAct && n.cfg.Event != "" && q.Act != nil:
@@ -96,6 +99,7 @@ func (n *Node) claim(ctx context.Context, g *member.Guest, run safety.Run) error
 			if held != run {
 				return fmt.Errorf("node %d is in use by another run, from %v: wait for its end", n.cfg.Node, other.Remote())
 			}
+			break // the others are of the same run
 		}
 		first = len(n.claims) == 0
 		n.claims[g] = run
@@ -128,7 +132,7 @@ func (n *Node) runOf(g *member.Guest) (run safety.Run, claimed bool) {
 func (n *Node) begin(ctx context.Context, q *question) error {
 	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
 	defer cancel()
-	_, err := n.raft.Propose(ctx, safety.Begin(q.Run, q.Clients, q.Payload))
+	_, err := n.replica.Propose(ctx, safety.Begin(q.Run, q.Clients, q.Payload))
 	return err
 }
 
@@ -138,7 +142,7 @@ func (n *Node) counted() (counted, error) {
 	if err != nil {
 		return counted{}, err
 	}
-	c := counted{Process: os.Getpid(), Counters: target.Count(n.raft), Stages: map[string]string{}}
+	c := counted{Process: os.Getpid(), Counters: n.replica.Counters(), Stages: map[string]string{}}
 	c.CPU, c.Alloc = usage.CPU, usage.Alloc
 	if c.PeakRSS, err = result.Peak(); err != nil {
 		return c, err

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/child"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
@@ -21,8 +22,8 @@ type peer struct {
 	remote  *remote
 	node    codec.NodeID
 	address string
-	process *child // nil for one that was started by hand
-	about   About  // of that
+	process *child.Process // nil for one that was started by hand, or runs in this process
+	about   About
 
 	// mu guards the fields below. There is no single owner: both the run and the search for the leader ask.
 	mu     sync.Mutex
@@ -40,7 +41,7 @@ func (p *peer) connect(ctx context.Context) (*stream, error) {
 	if p.stream != nil && p.stream.client.Open() {
 		return p.stream, nil
 	}
-	s, err := p.remote.dial(ctx, p)
+	s, err := p.remote.dial(ctx, p, nil)
 	if err == nil {
 		p.stream = s
 	}
@@ -83,6 +84,7 @@ type stream struct {
 	node    codec.NodeID
 	client  *member.Client
 	batches []*pipeline.Batch // Owner: fill
+	pool    *pool
 
 	// mu guards results and is held while batches are answered: a call may be in two of them, which must not end at the same moment.
 	mu      sync.Mutex
@@ -92,9 +94,12 @@ type stream struct {
 // dialTimeout bounds an attempt to connect. A port for other clients may never answer.
 const dialTimeout = 5 * time.Second
 
-// dial connects to a node and claims it for the run, unless there is none.
-func (r *remote) dial(ctx context.Context, p *peer) (*stream, error) {
-	s := &stream{remote: r, node: p.node}
+// dial connects to a node and claims it for the run, unless there is none. The connection is for a pool, or the first of a new one.
+func (r *remote) dial(ctx context.Context, p *peer, in *pool) (*stream, error) {
+	s := &stream{remote: r, node: p.node, pool: in}
+	if in == nil {
+		s.pool = &pool{first: s}
+	}
 	o := member.Options{Fill: s.fill, Ready: make(chan struct{}, 1), Ended: s.ended}
 	if r.secure != nil {
 		o.Secure = r.secure.Client()
@@ -157,7 +162,7 @@ func (s *stream) answer(b *pipeline.Batch, result []byte, err error) {
 	if !errors.As(err, new(*member.Error)) {
 		err = &pipeline.UnknownError{Cause: err}
 	}
-	s.remote.lose(s)
+	s.remote.lose(s.pool.first)
 	b.Fail(err)
 }
 
@@ -167,6 +172,7 @@ var errEnded = errors.New("the connection with the node has ended")
 // ended refuses the writes that were not sent.
 func (s *stream) ended() {
 	s.Close(errEnded)
-	s.remote.lose(s)
+	s.remote.lose(s.pool.first)
 	s.fill() // for the last time: nobody else does it any more
+	s.pool.end(s)
 }

@@ -122,6 +122,10 @@ type Result struct {
 	// Places has the location and build of each node if the clients connected to running nodes; Machine and Build then
 	// describe the clients.
 	Places []string `json:"places,omitempty"`
+	// NodeDetails describes each node if it ran in a process of its own, here or elsewhere.
+	NodeDetails []Node `json:"node_details,omitempty"`
+	// RelayCores is the processor time per second that the relay of a delay took. It is no part of CPU.
+	RelayCores float64 `json:"relay_cores,omitempty"`
 
 	Duration   float64 `json:"duration_s"`
 	Ops        uint64  `json:"ops"`

@@ -119,6 +119,17 @@ var choices = map[string][]Choice{
 	},
 }
 
+// LibrariesWithNodes returns the other libraries whose nodes can run in processes of their own. openraft's has no network.
+func LibrariesWithNodes() []string {
+	return slices.DeleteFunc(Names(choices["peer"]), func(name string) bool { return name == "openraft" })
+}
+
+// ProgramOf returns the name of the program that measures another library.
+func ProgramOf(library string) string {
+	all := choices["peer"]
+	return all[slices.Index(Names(all), library)].Program
+}
+
 // Choices returns the values of a setting that takes names, by its flag; nil for another.
 func Choices(flag string) []Choice { return choices[flag] }
 

@@ -22,6 +22,7 @@
 //
 // # Reading order
 //
-// plan.go, the settings and what a run does; scenario.go, one combination of them, and how it is said; rule.go, how one is read; choice.go, names;
+// plan.go, the settings and what a run does; scenario.go, one combination of them, and how it is said; constraint.go, those that are refused;
+// rule.go, how one is read; choice.go, names;
 // yaml.go, a mapping, and a profile in one; also.go, scenarios that a profile adds to its sweep; file.go; errors.go.
 package setting

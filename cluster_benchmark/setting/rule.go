@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"reflect"
@@ -42,7 +43,7 @@ func Rules(command ...string) (all []Rule) {
 	return all
 }
 
-// durationMax bounds all times.
+// durationMax bounds times that have no bound of their own.
 const durationMax = 24 * time.Hour
 
 func newRule(f reflect.StructField) Rule {
@@ -59,8 +60,12 @@ func newRule(f reflect.StructField) Rule {
 	case r.Wants != "":
 	case r.kind == reflect.TypeFor[time.Duration]():
 		least, _ := time.ParseDuration(from)
-		r.low, r.high = float64(least), float64(durationMax)
-		r.Wants = fmt.Sprintf("a time from %v to %v with its unit, as 500ms, 10s or 1m30s", least, durationMax)
+		most, _ := time.ParseDuration(cmp.Or(to, durationMax.String()))
+		r.low, r.high = float64(least), float64(most)
+		r.Wants = fmt.Sprintf("a time from %v to %v with its unit, as 500ms, 10s or 1m30s", least, most)
+		if r.List {
+			r.Wants = fmt.Sprintf("different times from %v to %v with their units, as 200us or 1ms%s", least, most, several)
+		}
 	case r.kind.Kind() == reflect.Bool:
 		r.names = strings.Split(f.Tag.Get("words"), ",")
 		r.Wants, r.Switch = strings.Join(r.names, " or "), r.List

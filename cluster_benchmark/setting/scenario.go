@@ -28,11 +28,16 @@ type Scenario struct {
 	Store      string  `json:"store"`
 	WALBackend string  `json:"wal_backend"` // of this engine, or another library's; "" without a log in files
 	Net        string  `json:"net"`
+	Delay      Seconds `json:"delay_s,omitempty"` // round trip that is added between nodes
 	Processes  bool    `json:"processes"`         // each node in its own process, on this machine
 	Connect    bool    `json:"connect,omitempty"` // nodes that were already running, here or on other machines
-	ReadRatio  float64 `json:"read_ratio"`
-	Read       string  `json:"read,omitempty"`  // kind of read, "" without reads
-	Event      string  `json:"event,omitempty"` // event in the measured time, "" for none
+	// Connections is the number of connections that remote clients share, if it is more than one. Embedded says that the
+	// clients are in the leader's process although each node has its own.
+	Connections int     `json:"connections,omitempty"`
+	Embedded    bool    `json:"embedded,omitempty"`
+	ReadRatio   float64 `json:"read_ratio"`
+	Read        string  `json:"read,omitempty"`  // kind of read, "" without reads
+	Event       string  `json:"event,omitempty"` // event in the measured time, "" for none
 	// Procs is GOMAXPROCS as the run has set it, with Processes for each node, and 0 if Go chose it.
 	Procs int `json:"gomaxprocs_set,omitempty"`
 	// Profiling is "cpu", "trace" or "cpu+trace" if these are written in the measured time, which slows the target a little.
@@ -56,6 +61,14 @@ func (s *Seconds) UnmarshalJSON(text []byte) error {
 	err := json.Unmarshal(text, &seconds)
 	*s = Seconds(math.Round(seconds * float64(time.Second)))
 	return err
+}
+
+// Callers returns the number of goroutines that write: in an open loop, each has one call in flight.
+func (s *Scenario) Callers() int {
+	if s.Rate > 0 {
+		return s.Clients * s.Inflight
+	}
+	return s.Clients
 }
 
 // Throttled reports whether the state machines are slowed down, by a capacity or a stall.
@@ -82,7 +95,8 @@ const (
 // Dimensions lists them in the order in which they are said.
 var Dimensions = []Dimension{
 	{"nodes", "% nodes", "no nodes", "Nodes"}, {"groups", "% groups", "no groups", "Groups"}, {"store", "store %", "no store", "Store WALBackend"},
-	{"net", "net %", "no net", "Net"}, {TitleWhere, "%", "one process", "Processes Connect"}, {"clients", "% clients", "no clients", "Clients"},
+	{"net", "net %", "no net", "Net"}, {"delay", "% between nodes", "no delay", "Delay"},
+	{TitleWhere, "%", "one process", "Processes Connect Connections Embedded"}, {"clients", "% clients", "no clients", "Clients"},
 	{"inflight", "% in flight each", "no inflight", "Inflight"}, {"batch", "batch %", "no batch", "Batch"}, {"payload", "payload %", "", "Payload"},
 	{"due/s", "% put/s due", "no due/s", "Rate Arrivals"}, {"arrivals", "% arrivals", "no arrivals", "Arrivals"}, {"reads", "% reads", "no reads", "ReadRatio Read"},
 	{"capacity", "capacity % put/s", "no capacity", "Capacity"}, {"deadline", "deadline %", "no deadline", "Deadline"}, {"attempts", "% attempts", "no attempts", "Attempts"},
@@ -122,8 +136,8 @@ func (d *Dimension) Number(s *Scenario) (number float64, ok bool) {
 	if of := reflect.TypeFor[float64](); v.CanConvert(of) {
 		number = v.Convert(of).Float()
 	}
-	if name == "Deadline" {
-		number = time.Duration(s.Deadline).Seconds()
+	if seconds, is := v.Interface().(Seconds); is {
+		number = time.Duration(seconds).Seconds()
 	}
 	return number, number != 0 || name == "Payload" || name == "ReadRatio"
 }
@@ -169,13 +183,16 @@ func Common(scenarios []Scenario) (same []string, differ []Dimension) {
 	return same, differ
 }
 
-// Where says where nodes ran, "" for the clients' process.
+// Where says where nodes and clients ran, "" if all shared one process.
 func (s *Scenario) Where() string {
+	clients := "clients on " + Plural(max(1, s.Connections), "connection")
 	switch {
+	case s.Embedded:
+		return "a process per node, clients in the leader's"
 	case s.Connect:
-		return "connected nodes"
+		return "connected nodes, " + clients
 	case s.Processes:
-		return "a process per node"
+		return "a process per node, " + clients
 	}
 	return ""
 }

@@ -332,7 +332,7 @@ func TestTextIsWhatWasSet(t *testing.T) {
 }
 
 func TestProfileErrorsNameTheLine(t *testing.T) {
-	known := "target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, processes, gomaxprocs, stages, rounds, about, also"
+	known := "target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, delay, processes, connections, gomaxprocs, stages, rounds, about, also"
 	for _, c := range []struct{ yaml, want string }{
 		{"nodes: 3\ncleints: 4\n", `p.yaml:2: unknown key "cleints", known: ` + known},
 		{"nodes: 3\nceiling-duration: 4s\n", `p.yaml:2: unknown key "ceiling-duration", known: ` + known},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -26,7 +25,7 @@ const clusterID = "benchmark"
 // cluster has the nodes of this engine, all in this process.
 type cluster struct {
 	scenario setting.Scenario
-	dir      string
+	site     Site
 	network  *netio.Network   // with net inproc
 	signs    *trust.Authority // with net tls
 	stages   Stages
@@ -45,17 +44,17 @@ type member struct {
 	machine *safety.Machine
 }
 
-func newCluster(s setting.Scenario, dir string) *cluster {
-	return &cluster{scenario: s, dir: dir, network: netio.NewNetwork()}
+func newCluster(s setting.Scenario, site Site) *cluster {
+	return &cluster{scenario: s, site: site, network: netio.NewNetwork()}
 }
 
 // start starts the nodes, forms a cluster and waits for its leader.
 func (c *cluster) start(ctx context.Context) (*cluster, error) {
-	if err := c.prepareTLS(); err != nil {
+	if err := c.prepare(); err != nil {
 		return nil, err
 	}
 	for i := range c.scenario.Nodes {
-		m, err := c.open(codec.NodeID(i+1), "127.0.0.1:0")
+		m, err := c.open(codec.NodeID(i + 1))
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("open node %d: %w", i+1, err), c.Close())
 		}
@@ -67,34 +66,37 @@ func (c *cluster) start(ctx context.Context) (*cluster, error) {
 	return c, nil
 }
 
-// prepareTLS creates the authority for the nodes' certificates, if they need any.
-func (c *cluster) prepareTLS() (err error) {
-	if c.scenario.Net == setting.NetTLS {
+// prepare chooses the nodes' addresses and creates the authority for their certificates, if they need any.
+func (c *cluster) prepare() (err error) {
+	if c.scenario.Net != setting.NetInproc {
+		c.site, err = c.site.WithLinks(c.scenario.Nodes + 1)
+	}
+	if c.scenario.Net == setting.NetTLS && err == nil {
 		c.signs, err = trust.NewAuthority("this run")
 	}
 	return err
 }
 
-// open starts a node, which listens on an address if it listens at all.
-func (c *cluster) open(id codec.NodeID, listen string) (member, error) {
+// open starts a node.
+func (c *cluster) open(id codec.NodeID) (member, error) {
 	s := c.scenario
 	m := member{machine: NewMachine(s, 0)}
-	cfg, err := c.configure(id, listen)
+	cfg, err := c.configure(id)
 	if err != nil {
 		return m, err
 	}
-	m.Actor, err = OpenActor(cfg, m.machine, s.Event, filepath.Join(c.dir, fmt.Sprintf("node-%d-snapshots", id)))
+	m.Actor, err = OpenActor(cfg, m.machine, s.Event, c.site.NodeDir(id)+"-snapshots")
 	return m, err
 }
 
 // configure returns the configuration of a node, with an open log.
-func (c *cluster) configure(id codec.NodeID, listen string) (engine.Config, error) {
+func (c *cluster) configure(id codec.NodeID) (engine.Config, error) {
 	s := c.scenario
 	cfg := engine.Config{NodeID: id, ClusterID: clusterID, LeaseReads: s.Read == setting.ReadLease}
-	if err := OpenLog(&cfg, s.Store, filepath.Join(c.dir, fmt.Sprintf("node-%d", id)), s.WALBackend); err != nil {
+	if err := OpenLog(&cfg, s.Store, c.site.NodeDir(id), s.WALBackend); err != nil {
 		return cfg, err
 	}
-	if err := c.connect(&cfg, listen); err != nil {
+	if err := c.connect(&cfg); err != nil {
 		return cfg, errors.Join(err, cfg.Log.Close())
 	}
 	if !s.NoStages {
@@ -110,7 +112,7 @@ func (c *cluster) configure(id codec.NodeID, listen string) (engine.Config, erro
 }
 
 // connect sets a node's network and listener.
-func (c *cluster) connect(cfg *engine.Config, listen string) error {
+func (c *cluster) connect(cfg *engine.Config) error {
 	switch c.scenario.Net {
 	case setting.NetInproc:
 		cfg.Transport = c.network.Transport(cfg.NodeID, clusterID, cfg.Log.Incarnation())
@@ -124,7 +126,8 @@ func (c *cluster) connect(cfg *engine.Config, listen string) error {
 		}
 		cfg.TLS = &engine.TLS{Config: own.Config(c.signs)}
 	}
-	cfg.Listen = listen
+	link := c.site.Links[cfg.NodeID-1]
+	cfg.Listen, cfg.Advertise = link.Listen, link.Address
 	return nil
 }
 
@@ -243,7 +246,7 @@ func (c *cluster) Act(ctx context.Context, id codec.NodeID, act Act) (Standing, 
 
 // Join implements [Cast].
 func (c *cluster) Join(ctx context.Context, leader, id codec.NodeID) error {
-	m, err := c.open(id, "127.0.0.1:0")
+	m, err := c.open(id)
 	if err != nil {
 		return err
 	}
@@ -265,7 +268,7 @@ func (c *cluster) Kill(id codec.NodeID) (time.Time, error) {
 // Restart implements [Cast].
 func (c *cluster) Restart(id codec.NodeID) error {
 	killed := c.member(id)
-	m, err := c.open(id, killed.node.Addr())
+	m, err := c.open(id)
 	if err != nil {
 		return err
 	}

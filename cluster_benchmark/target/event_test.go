@@ -137,6 +137,9 @@ func TestSlowFollower(t *testing.T) {
 // TestEventsOfAShortTime: what has no time to happen did not, and leaves nothing behind.
 func TestEventsOfAShortTime(t *testing.T) {
 	for _, event := range setting.Choices("event")[1:] {
+		if event.Name == setting.EventStall { // the measurement plays it, not the target
+			continue
+		}
 		s := setting.Scenario{Store: setting.StoreMemory, Net: setting.NetInproc, Event: event.Name}
 		if events, c, err := playUnderLoad(t, s, time.Hour, 10*time.Millisecond); !errors.Is(err, ErrOver) || len(events) != 0 || len(c.former)+len(c.joined) != 0 {
 			t.Errorf("%s: %+v, %v, want %v", event.Name, events, err, ErrOver)
@@ -212,11 +215,11 @@ func TestLearnerWithoutTime(t *testing.T) {
 
 // TestNodesArePrepared: a leader that is killed does not end as a closed one does; a log in memory is kept whole.
 func TestNodesArePrepared(t *testing.T) {
-	c := newCluster(setting.Scenario{Event: setting.EventLeaderKill, Net: setting.NetInproc}, "")
-	if killed, err := c.configure(1, ""); err != nil || killed.CloseTimeout != time.Nanosecond || !killed.NoTransferOnClose || !killed.NoLeaderRestore {
+	c := newCluster(setting.Scenario{Event: setting.EventLeaderKill, Net: setting.NetInproc}, Site{Dir: ""})
+	if killed, err := c.configure(1); err != nil || killed.CloseTimeout != time.Nanosecond || !killed.NoTransferOnClose || !killed.NoLeaderRestore {
 		t.Errorf("a node that is killed still answers what it has taken, or leads again: %+v, %v", killed, err)
 	}
-	if killed, err := c.configure(1, ""); err != nil || killed.Snapshot.Bytes != -1 {
+	if killed, err := c.configure(1); err != nil || killed.Snapshot.Bytes != -1 {
 		t.Errorf("a log in memory is purged: %+v, %v", killed, err)
 	}
 }

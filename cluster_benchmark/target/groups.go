@@ -80,8 +80,8 @@ type hosts struct {
 	hosts []*engine.Host
 }
 
-func newGroups(s setting.Scenario, dir string) *hosts {
-	h := &hosts{nodes: newCluster(s, dir)}
+func newGroups(s setting.Scenario, site Site) *hosts {
+	h := &hosts{nodes: newCluster(s, site)}
 	for range s.Groups {
 		h.Groups = append(h.Groups, &cluster{scenario: s, members: make([]member, s.Nodes)})
 	}
@@ -90,7 +90,7 @@ func newGroups(s setting.Scenario, dir string) *hosts {
 
 // start starts the hosts with their groups, forms each group and waits until all have a leader and each host leads its part.
 func (h *hosts) start(ctx context.Context) (*hosts, error) {
-	if err := h.nodes.prepareTLS(); err != nil {
+	if err := h.nodes.prepare(); err != nil {
 		return nil, err
 	}
 	for i := range h.nodes.scenario.Nodes {
@@ -107,7 +107,7 @@ func (h *hosts) start(ctx context.Context) (*hosts, error) {
 // open starts a host and its members of all groups.
 func (h *hosts) open(node int) error {
 	s := h.nodes.scenario
-	cfg, err := h.nodes.configure(codec.NodeID(node+1), "127.0.0.1:0")
+	cfg, err := h.nodes.configure(codec.NodeID(node + 1))
 	if err != nil {
 		return err
 	}

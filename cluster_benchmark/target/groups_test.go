@@ -16,7 +16,7 @@ import (
 // steadyGroups opens groups whose first leaders stay.
 func steadyGroups(t *testing.T, s setting.Scenario) *hosts {
 	t.Helper()
-	g := newGroups(s, t.TempDir())
+	g := newGroups(s, Site{Dir: t.TempDir()})
 	g.nodes.adjust = func(cfg *engine.Config) {
 		cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 10*time.Second, 20*time.Second
 	}
@@ -70,7 +70,7 @@ func TestOneGroupIsACluster(t *testing.T) {
 	s := setting.Scenario{Nodes: 1, Clients: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc}
 	for count, want := range map[int]string{0: "*target.cluster", 1: "*target.cluster", 2: "*target.hosts"} {
 		s.Groups = count
-		target, err := Open(t.Context(), setting.Millrace, s, t.TempDir())
+		target, err := Open(t.Context(), setting.Millrace, s, Site{Dir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}

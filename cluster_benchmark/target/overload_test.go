@@ -10,7 +10,7 @@ import (
 )
 
 func TestOverload(t *testing.T) {
-	targettest.Overload(t, func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
-		return target.Open(ctx, setting.Millrace, s, dir)
+	targettest.Overload(t, func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+		return target.Open(ctx, setting.Millrace, s, site)
 	})
 }

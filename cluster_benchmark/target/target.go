@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
+	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -38,11 +39,11 @@ type Counters struct {
 	Alloc, PeakRSS uint64
 }
 
-// Placed is a [Target] whose nodes run elsewhere.
+// Placed is a [Target] whose nodes run in other processes.
 type Placed interface {
 	Target
-	// Places describes machine and build of each node, one line each; none if they are those of this process.
-	Places() []string
+	// Nodes describes each node.
+	Nodes() []result.Node
 }
 
 // Profiled is a [Target] whose nodes write profiles of their own processes.
@@ -76,16 +77,19 @@ func (c Counters) Sub(before Counters) Counters {
 	}
 }
 
-// Open starts a target, ready for writes. dir is an empty directory that it may use until it is closed.
-func Open(ctx context.Context, name string, s setting.Scenario, dir string) (Target, error) {
+// Open starts a target in this process, ready for writes.
+func Open(ctx context.Context, name string, s setting.Scenario, site Site) (Target, error) {
+	if setting.IsCeiling(name) && s.Delay > 0 {
+		return nil, fmt.Errorf("%w: a delay: a ceiling has no nodes to put it between", ErrUnsupported)
+	}
 	var t Target
 	var err error
 	switch name {
 	case setting.Millrace:
 		if s.Groups > 1 {
-			t, err = newGroups(s, dir).start(ctx)
+			t, err = newGroups(s, site).start(ctx)
 		} else {
-			t, err = newCluster(s, dir).start(ctx)
+			t, err = newCluster(s, site).start(ctx)
 		}
 	case setting.CeilingHandoff:
 		var c *ceiling
@@ -95,7 +99,7 @@ func Open(ctx context.Context, name string, s setting.Scenario, dir string) (Tar
 	case setting.CeilingWake:
 		t = openWake()
 	case setting.CeilingDisk:
-		t, err = openDisk(s.Nodes, dir)
+		t, err = openDisk(s.Nodes, site.Dir)
 	case setting.CeilingNet:
 		t, err = openNet()
 	default:

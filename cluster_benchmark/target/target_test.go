@@ -63,7 +63,7 @@ func open(t *testing.T, name string, s setting.Scenario) (Target, string) {
 	if name == setting.Millrace && s.Event != setting.EventLeaderKill {
 		return steady(t, s, dir), dir
 	}
-	target, err := Open(t.Context(), name, s, dir)
+	target, err := Open(t.Context(), name, s, Site{Dir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func open(t *testing.T, name string, s setting.Scenario) (Target, string) {
 // steady opens a cluster whose first leader stays, also where it stands still for some seconds.
 func steady(t *testing.T, s setting.Scenario, dir string) *cluster {
 	t.Helper()
-	c := newCluster(s, dir)
+	c := newCluster(s, Site{Dir: dir})
 	c.adjust = func(cfg *engine.Config) {
 		cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 10*time.Second, 20*time.Second
 	}
@@ -224,7 +224,7 @@ func TestDirectoryThatCannotBeUsed(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := setting.Scenario{Nodes: 3, Clients: 1, Payload: 16, Store: setting.StoreWAL, Net: setting.NetInproc}
-		if target, err := Open(t.Context(), name, s, file); err == nil {
+		if target, err := Open(t.Context(), name, s, Site{Dir: file}); err == nil {
 			t.Errorf("%s opened below a file", name)
 			target.Close()
 		}

@@ -24,8 +24,9 @@ var (
 )
 
 // Free returns an address with a free port. Where the machine has many loopback addresses, as Linux
-// normally does, only this process uses the host. Free never returns the same address twice, nor a
-// port that the system gives to outgoing connections, since nodes dial from the host they listen on.
+// normally does, only this process uses the host. Free repeats an address only after thousands of
+// others. It never returns a port that the system gives to outgoing connections, since nodes dial from the
+// host they listen on.
 func Free() (string, error) {
 	mu.Lock()
 	defer mu.Unlock()
@@ -35,7 +36,8 @@ func Free() (string, error) {
 		port, err := ports(1)
 		return address("127.0.0.1", port), err
 	}
-	for last++; last < blocksEnd; last++ {
+	for range blocksEnd - blocksFrom {
+		last = blocksFrom + (last+1-blocksFrom)%(blocksEnd-blocksFrom)
 		if free(host, last) { // a child of an earlier process with this ID may still run
 			return address(host, last), nil
 		}

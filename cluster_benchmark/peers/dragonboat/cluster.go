@@ -1,20 +1,18 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
 	transport "github.com/lni/dragonboat/v4/plugin/chan"
-	"github.com/lni/dragonboat/v4/statemachine"
 
 	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
-	"github.com/millrace/millrace/internal/loopback"
 )
 
 // Library settings that differ from the defaults.
@@ -46,9 +44,9 @@ type sharded struct {
 }
 
 // open starts the nodes with their replicas of all groups, and waits for the leaders. The program ends after an error, and the nodes with it.
-func open(ctx context.Context, l logEngine, s setting.Scenario, dir string) (target.Target, error) {
+func open(ctx context.Context, l logEngine, s setting.Scenario, site target.Site) (target.Target, error) {
 	h := &hosts{}
-	if err := h.start(ctx, l, s, dir); err != nil {
+	if err := h.start(ctx, l, s, site); err != nil {
 		return nil, err
 	}
 	if len(h.groups) == 1 {
@@ -57,27 +55,28 @@ func open(ctx context.Context, l logEngine, s setting.Scenario, dir string) (tar
 	return &sharded{h.groups, h}, nil
 }
 
-func (h *hosts) start(ctx context.Context, l logEngine, s setting.Scenario, dir string) error {
-	members := map[uint64]dragonboat.Target{}
-	for i := range s.Nodes {
-		name := fmt.Sprintf("node-%d", i+1)
-		host, err := h.open(l, s, name, filepath.Join(dir, name))
+func (h *hosts) start(ctx context.Context, l logEngine, s setting.Scenario, site target.Site) error {
+	configs, err := peers.NodeConfigs(s, site)
+	if err != nil {
+		return err
+	}
+	for _, cfg := range configs {
+		host, err := l.openHost(cfg)
 		if err != nil {
-			return fmt.Errorf("open %s: %w", name, err)
+			return fmt.Errorf("open node %d: %w", cfg.ID, err)
 		}
 		h.all = append(h.all, host)
-		members[uint64(i+1)] = host.RaftAddress()
 	}
 	for i := range max(1, s.Groups) {
 		c := &cluster{hosts: h, group: uint64(i + 1)}
 		h.groups = append(h.groups, c)
-		for _, host := range h.all {
-			n := newNode(host, c.group, uint64(len(c.Nodes)+1), s)
-			c.Nodes = append(c.Nodes, n)
-			create := func(uint64, uint64) statemachine.IConcurrentStateMachine { return machine{n.Machine} }
-			if err := host.StartConcurrentReplica(members, false, create, replicaConfig(c.group, n.replica)); err != nil {
-				return fmt.Errorf("start node %d of group %d: %w", n.replica, c.group, err)
+		for j, cfg := range configs {
+			cfg.Machine = peers.NewMachine(s, i)
+			n, err := startNode(h.all[j], c.group, cfg)
+			if err != nil {
+				return fmt.Errorf("start node %d of group %d: %w", cfg.ID, c.group, err)
 			}
+			c.Nodes = append(c.Nodes, n)
 		}
 	}
 	for _, c := range h.groups {
@@ -93,18 +92,15 @@ func (h *hosts) start(ctx context.Context, l logEngine, s setting.Scenario, dir 
 	return nil
 }
 
-// open opens a NodeHost.
-func (h *hosts) open(l logEngine, s setting.Scenario, name, dir string) (*dragonboat.NodeHost, error) {
-	cfg := config.NodeHostConfig{NodeHostDir: dir, RTTMillisecond: rttMillis}
+// openHost opens a NodeHost.
+func (l logEngine) openHost(node peers.NodeConfig) (*dragonboat.NodeHost, error) {
+	cfg := config.NodeHostConfig{
+		NodeHostDir: cmp.Or(node.Dir, "in-memory"), RTTMillisecond: rttMillis, RaftAddress: node.Members[node.ID], ListenAddress: node.Listen,
+	}
 	cfg.Expert.Engine = config.EngineConfig{ExecShards: 1, CommitShards: 1, ApplyShards: 1, SnapshotShards: 1, CloseShards: 1}
-	l.equip(&cfg, s.Store)
-	if s.Net == setting.NetInproc {
-		cfg.RaftAddress = fmt.Sprintf("%p-%s", h, name)
+	l.equip(&cfg, node.Dir != "")
+	if node.Listen == "" {
 		cfg.Expert.TransportFactory = &channels{}
-	} else if address, err := loopback.Free(); err == nil {
-		cfg.RaftAddress = address
-	} else {
-		return nil, err
 	}
 	return dragonboat.NewNodeHost(cfg)
 }

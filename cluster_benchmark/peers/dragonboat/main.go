@@ -8,31 +8,33 @@ import (
 	"github.com/lni/dragonboat/v4/logger"
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
 func main() {
 	quieten()
-	measure.Main(measure.Peer{Targets: []measure.Target{with(tanLog), with(pebbleLog)}})
+	peers.Main(with(tanLog), with(pebbleLog))
 }
 
-// with returns a target that uses the given log engine.
-func with(l logEngine) measure.Target {
+// with returns the library with the given log engine.
+func with(l logEngine) peers.Library {
 	libraries := []string{"github.com/lni/dragonboat/v4"}
 	if l == pebbleLog {
 		libraries = append(libraries, "github.com/cockroachdb/pebble")
 	}
-	return measure.Target{
+	t := measure.Target{
 		Name:    "dragonboat-" + string(l),
 		Library: measure.Library(libraries...),
 		Configuration: "log in " + string(l) + ", in memory on the library's MemFS; NoOP session, concurrent state machine, a worker per stage, " +
 			"own TCP transport or its channels, ticks of 10 ms, ErrSystemBusy waited out; with a deadline, that is the timeout and ErrSystemBusy a refusal",
 		WALBackend: string(l),
-		Open: func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
-			return open(ctx, l, s, dir)
+		Open: func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+			return open(ctx, l, s, site)
 		},
 	}
+	return peers.Library{Target: t, OpenNode: l.openAlone}
 }
 
 // quieten silences the library and pebble. Call it once, before using the library.

@@ -12,7 +12,6 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"github.com/millrace/millrace/cluster_benchmark/peers"
-	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -32,10 +31,51 @@ type node struct {
 	*peers.Machine
 }
 
-func newNode(host *dragonboat.NodeHost, group, replica uint64, s setting.Scenario) *node {
-	n := &node{group: group, replica: replica, host: host, session: host.GetNoOPSession(group), Machine: peers.NewMachine(s, int(group-1))}
+// startNode starts a host's replica of a group.
+func startNode(host *dragonboat.NodeHost, group uint64, cfg peers.NodeConfig) (*node, error) {
+	n := &node{group: group, replica: uint64(cfg.ID), host: host, session: host.GetNoOPSession(group), Machine: cfg.Machine}
+	members := map[uint64]dragonboat.Target{}
+	for id, address := range cfg.Members {
+		members[uint64(id)] = address
+	}
+	create := func(uint64, uint64) statemachine.IConcurrentStateMachine { return machine{n.Machine} }
+	if err := host.StartConcurrentReplica(members, false, create, replicaConfig(group, n.replica)); err != nil {
+		return nil, err
+	}
 	n.Futures = peers.NewFutures(n.begin, finish)
-	return n
+	return n, nil
+}
+
+// alone is a NodeHost with one replica. It implements [peers.Standalone].
+type alone struct{ *node }
+
+func (l logEngine) openAlone(cfg peers.NodeConfig) (peers.Standalone, error) {
+	host, err := l.openHost(cfg)
+	if err != nil {
+		return nil, err
+	}
+	n, err := startNode(host, 1, cfg)
+	if err != nil {
+		host.Close()
+		return nil, err
+	}
+	return alone{n}, nil
+}
+
+func (a alone) Transfer(_ context.Context, to codec.NodeID) error {
+	return a.host.RequestLeaderTransfer(a.group, uint64(to))
+}
+
+// Written returns nothing: the library has no such counters.
+func (alone) Written() (bytes, syncs uint64) { return 0, 0 }
+
+// Done returns nil: the library panics if it can't go on.
+func (alone) Done() <-chan struct{} { return nil }
+
+func (a alone) Close() error {
+	a.Futures.Close()
+	a.host.Close()
+	return nil
 }
 
 // Leads implements [peers.Node].

@@ -4,8 +4,6 @@ import (
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/plugin/tan"
 	"github.com/lni/vfs"
-
-	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // logEngine is one of the library's log storage engines.
@@ -22,10 +20,10 @@ const (
 const tanBuffer = 4 << 20
 
 // equip configures a node's log on disk or in the library's in-memory file system.
-func (l logEngine) equip(c *config.NodeHostConfig, store string) {
+func (l logEngine) equip(c *config.NodeHostConfig, onDisk bool) {
 	c.Expert.LogDB = config.GetDefaultLogDBConfig()
 	c.Expert.LogDB.Shards = 1 // as many as workers
-	if store == setting.StoreMemory {
+	if !onDisk {
 		c.Expert.FS = vfs.NewMem()
 	}
 	if l == tanLog {

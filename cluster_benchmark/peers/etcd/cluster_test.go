@@ -42,7 +42,7 @@ func TestForms(t *testing.T) {
 
 // TestCloseAnswersWhatWaits closes the cluster with writes and reads in flight: each must get a result or an error.
 func TestCloseAnswersWhatWaits(t *testing.T) {
-	c, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, t.TempDir())
+	c, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 // TestLeaderFails stops the leader: another node must take over and accept writes, and the remaining replicas must
 // agree.
 func TestLeaderFails(t *testing.T) {
-	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc}, t.TempDir())
+	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +119,7 @@ func TestLeaderFails(t *testing.T) {
 
 // TestWALFails checks that a write is not acknowledged if its sync fails, and that Close returns the cause.
 func TestWALFails(t *testing.T) {
-	opened, err := open(t.Context(), setting.Scenario{Nodes: 1, Clients: 1, Store: setting.StoreWAL, Net: setting.NetInproc}, t.TempDir())
+	opened, err := open(t.Context(), setting.Scenario{Nodes: 1, Clients: 1, Store: setting.StoreWAL, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,12 +54,13 @@
 //     in smaller groups, which causes more syncs.
 //
 //   - The cluster starts from a snapshot at index 1 that lists the members. No node is ever sent a snapshot, because
-//     only entries applied by all nodes are compacted.
+//     only entries applied by all nodes are compacted. In a process of its own, a leader goes by what its followers have
+//     acknowledged, and a follower by what it has applied.
 //
 //   - Raft 3.7 clones every proposed entry. The measurements include that cost.
 //
 // # Reading order
 //
-// main.go; cluster.go, the target; node.go, its driver; applier.go; reads.go; storage.go; network.go. words_3_6.go and
+// main.go; cluster.go, the target; lifecycle.go; node.go, the driver; applier.go; reads.go; storage.go; network.go. words_3_6.go and
 // words_3_7.go hold the differences between the versions.
 package main

@@ -33,15 +33,17 @@ var (
 type node struct {
 	*pipeline.Intake
 	*peers.Machine
-	queue   // from the other nodes; its tokens also announce work in the intake, reads and closing
-	id      uint64
-	closing atomic.Bool
-	done    chan struct{} // closed when the driver exits
-	failure error         // since then; nil if it was closed
-	leading atomic.Bool
-	applied atomic.Uint64
-	reads   reads
-	applier *applier // nil unless the state machine is slow
+	queue     // from the other nodes; its tokens also announce work in the intake, reads and closing
+	id        uint64
+	closing   atomic.Bool
+	done      chan struct{} // closed when the driver exits
+	failure   error         // since then; nil if it was closed
+	leading   atomic.Bool
+	applied   atomic.Uint64
+	successor atomic.Uint64 // the node that is to get the leadership, 0 for none
+	network   *network      // nil with net inproc
+	reads     reads
+	applier   *applier // nil unless the state machine is slow
 
 	// Owner: the driver.
 	raw     *raft.RawNode
@@ -143,6 +145,9 @@ func (n *node) turn() error {
 			return err
 		}
 		n.answerReads()
+	}
+	if to := n.successor.Swap(0); to != 0 {
+		n.raw.TransferLeader(to)
 	}
 	n.propose()
 	n.ask()

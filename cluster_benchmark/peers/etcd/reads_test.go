@@ -217,7 +217,7 @@ func TestDeposedLeaderIsNotRead(t *testing.T) {
 // TestReadsNotOffered checks that the error names the requested read mode and the supported ones.
 func TestReadsNotOffered(t *testing.T) {
 	s := setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc, ReadRatio: 0.5, Read: setting.ReadFollower}
-	_, err := open(t.Context(), s, t.TempDir())
+	_, err := open(t.Context(), s, target.Site{Dir: t.TempDir()})
 	if want := "not supported: 50 % follower reads: this program reads on the leader, linearizable or by lease"; !errors.Is(err, measure.ErrUnsupported) || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)
 	}

@@ -40,20 +40,20 @@ func keepEntries(payload int) uint64 {
 //
 // Owner: the node's driver.
 type storage struct {
-	memory   *raft.MemoryStorage
-	members  []uint64
-	everyone func() uint64 // returns the highest index that all nodes have applied
-	keep     uint64        // entries to keep before that index
-	wal      *wal.WAL      // nil for memory only
-	stop     chan struct{} // stops the purge
-	purged   <-chan struct{}
+	memory        *raft.MemoryStorage
+	members       []uint64
+	everyone      func() uint64 // returns the highest index that all nodes have applied
+	keep, keepMax uint64        // entries to keep before that index, for the size of the newest one and at most
+	wal           *wal.WAL      // nil for memory only
+	stop          chan struct{} // stops the purge
+	purged        <-chan struct{}
 }
 
 // openStorage creates a log that starts with a snapshot listing the members. The WAL goes to dir; if dir is empty there
-// is none. keep is the number of entries that compaction leaves in memory, and everyone returns the highest index that
+// is none. keep is the most entries that compaction leaves in memory, and everyone returns the highest index that
 // all nodes have applied.
 func openStorage(nodes int, keep uint64, dir string, everyone func() uint64) (*storage, error) {
-	s := &storage{memory: raft.NewMemoryStorage(), keep: keep, everyone: everyone}
+	s := &storage{memory: raft.NewMemoryStorage(), keep: keep, keepMax: keep, everyone: everyone}
 	for i := range nodes {
 		s.members = append(s.members, uint64(i+1))
 	}
@@ -91,6 +91,9 @@ func (s *storage) save(state hardState, entries []entry) error {
 		if err := s.memory.SetHardState(state); err != nil {
 			return err
 		}
+	}
+	if len(entries) > 0 {
+		s.keep = min(s.keepMax, keepEntries(len(entries[len(entries)-1].Data)))
 	}
 	return s.memory.Append(entries)
 }

@@ -1,222 +1,61 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
-	"reflect"
-	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
-	"github.com/hashicorp/raft-wal/metrics"
 
 	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
-	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
-)
-
-// Library settings that differ from the defaults.
-const (
-	appendEntriesMax = 1024
-	logsKept         = 262_144 // behind a snapshot; a node that lags further cannot catch up
-	snapshotAfter    = 131_072
-	snapshotEvery    = 2 * time.Second
-	// cacheEntries is the number of newest entries served from memory instead of the WAL. It covers several of the largest appends.
-	cacheEntries = 16_384
-)
-
-// Transport settings.
-const (
-	callTimeout   = 10 * time.Second // per read or write, over TCP
-	inprocTimeout = 2 * time.Second  // per call
-	pooled        = 3
 )
 
 // cluster holds all nodes, which run in this process.
 type cluster struct{ peers.Cluster[*node] }
 
-// node is a raft node. Its Propose methods are safe for concurrent use.
-type node struct {
-	*peers.Futures[raft.ApplyFuture]
-	raft *raft.Raft
-	*peers.Machine
-	logs   raft.LogStore
-	stable raft.StableStore
-	trans  raft.Transport
-	shut   []func() error // run in order after raft shuts down
-}
-
 // open starts the nodes and waits for a leader. The program ends after an error, and the nodes with it.
-func open(ctx context.Context, s setting.Scenario, dir string) (target.Target, error) {
-	counts := metrics.NewAtomicCollector(wal.MetricDefinitions)            // shared by all WALs
-	c := &cluster{peers.Cluster[*node]{Log: func() (bytes, syncs uint64) { // each append is one sync
-		counted := counts.Summary().Counters
-		return counted["log_entry_bytes_written"], counted["log_appends"]
-	}}}
-	if err := c.start(s, dir, counts); err != nil {
+func open(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+	configs, err := peers.NodeConfigs(s, site)
+	if err != nil {
 		return nil, err
 	}
-	return c, c.Settle(ctx)
-}
-
-// start starts the nodes and bootstraps the cluster.
-func (c *cluster) start(s setting.Scenario, dir string, counts *metrics.AtomicCollector) error {
-	var members raft.Configuration
-	for i := range s.Nodes {
-		id := raft.ServerID(fmt.Sprintf("node-%d", i+1))
-		n := &node{Machine: peers.NewMachine(s, 0)}
-		c.Nodes = append(c.Nodes, n)
-		if err := n.equip(s, filepath.Join(dir, string(id)), counts); err != nil {
-			return fmt.Errorf("open %s: %w", id, err)
+	c := &cluster{}
+	c.Log = c.written
+	for _, cfg := range configs {
+		n, err := openNode(cfg)
+		if err != nil {
+			return nil, fmt.Errorf("open node %d: %w", cfg.ID, err)
 		}
-		members.Servers = append(members.Servers, raft.Server{ID: id, Address: n.trans.LocalAddr()})
+		c.Nodes = append(c.Nodes, n)
 	}
-	for i, n := range c.Nodes {
+	for _, n := range c.Nodes {
 		for _, other := range c.Nodes {
 			if trans, ok := n.trans.(*raft.InmemTransport); ok {
 				trans.Connect(other.trans.LocalAddr(), other.trans)
 			}
 		}
-		id := members.Servers[i].ID
-		var err error
-		if n.raft, err = raft.NewRaft(config(id), machine{n.Machine}, n.logs, n.stable, raft.NewDiscardSnapshotStore(), n.trans); err != nil {
-			return fmt.Errorf("open %s: %w", id, err)
-		}
-		n.Futures = peers.NewFutures(n.apply, finish)
 	}
-	return c.Nodes[0].raft.BootstrapCluster(members).Error()
+	return c, c.Settle(ctx)
 }
 
-func config(id raft.ServerID) *raft.Config {
-	cfg := raft.DefaultConfig()
-	cfg.LocalID = id
-	cfg.Logger = hclog.NewNullLogger()
-	cfg.BatchApplyCh = true
-	cfg.MaxAppendEntries = appendEntriesMax
-	cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = logsKept, snapshotAfter, snapshotEvery
-	cfg.NoLegacyTelemetry = true
-	return cfg
+func (c *cluster) written() (bytes, syncs uint64) {
+	for _, n := range c.Nodes {
+		b, s := n.Written()
+		bytes, syncs = bytes+b, syncs+s
+	}
+	return bytes, syncs
 }
 
-// equip opens a node's stores and transport.
-func (n *node) equip(s setting.Scenario, dir string, counts *metrics.AtomicCollector) error {
-	if s.Net == setting.NetInproc {
-		_, trans := raft.NewInmemTransportWithTimeout("", inprocTimeout)
-		n.trans, n.shut = trans, append(n.shut, trans.Close)
-	} else {
-		trans, err := raft.NewTCPTransportWithConfig("127.0.0.1:0", nil, &raft.NetworkTransportConfig{
-			Logger: hclog.NewNullLogger(), MaxPool: pooled, Timeout: callTimeout,
-		})
-		if err != nil {
-			return err
-		}
-		n.trans = trans
-		n.shut = append(n.shut, func() error { err := trans.Close(); trans.CloseStreams(); return err })
-	}
-	if s.Store != setting.StoreWAL {
-		store := raft.NewInmemStore()
-		n.logs, n.stable = store, store
-		return nil
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	log, err := wal.Open(dir, wal.WithLogger(hclog.NewNullLogger()), wal.WithMetricsCollector(counts))
-	if err != nil {
-		return err
-	}
-	n.stable, n.shut = log, append(n.shut, log.Close)
-	n.logs, err = raft.NewLogCache(cacheEntries, log)
-	return err
-}
-
-// Close answers all pending writes and stops the nodes. A leader without a majority soon steps down and answers its callers.
+// Close answers all pending writes and stops the nodes.
 func (c *cluster) Close() error {
 	for _, n := range c.Nodes {
 		n.Futures.Close()
 	}
 	var errs []error
 	for _, n := range c.Nodes {
-		errs = append(errs, n.raft.Shutdown().Error())
-		for _, shut := range n.shut {
-			errs = append(errs, shut())
-		}
+		errs = append(errs, n.stop())
 	}
 	return errors.Join(errs...)
 }
-
-// Leads implements [peers.Node].
-func (n *node) Leads() bool { return n.raft.State() == raft.Leader }
-
-// Read implements [target.Node]. The library has no reads; its barrier is committed after everything before it.
-func (n *node) Read(context.Context) (codec.Index, error) {
-	err := n.raft.Barrier(callTimeout).Error()
-	return n.Last(), err
-}
-
-// apply passes a write to the library, which retains its input, while the caller reuses data. The timeout limits the wait for
-// room in the library's queue.
-func (n *node) apply(data []byte, timeout time.Duration) (raft.ApplyFuture, error) {
-	future := n.raft.Apply(bytes.Clone(data), timeout)
-	// A future that is no pointer only carries an error. The library offers no other way to see that without blocking, and a caller whose
-	// deadline has just passed must learn that its write was refused.
-	if timeout > 0 && reflect.TypeOf(future).Kind() != reflect.Pointer {
-		return nil, future.Error()
-	}
-	return future, nil
-}
-
-// finish waits for a write's result.
-func finish(future raft.ApplyFuture) (pipeline.Result, error) {
-	switch err := future.Error(); {
-	case err == nil:
-		return pipeline.Result{LogID: peers.LogID(future.Response().(uint64), future.Index())}, nil
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return pipeline.Result{}, err // refused before it was appended
-	default:
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: err}
-	}
-}
-
-// machine is the library's BatchingFSM. It answers each command with the command's term.
-type machine struct{ *peers.Machine }
-
-// ApplyBatch applies committed entries. The batch may include membership changes, which it skips.
-func (m machine) ApplyBatch(logs []*raft.Log) []any {
-	terms := make([]any, len(logs))
-	term, answer := uint64(0), any(nil)
-	for i, l := range logs {
-		if l.Term != term || answer == nil {
-			term, answer = l.Term, l.Term // box each term only once
-		}
-		terms[i] = answer
-		if l.Type == raft.LogCommand {
-			m.Add(l.Term, l.Index, l.Data)
-		}
-	}
-	m.Flush()
-	return terms
-}
-
-// Apply implements [raft.FSM]. The library calls ApplyBatch instead.
-func (m machine) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
-
-// Snapshot returns an empty snapshot, which lets the library drop old log entries.
-func (m machine) Snapshot() (raft.FSMSnapshot, error) { return empty{}, nil }
-
-// Restore always fails.
-func (m machine) Restore(io.ReadCloser) error { return peers.ErrNoState }
-
-type empty struct{}
-
-func (empty) Persist(sink raft.SnapshotSink) error { return sink.Close() }
-
-func (empty) Release() {}

@@ -37,7 +37,7 @@ func TestForms(t *testing.T) {
 
 // TestCloseAnswersWhatWaits closes the cluster with writes in flight: each must get a result or an error.
 func TestCloseAnswersWhatWaits(t *testing.T) {
-	c, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, t.TempDir())
+	c, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 // TestWhatCouldNotHappen checks that writes refused before the append are distinguished from those that may still be
 // committed.
 func TestWhatCouldNotHappen(t *testing.T) {
-	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, t.TempDir())
+	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestWhatCouldNotHappen(t *testing.T) {
 
 // TestLogIsCut checks that empty snapshots let the library drop entries, which bounds memory.
 func TestLogIsCut(t *testing.T) {
-	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, t.TempDir())
+	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestOverload(t *testing.T) {
 // TestEnqueueTimeoutIsARefusal stalls the state machine until the library's queues are full.
 func TestEnqueueTimeoutIsARefusal(t *testing.T) {
 	s := setting.Scenario{Nodes: 1, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc, Event: setting.EventStall}
-	opened, err := open(t.Context(), s, t.TempDir())
+	opened, err := open(t.Context(), s, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,5 +32,5 @@
 //
 // # Reading order
 //
-// main.go; cluster.go.
+// main.go; node.go; cluster.go, all nodes in one process.
 package main

@@ -15,8 +15,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Open opens a target with its data in dir.
-type Open func(ctx context.Context, s setting.Scenario, dir string) (target.Target, error)
+// Open opens a target.
+type Open func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error)
 
 // Form briefly measures a scenario. The safety check must find every write on every replica, and the counters must agree with it. logCounts
 // says that those of the log count something.

@@ -1,4 +1,4 @@
-package load
+package pause
 
 import (
 	"os"
@@ -15,17 +15,18 @@ type timerFile struct {
 	buf  [8]byte
 }
 
-func newPauser() pauser {
+// Precise returns the most precise timer of this system.
+func Precise() Timer {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
-		return sleeper{}
+		return Coarse{}
 	}
 	return &timerFile{fd: fd, file: os.NewFile(uintptr(fd), "timer")}
 }
 
-// pause waits for the kernel's timer or the runtime's, whichever fires first: on a busy machine the runtime looks at its timers more
+// Pause waits for the kernel's timer or the runtime's, whichever fires first: on a busy machine the runtime looks at its timers more
 // often than at the network.
-func (t *timerFile) pause(d time.Duration) {
+func (t *timerFile) Pause(d time.Duration) {
 	setting := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))} // 0 would turn it off
 	if unix.TimerfdSettime(t.fd, 0, &setting, nil) != nil || t.file.SetReadDeadline(time.Now().Add(d)) != nil {
 		time.Sleep(d)
@@ -34,4 +35,5 @@ func (t *timerFile) pause(d time.Duration) {
 	_, _ = t.file.Read(t.buf[:]) // whether by its deadline or not
 }
 
-func (t *timerFile) close() { _ = t.file.Close() }
+// Close implements [Timer].
+func (t *timerFile) Close() { _ = t.file.Close() }

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/millrace/millrace/cluster_benchmark/peers"
+	"github.com/millrace/millrace/codec"
+)
+
+// openNode opens a node's log and, unless it has no address, its network. everyone is as for [openStorage].
+func openNode(cfg peers.NodeConfig, reading raft.ReadOnlyOption, everyone func() uint64) (*node, error) {
+	log, err := openStorage(len(cfg.Members), keepEntriesMax, cfg.Dir, everyone)
+	if err != nil {
+		return nil, err
+	}
+	n, err := newNode(uint64(cfg.ID), log, cfg.Machine, reading)
+	if err == nil && cfg.Listen != "" {
+		n.network, err = openNetwork(cfg, &n.queue)
+	}
+	if err != nil {
+		return nil, errors.Join(err, log.close())
+	}
+	if n.network != nil {
+		n.links = n.network.links
+	}
+	return n, nil
+}
+
+// openAlone starts a node whose peers are in other processes.
+func openAlone(cfg peers.NodeConfig) (peers.Standalone, error) {
+	var n *node
+	n, err := openNode(cfg, raft.ReadOnlySafe, func() uint64 { return n.replicated() })
+	if err != nil {
+		return nil, err
+	}
+	n.start()
+	return n, nil
+}
+
+// replicated returns the highest index that no peer needs from this node any more. Only the driver may call it.
+func (n *node) replicated() uint64 {
+	index := n.applied.Load()
+	if n.Leads() {
+		n.raw.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) { index = min(index, p.Match) })
+	}
+	return index
+}
+
+// start starts the driver. Node 1 campaigns at once.
+func (n *node) start() {
+	// Goroutine: drives the node; ended and awaited by Close.
+	go n.run(n.id == 1)
+}
+
+// Transfer implements [peers.Standalone].
+func (n *node) Transfer(_ context.Context, to codec.NodeID) error {
+	n.successor.Store(uint64(to))
+	n.poke()
+	return nil
+}
+
+// Written implements [peers.Standalone].
+func (n *node) Written() (bytes, syncs uint64) { return written() }
+
+// Done implements [peers.Standalone].
+func (n *node) Done() <-chan struct{} { return n.done }
+
+// Close stops the driver, and closes the connections and the log. It returns the error that made the driver fail, if any.
+func (n *node) Close() error {
+	err := n.close()
+	if n.network != nil {
+		n.network.close()
+	}
+	return errors.Join(err, n.log.close())
+}

@@ -1,0 +1,142 @@
+package setting
+
+import (
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/cluster_benchmark/safety"
+)
+
+// constraint is a combination that is not supported if wrong is true.
+type constraint struct {
+	wrong   bool
+	setting string // that should have another value
+	value   any
+	want    string
+}
+
+func firstWrong(list []constraint) error {
+	for _, c := range list {
+		if c.wrong {
+			return &ValueError{Setting: c.setting, Value: fmt.Sprint(c.value), Want: c.want}
+		}
+	}
+	return nil
+}
+
+// eventDurations are the minimum measured times for events: a snapshot of 64 MiB goes to a learner at 32 MiB/s in the second half, and
+// an election begins within 2 s. A stall must leave time to see the recovery.
+var eventDurations = map[string]time.Duration{
+	EventSnapshot: 8 * time.Second, EventSlowFollower: time.Second, EventLeaderKill: 6 * time.Second, EventStall: 2 * StallTime,
+}
+
+// scenariosMax bounds a sweep. So many scenarios take more than a day.
+const scenariosMax = 10_000
+
+// checkSize refuses a sweep that is too large before it is built, and names the setting with the most values.
+func (p *Plan) checkSize() error {
+	size, most, longest := 1, 0, ""
+	for _, r := range Rules() {
+		if _, varies := reflect.TypeFor[Scenario]().FieldByName(reflect.TypeFor[Plan]().Field(r.field).Name); !varies || !r.List {
+			continue
+		}
+		values := reflect.ValueOf(p).Elem().Field(r.field).Len()
+		size = min(size*values, scenariosMax+1)
+		if values > most {
+			most, longest = values, r.Name
+		}
+	}
+	if size <= scenariosMax {
+		return nil
+	}
+	return &ValueError{Setting: longest, Value: Plural(most, "value"),
+		Want: "fewer: with those of the other settings, they make more than " + Count(scenariosMax) + " scenarios"}
+}
+
+// check checks what concerns the plan as a whole.
+func (p *Plan) check() error {
+	defaults := Defaults()
+	apart := slices.Contains(p.Processes, true) || len(p.Connect) > 0
+	all := []constraint{
+		{!apart && slices.Max(p.Connections) > 1, "connections", slices.Max(p.Connections), "processes or connect beside it: in one process, clients need no connection"},
+		{p.Arrivals != defaults.Arrivals && slices.Max(p.Rate) == 0, "arrivals", p.Arrivals, "a rate beside it, which is 0"},
+		{slices.Max(p.Attempts) > 1 && p.Deadline == 0, "attempts", slices.Max(p.Attempts), "a deadline beside it, which is 0s"},
+		{!slices.Equal(p.Read, defaults.Read) && slices.Max(p.ReadRatio) == 0, "read", strings.Join(p.Read, ","), "a read-ratio beside it, which is 0"},
+		{p.Store != StoreWAL && p.WALBackend != defaults.WALBackend, "wal-backend", p.WALBackend, "store " + StoreWAL + " beside it, which is " + p.Store},
+	}
+	for _, event := range p.Event {
+		least := eventDurations[event]
+		all = append(all, constraint{p.Duration < least, "duration", p.Duration, fmt.Sprintf("at least %v beside event %s, which takes its time", least, event)})
+	}
+	return firstWrong(all)
+}
+
+const (
+	carriersMax   = 65_536   // goroutines of an open loop
+	batchBytesMax = 64 << 20 // of a call, as in the engine's intake
+	// callersMax bounds the writes with a deadline that can be outstanding, each with a goroutine, and callerBytesMax their payloads.
+	callersMax     = 250_000
+	callerBytesMax = 1 << 30
+)
+
+// overloadConstraints returns the constraints of a capacity, a deadline and a stall. beside names the setting that puts nodes in other processes.
+func (s Scenario) overloadConstraints(beside string) []constraint {
+	timed, deadline := s.Deadline > 0, " beside deadline "+s.Deadline.String()
+	waits := time.Duration(s.Deadline).Seconds() * float64(s.Attempts)
+	callers := float64(min(callersMax, callerBytesMax/max(1, s.Payload)))
+	const here = ": the suite slows down only state machines in its own process"
+	return []constraint{
+		{timed && s.Rate == 0, "rate", 0, "above 0" + deadline + ", which is for an open loop"},
+		{timed && s.Inflight != 1, "inflight", s.Inflight, "1" + deadline + ", since each write has its own goroutine"},
+		{timed && s.Batch != 1, "batch", s.Batch, "1" + deadline + ", since each write has its own call"},
+		{timed && s.Payload < safety.IdentityBytes, "payload", s.Payload,
+			fmt.Sprintf("at least %d%s, since late writes could not be told from others", safety.IdentityBytes, deadline)},
+		{timed && s.Rate*waits > callers, "rate", int(s.Rate), fmt.Sprintf("at most %.0f%s, attempts %d and payload %d, since each waiting write has a goroutine and a payload",
+			math.Floor(callers/waits), deadline, s.Attempts, s.Payload)},
+		{timed && s.Apart(), "deadline", s.Deadline, "0s" + beside + ": the protocol of clients in another process has no deadlines"},
+		{s.Capacity > 0 && s.Apart(), "capacity", s.Capacity, "0" + beside + here},
+		{s.Event == EventStall && s.Apart(), "event", s.Event, "another" + beside + here},
+	}
+}
+
+// check returns a [ValueError] for the first combination that no target supports.
+func (s Scenario) check() error {
+	reading := fmt.Sprintf(" beside read-ratio %g, since a client then reads or puts, one at a time", s.ReadRatio)
+	event, killed := " beside event "+s.Event, s.Event == EventLeaderKill
+	apart, beside := s.Processes || s.Connect, " beside processes"
+	if s.Connect {
+		beside = " beside connect"
+	}
+	return firstWrong(append([]constraint{
+		{s.Inflight > 1 && s.Batch > 1, "batch", s.Batch, fmt.Sprintf("1 beside inflight %d, since a batch is one call that waits", s.Inflight)},
+		{s.Rate > 0 && s.Clients*s.Inflight > carriersMax, "inflight", s.Inflight,
+			fmt.Sprintf("at most %d beside clients %d and a rate, since each put outstanding then has a goroutine", carriersMax/max(1, s.Clients), s.Clients)},
+		{s.Rate > 0 && s.Rate < float64(s.Batch), "rate", s.Rate, fmt.Sprintf("at least %d beside batch %d: a call a second", s.Batch, s.Batch)},
+		{s.ReadRatio > 0 && s.Inflight != 1, "inflight", s.Inflight, "1" + reading},
+		{s.ReadRatio > 0 && s.Batch != 1, "batch", s.Batch, "1" + reading},
+		{s.ReadRatio > 0 && s.Rate != 0, "rate", s.Rate, "0" + reading},
+		{s.Read == ReadFollower && s.Nodes < 2, "read", s.Read, "nodes 2 or more beside it: one alone has no follower"},
+		{s.Groups > 1 && apart, "groups", s.Groups, "1" + beside + ": a node in a process of its own has one group"},
+		{s.Groups > 1 && s.Event != "" && s.Event != EventStall, "event", s.Event, fmt.Sprintf("%s beside groups %d: events are for nodes with one group", EventNone, s.Groups)},
+		{s.Processes && s.Connect, ProcessesName, true, "false beside connect, whose nodes run already"},
+		{apart && (s.Net == NetInproc || s.Net == NetGnet), "net", s.Net,
+			NetTCP + ", " + NetPlain + " or " + NetTLS + beside + ": nodes of different processes talk over sockets, without event loops"},
+		{apart && s.ReadRatio > 0, "read-ratio", s.ReadRatio, "0" + beside + ": the protocol of clients in another process carries puts alone"},
+		{s.Delay > 0 && s.Net == NetInproc, "net", s.Net, "another beside delay " + s.Delay.String() + ", which delays TCP connections"},
+		{s.Delay > 0 && s.Connect, "delay", s.Delay, "0s beside connect, whose nodes have their own network"},
+		{s.Embedded && s.Connect, "connections", 0, "1 or more beside connect: the clients are in this process, not in the leader's"},
+		{s.Embedded && s.Event != "", "event", s.Event, EventNone + " beside connections 0: the leader must stay in the clients' process"},
+		{s.Connect && s.Procs != 0, "gomaxprocs", s.Procs, "0 beside connect: set the environment variable GOMAXPROCS where you start the nodes"},
+		{s.Connect && s.Event != "", "event", s.Event, EventNone + " beside connect: a run does such things to nodes that it has started itself, as with processes"},
+		{(s.Event == EventSlowFollower || killed) && s.Nodes < 3, "nodes", s.Nodes, "3 or more" + event + ", since the others must be a quorum"},
+		{killed && s.Store != StoreWAL, "store", s.Store, StoreWAL + event + ", since a node that forgets its log can't come back"},
+		{killed && s.Payload < safety.IdentityBytes, "payload", s.Payload,
+			fmt.Sprintf("at least %d%s, since puts that lost their answer could not be told from others", safety.IdentityBytes, event)},
+		{s.Batch*s.Payload > batchBytesMax, "batch", s.Batch,
+			fmt.Sprintf("at most %d beside payload %d, since a call carries at most %d bytes", batchBytesMax/max(1, s.Payload), s.Payload, batchBytesMax)},
+	}, s.overloadConstraints(beside)...))
+}
