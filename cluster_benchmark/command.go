@@ -182,8 +182,8 @@ func cause(err error) error {
 func runManual() string {
 	return `Run one profile and print a table; flags override the profile.
 
-A profile is a name from "list" or a path to a YAML file. Comma-separated values make a sweep: --clients 1,64,256. Flags and profiles take
-10_000 and 10k for numbers and 64KiB for bytes. Numbers are decimal: 010 is 10.
+A profile is a name from "list" or a path to a YAML file. Comma-separated values make a sweep, of up to 10,000 scenarios: --clients 1,64,256.
+Flags and profiles take 10_000 and 10k for numbers and 64KiB for bytes. Numbers are decimal: 010 is 10.
 
 Every run ends with a safety check: all acknowledged writes must be on every node. All kinds of --read are linearizable; a read that misses a
 write acknowledged before it began fails the check, too.
@@ -196,12 +196,17 @@ not fail the run. --capacity limits the state machines, so that a rate can be fa
 Nodes run in this process; with --processes in a process each, reached over loopback; with --connect on any machine, started with "node". The
 last two measure writes over TCP to one group. Processor time and memory are those of all processes together, but with --connect of this one.
 
-Ceilings are left out with reads, events, several groups, a capacity, and --connect. A run without its --event fails. Results with and without
+In one process, clients are embedded: they call the leader directly. Remote clients share one connection, on which waiting writes form one
+request; --connections N divides them over more, up to one each. With --processes, --connections 0 embeds them in the leader's process.
+
+--delay adds a round trip between the nodes by a relay in another process, without privileges. It does not delay remote clients.
+
+Ceilings are left out with reads, events, several groups, a capacity, a delay, and --connect. A run without its --event fails. Results with and without
 --cpuprofile or --trace are different scenarios, since these slow the target a little.
 
 Exit codes: 0 success; 1 a failed or incomplete safety check, no write answered (without --deadline), an event that did not happen, a figure beyond a
 --limit, in most rounds a target above its ceiling or an open-loop generator that fell behind, or a run that could not be made; 2 a bad flag,
-profile or value; 130 ended early by ctrl-C, SIGTERM or a closed terminal, with nothing else wrong.
+profile or value, or an undecided --limit; 130 ended early by ctrl-C, SIGTERM or a closed terminal, with nothing else wrong.
 
 Each round measures every scenario and target once, in an order that rotates. Results are always written, and only to new files; --json, --csv
 and --benchfmt grow after each scenario of each round. Data is kept below --out during the run; the next run removes the data of a killed one.

@@ -68,7 +68,7 @@ func addBaseline(c *cobra.Command, to *string, name, about string) {
 
 // addLimits adds a repeatable flag for limits. whose names the results that it checks.
 func addLimits(c *cobra.Command, to *[]report.Limit, whose string) {
-	about := "exit with 1 if a figure of " + whose + " is beyond this: 'p99<20ms' or 'put/s>100k'; may be repeated"
+	about := "pass only if the rounds show that a figure of " + whose + " keeps to this: 'p99<20ms' or 'put/s>100k'; may be repeated"
 	addFlag(c, "limit", "LIMIT", report.WantsLimit(), about, func(text string) error {
 		l, err := report.ParseLimit(text)
 		*to = append(*to, l)

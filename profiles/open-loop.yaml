@@ -1,15 +1,12 @@
 # How much load can be put on before latency runs away? Puts become due at a given rate, whether those before are answered or
 # not, as those of many callers do who know nothing of each other. Latency counts from when a put was due, so that a stall
-# costs everyone who came in it. The line below the table names the knee: the highest rate that is still answered in full,
-# at a p99 near that of the lowest rates.
-#
-# The generator needs a part of the machine: "late p99" says how late puts were issued. Rates beyond what the machine can
-# do are there on purpose.
+# costs everyone who came in it. The line below the table names the highest rate that is answered in full;
+# ./bench.sh max-rate searches for the highest one within a latency bound.
 #
 # Variants:
 #   at equal distances   --arrivals constant
 #   a finer look         --rate 80000,90000,100000,110000,120000
-about: durable puts at 1,000/s up to saturation; finds the knee
+about: durable puts at 1,000/s up to saturation
 target: millrace
 nodes: 3
 store: wal
