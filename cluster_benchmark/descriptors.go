@@ -23,13 +23,19 @@ func descriptorsNeeded(s setting.Scenario) int {
 	if s.Net != setting.NetInproc {
 		node += 1 + descriptorsPeer*(s.Nodes-1)
 	}
+	busiest, relay := node*s.Nodes, 0
 	switch {
 	case s.Connect:
-		return descriptorsOwn + s.Nodes
+		busiest = s.Nodes + s.Connections
+	case s.Embedded:
+		busiest = node + descriptorsChild*(s.Nodes-1)
 	case s.Processes:
-		return descriptorsOwn + max(node, descriptorsChild*s.Nodes)
+		busiest = max(node, descriptorsChild*s.Nodes) + s.Connections
 	}
-	return descriptorsOwn + node*s.Nodes
+	if s.Delay > 0 { // the relay has an end of two connections for each that it delays
+		relay = s.Nodes + 2*descriptorsPeer*s.Nodes*(s.Nodes-1)
+	}
+	return descriptorsOwn + max(busiest, relay)
 }
 
 // checkDescriptors refuses a cluster that needs more file descriptors than a process may have.
@@ -39,10 +45,16 @@ func checkDescriptors(targets []string, scenarios []setting.Scenario, limit int)
 		return nil
 	}
 	for _, s := range scenarios {
-		if needed := descriptorsNeeded(s); needed > limit {
-			return usagef("--nodes %d: needs about %d file descriptors, but a process may have %d, want a higher limit (ulimit -n) or fewer nodes",
-				s.Nodes, needed, limit)
+		needed := descriptorsNeeded(s)
+		if needed <= limit {
+			continue
 		}
+		flag, value := "nodes", s.Nodes
+		if 2*s.Connections > needed {
+			flag, value = "connections", s.Connections
+		}
+		return usagef("--%s %d: needs about %d file descriptors, but a process may have %d, want a higher limit (ulimit -n) or fewer %[1]s",
+			flag, value, needed, limit)
 	}
 	return nil
 }

@@ -57,6 +57,9 @@ func (p *plannedResults) names(path string) (all []string) {
 
 // distinct returns path with target, scenario and round in it.
 func (p *plannedResults) distinct(path string, s setting.Scenario, round int) string {
+	if s.Apart() && !s.Embedded {
+		s.Connections = max(1, s.Connections) // a scenario leaves out a single one
+	}
 	more := ""
 	for _, f := range p.varying {
 		more += "-" + strings.ToLower(f.Name) + inFileName(fieldOf(s, f))

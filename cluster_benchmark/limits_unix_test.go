@@ -28,6 +28,11 @@ func TestTooFewDescriptors(t *testing.T) {
 	if code != exitUsage || !strings.Contains(stderr, "file descriptors, but a process may have 40") {
 		t.Errorf("exit code %d, %q", code, stderr)
 	}
+	for more, want := range map[string]string{"--processes --clients 200 --connections 200": "--connections 200: ", "--nodes 4 --delay 1ms": "--nodes 4: "} {
+		if code, _, stderr := underLimit(t, "-n 128", append(args, strings.Fields(more)...)...); code != exitUsage || !strings.HasPrefix(stderr, want) {
+			t.Errorf("%s: exit code %d, %q", more, code, stderr)
+		}
+	}
 	needed := descriptorsNeeded(setting.Scenario{Nodes: 3, Store: setting.StoreWAL, Net: setting.NetTCP})
 	code, _, stderr = measured(func() (int, string, string) { return underLimit(t, "-n "+setting.Count(needed+5), args...) })
 	if code != exitOK {

@@ -142,12 +142,27 @@ func TestNamesOfSweeps(t *testing.T) {
 	plan := setting.Defaults()
 	for want, s := range map[string]setting.Scenario{
 		"storememory": {Store: "memory"}, "rate1000000": {Rate: 1e6}, "readratio0.00001": {ReadRatio: 1e-5},
+		"delay1ms":      {Delay: setting.Seconds(time.Millisecond)},
 		"deadline500us": {Deadline: setting.Seconds(500 * time.Microsecond)},
 	} {
 		p := newPlannedResults(&plan, []setting.Scenario{{}, s})
 		s.Target = "t"
 		if got := p.name("x.hgrm", s, 1); got != "x.t-0n-0c-0i-0b-0B-"+want+"-r1.hgrm" {
 			t.Errorf("the file is %s, want %s in its name", got, want)
+		}
+	}
+}
+
+func TestNamesOfConnections(t *testing.T) {
+	plan := setting.Defaults()
+	plan.Processes, plan.Connections = []bool{true}, []int{0, 1, 8}
+	scenarios, err := plan.Scenarios()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, name := range newPlannedResults(&plan, scenarios).names("x") {
+		if want := fmt.Sprintf("-connections%d-", plan.Connections[i]); !strings.Contains(name, want) {
+			t.Errorf("the file is %s, want %s in its name", name, want)
 		}
 	}
 }
