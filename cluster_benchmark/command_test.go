@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/profiles"
 )
 
 // try runs a command line in this process.
@@ -45,9 +46,10 @@ func TestBadArguments(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --payload, --rate, --arrivals, --capacity, --deadline, --attempts, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --net, --processes, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
+	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --payload, --rate, --arrivals, --capacity, --deadline, --attempts, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --net, --delay, --processes, --connections, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
 	peersFlags := strings.Replace(flags, "--connect, --identity", "--peer", 1)
 	peersFlags = strings.Replace(peersFlags, "--limit, --save-baseline", "--programs", 1)
+	known := strings.Join(profiles.Names(), ", ")
 	own := loopback.Address(t) // nothing is to connect to it
 	aTime := "with its unit, as 500ms, 10s or 1m30s"
 	for _, c := range []struct {
@@ -60,11 +62,11 @@ func TestBadArguments(t *testing.T) {
 		{"--duration 1s", "--duration: a flag without a command, want one before it, as in: run quick --duration"},
 		{"list all", "list all: want no argument"},
 		{"list --clients 1", `--clients: unknown flag of "list", want one of --help`},
-		{"run", "run: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file"},
-		{"run quick durable", "run quick durable: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file"},
-		{"run slow", `unknown profile "slow", known: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file`},
-		{"run ./no.yaml", "profile ./no.yaml: no such file or directory, want a YAML file or one of quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload"},
-		{"run " + profile, profile + `:2: unknown key "cleints", known: target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, processes, gomaxprocs, stages, rounds, about, also`},
+		{"run", "run: want a profile: " + known + ", or a path to a YAML file"},
+		{"run quick durable", "run quick durable: want a profile: " + known + ", or a path to a YAML file"},
+		{"run slow", `unknown profile "slow", known: ` + known + `, or a path to a YAML file`},
+		{"run ./no.yaml", "profile ./no.yaml: no such file or directory, want a YAML file or one of " + known},
+		{"run " + profile, profile + `:2: unknown key "cleints", known: target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, delay, processes, connections, gomaxprocs, stages, rounds, about, also`},
 		{"run quick --rate 0.5", "--rate 0.5: want different integers from 0 to 10000000, separated by commas"},
 		{"run quick --rate 10,000", "--rate 10,000: want 10000, since commas separate the values of a list"},
 		{"run quick --arrivals constant", "--arrivals constant: want a rate beside it, which is 0"},
@@ -111,8 +113,8 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --json=", `--json "": want a file that can be written, or - for standard output`},
 		{"run quick --hgrm=", `--hgrm "": want a file that can be written`},
 		{"run quick --out=", `--out "": want a directory that can be written to`},
-		{"peers quick durable", "peers quick durable: want a profile: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file"},
-		{"peers slow", `unknown profile "slow", known: quick, minimized, durable, latency, one-in-flight, pipelined, batch, sweep-clients, sweep-payload, open-loop, read-mix, snapshot-under-load, slow-follower, leader-kill, many-groups, overload, or a path to a YAML file`},
+		{"peers quick durable", "peers quick durable: want a profile: " + known + ", or a path to a YAML file"},
+		{"peers slow", `unknown profile "slow", known: ` + known + `, or a path to a YAML file`},
 		{"peers --peer raft", "--peer raft: want different names out of etcd, etcd-new, hashicorp, dragonboat-tan, dragonboat-pebble, openraft, raft-rs, separated by commas"},
 		{"peers --clients 0", "--clients 0: want different integers from 1 to 65536, separated by commas"},
 		{"peers --out " + file, "--out " + file + ": not a directory, want a directory that can be written to"},
@@ -123,12 +125,11 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --connect 127.0.0.1:99999", "--connect 127.0.0.1:99999: want different HOST:PORT, one for each node of the cluster, separated by commas"},
 		{"run quick --connect " + own + "," + own, "--connect " + own + "," + own + ": want different HOST:PORT, one for each node of the cluster, separated by commas"},
 		{"peers --connect " + own, `--connect: unknown flag of "peers", want one of ` + peersFlags},
-		{"peers durable --processes", "--processes true: want false, or false,true: other libraries are measured with their nodes in one process"},
 		{"node", "node: no --config, want a YAML file"},
 		{"node x", "node x: want no argument"},
 		{"node --config " + dir + "/none.yaml", "--config " + dir + "/none.yaml: no such file or directory, want a YAML file"},
 		{"node --config=", `--config "": want a YAML file`},
-		{"node --config " + nodeFile, nodeFile + `:2: unknown key "cleints", known: cluster, node, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities`},
+		{"node --config " + nodeFile, nodeFile + `:2: unknown key "cleints", known: cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities`},
 		{"chaos --nodes 4", "--nodes 4: want 3 or 5"},
 		{"chaos --nodes three", "--nodes three: want 3 or 5: number of nodes"},
 		{"chaos --groups 0", "--groups 0: want 1 to 64"},

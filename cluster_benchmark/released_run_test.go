@@ -46,10 +46,14 @@ var aboutFigures = regexp.MustCompile(`(?m)^(the figures can't be used: (INVALID
 // checkout, and checks that it writes the files that it names.
 func TestReleasedCommandsRun(t *testing.T) {
 	t.Parallel()
-	binary := withPeers(t, "etcd")
+	alone, withPeer := theProgram(t), withPeers(t, "etcd")
 	releasedLines(t, "commands.txt", func(words []string) {
 		t.Run(words[0], func(t *testing.T) {
 			t.Parallel()
+			binary := alone
+			if words[0] == "peers" { // the stand-in for etcd can't run the single nodes that other commands ask for
+				binary = withPeer
+			}
 			var j *job
 			code, stdout, stderr := measured(func() (int, string, string) {
 				j = newJob(t, binary, words)

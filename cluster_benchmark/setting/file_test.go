@@ -89,6 +89,7 @@ func TestDecimalCommas(t *testing.T) {
 		"read_ratio: 0,5":   "p.yaml:1: read_ratio: 0,5 has a decimal comma, want 0.5, or a list in brackets",
 		"duration: 1,5 s":   "p.yaml:1: duration: 1,5 s has a decimal comma, want 1.5 s",
 		"read_ratio: 0,0.5": "<nil>", "clients: 1,5": "<nil>",
+		"delay: 0,5ms": "p.yaml:1: delay: 0,5ms has a decimal comma, want 0.5ms, or a list in brackets",
 	} {
 		if _, err := ParseProfile("p.yaml", "p", []byte(text)); fmt.Sprint(err) != want {
 			t.Errorf("%s: %v, want %s", text, err, want)
