@@ -50,6 +50,9 @@ without rates gets 16,384 clients, so that writes don't wait for one. Flags over
 a sweep has its own search. Use a longer --duration to include rare pauses, such as snapshots, and for a bound above
 1 % of it: writes that are outstanding when a probe ends count as unanswered.
 
+raft-rs is measured only with remote clients, since its own have a closed loop: add --connections 1 to a profile with
+embedded clients, such as three-zones.
+
 The probes are ordinary results: "report" finds the same answers in their file.
 
 Exit codes: 0 if every search ended, whatever its answer; 1 if a safety check or a measurement failed, the time limit
