@@ -10,6 +10,7 @@
 #
 # Results go to results/ below the current directory, unless --out says otherwise.
 set -eu
+trap 'exit 130' INT TERM HUP # during a build; the suite has its own handler
 
 # This file, also where it was called through links.
 self=${BASH_SOURCE[0]}

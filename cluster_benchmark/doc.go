@@ -15,7 +15,8 @@
 //	   |
 //	report     tables, comparisons with verdicts, HTML pages
 //
-//	profile    CPU profiles and traces
+//	relay      the delay between nodes                child      helper processes that end with the run
+//	profile    CPU profiles and traces                pause      precise timers
 //	chaos      fault injection        cleanup    signals, and the leftovers of killed runs
 //
 // # Promises

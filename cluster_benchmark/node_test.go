@@ -55,9 +55,6 @@ func TestRunProcesses(t *testing.T) {
 	if plan, err := loadProfile(own); err != nil || !slices.Equal(plan.Processes, []bool{true}) {
 		t.Errorf("a profile of one's own: %+v, %v", plan, err)
 	}
-	if code, _, stderr := try("peers", own); code != exitUsage || !strings.Contains(stderr, "--processes true: want false, or false,true") {
-		t.Errorf("peers: exit code %d, %s", code, stderr)
-	}
 }
 
 // started is a running process of the suite whose output a test reads.

@@ -13,10 +13,14 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
+
+// playedPeer is the environment variable that tells the nodes of a played program its name: they are not started by its link.
+const playedPeer = "MILLRACE_TEST_PLAYED_PEER"
 
 // playPeer acts as the program around another library if name is one: etcd works, hashicorp can't keep a log in memory, and
 // etcd-new panics. Otherwise it returns.
@@ -33,7 +37,9 @@ func playPeer(name string) {
 		return target.Open(ctx, setting.Millrace, s, site)
 	}
 	if slices.ContainsFunc(setting.Choices("peer"), func(p setting.Choice) bool { return p.Program == name }) {
-		measure.Main(measure.Peer{Targets: []measure.Target{{Name: name, Library: "example.org/" + name + " v1", Configuration: "batched", Open: open}}})
+		_ = os.Setenv(playedPeer, name) // the name is valid
+		described := measure.Target{Name: name, Library: "example.org/" + name + " v1", Configuration: "batched", Open: open}
+		peers.Main(peers.Library{Target: described, OpenNode: openStandIn})
 	}
 }
 
@@ -112,7 +118,7 @@ func TestLatency(t *testing.T) {
 			t.Errorf("result is %+v", r.Key)
 		}
 	}
-	if want := strings.Fields("millrace1 etcd1 millrace1 millrace64 etcd64 millrace64 millrace256 etcd256 millrace256"); !slices.Equal(got, want) {
+	if want := strings.Fields("millrace1 etcd1 millrace1 etcd1 millrace64 etcd64 millrace64 etcd64 millrace256 etcd256 millrace256 etcd256"); !slices.Equal(got, want) {
 		t.Errorf("results are %v, want %v", got, want)
 	}
 	if code, stdout, _ := try("latency", "--programs"); code != exitOK || stdout != "etcd\nhashicorp\ndragonboat\nraft-rs\n" {

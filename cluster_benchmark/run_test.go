@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -24,10 +25,10 @@ import (
 // TestMain lets this binary also act as a program around another library or as the suite itself, if called by that name or started
 // as a node's process.
 func TestMain(m *testing.M) {
+	playPeer(cmp.Or(os.Getenv(playedPeer), filepath.Base(os.Args[0])))
 	if len(os.Args) > 1 && os.Args[1] == nodeName || filepath.Base(os.Args[0]) == programName {
 		main()
 	}
-	playPeer(filepath.Base(os.Args[0]))
 	leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) // gnet's worker pool starts with the program and never stops
 }
 

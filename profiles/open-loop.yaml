@@ -3,6 +3,9 @@
 # costs everyone who came in it. The line below the table names the highest rate that is answered in full;
 # ./bench.sh max-rate searches for the highest one within a latency bound.
 #
+# The generator needs a part of the machine: "late p99" says how late puts were issued. Rates beyond what the machine can
+# do are there on purpose.
+#
 # Variants:
 #   at equal distances   --arrivals constant
 #   a finer look         --rate 80000,90000,100000,110000,120000

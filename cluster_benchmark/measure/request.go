@@ -35,7 +35,7 @@ type Request struct {
 // Label names a measurement on the live line.
 func (q *Request) Label() string {
 	load := setting.Plural(q.Scenario.Clients, "client")
-	if q.Scenario.Deadline > 0 { // the number of clients says nothing then
+	if q.Scenario.Rate > 0 { // the number of clients says little then
 		load = setting.Count(q.Scenario.Rate) + " put/s due"
 	}
 	return fmt.Sprintf("%s  %s  round %d", q.Scenario.Target, load, q.Round)

@@ -31,7 +31,7 @@ func Main(libraries ...Library) {
 	var p measure.Peer
 	for _, l := range libraries {
 		t := l.Target
-		t.Open = l.open
+		t.Open = l.Start
 		p.Targets = append(p.Targets, t)
 	}
 	measure.Main(p)
@@ -52,8 +52,8 @@ func serveNode(libraries []Library) (exitCode int) {
 	return 0
 }
 
-// open opens the library in this process or, with a process per node, in this one and its children.
-func (l Library) open(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+// Start opens the library in this process or, with a process per node, in this one and its children.
+func (l Library) Start(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 	if !s.Processes {
 		return l.Open(ctx, s, site)
 	}

@@ -331,9 +331,33 @@ func TestTextIsWhatWasSet(t *testing.T) {
 	}
 }
 
+func TestConnectionsAreAsManyAsCanBeUsed(t *testing.T) {
+	p := Defaults()
+	p.Clients, p.Processes, p.Connections = []int{1, 8}, []bool{false, true}, []int{0, 1, 64}
+	scenarios, err := p.Scenarios()
+	var got []string
+	for _, s := range scenarios {
+		got = append(got, strings.TrimPrefix(s.Where(), "a process per node, clients "))
+		one := p.Only(s)
+		one.Arrivals, one.Read = p.Arrivals, p.Read // which mean nothing here
+		if again, err := one.Scenarios(); err != nil || len(again) != 1 || again[0] != s {
+			t.Errorf("the plan of %v has %v, %v", s, again, err)
+		}
+	}
+	want := "|in the leader's|on 1 connection||in the leader's|on 1 connection|on 8 connections"
+	if strings.Join(got, "|") != want || err != nil {
+		t.Errorf("%q, %v, want %q", got, err, want)
+	}
+}
+
 func TestProfileErrorsNameTheLine(t *testing.T) {
 	known := "target, nodes, groups, clients, inflight, batch, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, delay, processes, connections, gomaxprocs, stages, rounds, about, also"
 	for _, c := range []struct{ yaml, want string }{
+		{"connections: 8\n", `p.yaml:1: connections "8": want processes or connect beside it: in one process, clients need no connection`},
+		{"delay: 1ms\nnet: inproc\n", `p.yaml:2: net "inproc": want another beside delay 1ms, which delays TCP connections`},
+		{"delay: 1s\n", `p.yaml:1: delay: 1s, want different times from 0s to 500ms with their units, as 200us or 1ms, separated by commas`},
+		{"nodes: [1,2,3,4,5,6,7,8,9]\nclients: [1,2,3,4,5,6,7,8,9,10,11,12,13,14]\npayload: [1,2,3,4,5,6,7,8,9]\nrate: [1,2,3,4,5,6,7,8,9]\n",
+			`p.yaml:2: clients "14 values": want fewer: with those of the other settings, they make more than 10,000 scenarios`},
 		{"nodes: 3\ncleints: 4\n", `p.yaml:2: unknown key "cleints", known: ` + known},
 		{"nodes: 3\nceiling-duration: 4s\n", `p.yaml:2: unknown key "ceiling-duration", known: ` + known},
 		{"nodes: 3\n\n# a comment\nnodes: 5\n", `p.yaml:4: key "nodes" again, first in line 1`},

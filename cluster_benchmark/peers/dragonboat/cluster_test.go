@@ -22,6 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	targettest.PlayNode(main)
 	quieten()
 	leaks.VerifyTestMain(m, goleak.IgnoreCurrent())
 }
@@ -263,4 +264,9 @@ func TestOverload(t *testing.T) {
 	targettest.Overload(t, func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 		return open(ctx, tanLog, s, site)
 	})
+}
+
+func TestProcessPerNode(t *testing.T) {
+	l := with(tanLog)
+	targettest.Deployed(t, l.Name, l.Start, false)
 }

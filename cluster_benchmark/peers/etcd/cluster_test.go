@@ -18,7 +18,10 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-func TestMain(m *testing.M) { leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) }
+func TestMain(m *testing.M) {
+	targettest.PlayNode(main)
+	leaks.VerifyTestMain(m, goleak.IgnoreCurrent())
+}
 
 // TestForms briefly runs each scenario. The safety check must find every write on every replica.
 func TestForms(t *testing.T) {
@@ -149,4 +152,9 @@ func TestWALFails(t *testing.T) {
 
 func TestOverload(t *testing.T) {
 	targettest.Overload(t, open)
+}
+
+func TestProcessPerNode(t *testing.T) {
+	l := library()
+	targettest.Deployed(t, l.Name, l.Start, true)
 }

@@ -15,7 +15,10 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-func TestMain(m *testing.M) { leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) }
+func TestMain(m *testing.M) {
+	targettest.PlayNode(main)
+	leaks.VerifyTestMain(m, goleak.IgnoreCurrent())
+}
 
 // TestForms briefly runs each scenario. The safety check must find every write on every replica.
 func TestForms(t *testing.T) {
@@ -145,4 +148,9 @@ func TestEnqueueTimeoutIsARefusal(t *testing.T) {
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestProcessPerNode(t *testing.T) {
+	l := library()
+	targettest.Deployed(t, l.Name, l.Start, true)
 }

@@ -3,12 +3,14 @@ package targettest
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/node"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
@@ -39,6 +41,25 @@ func Form(t *testing.T, open Open, s setting.Scenario, logCounts bool) {
 	}
 	t.Logf("%.0f put/s, %+v, %.0f puts a frame, %d syncs; %d errors, the first: %s", // a machine that stalls for a second triggers an election
 		one.PutPerS, one.Latency, one.EntriesPerFrame, one.WALSyncs, one.Errors, one.FirstError)
+}
+
+// PlayNode runs the program's main function if a test has started this binary as a node. Call it first in TestMain.
+func PlayNode(main func()) {
+	if len(os.Args) > 1 && os.Args[1] == node.ChildCommand {
+		main()
+	}
+}
+
+// Deployed is [Form] for a library with a process per node, with remote clients and with embedded ones.
+func Deployed(t *testing.T, library string, open Open, logCounts bool) {
+	t.Helper()
+	s := setting.Scenario{
+		Target: library, Nodes: 3, Groups: 1, Clients: 8, Inflight: 2, Batch: 1, Payload: 128,
+		Store: setting.StoreWAL, Net: setting.NetTCP, Processes: true, Connections: 4,
+	}
+	Form(t, open, s, logCounts)
+	s.Store, s.Connections, s.Embedded = setting.StoreMemory, 0, true
+	Form(t, open, s, false)
 }
 
 // Overload offers a target a hundred times its capacity, with deadlines. Writes must fail to be answered, and the safety check must hold once
