@@ -1,5 +1,5 @@
-//! Shared by all Rust programs. They share no code with the suite, only the format that its package `measure` defines: one
-//! request on standard input, one result line on standard output.
+//! Shared by all Rust programs. They share no code with the suite, only the format that its package
+//! `measure` defines: one request on standard input, one result line on standard output.
 //!
 //! ```text
 //! main of a program -> harness::serve::<its Cluster>
@@ -7,9 +7,9 @@
 //! request -> open -> clients: tasks that write through a Proposer -> settle -> close -> safety check -> result line
 //! ```
 //!
-//! A program implements two traits: `Cluster`, its nodes, and `Proposer`, a client's handle to the leader. Its `Offer` rejects
-//! unsupported scenarios. A program that also implements [`node::Member`] calls `serve_with_processes`, and its nodes can have a
-//! process each:
+//! A program implements two traits: `Cluster`, its nodes, and `Proposer`, a client's handle to the
+//! leader. Its `Offer` rejects unsupported scenarios. A program that also implements
+//! [`node::Member`] calls `serve_with_processes`, and its nodes can have a process each:
 //!
 //! ```text
 //! scenario                 clients                          nodes
@@ -18,27 +18,30 @@
 //! processes, or connect    the suite's own, over TCP        the suite, or its command "node", starts each; see module node
 //! ```
 //!
-//! With a delay, the suite relays the bytes between nodes. The request then names the addresses that the nodes must use.
+//! With a delay, the suite relays the bytes between nodes. The request then names the addresses
+//! that the nodes must use.
 //!
 //! # How this program's clients differ from the suite's
 //!
-//!   - Clients are tasks, not goroutines, but behave the same: a window issues all its writes, then awaits them all; a batch is
-//!     one call. Only closed loops of writes are supported; other scenarios are rejected, and the table says so.
+//!   - Clients are tasks, not goroutines, but behave the same: a window issues all its writes, then
+//!     awaits them all; a batch is one call. Only closed loops of writes are supported; other
+//!     scenarios are rejected, and the table says so.
 //!   - There is no garbage collector: gogc is 0. Allocated bytes are not counted.
 //!   - The outcome of a failed write is always unknown.
 //!
 //! # Promises
 //!
-//!   - The safety check is the suite's: every replica has applied every acknowledged write exactly once, at the log ID in the
-//!     answer, with equal hashes.
-//!   - Request validation and exit codes match the suite's; SIGINT ends a measurement early and keeps its figures.
-//!   - One Cargo.lock pins every crate. One workspace builds shared crates once, with the release profile, thin LTO and one
-//!     codegen unit.
+//!   - The safety check is the suite's: every replica has applied every acknowledged write exactly
+//!     once, at the log ID in the answer, with equal hashes.
+//!   - Request validation and exit codes match the suite's; SIGINT ends a measurement early and
+//!     keeps its figures.
+//!   - One Cargo.lock pins every crate. One workspace builds shared crates once, with the release
+//!     profile, thin LTO and one codegen unit.
 //!
 //! # Reading order
 //!
-//! request.rs; measure.rs, from the start to the result line; load.rs, the clients; recorder.rs; safety.rs and serials.rs;
-//! node/; wire.rs, connections; wait.rs; system.rs.
+//! request.rs; measure.rs, from the start to the result line; load.rs, the clients; recorder.rs;
+//! safety.rs and serials.rs; node/; wire.rs, connections; wait.rs; system.rs.
 
 #![recursion_limit = "256"] // for the result line, one json! with many fields
 
@@ -90,8 +93,8 @@ pub trait Cluster: Sized + Send + Sync + 'static {
         Self::CONFIGURATION.into()
     }
 
-    /// Starts the nodes and waits for a leader. `dir` is an empty directory for their files. Nodes that use TCP must listen and
-    /// dial as `links` say, see [`wire::listen_all`].
+    /// Starts the nodes and waits for a leader. `dir` is an empty directory for their files. Nodes
+    /// that use TCP must listen and dial as `links` say, see [`wire::listen_all`].
     fn open(
         s: &Scenario,
         links: &[Link],
@@ -105,10 +108,12 @@ pub trait Cluster: Sized + Send + Sync + 'static {
     /// The error names a node that could not be asked.
     fn counters(&self) -> impl Future<Output = Result<Counters, String>> + Send;
 
-    /// Waits until every node has applied all entries in any node's log. The error names a node that is behind.
+    /// Waits until every node has applied all entries in any node's log. The error names a node
+    /// that is behind.
     fn settle(&self, patience: Duration) -> impl Future<Output = Result<(), String>> + Send;
 
-    /// Stops all nodes, and returns for each what it applied or why it failed. Pending writes are answered.
+    /// Stops all nodes, and returns for each what it applied or why it failed. Pending writes are
+    /// answered.
     fn close(&self) -> impl Future<Output = Vec<Result<Applied, String>>> + Send;
 }
 
@@ -143,7 +148,8 @@ pub struct Counters {
     pub wal_bytes: u64,
     #[serde(rename = "WALSyncs")]
     pub wal_syncs: u64,
-    /// The CPU seconds and peak resident bytes of nodes in other processes. Only the harness sets them.
+    /// The CPU seconds and peak resident bytes of nodes in other processes. Only the harness sets
+    /// them.
     #[serde(rename = "CPU")]
     pub cpu: f64,
     #[serde(rename = "PeakRSS")]

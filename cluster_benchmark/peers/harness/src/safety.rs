@@ -1,5 +1,6 @@
-//! The suite's safety check. On each replica, acknowledged <= applied <= acknowledged + unknown, and each acknowledged write is
-//! found by its identity (client, serial). Replicas at the same index have the same hash over (log ID, payload).
+//! The suite's safety check. On each replica, acknowledged <= applied <= acknowledged + unknown,
+//! and each acknowledged write is found by its identity (client, serial). Replicas at the same
+//! index have the same hash over (log ID, payload).
 
 use std::io;
 
@@ -9,7 +10,8 @@ use xxhash_rust::xxh64::xxh64;
 
 use crate::serials::Serials;
 
-/// A write's position in the log, in its answer and on each replica. With one leader per term, `node` may stay unset.
+/// A write's position in the log, in its answer and on each replica. With one leader per term,
+/// `node` may stay unset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogId {
     pub term: u64,
@@ -28,7 +30,8 @@ const ODD_NODE: u64 = 0xd6e8_feb8_6659_fd93;
 const ODD_SERIAL: u64 = 0xe703_7ed1_a0b4_28db;
 const ODD_CLIENT: u64 = 0xa076_1d64_78bd_642f;
 
-/// The finalizer of splitmix64 (Steele, Lea, Flood 2014): a bijection in which each input bit flips half of the output bits.
+/// The finalizer of splitmix64 (Steele, Lea, Flood 2014): a bijection in which each input bit flips
+/// half of the output bits.
 pub fn mix(x: u64) -> u64 {
     let x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -48,7 +51,8 @@ fn mix_put(id: &LogId, client: u64, serial: u64) -> u64 {
 /// The ID of a run on nodes that serve several, one after the other.
 pub type RunId = [u8; 16];
 
-/// Starts the entry with which a run begins. No write looks like it: a write of that size starts with its client's number.
+/// Starts the entry with which a run begins. No write looks like it: a write of that size starts
+/// with its client's number.
 const BEGIN_MAGIC: [u8; 8] = *b"run\x01\xff\xff\xff\xff";
 
 /// The size of that entry: the magic, the run, the number of clients and the size of their payloads.
@@ -101,7 +105,8 @@ impl Book {
     }
 }
 
-/// What one replica applied. The serialized names are those of the suite's package safety, which checks nodes in processes.
+/// What one replica applied. The serialized names are those of the suite's package safety, which
+/// checks nodes in processes.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Applied {
@@ -223,8 +228,8 @@ impl Verdict {
     }
 }
 
-/// Compares the clients' records with what was applied. `unfinished` says why some replicas may not have applied everything.
-/// A replica that could not be read is None.
+/// Compares the clients' records with what was applied. `unfinished` says why some replicas may not
+/// have applied everything. A replica that could not be read is None.
 pub fn check(books: &[Book], replicas: &[Option<Applied>], unfinished: Vec<String>) -> Verdict {
     let mut v = Verdict { unproven: unfinished, ..Default::default() };
     v.unknown = books.iter().map(|b| b.unknown.len()).sum();

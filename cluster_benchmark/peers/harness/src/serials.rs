@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 pub struct Serials(Vec<(u64, u64)>);
 
 impl Serials {
-    /// Returns false if the serial is already in the set. In ascending order this costs one comparison.
+    /// Returns false if the serial is already in the set. In ascending order this costs one
+    /// comparison.
     pub fn add(&mut self, serial: u64) -> bool {
         let next = serial.saturating_add(1);
         if let Some(last) = self.0.last_mut().filter(|last| last.1 == serial) {

@@ -21,8 +21,8 @@ pub struct Machine {
 const UNKNOWN: &str = "unknown";
 
 impl Machine {
-    /// Describes this machine and the filesystem that holds a directory, with the Go programs' names. `dir` is empty
-    /// for a node without files.
+    /// Describes this machine and the filesystem that holds a directory, with the Go programs'
+    /// names. `dir` is empty for a node without files.
     pub fn this(dir: &str) -> Self {
         let arch = match std::env::consts::ARCH {
             "x86_64" => "amd64",
@@ -73,7 +73,8 @@ fn filesystem(dir: &str) -> Option<String> {
 /// The CPU time of this process in seconds, user and system.
 pub fn cpu_seconds() -> f64 {
     let mut usage = std::mem::MaybeUninit::<libc::rusage>::zeroed();
-    // SAFETY: getrusage fills the given structure; all its fields are numbers, for which zero is valid.
+    // SAFETY: getrusage fills the given structure; all its fields are numbers, for which zero is
+    // valid.
     let usage = unsafe {
         libc::getrusage(libc::RUSAGE_SELF, usage.as_mut_ptr());
         usage.assume_init()
@@ -92,7 +93,8 @@ pub fn reset_peak_memory() {
     let _ = fs::write("/proc/self/clear_refs", "5"); // otherwise the peak is that since the start
 }
 
-/// Raises the limit of open files as far as allowed, as Go programs do: the usual 1024 are too few for a connection per client.
+/// Raises the limit of open files as far as allowed, as Go programs do: the usual 1024 are too few
+/// for a connection per client.
 pub fn allow_all_descriptors() {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     // SAFETY: both calls only use the given structure. If they fail, the limit stays as it is.

@@ -26,12 +26,14 @@ where
     }
 }
 
-/// Runs two futures in one task until either ends, and drops the other. `first` is always polled first.
+/// Runs two futures in one task until either ends, and drops the other. `first` is always polled
+/// first.
 pub async fn race<T>(first: impl Future<Output = T>, second: impl Future<Output = T>) -> T {
     select(pin!(first), pin!(second)).await.factor_first().0
 }
 
-/// Runs a future and the tasks that it spawns on this thread. Tasks that outlive the future are dropped.
+/// Runs a future and the tasks that it spawns on this thread. Tasks that outlive the future are
+/// dropped.
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
     let runtime = Builder::new_current_thread().enable_all().build().map_err(|e| e.to_string())?;
     let value = runtime.block_on(future);

@@ -1,5 +1,5 @@
-//! TCP connections that carry messages, each prefixed with its length (4 bytes, little-endian). The front end for clients and
-//! the programs' networks between nodes both use them.
+//! TCP connections that carry messages, each prefixed with its length (4 bytes, little-endian). The
+//! front end for clients and the programs' networks between nodes both use them.
 
 use std::io;
 use std::mem;
@@ -31,14 +31,16 @@ const KEEPALIVE: TcpKeepalive =
 
 const LENGTH_BYTES: usize = 4;
 
-/// Bounds of the free space for a read. It follows the traffic, so thousands of quiet connections need little memory.
+/// Bounds of the free space for a read. It follows the traffic, so thousands of quiet connections
+/// need little memory.
 const READ_BYTES_MIN: usize = 1 << 10;
 const READ_BYTES_MAX: usize = 256 << 10;
 
 /// The largest buffer that an outbox keeps for its next write.
 const KEPT_BYTES_MAX: usize = 2 << 20;
 
-/// Listens on host:port. As in Go, an empty host means all interfaces, and a name prefers its IPv4 address.
+/// Listens on host:port. As in Go, an empty host means all interfaces, and a name prefers its IPv4
+/// address.
 pub async fn listen(address: &str) -> Result<TcpListener, String> {
     let bound = async {
         if let Some(port) = address.strip_prefix(':').and_then(|port| port.parse().ok()) {
@@ -61,8 +63,8 @@ pub(crate) fn address(listener: &TcpListener) -> Result<String, String> {
     listener.local_addr().map(|address| address.to_string()).map_err(|e| format!("address of a listener: {e}"))
 }
 
-/// Returns a listener for each node in this process, and the addresses at which the nodes dial each other. Without links, the
-/// nodes use free ports.
+/// Returns a listener for each node in this process, and the addresses at which the nodes dial each
+/// other. Without links, the nodes use free ports.
 pub async fn listen_all(nodes: usize, links: &[Link]) -> Result<(Vec<TcpListener>, Vec<String>), String> {
     let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
     for link in (0..nodes).map(|i| links.get(i)) {
@@ -116,7 +118,8 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         Self { from, buffer: BytesMut::new(), read_bytes: 0, message_bytes_max }
     }
 
-    /// Returns the next message without its length. The end of the connection is an error. Cancelling the call loses nothing.
+    /// Returns the next message without its length. The end of the connection is an error.
+    /// Cancelling the call loses nothing.
     pub async fn message(&mut self) -> io::Result<Bytes> {
         loop {
             let mut missing = LENGTH_BYTES;
@@ -138,8 +141,8 @@ impl<R: AsyncRead + Unpin> Reader<R> {
         }
     }
 
-    /// Makes room for the rest of a message and for a read like the last. While earlier messages are in use that takes a new
-    /// buffer, which is made large enough for several reads.
+    /// Makes room for the rest of a message and for a read like the last. While earlier messages
+    /// are in use that takes a new buffer, which is made large enough for several reads.
     fn make_room(&mut self, missing: usize) {
         let wanted = |reads: usize| (reads * self.read_bytes).clamp(READ_BYTES_MIN, READ_BYTES_MAX);
         if self.buffer.capacity() - self.buffer.len() < missing.max(wanted(2) / 2) {
@@ -148,7 +151,8 @@ impl<R: AsyncRead + Unpin> Reader<R> {
     }
 }
 
-/// The messages that wait for a connection. All that wait when the connection becomes free leave in one write.
+/// The messages that wait for a connection. All that wait when the connection becomes free leave in
+/// one write.
 #[derive(Default)]
 pub struct Outbox {
     /// There is no single owner: any task sends, and the connection's task writes.
@@ -186,7 +190,8 @@ impl Outbox {
         to.write_all(&waiting).await
     }
 
-    /// Writes messages until the connection fails. Another connection may follow: it starts with a whole message.
+    /// Writes messages until the connection fails. Another connection may follow: it starts with a
+    /// whole message.
     pub async fn write_to(&self, mut to: impl AsyncWrite + Unpin) -> io::Error {
         let mut out = Vec::new();
         loop {

@@ -60,7 +60,8 @@ impl Nodes {
     }
 }
 
-/// The heartbeat interval in milliseconds. openraft gives up on a heartbeat after one interval, so it must exceed the round trip.
+/// The heartbeat interval in milliseconds. openraft gives up on a heartbeat after one interval, so
+/// it must exceed the round trip.
 fn heartbeat_ms(s: &Scenario) -> u64 {
     ((3e3 * s.delay_s).round() as u64).max(50)
 }

@@ -1,5 +1,5 @@
-//! Messages over TCP, encoded with postcard. A connection carries either one rare call, or any number of appends, which are
-//! answered in order and do not wait for each other.
+//! Messages over TCP, encoded with postcard. A connection carries either one rare call, or any
+//! number of appends, which are answered in order and do not wait for each other.
 
 use std::future::{Future, pending};
 use std::io;
@@ -77,7 +77,8 @@ fn send(outbox: &Outbox, message: &impl Serialize) {
 pub async fn serve(listener: TcpListener, raft: Raft) {
     loop {
         let (stream, _) = wire::accept(&listener).await;
-        // Task: answers one connection; ends with it. The caller notices an error as the end of the connection.
+        // Task: answers one connection; ends with it. The caller notices an error as the end of the
+        // connection.
         tokio::spawn(answer(Connection::new(stream), raft.clone()));
     }
 }
@@ -97,8 +98,9 @@ async fn answer(mut connection: Connection, raft: Raft) -> io::Result<()> {
     }
 }
 
-/// Feeds a connection's appends to one stream of the node. That stream ends at the first rejection. Later appends are read and
-/// dropped until the caller hangs up, because closing a connection with unread bytes could discard the rejection.
+/// Feeds a connection's appends to one stream of the node. That stream ends at the first rejection.
+/// Later appends are read and dropped until the caller hangs up, because closing a connection with
+/// unread bytes could discard the rejection.
 async fn answer_appends(mut connection: Connection, raft: Raft, first: AppendEntriesRequest<Types>) -> io::Result<()> {
     let (appends, mut received) = mpsc::channel(APPENDS_MAX);
     let outbox = connection.outbox.clone();
@@ -161,7 +163,8 @@ struct Appending<'s, S> {
 }
 
 impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appending<'_, S> {
-    /// Sends appends until an answer arrives. Returns None when the input has ended and all appends are answered.
+    /// Sends appends until an answer arrives. Returns None when the input has ended and all appends
+    /// are answered.
     async fn next_answer(&mut self) -> Option<io::Result<StreamAppendResult<Types>>> {
         loop {
             if self.input.is_none() && self.unanswered == 0 {

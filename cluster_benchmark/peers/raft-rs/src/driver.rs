@@ -11,7 +11,8 @@ use crate::network::Links;
 use crate::node::Node;
 use crate::writer::Writer;
 
-/// The numbers of the last Ready to save and the last one saved, and the messages that wait for a save.
+/// The numbers of the last Ready to save and the last one saved, and the messages that wait for a
+/// save.
 #[derive(Default)]
 struct Saving {
     asked: u64,
@@ -60,7 +61,8 @@ fn handle(node: &mut Node, saving: &mut Saving, links: &Links, writer: Option<&W
     let mut ready = node.raw.ready();
     let number = ready.number();
     node.note(&ready);
-    // A leader's appends may leave before its own write. All other messages promise durable state, so they wait.
+    // A leader's appends may leave before its own write. All other messages promise durable state,
+    // so they wait.
     links.send(ready.take_messages(), node.replicated);
     if let Some(writer) = writer.filter(|_| ready.must_sync()) {
         saving.asked = number;

@@ -32,7 +32,8 @@ pub struct Member {
     input: UnboundedSender<Input>,
     published: Arc<Published>,
     written: Arc<Written>,
-    /// The node's loop, which returns what the node applied. `close` takes it through a shared reference.
+    /// The node's loop, which returns what the node applied. `close` takes it through a shared
+    /// reference.
     running: Mutex<Option<JoinHandle<Result<Applied, String>>>>,
 }
 
@@ -84,7 +85,8 @@ impl harness::node::Member for Member {
 
     fn propose(&self, mut puts: Vec<Bytes>, reply: Reply) {
         let last = puts.pop().expect("BUG: a proposal without a write");
-        // This fails only after the loop has ended. The process then ends, and with it the client's connection.
+        // This fails only after the loop has ended. The process then ends, and with it the client's
+        // connection.
         let _ = self.input.send(Input::Call(Call { rest: puts, last, caller: Caller::Remote(reply) }));
     }
 

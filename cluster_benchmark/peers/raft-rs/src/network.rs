@@ -54,7 +54,8 @@ struct Local {
 }
 
 impl Links {
-    /// Starts to accept the node's peers and to dial them. `addresses` are those of all nodes, ordered by ID.
+    /// Starts to accept the node's peers and to dial them. `addresses` are those of all nodes,
+    /// ordered by ID.
     pub fn tcp(cluster: &str, id: u64, listener: TcpListener, addresses: &[String], input: UnboundedSender<Input>) -> Self {
         let local = Arc::new(Local { cluster: cluster.into(), id, members: addresses.len() as u64, input });
         let links = (1..).zip(addresses).map(|(peer, address)| {
@@ -69,8 +70,8 @@ impl Links {
         links
     }
 
-    /// Queues messages and returns at once. Undeliverable ones are dropped, as a network may do. `replicated` travels with each,
-    /// see [`crate::node::Node::replicated`].
+    /// Queues messages and returns at once. Undeliverable ones are dropped, as a network may do.
+    /// `replicated` travels with each, see [`crate::node::Node::replicated`].
     pub fn send(&self, messages: Vec<Message>, replicated: u64) {
         for message in messages {
             let to = message.to as usize - 1;
@@ -85,8 +86,9 @@ impl Links {
 }
 
 impl Link {
-    /// Without a connection only the newest message waits. That lets the first election succeed as soon as the peers are up,
-    /// while a backlog of old heartbeats would make the leader send its missing entries once for each.
+    /// Without a connection only the newest message waits. That lets the first election succeed as
+    /// soon as the peers are up, while a backlog of old heartbeats would make the leader send its
+    /// missing entries once for each.
     fn send(&self, message: &Message, replicated: u64) {
         if !self.connected.load(Relaxed) {
             self.outbox.clear();
@@ -102,7 +104,8 @@ impl Link {
 }
 
 impl Local {
-    /// Dials a peer until it answers, and again whenever the connection ends. A refusal is reported once.
+    /// Dials a peer until it answers, and again whenever the connection ends. A refusal is reported
+    /// once.
     async fn keep_connected(self: Arc<Self>, peer: u64, address: String, link: Arc<Link>) {
         let (mut pause, mut reported) = (PAUSE_MIN, Bytes::new());
         loop {
@@ -110,7 +113,8 @@ impl Local {
                 Ok(Ok((mut stream, refusal))) if refusal.is_empty() => {
                     link.connected.store(true, Relaxed);
                     let (input, output) = stream.split();
-                    // The peer sends nothing more. Reading notices the end of an idle connection before a message is lost on it.
+                    // The peer sends nothing more. Reading notices the end of an idle connection
+                    // before a message is lost on it.
                     let ended = async { drop(Reader::new(input, 0).message().await) };
                     race(async { drop(link.outbox.write_to(output).await) }, ended).await;
                     link.connected.store(false, Relaxed);
@@ -128,7 +132,8 @@ impl Local {
         }
     }
 
-    /// Returns a connection and the reply to its hello. Only the reply shows that the peer is up: a relay accepts regardless.
+    /// Returns a connection and the reply to its hello. Only the reply shows that the peer is up: a
+    /// relay accepts regardless.
     async fn dial(&self, peer: u64, address: &str) -> io::Result<(TcpStream, Bytes)> {
         let mut stream = wire::dial(address).await?;
         let hello = Outbox::default();
@@ -149,7 +154,8 @@ impl Local {
         }
     }
 
-    /// Delivers a peer's messages until the connection ends. Payloads stay in the read buffer, without a copy.
+    /// Delivers a peer's messages until the connection ends. Payloads stay in the read buffer,
+    /// without a copy.
     async fn receive(self: Arc<Self>, mut stream: TcpStream) -> io::Result<()> {
         let (input, mut output) = stream.split();
         let mut reader = Reader::new(input, HELLO_BYTES_MAX);

@@ -36,8 +36,8 @@ pub struct Node {
     pub published: Arc<Published>,
     /// Whether the node takes over the leadership from any other.
     pub must_lead: bool,
-    /// Entries up to this index are committed and in every node's log, so no node will ask for them. The leader computes it,
-    /// and the others learn it from its messages.
+    /// Entries up to this index are committed and in every node's log, so no node will ask for
+    /// them. The leader computes it, and the others learn it from its messages.
     pub replicated: u64,
     /// Ordered by index.
     waiting: VecDeque<Waiting>,
@@ -91,7 +91,8 @@ impl Node {
         }
     }
 
-    /// Takes a peer's message. The error says that this node was restarted while the others went on: raft would panic.
+    /// Takes a peer's message. The error says that this node was restarted while the others went
+    /// on: raft would panic.
     pub fn step(&mut self, message: Message, replicated: u64) -> Result<(), String> {
         // A heartbeat's commit index is never beyond what its receiver has acknowledged.
         let committed = if message.get_msg_type() == MessageType::MsgHeartbeat { message.commit } else { 0 };
@@ -180,7 +181,8 @@ impl Node {
         }
     }
 
-    /// Answers the calls that wait at a node that no longer leads. Its entries may never be committed nor replaced.
+    /// Answers the calls that wait at a node that no longer leads. Its entries may never be
+    /// committed nor replaced.
     pub fn release_calls(&mut self) {
         if !self.leads() {
             for w in self.waiting.drain(..) {

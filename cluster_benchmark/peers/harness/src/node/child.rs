@@ -26,7 +26,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Child {
     node: u64,
     run: RunId,
-    /// The locks stand in for an owner, because the measurement reads counters on another thread than the nodes'.
+    /// The locks stand in for an owner, because the measurement reads counters on another thread
+    /// than the nodes'.
     process: Mutex<Process>,
     /// None after a call has failed, since its answer may still arrive.
     connection: Mutex<Option<Connection>>,
@@ -54,7 +55,8 @@ impl Child {
         self.ask("counters", |body| Ok(serde_json::from_slice::<Counted>(body)?.counters)).await
     }
 
-    /// Fetches the state machine and ends the process. The reason why a process failed takes precedence over other errors.
+    /// Fetches the state machine and ends the process. The reason why a process failed takes
+    /// precedence over other errors.
     pub async fn close(&self) -> Result<Applied, String> {
         let applied = self.ask("state", Applied::decode).await;
         self.process.lock().await.stop().await.map_err(|e| format!("node {}: {e}", self.node))?;
@@ -92,7 +94,8 @@ impl Process {
     fn spawn() -> io::Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg(COMMAND).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        // In its own group the process survives Ctrl-C, so an interrupted measurement can still be checked.
+        // In its own group the process survives Ctrl-C, so an interrupted measurement can still be
+        // checked.
         let mut child = command.process_group(0).kill_on_drop(true).spawn()?;
         // Task: reads standard error; ends with the process.
         let reason = child.stderr.take().map(|stderr| tokio::spawn(last_line(stderr)));

@@ -7,7 +7,8 @@ use std::io::{BufRead, ErrorKind};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Keys that ask for something that only Millrace's nodes have, with the reason for the refusal. Other unknown keys are ignored.
+/// Keys that ask for something that only Millrace's nodes have, with the reason for the refusal.
+/// Other unknown keys are ignored.
 const UNSUPPORTED: [(&str, &str); 6] = [
     ("certificate", "this program has no TLS"),
     ("key", "this program has no TLS"),
@@ -33,7 +34,8 @@ pub struct Config {
     pub dir: String,
     /// The address at which each node is dialled. Invariant: the keys count from 1 and include `node`.
     pub members: BTreeMap<u64, String>,
-    /// Set for the node whose process has the clients: it takes over the leadership from any other node.
+    /// Set for the node whose process has the clients: it takes over the leadership from any other
+    /// node.
     #[serde(skip)]
     pub must_lead: bool,
 }

@@ -1,4 +1,5 @@
-//! A process per node, with the clients embedded in the leader's: this process is node 1, and the others are its children.
+//! A process per node, with the clients embedded in the leader's: this process is node 1, and the
+//! others are its children.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use crate::safety::{self, RunId};
 use crate::wait::poll;
 use crate::{Applied, Cluster, Counters, Link, Offer, Proposer, Scenario, Threads, wire};
 
-/// The children serve only one run, so any ID will do but that of a node before its first run, all zeros.
+/// The children serve only one run, so any ID will do but that of a node before its first run, all
+/// zeros.
 const RUN: RunId = [1; 16];
 
 pub struct Embedded<M> {

@@ -1,5 +1,6 @@
-//! The suite's protocol between clients and a node. Each end first sends one byte, its version. Every message then has its
-//! length (4 bytes), the number of the call (8), its kind (1) and a body. All numbers are little-endian.
+//! The suite's protocol between clients and a node. Each end first sends one byte, its version.
+//! Every message then has its length (4 bytes), the number of the call (8), its kind (1) and a
+//! body. All numbers are little-endian.
 
 use std::io;
 
@@ -88,7 +89,8 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Encodes the index of the equivalent error in `likenesses` of the suite's package member, the leader and the text.
+    /// Encodes the index of the equivalent error in `likenesses` of the suite's package member, the
+    /// leader and the text.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let (likeness, leader) = match self {
             Self::Unknown(_) => (2, 0),
@@ -153,7 +155,8 @@ impl Status {
         Ok(Self { node, role, term: number()?, leader: number()?, last: number()?, applied: number()? })
     }
 
-    /// Checks that every node has applied all entries in any node's log. The error names a node that is behind.
+    /// Checks that every node has applied all entries in any node's log. The error names a node
+    /// that is behind.
     pub fn settled(all: &[Self]) -> Result<(), String> {
         let want = all.iter().map(|s| s.last).max().unwrap_or(0);
         match all.iter().find(|s| s.applied < want) {
@@ -204,7 +207,8 @@ pub fn decode_frame(mut body: Bytes) -> io::Result<Vec<Bytes>> {
     Ok(puts)
 }
 
-/// Takes the length of an entry, which has 7 bits in each byte. Four bytes hold any length that fits a message.
+/// Takes the length of an entry, which has 7 bits in each byte. Four bytes hold any length that
+/// fits a message.
 fn take_uvarint(body: &mut Bytes) -> Option<usize> {
     let mut value = 0;
     for shift in [0, 7, 14, 21] {

@@ -19,7 +19,8 @@ use crate::{Counters, LogId, system};
 
 const GREET_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time that a run waits for the previous one, whose closed connections the node may not have noticed yet.
+/// The time that a run waits for the previous one, whose closed connections the node may not have
+/// noticed yet.
 const CLAIM_WAIT: Duration = Duration::from_secs(5);
 
 /// A longer result is sent in pieces.
@@ -65,7 +66,8 @@ impl Guest {
     }
 }
 
-/// The way back to a client that waits for writes. The node answers it directly, so a write needs no task or channel.
+/// The way back to a client that waits for writes. The node answers it directly, so a write needs
+/// no task or channel.
 pub struct Reply {
     guest: Arc<Guest>,
     number: u64,
@@ -122,7 +124,8 @@ impl<M: Member> Server<M> {
         race(async { Err(guest.outbox.write_to(output).await) }, requests).await
     }
 
-    /// Takes a request without waiting for its answer. An error means that the client broke the protocol.
+    /// Takes a request without waiting for its answer. An error means that the client broke the
+    /// protocol.
     fn take(self: &Arc<Self>, guest: &Arc<Guest>, Message { number, kind, body }: Message) -> io::Result<()> {
         let guest = guest.clone();
         match kind {
