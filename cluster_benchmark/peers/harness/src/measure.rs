@@ -2,12 +2,10 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::runtime::{Builder, Handle};
-use tokio::sync::oneshot;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, sleep_until, timeout};
 
@@ -16,7 +14,7 @@ use crate::recorder::{self, encode};
 use crate::request::Request;
 use crate::safety::{self, Verdict};
 use crate::system::{self, Machine, cores, cpu_seconds};
-use crate::wait::{block_on, race};
+use crate::wait::{block_on, race, runtime};
 use crate::{Applied, Cluster, Counters, Threads};
 
 /// Timeout for opening, draining and settling, each.
@@ -51,20 +49,6 @@ struct Ending<C> {
     replicas: Vec<Option<Applied>>,
     /// The steps that did not finish.
     unfinished: Vec<String>,
-}
-
-/// Starts a runtime on its own threads. Dropping the returned sender shuts it down without waiting for its tasks.
-fn runtime(name: &str, workers: usize) -> Result<(Handle, oneshot::Sender<()>), String> {
-    let mut builder = if workers == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
-    let runtime = builder.worker_threads(workers).thread_name(name).enable_all().build().map_err(|e| e.to_string())?;
-    let handle = runtime.handle().clone();
-    let (end, ended) = oneshot::channel();
-    let thread = thread::Builder::new().name(name.into()).spawn(move || {
-        let _ = runtime.block_on(ended); // always an error: the sender is only dropped
-        runtime.shutdown_background();
-    });
-    thread.map_err(|e| e.to_string())?;
-    Ok((handle, end))
 }
 
 /// Runs the measurement. This thread has its own runtime, so the readings at the start and end of the measured time are not

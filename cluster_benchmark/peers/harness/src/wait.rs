@@ -1,10 +1,12 @@
-//! Ways to wait.
+//! Runtimes, and ways to wait.
 
 use std::pin::pin;
+use std::thread;
 use std::time::Duration;
 
 use futures_util::future::select;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 /// The polling interval for state that signals no event.
@@ -39,4 +41,19 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> 
     let value = runtime.block_on(future);
     runtime.shutdown_background();
     Ok(value)
+}
+
+/// Starts a runtime on its own threads. Dropping the returned sender shuts it down without waiting
+/// for its tasks.
+pub(crate) fn runtime(name: &str, workers: usize) -> Result<(Handle, oneshot::Sender<()>), String> {
+    let mut builder = if workers == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
+    let runtime = builder.worker_threads(workers).thread_name(name).enable_all().build().map_err(|e| e.to_string())?;
+    let handle = runtime.handle().clone();
+    let (end, ended) = oneshot::channel();
+    let thread = thread::Builder::new().name(name.into()).spawn(move || {
+        let _ = runtime.block_on(ended); // always an error: the sender is only dropped
+        runtime.shutdown_background();
+    });
+    thread.map_err(|e| e.to_string())?;
+    Ok((handle, end))
 }

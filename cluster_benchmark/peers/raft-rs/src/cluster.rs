@@ -38,9 +38,9 @@ impl harness::Cluster for Nodes {
 
     const OFFER: Offer = Offer { target: "raft-rs", lacks };
     const CRATES: &'static [&'static str] = &["raft", "tokio"];
-    const CONFIGURATION: &'static str = "a loop per node, connections and clients are tasks of one thread; one MsgPropose per \
-         drain, each put an entry; appends before own sync, loops go on beside it; preallocated segments with CRC32C; \
-         PreVote, CheckQuorum, skip_bcast_commit";
+    const CONFIGURATION: &'static str = "a loop per node, connections and clients are tasks of one thread, with a worker \
+         per core for many remote connections; one MsgPropose per drain, each put an entry; appends before own sync, loops \
+         go on beside it; preallocated segments with CRC32C; PreVote, CheckQuorum, skip_bcast_commit";
     const WAL_BACKEND: &'static str = "segments";
     const THREADS: Threads = Threads::One;
 

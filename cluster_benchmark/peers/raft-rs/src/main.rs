@@ -26,7 +26,10 @@
 //!     The prost features would need protoc to build.
 //!   - Each node's loop, connections and clients are tasks on one thread. On two cores this is
 //!     faster than one thread for clients and one for nodes, or a worker per core: a wakeup across
-//!     cores costs more than the work it hands off. Only logs are written on other threads.
+//!     cores costs more than the work it hands off. Logs are written on other threads.
+//!   - In a node's own process, the first 8 connections of remote clients share that thread, and a
+//!     worker per core serves further ones, so that a larger machine is used as Millrace uses it.
+//!     On two cores, workers made no measurable difference with 256 connections.
 //!   - A single loop that steps all nodes was also measured, in memory, in six interleaved rounds:
 //!     1.1 times the writes with 1 client, the same with 256, 0.9 times with 64 and 1024.
 //!   - A loop drains its channel, proposes all writes in one message and handles one Ready; each

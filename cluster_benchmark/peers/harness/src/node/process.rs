@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::{Config, Member, server};
 use crate::system::{self, Machine};
-use crate::wait::{block_on, race};
+use crate::wait::{block_on, race, runtime};
 use crate::{Cluster, FAILED, REFUSED, fail, wire};
 
 /// The argument that makes a program a node.
@@ -43,9 +43,10 @@ async fn serve<M: Member>(config: &Config) -> Result<(), String> {
     let peers = wire::listen(&config.peers).await?;
     let clients = wire::listen(&config.clients).await?;
     let ready = Ready { clients: wire::address(&clients)?, peers: wire::address(&peers)? };
+    let (workers, _end_workers) = runtime("connections", system::cores())?;
     let member = Arc::new(M::open(config, peers)?);
     // Task: accepts clients; ends with the runtime.
-    tokio::spawn(server::serve(clients, member.clone(), config.node, about::<M::Cluster>(config, &ready.peers)));
+    tokio::spawn(server::serve(clients, workers, member.clone(), config.node, about::<M::Cluster>(config, &ready.peers)));
     writeln!(io::stdout(), "{}", json!(ready)).map_err(|e| format!("standard output: {e}"))?;
     race(end_of_input(), member.stopped()).await;
     member.close().await.map(drop)

@@ -8,6 +8,8 @@ use std::time::Duration;
 use bytes::BufMut;
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::Member;
@@ -16,6 +18,11 @@ use crate::safety::{self, RunId};
 use crate::wait::{poll, race};
 use crate::wire::{self, Outbox, Reader, invalid};
 use crate::{Counters, LogId, system};
+
+/// The number of connections that share the node's thread, where a request needs no wakeup across
+/// cores. Further ones are served by workers, so that their system calls do not limit the node to
+/// one core.
+const NEAR_MAX: usize = 8;
 
 const GREET_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -95,23 +102,29 @@ impl Reply {
 }
 
 /// Accepts clients for ever.
-pub async fn serve<M: Member>(listener: TcpListener, member: Arc<M>, node: u64, about: Value) {
+pub async fn serve<M: Member>(listener: TcpListener, workers: Handle, member: Arc<M>, node: u64, about: Value) {
     let server = Arc::new(Server { member, node, about, claim: Mutex::default() });
+    let (near, places) = (Handle::current(), Arc::new(Semaphore::new(NEAR_MAX)));
     loop {
         let (stream, from) = wire::accept(&listener).await;
-        let server = server.clone();
+        // A stream belongs to the runtime that registers it, so it travels unregistered.
+        let Ok(stream) = stream.into_std() else { continue };
+        let (server, place) = (server.clone(), places.clone().try_acquire_owned());
+        let runtime = if place.is_ok() { &near } else { &workers };
         // Task: serves one client; ends with its connection.
-        tokio::spawn(async move {
+        runtime.spawn(async move {
             if let Some(e) = server.attend(stream, from).await.err().filter(|e| e.kind() == io::ErrorKind::InvalidData) {
                 eprintln!("client {from} was disconnected: {e}");
             }
+            drop(place);
         });
     }
 }
 
 impl<M: Member> Server<M> {
     /// Serves a client until it disconnects or breaks the protocol.
-    async fn attend(self: &Arc<Self>, mut stream: TcpStream, from: SocketAddr) -> io::Result<()> {
+    async fn attend(self: &Arc<Self>, stream: std::net::TcpStream, from: SocketAddr) -> io::Result<()> {
+        let mut stream = TcpStream::from_std(stream)?;
         timeout(GREET_TIMEOUT, protocol::greet(&mut stream)).await??;
         let guest = Arc::new(Guest { from, outbox: Outbox::default(), claim: OnceLock::new() });
         let (input, output) = stream.split();
