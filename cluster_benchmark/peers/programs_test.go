@@ -10,13 +10,20 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/shirou/gopsutil/v4/process"
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/relay"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/cluster_benchmark/target"
+	"github.com/millrace/millrace/internal/loopback"
 )
 
 // cargo runs cargo for all programs. What it builds it keeps where bench.sh keeps it, but without optimisation.
@@ -40,9 +47,10 @@ func folder(t *testing.T) string {
 // program is one around a library.
 type program struct {
 	measure.Command
-	name    string
-	library string // how the result begins to name it
-	durable bool   // it has a log in files, and a network for it
+	name      string
+	library   string // how the result begins to name it
+	durable   bool   // it has a log in files
+	processes bool   // its nodes can have a process each
 	// notOffered has what it refuses, by the start of what it says.
 	notOffered map[string]func(s *setting.Scenario)
 }
@@ -50,11 +58,11 @@ type program struct {
 func programs(t *testing.T) []program {
 	all := []program{
 		{name: "openraft", library: "openraft 0.", notOffered: map[string]func(s *setting.Scenario){
-			"store wal: ": func(s *setting.Scenario) { s.Store, s.WALBackend = setting.StoreWAL, "direct" },
-			"net gnet: ":  func(s *setting.Scenario) { s.Net = setting.NetGnet },
+			"store wal: ": files,
+			"processes: ": embedded,
 		}},
-		{name: "raft-rs", library: "raft 0.", durable: true, notOffered: map[string]func(s *setting.Scenario){
-			"net gnet: ": func(s *setting.Scenario) { s.Net = setting.NetGnet },
+		{name: "raft-rs", library: "raft 0.", durable: true, processes: true, notOffered: map[string]func(s *setting.Scenario){
+			"processes with remote clients: ": func(s *setting.Scenario) { s.Net, s.Processes = setting.NetTCP, true },
 		}},
 	}
 	for i := range all {
@@ -70,7 +78,51 @@ func (p program) request(t *testing.T, change func(s *setting.Scenario)) measure
 		Warmup:   0.2, Duration: 0.6, Dir: t.TempDir(), GOGC: 400,
 	}
 	change(&q.Scenario)
+	switch s := q.Scenario; {
+	case s.Delay > 0:
+		q.Links = relayedLinks(t, s.Nodes+1)
+		openRelay(t, q.Links, time.Duration(s.Delay))
+	case s.Embedded:
+		q.Links = freeLinks(t, s.Nodes+1)
+	}
 	return q
+}
+
+// Changes of a scenario.
+func files(s *setting.Scenario)    { s.Store, s.WALBackend = setting.StoreWAL, "direct" }
+func tcp(s *setting.Scenario)      { s.Net = setting.NetTCP }
+func embedded(s *setting.Scenario) { s.Net, s.Processes, s.Embedded = setting.NetTCP, true, true }
+
+// delayed adds a round trip that is longer than openraft's usual heartbeat interval.
+func delayed(s *setting.Scenario) {
+	s.Net, s.Delay = setting.NetTCP, setting.Seconds(60*time.Millisecond)
+}
+
+// freeLinks returns links without a relay.
+func freeLinks(t *testing.T, nodes int) []target.Link {
+	site, err := target.Site{}.WithLinks(nodes)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return site.Links
+}
+
+// relayedLinks returns links on which the nodes reach each other only through a relay.
+func relayedLinks(t *testing.T, nodes int) []target.Link {
+	links := freeLinks(t, nodes)
+	for i := range links {
+		links[i].Address = loopback.Address(t)
+	}
+	return links
+}
+
+func openRelay(t *testing.T, links []target.Link, roundTrip time.Duration) *relay.Relay {
+	r, err := relay.Open(relay.Config{Links: links, RoundTrip: roundTrip})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Close() }) // it never fails
+	return r
 }
 
 // TestPrograms builds the programs, runs their own tests, and asks them for measurements.
@@ -88,14 +140,18 @@ func TestPrograms(t *testing.T) {
 			t.Run("forms", p.forms)
 			t.Run("not offered", p.refusesForms)
 			t.Run("refused", p.refusesRequests)
-			t.Run("interrupted", p.interrupted)
+			t.Run("interrupted", func(t *testing.T) { p.interrupted(t, func(*setting.Scenario) {}) })
+			if p.processes {
+				t.Run("interrupted with processes", func(t *testing.T) { p.interrupted(t, embedded) })
+				t.Run("a child that can't start", p.namesFailedChild)
+				t.Run("a child that is killed", p.namesKilledChild)
+				t.Run("node processes", p.nodeProcesses)
+			}
 		})
 	}
 }
 
 func (p program) forms(t *testing.T) {
-	files := func(s *setting.Scenario) { s.Store, s.WALBackend = setting.StoreWAL, "direct" }
-	tcp := func(s *setting.Scenario) { s.Net = setting.NetTCP }
 	all := map[string]func(s *setting.Scenario){
 		"identified puts": func(*setting.Scenario) {},
 		"empty puts":      func(s *setting.Scenario) { s.Payload = 0 },
@@ -109,7 +165,15 @@ func (p program) forms(t *testing.T) {
 		for name, change := range maps.Clone(all) {
 			all["durable "+name] = func(s *setting.Scenario) { change(s); files(s); tcp(s) }
 		}
-		all["files alone"], all["network alone"] = files, tcp
+		all["files alone"] = files
+	} else {
+		all["large puts over a network"] = func(s *setting.Scenario) { all["large puts"](s); tcp(s) }
+	}
+	all["network alone"], all["a delay"] = tcp, delayed
+	if p.processes {
+		all["embedded, durable"] = func(s *setting.Scenario) { embedded(s); files(s) }
+		all["embedded, a delay"] = func(s *setting.Scenario) { embedded(s); delayed(s) }
+		all["embedded, one node"] = func(s *setting.Scenario) { embedded(s); s.Nodes, s.Payload = 1, 0 }
 	}
 	for name, change := range all {
 		t.Run(name, func(t *testing.T) {
@@ -161,6 +225,15 @@ func (p program) check(t *testing.T, q measure.Request, one *result.Result) {
 	if want := result.ThisMachine(q.Dir); one.Machine != want {
 		t.Errorf("machine is %+v, want %+v", one.Machine, want)
 	}
+	if delay := time.Duration(q.Scenario.Delay); one.Latency.P50 < float64(delay.Microseconds()) {
+		t.Errorf("p50 is %g µs with %v between the nodes", one.Latency.P50, delay)
+	}
+	if q.Scenario.Processes && (len(one.NodeDetails) != q.Scenario.Nodes || one.NodeDetails[0].Machine != one.Machine) {
+		t.Errorf("nodes are %+v", one.NodeDetails)
+	}
+	if one.Warmup != q.Warmup {
+		t.Errorf("warm-up is %g s, want %g", one.Warmup, q.Warmup)
+	}
 	// The histogram has what was answered after the end too, and the same bounds and precision as those of Go programs.
 	h := result.Decode(one.Histogram)
 	if h == nil || h.TotalCount() < int64(one.Ops) || h.LowestTrackableValue() != 1 || h.HighestTrackableValue() != 3_600_000_000_000 || h.SignificantFigures() != 3 {
@@ -188,6 +261,8 @@ func (p program) refusesForms(t *testing.T) {
 		"rate 1000: ":        func(s *setting.Scenario) { s.Rate, s.Arrivals = 1000, "poisson" },
 		"50 % lease reads: ": func(s *setting.Scenario) { s.ReadRatio, s.Read = 0.5, setting.ReadLease },
 		"event snapshot: ":   func(s *setting.Scenario) { s.Event = setting.EventSnapshot },
+		"net gnet: ":         func(s *setting.Scenario) { s.Net = setting.NetGnet },
+		"net inproc: ":       func(s *setting.Scenario) { delayed(s); s.Net = setting.NetInproc },
 	}
 	maps.Copy(all, p.notOffered)
 	for want, change := range all {
@@ -205,12 +280,7 @@ func (p program) refusesRequests(t *testing.T) {
 		p.name + `: argument "run", want none`: exec.Command(p.Path, "run"),
 		"request: nothing on standard input":   exec.Command(p.Path),
 	} {
-		var words bytes.Buffer
-		c.Stderr = &words
-		err := c.Run()
-		if c.ProcessState.ExitCode() != 2 || !strings.HasPrefix(words.String(), want) || strings.Count(words.String(), "\n") != 1 {
-			t.Errorf("%v, %q, want exit code 2 and %q", err, words.String(), want)
-		}
+		wantRefusal(t, c, want)
 	}
 	q := p.request(t, func(*setting.Scenario) {})
 	if err := os.WriteFile(filepath.Join(q.Dir, "file"), nil, 0o600); err != nil {
@@ -221,12 +291,69 @@ func (p program) refusesRequests(t *testing.T) {
 	}
 }
 
-// interrupted ends a long measurement once it is under way: there is a result, which says so.
-func (p program) interrupted(t *testing.T) {
+// wantRefusal runs a program, which must exit with 2 and one line that begins with want.
+func wantRefusal(t *testing.T, c *exec.Cmd, want string) {
+	t.Helper()
+	var words bytes.Buffer
+	c.Stderr = &words
+	err := c.Run()
+	if c.ProcessState.ExitCode() != 2 || !strings.HasPrefix(words.String(), want) || strings.Count(words.String(), "\n") != 1 {
+		t.Errorf("%v, %q, want exit code 2 and %q", err, words.String(), want)
+	}
+}
+
+// namesFailedChild gives the last node the address of the first, which is in use.
+func (p program) namesFailedChild(t *testing.T) {
+	q := p.request(t, embedded)
+	q.Links[2] = q.Links[0]
+	one, err := p.Measure(t.Context(), q, func(string) {})
+	if one != nil || err == nil || !strings.Contains(err.Error(), "node 3 did not start") || !strings.Contains(err.Error(), "in use") {
+		t.Errorf("%+v, %v", one, err)
+	}
+}
+
+// namesKilledChild kills one follower in the measured time. The result must name it, and the other nodes are still checked.
+func (p program) namesKilledChild(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var once sync.Once
-	q := p.request(t, func(*setting.Scenario) {})
+	q := p.request(t, embedded)
+	q.Duration = 3600
+	one, err := p.Measure(ctx, q, func(line string) {
+		if strings.Contains(line, "  measure  ") {
+			once.Do(func() { killGrandchild(t); cancel() })
+		}
+	})
+	if err != nil || one == nil || one.OK() {
+		t.Fatalf("%v, %+v", err, one)
+	}
+	unread := slices.DeleteFunc(slices.Clone(one.Safety.Hashes), func(hash string) bool { return hash != "" })
+	if s := one.Safety; len(unread) != 1 || len(s.Reasons) > 0 || !strings.Contains(s.Unproven[0], "SIGKILL") {
+		t.Errorf("safety is %+v", s)
+	}
+}
+
+// killGrandchild kills a child of the only program that this test runs.
+func killGrandchild(t *testing.T) {
+	descendant := &process.Process{Pid: int32(os.Getpid())}
+	for range 2 {
+		children, err := descendant.Children()
+		if len(children) == 0 {
+			t.Fatalf("process %d has no child: %v", descendant.Pid, err)
+		}
+		descendant = children[0]
+	}
+	if err := descendant.Kill(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// interrupted ends a long measurement once it is under way: there is a result, which says so.
+func (p program) interrupted(t *testing.T, change func(s *setting.Scenario)) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var once sync.Once
+	q := p.request(t, change)
 	q.Duration = 3600
 	one, err := p.Measure(ctx, q, func(line string) {
 		if strings.Contains(line, "  measure  ") {

@@ -261,3 +261,49 @@ impl RaftNetworkV2<Types> for Link {
         installed.map_err(|e| StreamingError::Unreachable(Unreachable::new(&e)))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    use harness::wait::poll;
+    use openraft::{Config, EmptyNode};
+
+    use super::*;
+    use crate::log::Log;
+    use crate::machine::Replica;
+    use crate::types::Put;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// The leader has dropped the entries that the second node lacks, as it does under load when a
+    /// follower falls behind.
+    async fn catch_up() {
+        let (listeners, addresses) = wire::listen_all(2, &[]).await.unwrap();
+        let config = Arc::new(Config { max_in_snapshot_log_to_keep: 0, ..Default::default() }.validate().unwrap());
+        let (network, replicas) = (Network(addresses.into()), [Replica::new(1, 0), Replica::new(1, 0)]);
+        let mut rafts = Vec::new();
+        for ((id, listener), replica) in (1..).zip(listeners).zip(&replicas) {
+            let raft = Raft::new(id, config.clone(), network.clone(), Log::default(), replica.clone()).await.unwrap();
+            tokio::spawn(serve(listener, raft.clone()));
+            rafts.push(raft);
+        }
+        let leader = &rafts[0];
+        leader.initialize(BTreeMap::from([(1, EmptyNode::new())])).await.unwrap();
+        let put = || async { leader.client_write(Put("put".into())).await.map_err(|e| e.to_string()) };
+        let first = poll(PATIENCE, put).await.unwrap().log_id;
+        leader.trigger().snapshot().await.unwrap();
+        leader.wait(Some(PATIENCE)).purged(Some(first), "after the snapshot").await.unwrap();
+
+        leader.add_learner(2, EmptyNode::new(), false).await.unwrap();
+        let second = put().await.unwrap().log_id;
+        rafts[1].wait(Some(PATIENCE)).applied_index_at_least(Some(second.index), "the second put").await.unwrap();
+        assert_eq!(replicas[1].applied().count, 2);
+    }
+
+    #[test]
+    fn a_node_catches_up_from_a_snapshot() {
+        tokio::runtime::Runtime::new().unwrap().block_on(catch_up());
+    }
+}

@@ -67,8 +67,10 @@ impl<M: Member> Cluster for Embedded<M> {
 
     async fn counters(&self) -> Result<Counters, String> {
         let own = self.first.counters();
-        let others = try_join_all(self.others.iter().map(Child::counters)).await?;
-        Ok(others.into_iter().chain([own]).sum())
+        // Every call runs to its end: cancelling one because another node failed would close its
+        // connection too.
+        let others = join_all(self.others.iter().map(Child::counters)).await;
+        others.into_iter().chain([Ok(own)]).sum()
     }
 
     async fn settle(&self, patience: Duration) -> Result<(), String> {

@@ -8,7 +8,7 @@
 //!
 //! `PROGRAM node-process` reads a [`Config`] as one line of JSON from standard input, writes one
 //! line with its addresses once it serves, and ends with standard input. It exits with 2 if it
-//! refuses the configuration, and with 1 if the node fails.
+//! refuses the configuration or can't listen, and with 1 if the node fails.
 //!
 //! # Promises
 //!

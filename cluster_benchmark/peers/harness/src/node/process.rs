@@ -7,6 +7,7 @@ use std::thread;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 use super::{Config, Member, server};
@@ -32,16 +33,20 @@ pub fn run<M: Member>() -> ExitCode {
         Err(problem) => return fail(REFUSED, &format!("{target}: {problem}")),
     };
     system::allow_all_descriptors();
-    match block_on(serve::<M>(&config)).flatten() {
+    let ended = block_on(async {
+        // Listening comes first, so that a port in use leaves the directory empty for the next
+        // attempt.
+        let peers = wire::listen(&config.peers).await.map_err(|e| (REFUSED, e))?;
+        let clients = wire::listen(&config.clients).await.map_err(|e| (REFUSED, e))?;
+        serve::<M>(&config, peers, clients).await.map_err(|e| (FAILED, e))
+    });
+    match ended.map_err(|e| (FAILED, e)).flatten() {
         Ok(()) => ExitCode::SUCCESS,
-        Err(problem) => fail(FAILED, &format!("{target}: {problem}")),
+        Err((code, problem)) => fail(code, &format!("{target}: {problem}")),
     }
 }
 
-async fn serve<M: Member>(config: &Config) -> Result<(), String> {
-    // Listening comes first, so that a port in use leaves the directory empty for the next attempt.
-    let peers = wire::listen(&config.peers).await?;
-    let clients = wire::listen(&config.clients).await?;
+async fn serve<M: Member>(config: &Config, peers: TcpListener, clients: TcpListener) -> Result<(), String> {
     let ready = Ready { clients: wire::address(&clients)?, peers: wire::address(&peers)? };
     let (workers, _end_workers) = runtime("connections", system::cores())?;
     let member = Arc::new(M::open(config, peers)?);
