@@ -56,7 +56,8 @@ loopback then need --insecure or the key "insecure". For http they always do.
 A node of this engine that is restarted with its directory applies its log again and continues. To start over, remove the directories of all nodes. All machines
 need the same build.
 
-A node prints when it is ready and when the leader changes. Standard error has warnings about unreachable or rejected peers, rejected clients and
+A node prints when it is ready; one of this engine also when the leader changes.
+Standard error has warnings about unreachable or rejected peers, rejected clients and
 certificates that expire soon. Ctrl-C, SIGTERM or a closed terminal closes it. Exit codes: 0; 1 if the node failed; 2 if its configuration can't be
 used, or another process has one of its addresses or the directory.`,
 		Example: `  cluster_benchmark node --config node-1.yaml --insecure

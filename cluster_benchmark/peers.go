@@ -149,7 +149,7 @@ var inRust = []string{"openraft", "raft-rs"}
 // lacks returns an error that wraps [measure.ErrUnsupported] for a scenario that the program of a library could not even parse.
 func lacks(library string, s setting.Scenario) error {
 	if s.Processes && !slices.Contains(setting.LibrariesWithNodes(), library) {
-		return fmt.Errorf("%w: a process per node: its program has no network", measure.ErrUnsupported)
+		return fmt.Errorf("%w: a process per node: its program has all nodes in one process", measure.ErrUnsupported)
 	}
 	if err := measure.CheckNet(s); err != nil {
 		return err

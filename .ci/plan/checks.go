@@ -60,14 +60,14 @@ var suiteChecks = []check{
 	{
 		name:    "Rust",
 		seconds: 300,
-		paths: expand("cluster_benchmark/peers/{Cargo.,rustfmt.toml,programs_test.go,harness/,openraft/,raft-rs/}",
-			"cluster_benchmark/{measure,result,setting}/", ".ci/rust"),
+		paths: expand("cluster_benchmark/peers/{Cargo.,rustfmt.toml,programs_,harness/,openraft/,raft-rs/}",
+			"cluster_benchmark/{measure,member,node,relay,result,safety,setting}/", "codec/frame.go", ".ci/rust"),
 	},
 	{
 		name:    "Go peers",
 		seconds: 200,
-		paths: expand("go.mod", "go.sum", "cluster_benchmark/peers/{cluster.go,futures.go,dragonboat/,etcd/,hashicorp/}",
-			"cluster_benchmark/{cleanup,load,measure,result,safety,setting,target}/", "internal/loopback/"),
+		paths: expand("go.mod", "go.sum", "cluster_benchmark/peers/{cluster.go,futures.go,program.go,standalone.go,dragonboat/,etcd/,hashicorp/}",
+			"cluster_benchmark/{child,cleanup,load,measure,member,node,pause,result,safety,setting,target}/", "internal/loopback/"),
 	},
 	{
 		name:    "browser",

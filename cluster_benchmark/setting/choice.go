@@ -119,7 +119,7 @@ var choices = map[string][]Choice{
 	},
 }
 
-// LibrariesWithNodes returns the other libraries whose nodes can run in processes of their own. openraft's has no network.
+// LibrariesWithNodes returns the other libraries whose nodes can run in processes of their own. That is all but openraft.
 func LibrariesWithNodes() []string {
 	return slices.DeleteFunc(Names(choices["peer"]), func(name string) bool { return name == "openraft" })
 }
