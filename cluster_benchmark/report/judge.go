@@ -138,7 +138,8 @@ func choose(old, new []result.Result) selection {
 }
 
 // dropDisturbedPairs leaves out the rounds in which either side was disturbed, if enough others remain. Otherwise all
-// count: a disturbance that is as likely to hit either side widens the interval, but does not shift it.
+// count: a disturbance that is as likely to hit either side widens the interval, but does not shift it. One that a
+// side causes by its own load is part of its figures on this machine, and more rounds would not remove it.
 func (s *selection) dropDisturbedPairs() {
 	old, new := make([]result.Result, 0, s.measured), make([]result.Result, 0, s.measured)
 	onlyOld, onlyNew := 0, 0
@@ -146,9 +147,9 @@ func (s *selection) dropDisturbedPairs() {
 		switch oldQuiet, newQuiet := s.old[i].Disturbed == "", s.new[i].Disturbed == ""; {
 		case oldQuiet && newQuiet:
 			old, new = append(old, s.old[i]), append(new, s.new[i])
-		case newQuiet:
+		case newQuiet && !s.old[i].OverQuota(&s.new[i]):
 			onlyOld++
-		case oldQuiet:
+		case oldQuiet && !s.new[i].OverQuota(&s.old[i]):
 			onlyNew++
 		}
 	}

@@ -75,6 +75,25 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+// TestHostWithQuota: a host that throttles the busier side in every round must not prevent a verdict for good.
+func TestHostWithQuota(t *testing.T) {
+	using := func(putPerS, cores float64, d result.Disturbance) []result.Result {
+		all := changed(steady("x", 1, putPerS), func(r *result.Result) {
+			r.CPU, r.Counted, r.Machine.Cores, r.Disturbance = cores, 1, 2, &d
+		})
+		result.FindDisturbed(all)
+		return all
+	}
+	gate := func(new []result.Result) Gate {
+		return FailAbove([]Source{{"a", using(100, 0.8, result.Disturbance{})}, {"b", new}}, 5, false)
+	}
+	stolen, shared := result.Disturbance{Stolen: 0.06}, result.Disturbance{Stolen: 0.06, Others: new(1.0)}
+	wantGate(t, "the busier side", gate(using(50, 1.1, stolen)), Failed, "B: put/s 50, ", "B: p99 ")
+	oneSided := []string{"B: put/s: one side alone", "B: p99: one side alone"}
+	wantGate(t, "no busier", gate(using(50, 0.8, stolen)), Undecided, oneSided...)
+	wantGate(t, "other programs too", gate(using(50, 1.1, shared)), Undecided, oneSided...)
+}
+
 // TestWords: fewer writes are worse, a shorter latency is better, and neither is good where a figure tells how something works.
 func TestWords(t *testing.T) {
 	for better, want := range map[Better][2]string{More: {"worse", "better"}, Less: {"better", "worse"}, Neither: {"lower", "higher"}} {

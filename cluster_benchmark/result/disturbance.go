@@ -88,6 +88,19 @@ func FindDisturbed(files ...[]Result) {
 	}
 }
 
+// stolenWords ends the description of stolen time, which comes before any other.
+const stolenWords = "of CPU time was taken by the host"
+
+// busierMin is the factor by which one target must keep more cores busy than another to explain stolen time.
+const busierMin = 1.1
+
+// OverQuota reports whether a result's disturbance is explained by its own load, given the undisturbed result of
+// another target in the same round: only the host took time, and only from the busier one. A host that limits a
+// virtual machine to a part of its cores does that in every round.
+func (r *Result) OverQuota(other *Result) bool {
+	return strings.HasSuffix(r.Disturbed, stolenWords) && r.Value("cpu_cores") > busierMin*other.Value("cpu_cores")
+}
+
 // why describes the disturbance, or returns "" if there is none.
 func (d *Disturbance) why(cores int, quickest float64) string {
 	if d == nil {
@@ -95,7 +108,7 @@ func (d *Disturbance) why(cores int, quickest float64) string {
 	}
 	var words []string
 	if d.Stolen >= stolenNoted {
-		words = append(words, fmt.Sprintf("%.0f %% of CPU time was taken by the host", 100*d.Stolen))
+		words = append(words, fmt.Sprintf("%.0f %% %s", 100*d.Stolen, stolenWords))
 	}
 	if d.Others != nil && *d.Others >= othersNoted*float64(cores) {
 		words = append(words, fmt.Sprintf("other programs used %.1f of %d cores", *d.Others, cores))
