@@ -2,6 +2,7 @@ package report
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
@@ -75,5 +76,28 @@ func TestChartsBeginWithTheAnswer(t *testing.T) {
 	rows := p.Measured["summary"].Rows
 	if rows[2].Section != "64 clients" || rows[3].Section != "" || rows[3].Run.Name != "etcd" || int(rows[1].Cells[0].Meter+0.5) != 50 {
 		t.Errorf("the summary is not by scenario: %+v", rows)
+	}
+}
+
+// TestHeadOfSeveralLibraries: it says where the clients ran, and does not pass another program's version off as ours.
+func TestHeadOfSeveralLibraries(t *testing.T) {
+	ours := edited(judgeable("millrace", 1, 1000, 900), func(r *result.Result) { r.Build = result.Build{Version: "v1.2.3"} })
+	theirs := edited(judgeable("raft-rs", 1, 1000, 900), func(r *result.Result) {
+		r.Build, r.Library, r.Processes = result.Build{Version: "0.1.0"}, "raft 0.7.0", true
+	})
+	about := newPage([]Source{{"f", slices.Concat(ours, theirs)}}).About
+	if !strings.HasSuffix(about[0], "in one process unless a scenario says otherwise") || strings.Contains(about[1], "0.1.0") {
+		t.Errorf("the head is %q", about)
+	}
+}
+
+// TestDisturbedRoundsInRatios: a row says if its verdict includes them, and one sentence explains missing verdicts.
+func TestDisturbedRoundsInRatios(t *testing.T) {
+	table := newPage([]Source{{"f", slices.Concat(
+		judgeable("millrace", 1, 1000, 900), disturb(judgeable("a", 1, 500, 900), 1, 2),
+		disturb(judgeable("b", 1, 500, 900), 1, 2, 3), disturb(judgeable("c", 1, 500, 900), 1, 2, 3, 4),
+	)}}).Compared[0]
+	if name := table.Rows[0].Name; name != "includes 2 disturbed rounds" || strings.Count(table.About, "Where a verdict is missing") != 1 {
+		t.Errorf("the first row is %q, and below the table stands %q", name, table.About)
 	}
 }

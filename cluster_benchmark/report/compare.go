@@ -204,7 +204,7 @@ func (b *block) addFigure(c *Case, f *Figure) {
 		if v.LeftOut > 0 {
 			b.remarks = b.remarks.add(fmt.Sprintf("%s leaves out %s.", which, setting.Plural(v.LeftOut, "disturbed round")))
 		}
-		if n := len(v.evidence.values) - len(v.evidence.quiet); n > 0 {
+		if n := v.disturbedRounds(); n > 0 {
 			b.remarks = b.remarks.add(fmt.Sprintf("%s includes %s, since too few others remain.", which, setting.Plural(n, "disturbed round")))
 		}
 		if v.Word != "" && !v.Paired {

@@ -66,6 +66,9 @@ func (v *Verdict) Range() string {
 	return low + "–" + high
 }
 
+// disturbedRounds returns the number of disturbed rounds that the interval includes.
+func (v *Verdict) disturbedRounds() int { return len(v.evidence.values) - len(v.evidence.quiet) }
+
 const wordNoise = "noise"
 
 // Judge compares a figure of the case's i-th group with that of its first.

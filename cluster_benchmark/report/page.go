@@ -176,7 +176,10 @@ func (p *page) addHead(sources []Source) {
 	for i := range all {
 		r := &all[i]
 		profiles, targets = profiles.add(r.Profile), targets.add(r.Target)
-		machines, builds = machines.add(Machine(&r.Machine)), builds.add(buildOf(r))
+		machines = machines.add(Machine(&r.Machine))
+		if r.Library == "" { // else it is the build of the program around that library
+			builds = builds.add(buildOf(r))
+		}
 		if r.Started.Before(first) {
 			first = r.Started
 		}
@@ -189,10 +192,13 @@ func (p *page) addHead(sources []Source) {
 	measured := p.measured()
 	same, _ := common(groupsOf(measured))
 	same = only(same, func(words string) bool { return words != "1 in flight each" && words != "batch 1" }) // as anyone would assume
-	if !slices.ContainsFunc(measured, func(r *run) bool { return r.group.Key.Apart() }) {
+	switch together := only(measured, func(r *run) bool { return !r.group.Key.Apart() }); {
+	case len(together) == len(measured):
 		same = append(same, "nodes and clients in one process")
+	case len(together) > 0:
+		same = append(same, "nodes and clients in one process unless a scenario says otherwise")
 	}
-	p.About = []string{strings.Join(same, ", "), join(builds.String(), first.UTC().Format("2006-01-02 15:04 UTC"))}
+	p.About = []string{strings.Join(same, ", "), join(strings.Join(builds, ", "), first.UTC().Format("2006-01-02 15:04 UTC"))}
 	if safe := Safe(all); len(safe) > 0 {
 		p.Proven, p.Safe = safe[0], safe[1:]
 	}

@@ -216,7 +216,7 @@ func comparedTable(pairs []pair, number int) *Table {
 			figures, t.Columns = append(figures, f.Name), append(t.Columns, Column{Title: f.Name})
 		}
 	}
-	var about distinct
+	var about, missing distinct
 	for _, c := range pairs {
 		row := Row{Run: c.run}
 		if c.run.imported() && c.base.Settings != "" { // it has a row for each scenario
@@ -235,9 +235,19 @@ func comparedTable(pairs []pair, number int) *Table {
 			if !c.run.imported() && !c.base.imported() {
 				about = about.add(ratiosAbout)
 			}
-			about = about.add(aboutVerdict(&v))
+			if v.Word != "" {
+				about = about.add(intervalsAbout)
+			} else if v.Compared {
+				missing = missing.add(v.Why)
+			}
+			if v.disturbedRounds() > 0 {
+				row.Name = cmp.Or(row.Name, "includes "+setting.Plural(v.disturbedRounds(), "disturbed round"))
+			}
 		}
 		t.Rows = append(t.Rows, row)
+	}
+	if len(missing) > 0 {
+		about = about.add("Where a verdict is missing: " + strings.Join(missing, "; or ") + ".")
 	}
 	t.About = "Above 1 is a higher throughput or a longer latency. " + strings.Join(about, " ")
 	return t
@@ -248,15 +258,4 @@ func ratioCell(v *Verdict) Cell {
 		return Cell{Text: "–", Word: v.Word}
 	}
 	return Cell{Text: ratioText(v.Ratio), Strong: true, Word: v.Word, Small: v.Range()}
-}
-
-// aboutVerdict returns the sentences that explain a verdict, or its absence.
-func aboutVerdict(v *Verdict) string {
-	switch {
-	case v.Word != "":
-		return intervalsAbout
-	case v.Compared:
-		return "Where a verdict is missing: " + v.Why + "."
-	}
-	return ""
 }
