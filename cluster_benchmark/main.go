@@ -41,12 +41,20 @@ func execute(args []string, stdout, stderr io.Writer) int {
 	return exitCode(err)
 }
 
-// exitCode returns what a command's error means.
+// exitCode returns what a command's error means. Of joined errors the lowest code counts, so that neither an
+// undecided gate nor an interruption hides a failure.
 func exitCode(err error) int {
 	var usage *usageError
+	var joined interface{ Unwrap() []error }
 	switch {
 	case err == nil:
 		return exitOK
+	case errors.As(err, &joined):
+		code := exitInterrupted
+		for _, one := range joined.Unwrap() {
+			code = min(code, exitCode(one))
+		}
+		return code
 	case errors.As(err, &usage):
 		return exitUsage
 	case errors.Is(err, errInterrupted):

@@ -57,6 +57,8 @@ func TestUnusableOutranksInterrupted(t *testing.T) {
 		{[]result.Result{fine, bad}, nil, false, nil, exitFailed, []string{"SAFETY CHECK FAILED: millrace", "put 7 of client 3", out.results()}},
 		{[]result.Result{bad}, nil, true, nil, exitFailed, []string{"put 7 of client 3"}},
 		{[]result.Result{bad}, nil, true, broken, exitFailed, []string{"put 7 of client 3", "no space left"}},
+		{[]result.Result{fine}, nil, false, usagef("undecided"), exitUsage, nil},
+		{[]result.Result{bad}, nil, false, usagef("undecided"), exitFailed, []string{"put 7 of client 3", "undecided"}},
 		// Missing or unsupported targets are not failures; failed targets outrank an interruption.
 		{[]result.Result{fine}, []error{none, cannot}, false, nil, exitOK, nil},
 		{[]result.Result{fine}, []error{none, etcd, etcd}, true, nil, exitFailed, []string{"2 measurements failed, the first: etcd, 8 clients, round 2: port in use; results: " + out.results()}},

@@ -104,3 +104,13 @@ func TestBadVerdictFiles(t *testing.T) {
 		}
 	}
 }
+
+// TestFailedGateOutranksBadPage: a CI job that tolerates exit code 2 must still see the regression.
+func TestFailedGateOutranksBadPage(t *testing.T) {
+	t.Parallel()
+	old, slow := resultFile(t, "old.jsonl", sixRounds("millrace", 1000)...), resultFile(t, "slow.jsonl", sixRounds("millrace", 500)...)
+	page := filepath.Join(t.TempDir(), "missing", "page.html")
+	if code, _, stderr := try("compare", old, slow, "--fail-above", "5", "--html", page); code != exitFailed || !strings.Contains(stderr, "--html") {
+		t.Errorf("exit code %d, %s", code, stderr)
+	}
+}
