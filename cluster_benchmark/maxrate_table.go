@@ -38,7 +38,7 @@ func (f *rateFinder) printAnswers() error {
 		}
 		a := result.Sustained(s.probes, goal)
 		achieved, latency := "", ""
-		if a.Best != nil {
+		if a.Best != nil && !a.Unsafe {
 			achieved, latency = setting.Count(a.Best.Achieved)+"/s", result.Millis(a.Best.Latency)
 		}
 		table.Add(name, a.Rate(), achieved, latency, setting.Count(len(s.probes)), a.Limit())

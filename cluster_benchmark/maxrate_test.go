@@ -91,7 +91,7 @@ func TestMaxRateFailures(t *testing.T) {
 		"a lost write": {func(r *result.Result) error {
 			r.Safety = &result.Safety{Reasons: []string{"lost"}}
 			return nil
-		}, "SAFETY CHECK FAILED", "the safety check did not pass"},
+		}, "SAFETY CHECK FAILED", "millrace  not valid"},
 	} {
 		_, stdout, err := findRates(t, time.Hour, []string{"millrace"}, func(q measure.Request) (result.Result, error) {
 			one := queue{1e6}.probe(q.Scenario.Rate)

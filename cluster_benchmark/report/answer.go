@@ -126,9 +126,9 @@ func (p *page) answerHighest() (sentence string, featured []*run) {
 		r := p.shown(&l)
 		featured = append(featured, r)
 		if name := p.label(r) + aside(l.settings); l.best() > 0 {
-			found = append(found, l.rate()+" for "+name)
+			found = append(found, l.answer.Rate()+" for "+name)
 		} else {
-			lacking = append(lacking, name+aside(l.limit()))
+			lacking = append(lacking, name+aside(l.answer.Limit()))
 		}
 	}
 	if len(found) == 0 {

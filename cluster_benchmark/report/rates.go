@@ -14,7 +14,6 @@ type ladder struct {
 	key      result.Key // its Rate is 0
 	settings string     // by which it differs from the other ladders of its source, or of the page
 	answer   result.Answer
-	unsafe   bool // a safety check did not pass, at whatever rate
 	file     int
 }
 
@@ -36,34 +35,16 @@ func ladders(results []result.Result) (all []ladder) {
 	for _, probes := range groupBy(open, of) {
 		s := of(probes[0])
 		if answer := result.Sustained(probes, s.goal); len(answer.Trials) > 1 || probes[0].Goal != nil {
-			all = append(all, ladder{key: s.key, answer: answer, unsafe: slices.ContainsFunc(probes, isUnsafe)})
+			all = append(all, ladder{key: s.key, answer: answer})
 		}
 	}
 	nameLadders(all)
 	return all
 }
 
-func isUnsafe(r result.Result) bool { return r.Safety != nil && !r.Safety.OK }
-
-// rate returns the answer in a few words. A target that was not safe has none.
-func (l *ladder) rate() string {
-	if l.unsafe {
-		return "not valid"
-	}
-	return l.answer.Rate()
-}
-
-// limit says why the rate is not higher.
-func (l *ladder) limit() string {
-	if l.unsafe {
-		return "a safety check did not pass"
-	}
-	return l.answer.Limit()
-}
-
 // best returns the answer in writes per second, 0 if there is none.
 func (l *ladder) best() float64 {
-	if l.unsafe || l.answer.Best == nil {
+	if l.answer.Unsafe || l.answer.Best == nil {
 		return 0
 	}
 	return l.answer.Best.Rate
@@ -91,7 +72,7 @@ func (l *ladder) question() string {
 // noteHighestRates says what each ladder answers.
 func noteHighestRates(results []result.Result, say func(text, of string)) {
 	for _, l := range ladders(results) {
-		say("Highest "+l.question(), join(l.key.Target, l.settings)+": "+l.rate()+"; "+l.limit())
+		say("Highest "+l.question(), join(l.key.Target, l.settings)+": "+l.answer.String())
 	}
 }
 
@@ -151,7 +132,7 @@ func (p *page) highestTable() *Table {
 	for _, l := range p.ladders {
 		r := *p.shown(&l)
 		r.Settings = l.settings
-		row := Row{Run: &r, Cells: []Cell{{Text: l.rate(), Strong: true}, {Text: "–"}, {Text: "–"}, {Text: l.limit()}}}
+		row := Row{Run: &r, Cells: []Cell{{Text: l.answer.Rate(), Strong: true}, {Text: "–"}, {Text: "–"}, {Text: l.answer.Limit()}}}
 		if t.Title != "Highest "+l.question() {
 			row.Name = l.question()
 		}
@@ -210,7 +191,7 @@ func (p *page) loads() []load {
 		one := load{Run: p.shown(&l).ID, Settings: l.settings, Percentile: l.percentile(), Bound: l.answer.Goal.Bound}
 		for i := range l.answer.Trials {
 			t := &l.answer.Trials[i]
-			if t.Outcome != result.Unknown && t.Achieved > 0 && !l.unsafe {
+			if t.Outcome != result.Unknown && t.Achieved > 0 && !l.answer.Unsafe {
 				one.Points = append(one.Points, loadPoint{t.Rate, round(t.Achieved), p.latencies(&l, t), t == l.answer.Best})
 			}
 		}

@@ -165,6 +165,8 @@ type Answer struct {
 	// Above is the next rate above Best or, without Best, the lowest rate. It is nil if Best is the
 	// highest. Best is only a lower bound unless Above has the outcome Missed.
 	Above *Trial
+	// Unsafe reports that a safety check did not pass, at whatever rate. Best is then no answer.
+	Unsafe bool
 }
 
 // Sustained returns the highest rate that met a goal. The results are those of one target in
@@ -173,13 +175,14 @@ type Answer struct {
 // A miss at a lower rate does not hide a higher rate that met the goal: one stall can spoil any
 // measurement, but no accident makes a target fast.
 func Sustained(results []Result, goal Goal) Answer {
+	a := Answer{Goal: goal}
 	rounds := map[float64][]*Result{}
 	for i := range results {
 		if r := &results[i]; r.Rate > 0 {
 			rounds[r.Rate] = append(rounds[r.Rate], r)
+			a.Unsafe = a.Unsafe || (r.Safety != nil && !r.Safety.OK)
 		}
 	}
-	a := Answer{Goal: goal}
 	above := 0
 	for _, rate := range slices.Sorted(maps.Keys(rounds)) {
 		t := newTrial(rounds[rate], goal)
@@ -197,10 +200,13 @@ func Sustained(results []Result, goal Goal) Answer {
 	return a
 }
 
-// Rate returns the answer in a few words: "64,000/s", "at least 64,000/s", "none" or "unknown".
+// Rate returns the answer in a few words: "64,000/s", "at least 64,000/s", "none", "unknown" or
+// "not valid".
 func (a Answer) Rate() string {
 	missed := a.Above != nil && a.Above.Outcome == Missed
 	switch {
+	case a.Unsafe:
+		return "not valid"
 	case a.Best == nil && missed:
 		return "none"
 	case a.Best == nil:
@@ -213,6 +219,9 @@ func (a Answer) Rate() string {
 
 // Limit says why the answer is not higher, as "at 67,000/s p99 was 7.4 ms".
 func (a Answer) Limit() string {
+	if a.Unsafe {
+		return "a safety check did not pass"
+	}
 	if a.Above == nil {
 		return "no higher rate was tried"
 	}

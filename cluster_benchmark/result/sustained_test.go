@@ -40,7 +40,7 @@ func TestSustained(t *testing.T) {
 			[]Result{good, openLoop(2000, 1, func(r *Result) { r.Errors = 3 })}, "1,000/s; at 2,000/s 3 writes failed",
 		},
 		"lost writes": {
-			[]Result{good, openLoop(2000, 1, func(r *Result) { r.Safety.OK = false })}, "1,000/s; at 2,000/s the safety check did not pass",
+			[]Result{good, openLoop(2000, 1, func(r *Result) { r.Safety.OK = false })}, "not valid; a safety check did not pass",
 		},
 		"interrupted": {
 			[]Result{good, openLoop(2000, 1, func(r *Result) { r.Interrupted = true })},
