@@ -91,17 +91,10 @@ func comparisonOfPeers(stdout, stderr io.Writer, latency bool, c *cobra.Command)
 		}
 		adapt := func(p *setting.Plan) {
 			if p.Targets = nil; latency {
-				p.Targets, p.Peers = []string{setting.Millrace}, latencyPeers
+				adaptToLatency(c, p)
 			}
 		}
 		return withPlan(c, profile, adapt, func(ctx context.Context, plan setting.Plan) error {
-			if latency && !c.Flags().Changed(setting.ProcessesName) && !slices.Contains(plan.Processes, true) {
-				both := plan
-				both.Processes = []bool{false, true}
-				if _, err := both.Scenarios(); err == nil { // else a flag asks for what nodes in processes of their own don't have, as several groups
-					plan = both
-				}
-			}
 			out.all = c.Flags().Changed("stages") && !plan.NoStages
 			r, err := newPeersRunner(plan, &out)
 			if err != nil {
@@ -123,6 +116,17 @@ func comparisonOfPeers(stdout, stderr io.Writer, latency bool, c *cobra.Command)
 	c.Flags().BoolVar(&programs, "programs", false,
 		"print the programs around other libraries that this run needs, one a line, and measure nothing")
 	return c
+}
+
+// adaptToLatency gives a profile's plan the defaults of the command latency.
+func adaptToLatency(c *cobra.Command, p *setting.Plan) {
+	p.Targets, p.Peers = []string{setting.Millrace}, latencyPeers
+	both := *p
+	both.Processes = []bool{false, true}
+	// The flags are refused if they need the nodes in one process, as several groups do.
+	if !slices.Contains(p.Processes, true) && override(c, &both) == nil {
+		p.Processes = both.Processes
+	}
 }
 
 // needs checks all flags and prints the programs around other libraries that the run needs.

@@ -327,3 +327,13 @@ func TestFailingTargetIsTriedAgain(t *testing.T) {
 		t.Errorf("%d results, want 15", len(results))
 	}
 }
+
+// TestLatencyTakesConnections: the command measures with a process per node without being told to.
+func TestLatencyTakesConnections(t *testing.T) {
+	t.Parallel()
+	for flags, want := range map[string]int{"--connections 4": exitOK, "--groups 2": exitOK, "--connections 4 --processes=false": exitUsage} {
+		if code, _, stderr := try(strings.Fields("latency --programs --out " + t.TempDir() + " " + flags)...); code != want {
+			t.Errorf("%s: exit code %d, want %d: %s", flags, code, want, stderr)
+		}
+	}
+}
