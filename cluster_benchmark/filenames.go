@@ -31,7 +31,12 @@ func newPlannedResults(plan *setting.Plan, scenarios []setting.Scenario) *planne
 	return p
 }
 
+// fieldOf returns a field of a scenario as its flag has it: embedded clients have 0 connections, remote ones at least 1.
 func fieldOf(s setting.Scenario, f reflect.StructField) any {
+	if s.Apart() && !s.Embedded {
+		s.Connections = max(1, s.Connections)
+	}
+	s.Embedded = false
 	return reflect.ValueOf(s).FieldByIndex(f.Index).Interface()
 }
 
@@ -57,9 +62,6 @@ func (p *plannedResults) names(path string) (all []string) {
 
 // distinct returns path with target, scenario and round in it.
 func (p *plannedResults) distinct(path string, s setting.Scenario, round int) string {
-	if s.Apart() && !s.Embedded {
-		s.Connections = max(1, s.Connections) // a scenario leaves out a single one
-	}
 	more := ""
 	for _, f := range p.varying {
 		more += "-" + strings.ToLower(f.Name) + inFileName(fieldOf(s, f))

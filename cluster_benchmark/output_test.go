@@ -161,7 +161,7 @@ func TestNamesOfConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, name := range newPlannedResults(&plan, scenarios).names("x") {
-		if want := fmt.Sprintf("-connections%d-", plan.Connections[i]); !strings.Contains(name, want) {
+		if want := fmt.Sprintf("B-connections%d-r", plan.Connections[i]); !strings.Contains(name, want) {
 			t.Errorf("the file is %s, want %s in its name", name, want)
 		}
 	}
