@@ -70,8 +70,10 @@ func (p *Process) Stop() error {
 		return fmt.Errorf("%s, process %d, did not end within %v", p.name, p.Process.Pid, endTimeout)
 	}
 	if err != nil {
-		reason, _, _ := strings.Cut(p.Reason(), "\n")
-		return fmt.Errorf("%s, process %d, ended with %w: %s", p.name, p.Process.Pid, err, reason)
+		if reason, _, _ := strings.Cut(p.Reason(), "\n"); reason != "" {
+			err = fmt.Errorf("%w: %s", err, reason)
+		}
+		return fmt.Errorf("%s, process %d, ended with %w", p.name, p.Process.Pid, err)
 	}
 	return nil
 }
