@@ -36,7 +36,7 @@ round. Rounds that other programs or machines disturbed are named, and left out 
 A gate passes if the whole interval is within its limit, for every scenario of the first file. It fails if a whole
 interval is beyond the limit, a safety check failed, or a round has 0 put/s. Otherwise it is undecided, and says how
 many rounds it needs. --fail-above checks the ratios of put/s, read/s and their p99. --limit checks the medians of
-millrace in all files but the first; with fewer than ` + strconv.Itoa(report.RoundsMin) + ` rounds, the median decides without an interval.`
+millrace in all files but the first; with fewer than ` + strconv.Itoa(report.RoundsMin) + ` rounds there is no interval, and all rounds must agree.`
 
 func compareCommand(stdout, stderr io.Writer) *cobra.Command {
 	out := output{stdout: stdout, stderr: stderr}

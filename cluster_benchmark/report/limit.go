@@ -122,7 +122,7 @@ func (l *Limit) within(v float64) bool {
 }
 
 // check holds the interval of the median against the limit. With fewer than [RoundsMin] rounds there is no
-// interval, and the median decides alone.
+// interval, so all rounds must agree: otherwise fewer rounds would pass what more leave undecided.
 func (l *Limit) check(source string, g *result.Group) Check {
 	f := &l.Figure
 	undisturbed := f.values(quiet(g.Rounds))
@@ -132,11 +132,13 @@ func (l *Limit) check(source string, g *result.Group) Check {
 	}
 	median := result.Median(values)
 	check := Check{Source: source, Scenario: g.Key, Figure: f.Name, Text: f.Name + " " + f.text(median)}
-	interval := Interval{median, median}
+	interval := Interval{slices.Min(values), slices.Max(values)}
 	if len(values) >= RoundsMin {
 		interval = medianInterval(values)
 		check.Interval = &interval
 		check.Text += fmt.Sprintf(" (interval %s to %s)", f.text(interval.Low), f.text(interval.High))
+	} else if l.within(interval.Low) != l.within(interval.High) {
+		check.Text += fmt.Sprintf(" (rounds from %s to %s)", f.text(interval.Low), f.text(interval.High))
 	}
 	check.Text += ", want " + l.text
 	check.decide(interval, l.within, evidence{values: values, quiet: undisturbed, rounds: len(g.Rounds)})

@@ -25,7 +25,7 @@ func TestParseLimit(t *testing.T) {
 func TestLimitCheck(t *testing.T) {
 	engine := func(puts ...float64) []result.Result { return rounds("millrace", 1, puts...) }
 	// p99 is 1e6 / put/s: medians of 100 and 10,000 µs for one client, 1000 and 1000 for two.
-	few := slices.Concat(engine(90, 100, 5000), rounds("millrace", 2, 1000), rounds("ceiling-handoff", 1, 1), rounds("etcd", 1, 1))
+	few := slices.Concat(engine(95, 100, 105), rounds("millrace", 2, 1000), rounds("ceiling-handoff", 1, 1), rounds("etcd", 1, 1))
 	unsafe := changed(engine(100), func(r *result.Result) { r.Safety = &result.Safety{Reasons: []string{"lost"}} })
 	idle := changed(rounds("millrace", 2, 1), func(r *result.Result) { r.PutPerS, r.Latency = 0, result.Latency{} })
 	killed := changed(engine(100), func(r *result.Result) { r.Event, r.Events = "leader-kill", []result.Event{{Kind: "leader-kill"}} })
@@ -35,10 +35,11 @@ func TestLimitCheck(t *testing.T) {
 		outcome Outcome
 		lines   []string
 	}{
-		{"put/s>99", few, Passed, nil},
-		{"put/s>100", few, Failed, []string{"B: put/s 100, want put/s>100: millrace, 1 client, payload 0 B"}},
+		{"put/s>94", few, Passed, nil},
+		{"put/s>99", few, Undecided, []string{"B: put/s 100 (rounds from 95 to 105), want put/s>99; needs about "}},
+		{"put/s>105", few, Failed, []string{"B: put/s 100, want put/s>105: millrace, 1 client, payload 0 B"}},
 		{"p99<11ms", few, Passed, nil},
-		{"p99<10ms", few, Failed, []string{"B: p99 10.0 ms, want p99<10ms: millrace, 1 client, payload 0 B"}},
+		{"p99<9ms", few, Failed, []string{"B: p99 10.0 ms, want p99<9ms: millrace, 1 client, payload 0 B"}},
 		{"read-p99<1ms", few, Undecided, []string{"B: no result of millrace has a read p99"}},
 		{"p99<1s", rounds("ceiling-disk", 1, 5), Undecided, []string{"B: no result of millrace has a p99"}},
 		{"put/s>97", steady("millrace", 1, 100), Passed, nil},
