@@ -135,6 +135,21 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 	}
 }
 
+// invalidProbe reports whether a result is a safe probe without usable figures. A search expects some: it raises the
+// rate until the target or the load generator gives out.
+func invalidProbe(r *result.Result) bool {
+	return r.Goal != nil && r.Invalid != "" && (r.Safety == nil || r.Safety.OK)
+}
+
+// noteInvalidProbes names the probes that say nothing about their target.
+func noteInvalidProbes(results []result.Result, say func(text, of string)) {
+	eachRound(results, func(r *result.Result, run string) {
+		if invalidProbe(r) {
+			say("Probes that do not count", roundOf(run, r)+r.Invalid)
+		}
+	})
+}
+
 // noteGenerator says where an open loop did not issue its writes in time.
 func noteGenerator(r *result.Result, say func(text, of string)) {
 	gen := r.Generator

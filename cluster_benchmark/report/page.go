@@ -208,14 +208,14 @@ func (p *page) addHead(sources []Source) {
 func (p *page) addRemarks(sources []Source) {
 	for i, s := range sources {
 		for j := range s.Results {
-			if text := s.Results[j].Problem(); text != "" {
+			if text := s.Results[j].Problem(); text != "" && !invalidProbe(&s.Results[j]) {
 				p.Problems = append(p.Problems, Saying{Letter: letterOf(sources, i), Text: withoutDirectories(text)})
 			}
 		}
 	}
 	// A long list is folded, and no invalid round may push a failed safety check out of sight.
 	slices.SortStableFunc(p.Problems, func(a, b Saying) int { return severity(b.Text) - severity(a.Text) })
-	p.Warnings, p.SetUps = collect(sources, noteWarnings), collect(sources, noteLibraries, noteNodes, noteHistograms)
+	p.Warnings, p.SetUps = collect(sources, noteWarnings, noteInvalidProbes), collect(sources, noteLibraries, noteNodes, noteHistograms)
 	for _, note := range slices.Concat(p.Warnings, p.SetUps) {
 		for i := range note.Of {
 			note.Of[i].Text = withoutDirectories(note.Of[i].Text)

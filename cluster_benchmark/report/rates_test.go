@@ -74,3 +74,16 @@ func TestLatencyOverAchievedThroughput(t *testing.T) {
 		t.Errorf("the bound is %g, and the charts begin with runs %v", load.Bound, p.Data.Featured)
 	}
 }
+
+// TestInvalidProbeIsNoAlarm: a search that outruns the load generator still begins with its answer.
+func TestInvalidProbeIsNoAlarm(t *testing.T) {
+	probes := search()
+	probes[3].Generator.Behind, probes[3].Invalid = true, result.GeneratorBehind
+	if p := newPage([]Source{{"f", probes}}); len(p.Problems) > 0 || len(p.Warnings) != 1 {
+		t.Errorf("problems are %+v, warnings %+v", p.Problems, p.Warnings)
+	}
+	probes[3].Safety = &result.Safety{Reasons: []string{"a write is lost"}}
+	if p := newPage([]Source{{"f", probes}}); len(p.Problems) != 1 {
+		t.Errorf("with a lost write, problems are %+v", p.Problems)
+	}
+}
