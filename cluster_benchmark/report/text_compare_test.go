@@ -123,7 +123,8 @@ func TestCompareWhereNodesRan(t *testing.T) {
 	}
 	parts := Parts(results)
 	var out bytes.Buffer
-	if err := Compare(&out, parts); err != nil || !strings.HasPrefix(out.String(), "A  one process\nB  a process per node\n") || strings.Count(out.String(), "0.50x") != 2 {
+	const head = "A  one process\nB  a process per node, clients on 1 connection\n"
+	if err := Compare(&out, parts); err != nil || !strings.HasPrefix(out.String(), head) || strings.Count(out.String(), "0.50x") != 2 {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 }
