@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/brief"
 )
 
 // underLimit runs the program with a limit of the shell's ulimit.
@@ -46,7 +47,7 @@ func TestFullDiskKeepsCompleteResults(t *testing.T) {
 	dir := t.TempDir()
 	copied := filepath.Join(dir, "copy.jsonl")
 	code, _, stderr := underLimit(t, "-f 16", briefly("--rounds", "100", "--quiet", "--out", dir+"/out", "--json", copied)...)
-	if code != exitFailed || !strings.Contains(stderr, "--json "+copied+": file too large") {
+	if code != exitFailed || !strings.Contains(stderr, "--json "+brief.Value(copied)+": file too large") {
 		t.Errorf("exit code %d, %q", code, stderr)
 	}
 	if results, err := result.ReadFile(copied); err != nil || len(results) != len(saved(t, dir+"/out")) {

@@ -319,7 +319,7 @@ func TestFailingTargetIsTriedAgain(t *testing.T) {
 	if err == nil || !strings.HasPrefix(err.Error(), "3 measurements failed, the first: ") || len(r.absent) != 4 {
 		t.Errorf("%v, %d are absent, want 3 of 4 failed", err, len(r.absent))
 	}
-	want := strings.Fields(`a8/1 b8/1 c8/1 b8/2 a8/2 a8/3 a8/4 a16/1 b16/1 c16/1 b16/2 c16/2 a16/2 c16/3 a16/3 b16/3 a16/4 b16/4 c16/4`)
+	want := strings.Fields(`a8/1 b8/1 c8/1 a16/1 b16/1 c16/1 b16/2 c16/2 a16/2 b8/2 a8/2 a8/3 c16/3 a16/3 b16/3 a16/4 b16/4 c16/4 a8/4`)
 	if !slices.Equal(calls, want) {
 		t.Errorf("measured %v\nwant     %v", calls, want)
 	}
