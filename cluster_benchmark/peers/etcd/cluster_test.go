@@ -135,7 +135,7 @@ func TestWALFails(t *testing.T) {
 	if _, err := p.Propose(t.Context(), []byte("answered")); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.logs[0].wal.Close(); err != nil {
+	if err := c.Nodes[0].log.wal.Close(); err != nil {
 		t.Fatal(err)
 	}
 	var unknown *pipeline.UnknownError

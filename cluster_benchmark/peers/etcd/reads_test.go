@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
 )

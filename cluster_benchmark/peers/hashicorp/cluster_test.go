@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/cluster_benchmark/target/targettest"
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/pipeline"
