@@ -150,6 +150,7 @@ func FuzzRequest(f *testing.F) {
 			f.Fatal(err)
 		}
 		f.Add(Message{Number: 7, Kind: k, Body: body}.Append(nil))
+		body[binary.Size(r.Millis)+binary.Size(r.Way)] = 1 // the unused field
 		k, body = addressed(9, k, body)
 		f.Add(Message{Number: 7, Kind: k, Body: body}.Append(nil))
 	}
@@ -166,12 +167,9 @@ func FuzzRequest(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%x is taken for %+v: %v", b, r, err)
 		}
-		size := len(body)
+		unused := binary.Size(r.Millis) + binary.Size(r.Way) // a reader ignores this field
+		copy(body[unused:unused+4], m.Body[unused:])
 		k, body := addressed(r.group, m.Kind, body)
-		if len(body) == len(m.Body) { // a reader ignores the unused field
-			unused := len(body) - size + binary.Size(r.Millis) + binary.Size(r.Way)
-			copy(body[unused:unused+4], m.Body[unused:])
-		}
 		if !bytes.HasPrefix(b, Message{Number: m.Number, Kind: k, Body: body}.Append(nil)) {
 			t.Errorf("%x is taken for %+v, and written as %x", b, r, body)
 		}
