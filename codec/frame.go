@@ -265,7 +265,16 @@ func checkBody(body []byte, count uint32) error {
 }
 
 func cutEntry(body []byte) (data, rest []byte, ok bool) {
-	size, n := readUvarint(body)
+	var size uint64
+	var n int
+	switch { // most entries are below 16 KiB
+	case len(body) > 0 && body[0] < 0x80:
+		size, n = uint64(body[0]), 1
+	case len(body) > 1 && body[1] < 0x80 && body[1] != 0:
+		size, n = uint64(body[0]&0x7f)|uint64(body[1])<<7, 2
+	default:
+		size, n = readUvarint(body)
+	}
 	if n <= 0 || size > uint64(len(body)-n) {
 		return nil, nil, false
 	}

@@ -105,9 +105,9 @@ func (in *inConn) serve() {
 	if !in.attach(c) {
 		return
 	}
-	buf := make([]byte, readBytesMin)
+	buf, read := make([]byte, readBytesMin), in.from.reader()
 	for {
-		n, err := in.from.Read(buf)
+		n, err := read(buf)
 		if n > 0 && !in.take(buf[:n]) {
 			return
 		}

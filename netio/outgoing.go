@@ -6,13 +6,12 @@ import (
 	"log/slog"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 )
 
 const (
 	// inlineBytesMax is the most that a sender writes itself. More would keep it from its own work.
-	inlineBytesMax = 32 << 10
+	inlineBytesMax = 64 << 10
 	// inlineInterval is the minimum time between two writes by senders. With more frequent messages it is faster to
 	// leave them to the connection's goroutine, which writes all that have arrived at once.
 	inlineInterval = 20 * time.Microsecond
@@ -30,7 +29,7 @@ type outConn struct {
 	stream *stream
 	remote string
 	to     *peerConn
-	raw    syscall.RawConn
+	eager  *eagerWriter
 	turn   chan struct{} // capacity 1: the goroutine must write
 
 	// mu is held while writing. Only the connection's end waits for it: the stream's field writing decides who
@@ -52,7 +51,7 @@ func (s *stream) open(to *peerConn, remote string) (*outConn, error) {
 	if err != nil {
 		return nil, errors.Join(err, to.tcp.Close())
 	}
-	o := &outConn{stream: s, remote: remote, to: to, raw: raw, turn: make(chan struct{}, 1), ended: make(chan struct{})}
+	o := &outConn{stream: s, remote: remote, to: to, eager: newEagerWriter(raw), turn: make(chan struct{}, 1), ended: make(chan struct{})}
 	if to.begin(true); to.under != nil {
 		o.w.max = sealBytesMax
 	}
@@ -126,15 +125,17 @@ func (o *outConn) write() {
 // writeNow makes one write without waiting for the socket, and reports whether that was everything.
 func (o *outConn) writeNow() bool {
 	o.fill()
-	if slices := o.w.slices; len(slices) == 1 {
-		n := writeSome(o.raw, slices[0])
-		if n == len(slices[0]) {
-			o.wrote()
-			return o.w.left == 0
-		}
-		slices[0] = slices[0][n:]
+	slices := o.w.slices
+	n := o.eager.write(slices)
+	for len(slices) > 0 && n >= len(slices[0]) {
+		n, slices = n-len(slices[0]), slices[1:]
 	}
-	o.rest = o.w.slices
+	if len(slices) == 0 {
+		o.wrote()
+		return o.w.left == 0
+	}
+	slices[0] = slices[0][n:]
+	o.rest = slices
 	return false
 }
 

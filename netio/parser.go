@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// pendingChunk is allocated for a message that has just begun to arrive. Larger ones get twice the bytes received, so
-// that a peer can't make this node allocate memory just by sending a length.
+// pendingChunk is allocated for a message that has just begun to arrive. Larger ones get twice the bytes received, of
+// them or of the message before, so that a peer can't make this node allocate memory just by sending a length.
 const pendingChunk = 4 << 10
 
 // parser splits the bytes of one connection into packets.
@@ -25,6 +25,7 @@ type parser struct {
 	pending []byte
 	size    int
 	checked bool // the pending message's header is complete, and its checksum confirms size
+	before  int  // size of the last message that arrived in pieces
 
 	batch    []codec.Packet
 	messages int
@@ -105,7 +106,8 @@ func (p *parser) finish(chunk []byte) ([]byte, error) {
 	}
 	packet.Node = p.from
 	p.batch = append(p.batch, packet)
-	if p.size, p.checked = 0, false; packet.Body() == nil {
+	p.before, p.size, p.checked = p.size, 0, false
+	if packet.Body() == nil {
 		p.pending = p.pending[:0]
 	} else {
 		p.pending = nil // now owned by the body
@@ -129,7 +131,7 @@ func (p *parser) check() error {
 
 func (p *parser) keep(b []byte) {
 	if need := len(p.pending) + len(b); need > cap(p.pending) {
-		grown := make([]byte, len(p.pending), min(p.size, max(pendingChunk, 2*need)))
+		grown := make([]byte, len(p.pending), min(p.size, max(pendingChunk, 2*need, 2*p.before)))
 		copy(grown, p.pending)
 		p.pending = grown
 	}

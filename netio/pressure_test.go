@@ -283,7 +283,7 @@ func TestRoomWhileTheRestIsWritten(t *testing.T) {
 	wrote, goOn := make(chan struct{}, 2), make(chan struct{})
 	up := newSink()
 	cfg := testConfig(1)
-	cfg.LaneBytesMax, cfg.MessageBytesMax = 160_000, 80_000
+	cfg.LaneBytesMax, cfg.MessageBytesMax = 320_000, 160_000
 	a := start(t, cfg, up, func(tr *TCP) {
 		tr.afterWrite = func([]byte) {
 			wrote <- struct{}{}
@@ -293,9 +293,9 @@ func TestRoomWhileTheRestIsWritten(t *testing.T) {
 	release := sync.OnceFunc(func() { close(goOn) })
 	defer release()
 	connect(t, a, 2, fakePeer(t, accepts(2), readAll))
-	a.Send(codec.LaneAppend, []codec.Packet{appendOf(t, 2, 1, 40_000)}) // more than a sender writes itself, and one write
+	a.Send(codec.LaneAppend, []codec.Packet{appendOf(t, 2, 1, 80_000)}) // more than a sender writes itself, and one write
 	<-wrote
-	a.Send(codec.LaneAppend, []codec.Packet{appendOf(t, 2, 2, 60_000), appendOf(t, 2, 3, 120_000)})
+	a.Send(codec.LaneAppend, []codec.Packet{appendOf(t, 2, 2, 120_000), appendOf(t, 2, 3, 240_000)})
 	goOn <- struct{}{}
 	<-wrote // the second, which blocks
 	up.wait(t, "Down", func() bool { return len(up.downs) == 1 })
