@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 // batch is a sequence of encoded records in the format of the segment files.
@@ -41,6 +42,23 @@ func (b *batch) add(h *header, payload []byte, payloadCRC uint32) {
 	h.put(b.bytes[data:], payloadCRC)
 	b.bytes = append(b.bytes, payload...)
 	b.records = append(b.records, span{start, data, len(b.bytes)})
+}
+
+// syncer syncs the newest segment, for an appender.
+//
+// Owner: the writer goroutine.
+type syncer struct {
+	// busy says that writes have queued up, so that the process has other work during a sync. A single write finds it
+	// idle, and the plain call then writes a tenth more.
+	busy   bool
+	beside vfs.Syncer
+}
+
+func (s *syncer) sync(f vfs.File) error {
+	if s.busy {
+		return s.beside.Sync(f)
+	}
+	return f.Sync()
 }
 
 // appender appends batches to the log. After an error only Close may be called.

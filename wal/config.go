@@ -33,7 +33,7 @@ const (
 	// BackendDirect, the default, writes into preallocated files: recycled segments or files of zeros. Syncs then rarely
 	// have to update file metadata.
 	BackendDirect Backend = "direct"
-	// BackendTidwall appends through github.com/tidwall/wal, whose files grow with each write.
+	// BackendTidwall appends through github.com/tidwall/wal. Its files grow, by zeros that are written ahead of the records.
 	BackendTidwall Backend = "tidwall"
 )
 
@@ -50,7 +50,7 @@ type Config struct {
 	// Backend writes the segment files. Default: [BackendDirect].
 	Backend Backend
 	// SegmentBytes is the size at which a segment file is full, 4 KiB to 1 GiB. A segment ends with the record that reaches
-	// this size. Default: 4 MiB.
+	// this size; the first one may end earlier, so that nodes don't begin segments at the same time. Default: 4 MiB.
 	//
 	// Smaller segments sync the directory more often. Larger ones cost CPU with [BackendTidwall], which buffers the newest
 	// segment in memory: with 20 MiB instead of 4 MiB, a durable write took a fifth more CPU on two cores. [BackendDirect]
@@ -59,7 +59,7 @@ type Config struct {
 	SegmentBytes int
 	// RecentBytesMax is the number of bytes of recent frames that each group keeps in memory. Frames that are not durable
 	// yet are kept beyond this limit. Default: 64 MiB, several seconds of writes in a busy group, so that followers that
-	// keep up never cause disk reads.
+	// are a little behind cause no disk reads. Frames that were released ([Group.Release]) take a sixteenth of it.
 	RecentBytesMax int
 	// RecentShared makes RecentBytesMax the limit of all groups together. Each may then keep as much as is still free, which is half
 	// of the limit for a single busy group, and at least 64 KiB. Default: false.

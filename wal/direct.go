@@ -20,15 +20,17 @@ import (
 //
 // Owner: the writer goroutine.
 type directAppender struct {
-	fsys   vfs.FS
-	folder string
-	file   vfs.File
-	filled int // preallocated bytes of the newest segment
-	roll   roll
-	rolled []uint64
-	spares *spares         // nil: segments grow with each write
-	syncs  int             // of the newest segment
-	behind [pageBytes]byte // bytes of the batch that zeros temporarily replace
+	fsys    vfs.FS
+	folder  string
+	file    vfs.File
+	filled  int // preallocated bytes of the newest segment
+	roll    roll
+	rolled  []uint64
+	spares  *spares // nil: segments grow, as with [tidwallAppender], for which simulations use this type
+	padding padding // without spares
+	syncer  *syncer
+	syncs   int             // of the newest segment
+	behind  [pageBytes]byte // bytes of the batch that zeros temporarily replace
 
 	makeRoom func(error) bool // see [Log.makeRoom]
 	// Invariant: after the first sync, the newest segment holds nothing that is not durable except for unsynced, at unsyncedAt.
@@ -42,12 +44,12 @@ const pageBytes = 4 << 10
 
 // openDirectAppender continues after the last record of the newest segment, which is the end of its file. With spares it
 // fills the rest of the segment with zeros, which become durable together with the first record.
-func openDirectAppender(fsys vfs.FS, folder string, tail segment, segmentBytes int, spares *spares, makeRoom func(error) bool) (*directAppender, error) {
+func openDirectAppender(fsys vfs.FS, folder string, tail segment, segmentBytes int, spares *spares, syncer *syncer, makeRoom func(error) bool) (*directAppender, error) {
 	f, err := fsys.OpenFile(tail.name, os.O_RDWR, filePerm)
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
-	a := &directAppender{fsys: fsys, folder: folder, file: f, roll: roll{limit: segmentBytes}, spares: spares, makeRoom: makeRoom, opening: true}
+	a := &directAppender{fsys: fsys, folder: folder, file: f, roll: roll{limit: segmentBytes}, spares: spares, syncer: syncer, makeRoom: makeRoom, opening: true}
 	size, err := f.Size()
 	if err == nil && spares != nil {
 		a.filled = int(spares.zeroBytes)
@@ -59,7 +61,7 @@ func openDirectAppender(fsys vfs.FS, folder string, tail segment, segmentBytes i
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("wal: %s: %w", tail.name, err), f.Close())
 	}
-	a.roll.size = int(size)
+	a.roll.size, a.padding.written = int(size), int(size)
 	return a, nil
 }
 
@@ -140,7 +142,12 @@ func (a *directAppender) trySync(last bool) error {
 			return err
 		}
 	}
-	return a.file.Sync()
+	if a.spares == nil {
+		if err := a.padding.prepare(a.file, &a.roll, last); err != nil {
+			return err
+		}
+	}
+	return a.syncer.sync(a.file)
 }
 
 // cycle ends the newest segment and begins another.
@@ -160,6 +167,7 @@ func (a *directAppender) cycle(first uint64) error {
 		return err
 	}
 	a.file, a.syncs, a.roll, a.rolled = f, 0, roll{limit: a.roll.limit}, append(a.rolled, first)
+	a.padding = padding{}
 	return nil
 }
 

@@ -55,7 +55,7 @@
 //     and the number of removals, so that the node keeps its promises if it joins the group again.
 //   - Space: the log takes up at most about twice the size of its live data plus a few segments, however far one group lags
 //     behind (see [Config].ReclaimPercent and SpareBytes).
-//   - Memory: frames that are not durable yet, the newest durable ones (see [Config].RecentBytesMax), a few frames that were
+//   - Memory: frames that are not durable yet, the newest durable ones (see [Config].RecentBytesMax and [Group.Release]), a few frames that were
 //     read ahead, and about 8 bytes for each frame in the log. A frame read from disk keeps at most 64 KiB of neighboring
 //     frames in memory.
 //
@@ -86,7 +86,8 @@
 //
 // Start with record.go and payload.go, the format. catalog.go, index.go, segments.go and pending.go track the state and the
 // live records, without I/O. Opening: identity.go, mark.go, scan.go, durable.go, repair.go, reserve.go. Writing: queue.go,
-// writer.go, appender.go, direct.go with spares.go, tidwall.go. Reading and reclaiming: group.go, recent.go, reader.go,
+// writer.go, appender.go, stagger.go, direct.go with spares.go, tidwall.go with padding.go. Reading and reclaiming:
+// group.go, recent.go, trim.go, reader.go,
 // ahead.go, move.go, reclaim.go, salvage.go, relief.go. log.go ties them together, and memory.go is a log without files. The crash tests
 // compare the log with the model in world_test.go.
 package wal

@@ -285,9 +285,9 @@ func TestAppendersWriteTheSameBytes(t *testing.T) {
 			var a appender
 			if i == 0 {
 				calm := retryfs.New(p.fs, slog.New(slog.DiscardHandler), true)
-				a, err = openTidwallAppender(calm, p.folder(), s.tailSegment(), s.last, p.cfg.SegmentBytes, new(sync.Mutex), func(error) bool { return false })
+				a, err = openTidwallAppender(calm, p.folder(), s.tailSegment(), s.last, p.cfg.SegmentBytes, new(syncer), new(sync.Mutex), func(error) bool { return false })
 			} else {
-				a, err = openDirectAppender(p.fs, p.folder(), s.tailSegment(), p.cfg.SegmentBytes, nil, func(error) bool { return false })
+				a, err = openDirectAppender(p.fs, p.folder(), s.tailSegment(), p.cfg.SegmentBytes, nil, new(syncer), func(error) bool { return false })
 			}
 			if err != nil {
 				t.Fatal(err)

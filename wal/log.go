@@ -32,6 +32,7 @@ type Log struct {
 	clean       bool
 	queue       queue
 	writer      writer
+	syncer      syncer
 	reader      reader
 	reclaimer   reclaimer
 	full        fullDiskWarning
@@ -94,7 +95,7 @@ type Simulation struct {
 // files of a newer version, an invalid configuration, and errors of the file system.
 func Open(cfg Config) (*Log, error) {
 	return open(cfg, Simulation{FS: vfs.NewOwned(cfg.Dir, cfg.Logger), Random: rand.Reader}, func(l *Log, s *scan) (appender, error) {
-		return openTidwallAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), s.last, l.cfg.SegmentBytes, &l.unlinking, l.makeRoom)
+		return openTidwallAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), s.last, l.cfg.SegmentBytes, &l.syncer, &l.unlinking, l.makeRoom)
 	})
 }
 
@@ -102,7 +103,7 @@ func Open(cfg Config) (*Log, error) {
 // growing files replace it here.
 func OpenSimulation(cfg Config, on Simulation) (*Log, error) {
 	return open(cfg, on, func(l *Log, s *scan) (appender, error) {
-		return openDirectAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), l.cfg.SegmentBytes, nil, l.makeRoom)
+		return openDirectAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), l.cfg.SegmentBytes, nil, &l.syncer, l.makeRoom)
 	})
 }
 
@@ -155,7 +156,7 @@ func (l *Log) openAppender(s *scan, openTidwall func(*Log, *scan) (appender, err
 	if l.cfg.Backend == BackendDirect {
 		l.spares = newSpares(l.fsys.FS, &l.cfg, &l.full, l.reader.signal) // unwrapped file system: preallocation is optional and should not wait
 		open = func(l *Log, s *scan) (appender, error) {
-			return openDirectAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), l.cfg.SegmentBytes, l.spares, l.makeRoom)
+			return openDirectAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), l.cfg.SegmentBytes, l.spares, &l.syncer, l.makeRoom)
 		}
 	}
 	a, err := open(l, s)
@@ -247,6 +248,9 @@ func (l *Log) begin(s *scan) error {
 	l.reader = reader{log: l, wake: make(chan struct{}, 1)}
 	l.reclaimer = reclaimer{log: l}
 	l.writer = writer{log: l, appender: l.writer.appender, seq: s.last + 1, crc: s.crc, durable: s.durable}
+	if s.last == 0 {
+		l.writer.stagger = newStagger(l.cfg.Node, l.cfg.SegmentBytes)
+	}
 	if err := l.sizeAllCuts(); err != nil {
 		return err
 	}
@@ -474,7 +478,7 @@ func (l *Log) closeManual() {
 func (l *Log) release() error {
 	l.reader.close()
 	l.reclaimer.close()
-	err := l.spares.close()
+	err := errors.Join(l.spares.close(), l.syncer.beside.Close())
 	if l.writer.appender != nil {
 		err = errors.Join(err, l.writer.appender.Close())
 	}

@@ -1,7 +1,9 @@
 package wal
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 )
@@ -90,6 +92,46 @@ func (c *catalog) fill(m *move) bool {
 		m.commit = g.commit
 		return g.commitAt.seq == m.seq
 	}
+}
+
+// valuesIn returns the live records of a segment other than frames, in their order. The catalog has their values.
+func (c *catalog) valuesIn(seg *segmentInfo) (live []liveRecord) {
+	add := func(at location, m move) {
+		if seg.holds(at) {
+			m.seq, m.bytes = at.seq, at.bytes
+			live = append(live, liveRecord{at: at, move: m})
+		}
+	}
+	for id, p := range c.peers {
+		add(p.at, move{kind: kindPeer, peer: id})
+	}
+	for id, g := range c.groups {
+		add(g.voteAt, move{kind: kindMovedVote, group: id})
+		add(g.baseAt, move{kind: kindMovedBase, group: id})
+		add(g.commitAt, move{kind: kindCommit, group: id})
+		add(g.removedAt, move{kind: kindMovedRemoval, group: id})
+	}
+	sortLive(live)
+	return live
+}
+
+func sortLive(live []liveRecord) {
+	slices.SortFunc(live, func(a, b liveRecord) int { return cmp.Compare(a.at.seq, b.at.seq) })
+}
+
+// movesWithoutFrames returns the copies of a segment's live records, or nil if one of those is a frame.
+func (c *catalog) movesWithoutFrames(seg *segmentInfo) (moves []move) {
+	bytes := int64(0)
+	for _, live := range c.valuesIn(seg) {
+		if c.fill(&live.move) {
+			moves = append(moves, live.move)
+			bytes += int64(live.at.bytes)
+		}
+	}
+	if bytes != seg.live {
+		return nil
+	}
+	return moves
 }
 
 // batchChanges summarizes the writes of a batch to one group. They precede the moved records in the batch, which must not

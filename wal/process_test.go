@@ -24,6 +24,7 @@ import (
 // locked. "write BACKEND DIR N SIZE" writes N frames one after the other and prints "acked N", or the error that stopped the
 // log; another argument disables new segments. "reclaim BACKEND DIR N SIZE" also purges all but the newest frames, while a
 // second group keeps its own. Both wait for the log's background work; for this, "reclaim" may write more than N frames.
+// "burst" is "write" with several frames at a time, whose syncs go through io_uring where there is one.
 func helperMain(args []string) int {
 	cfg := testConfig(args[2])
 	cfg.Backend = Backend(args[1])
@@ -39,7 +40,7 @@ func helperMain(args []string) int {
 		return 1
 	}
 	if args[0] != "try" {
-		if err := helperWrite(l, args[3], args[4], args[0] == "reclaim"); err != nil {
+		if err := helperWrite(l, args[3], args[4], args[0]); err != nil {
 			fmt.Println("error:", err)
 		}
 	}
@@ -50,7 +51,10 @@ func helperMain(args []string) int {
 	return 0
 }
 
-func helperWrite(l *Log, count, size string, reclaim bool) error {
+const burstFrames = 4
+
+func helperWrite(l *Log, count, size, mode string) error {
+	reclaim := mode == "reclaim"
 	n, err := strconv.Atoi(count)
 	if err != nil {
 		return err
@@ -78,6 +82,9 @@ func helperWrite(l *Log, count, size string, reclaim bool) error {
 	}
 	for i := 0; i < n || reclaim && l.Stats().ReclaimedSegments < 8; i++ {
 		p.append(1, bytes)
+		if mode == "burst" && i%burstFrames != burstFrames-1 {
+			continue
+		}
 		if reclaim && i%8 == 7 {
 			p.purge(4)
 		}
@@ -163,7 +170,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 	}
 }
 
-// Kill a process repeatedly. No acknowledged write is lost.
+// Kill a process repeatedly. No acknowledged write is lost, and its lock is gone at once.
 func TestKilledProcessLosesNothing(t *testing.T) {
 	t.Parallel()
 	eachOnDisk(t, killedProcessLosesNothing)
@@ -172,7 +179,7 @@ func TestKilledProcessLosesNothing(t *testing.T) {
 func killedProcessLosesNothing(t *testing.T, p place) {
 	told := 0
 	for round := range 8 {
-		cmd := helper(p, "write", "100000", "100")
+		cmd := helper(p, []string{"write", "burst"}[round%2], "100000", "100")
 		pipe, err := cmd.StdoutPipe()
 		if err != nil {
 			t.Fatal(err)
@@ -357,7 +364,7 @@ func TestStraceOneFaultPoisons(t *testing.T) {
 		err     error
 		when    int // strace counts calls per thread; with 400 writes, one thread gets there
 	}{
-		{0, "fsync", syscall.EIO, 4}, {0, "fsync", syscall.EIO, 9}, {0, "write", syscall.ENOSPC, 3}, {0, "write", syscall.ENOSPC, 6},
+		{0, "fdatasync", syscall.EIO, 4}, {0, "fdatasync", syscall.EIO, 9}, {0, "write", syscall.ENOSPC, 3}, {0, "write", syscall.ENOSPC, 6},
 		{2, "fdatasync", syscall.EIO, 4}, {2, "fdatasync", syscall.EIO, 9}, {2, "pwrite64", syscall.ENOSPC, 20}, {2, "pwrite64", syscall.ENOSPC, 26},
 	} {
 		name := map[error]string{syscall.EIO: "EIO", syscall.ENOSPC: "ENOSPC"}[fault.err]
@@ -450,5 +457,39 @@ func straceReclaimsInOrder(t *testing.T, p place) {
 	}
 	if files < 5 || folderDue {
 		t.Fatalf("%d files went, folder still to be synced: %v", files, folderDue)
+	}
+}
+
+// Each acknowledgement of a burst follows a sync, also where io_uring is missing or fails.
+func TestStraceSyncsWithoutIOUring(t *testing.T) {
+	t.Parallel()
+	needStrace(t)
+	for _, fault := range []string{"io_uring_setup:error=ENOSYS", "io_uring_enter:error=EAGAIN"} {
+		t.Run(fault, func(t *testing.T) {
+			eachOnDisk(t, func(t *testing.T, p place) { straceSyncsWithout(t, p, fault) })
+		})
+	}
+}
+
+func straceSyncsWithout(t *testing.T, p place, fault string) {
+	trace := filepath.Join(t.TempDir(), "trace")
+	burst := helper(p, "burst", "400", "100", "one segment")
+	args := []string{"-f", "-y", "-o", trace, "-e", "trace=write,fdatasync,io_uring_setup,io_uring_enter", "-e", "inject=" + fault}
+	if out, err := exec.Command("strace", append(args, burst.Args...)...).CombinedOutput(); err != nil || acked(out) != 400 {
+		t.Fatalf("%v: %s", err, out)
+	}
+	calls, err := os.ReadFile(trace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !bytes.Contains(calls, []byte("(INJECTED)")) {
+		t.Skip("SKIPPED: the log does not use io_uring here")
+	}
+	sync := regexp.MustCompile(`fdatasync\(\d+<[^>]*/wal/\d{20}>`)
+	parts := bytes.Split(calls, []byte(`"acked `))
+	for i, before := range parts[:len(parts)-1] {
+		if !sync.Match(before) {
+			t.Fatalf("no sync before acknowledgement %d", i+1)
+		}
 	}
 }

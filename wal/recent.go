@@ -85,6 +85,13 @@ func (x *recent) evict(durable uint64, max int) {
 	}
 }
 
+// release is evict for frames that end at an index or before it, and keeps the newest frame.
+func (x *recent) release(upTo codec.Index, durable uint64, max int) {
+	for x.bytes > max && x.frames.Len() > 1 && x.frames.At(0).order <= durable && x.frames.At(1).first <= upTo+1 {
+		x.drop(1)
+	}
+}
+
 // purge removes all entries up to the last entry of a frame.
 func (x *recent) purge(to codec.LogID) {
 	x.drop(x.find(to.Index) + 1)

@@ -46,3 +46,36 @@ func TestGroupsShareRecentFrames(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// Released frames leave memory, apart from a few. Frames that are still needed, or not durable, stay.
+func TestReleasedFramesLeaveMemory(t *testing.T) {
+	t.Parallel()
+	const limit, size = 1 << 20, 4096
+	w := newWorldOf(1)
+	w.cfg.RecentBytesMax, w.cfg.SegmentBytes = limit, limit
+	if err := w.open(); err != nil {
+		t.Fatal(err)
+	}
+	p := w.groups[0]
+	for range 100 {
+		p.append(1, size)
+	}
+	inMemory := func(i codec.Index) bool { _, ok := p.group.Frame(i); return ok }
+	if p.group.Release(100); !inMemory(1) {
+		t.Error("a frame that is not durable has left memory")
+	}
+	w.pump()
+	if p.group.Release(30); inMemory(30) || !inMemory(31) {
+		t.Errorf("released up to 30: frame 30 in memory %v, frame 31 %v", inMemory(30), inMemory(31))
+	}
+	p.group.Release(100)
+	if held := w.log.Stats().RecentBytes; held > limit/releasedPart || held < limit/releasedPart-2*size {
+		t.Errorf("%d bytes in memory, want nearly %d", held, limit/releasedPart)
+	}
+	if f, err := p.group.readNow(1); err != nil || f.Meta().First != 1 {
+		t.Errorf("a released frame from disk: %+v, %v", f.Meta(), err)
+	}
+	if err := w.close(); err != nil {
+		t.Fatal(err)
+	}
+}

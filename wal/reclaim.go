@@ -84,6 +84,8 @@ func (r *reclaimer) step() (worked bool) {
 	case !moves || r.moving.Load():
 	case oldest.damaged:
 		worked, err = r.collectLive(oldest)
+	case r.walker == nil && r.collectValues(oldest):
+		worked = true
 	default:
 		worked, err = r.collect(oldest.segment, bytes)
 	}
@@ -172,6 +174,21 @@ func (l *Log) remove(gone []*segmentInfo) (kept []spare, err error) {
 		}
 	}
 	return kept, nil
+}
+
+// collectValues is collect for a segment without live frames, which need not be read. After a purge, that is the usual
+// case: only a vote or a base is left. It reports whether the writer has the records.
+func (r *reclaimer) collectValues(oldest *segmentInfo) bool {
+	c := r.log.catalog
+	c.mu.Lock()
+	moves := c.movesWithoutFrames(oldest)
+	fits := oldest.live <= moveBytesMin
+	c.mu.Unlock()
+	if len(moves) == 0 || !fits {
+		return false
+	}
+	r.moving.Store(true)
+	return r.log.queue.putMoves(moves)
 }
 
 // collect sends the next live records of the oldest segment to the writer. bytes is the size of that segment.

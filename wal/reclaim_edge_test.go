@@ -281,3 +281,29 @@ func TestReclaimOfTinyFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// A segment in which only a vote is live is freed without being read.
+func TestReclaimMovesValuesUnread(t *testing.T) {
+	t.Parallel()
+	w := newWorldOf(1)
+	if err := w.open(); err != nil {
+		t.Fatal(err)
+	}
+	p := w.groups[0]
+	p.elect(0)
+	for len(w.log.catalog.segments) < 4 {
+		p.append(1, 500)
+		w.pump()
+	}
+	reads := w.fault.Count(vfs.OpRead)
+	p.purge(0)
+	for range 10 {
+		w.pump()
+	}
+	if stats := w.log.Stats(); stats.ReclaimedSegments < 3 || stats.MovedRecords == 0 || w.fault.Count(vfs.OpRead) != reads {
+		t.Errorf("%+v after %d reads, want three segments freed by moves, and no read", stats, w.fault.Count(vfs.OpRead)-reads)
+	}
+	if err := w.survives(w.mem.Crash(vfs.KeepAll())); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -104,7 +104,7 @@ func TestRepairOnAFullDisk(t *testing.T) {
 		name       string
 		room       int64 // free space
 		kept, gone int
-	}{{"all is kept", 1 << 20, 4, 0}, {"two segments go, the rest stays", 2*reserveBytes - openingBytes - 4000, 2, 2}, {"nothing is", 0, 0, 4}} {
+	}{{"all is kept", 1 << 20, 4, 0}, {"two segments go, the rest stays", 2*reserveBytes - openingBytes - 6000, 2, 2}, {"nothing is", 0, 0, 4}} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorldOf(1)
 			w.cfg.SpareBytes, w.cfg.Backend = -1, BackendTidwall
@@ -115,16 +115,13 @@ func TestRepairOnAFullDisk(t *testing.T) {
 			g.append(1, 10)
 			w.pump()
 			tail := segmentName(segmentFolderOf(&w.cfg), 1)
-			info, err := w.mem.Stat(tail)
-			if err != nil {
-				t.Fatal(err)
-			}
+			end := w.log.catalog.tail().bytes
 			for range 7 {
 				g.append(1, 2500) // one batch, so that nothing proves it durable
 			}
 			w.pump()
 			w.mem.Kill()
-			if err := errors.Join(w.mem.Remove(filepath.Join(w.cfg.Dir, hintName)), w.mem.Flip(tail, info.Size, 1)); err != nil {
+			if err := errors.Join(w.mem.Remove(filepath.Join(w.cfg.Dir, hintName)), w.mem.Flip(tail, end, 1)); err != nil {
 				t.Fatal(err)
 			}
 			disk := &fullDisk{w.mem, []string{w.cfg.Dir, segmentFolderOf(&w.cfg)}, 0}

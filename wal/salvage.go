@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -222,29 +221,16 @@ func (c *catalog) isLive(r *liveRecord) bool {
 }
 
 // liveIn returns the live records of a segment, in their order.
-func (c *catalog) liveIn(seg *segmentInfo) (live []liveRecord) {
-	holds := func(at location) bool { return at.seq >= seg.first && at.seq <= seg.last }
-	add := func(at location, m move, last codec.Index) {
-		if holds(at) {
-			m.seq, m.bytes = at.seq, at.bytes
-			live = append(live, liveRecord{at, m, last})
-		}
-	}
-	for id, p := range c.peers {
-		add(p.at, move{kind: kindPeer, peer: id}, 0)
-	}
+func (c *catalog) liveIn(seg *segmentInfo) []liveRecord {
+	live := c.valuesIn(seg)
 	for id, g := range c.groups {
-		add(g.voteAt, move{kind: kindMovedVote, group: id}, 0)
-		add(g.baseAt, move{kind: kindMovedBase, group: id}, 0)
-		add(g.commitAt, move{kind: kindCommit, group: id}, 0)
-		add(g.removedAt, move{kind: kindMovedRemoval, group: id}, 0)
 		for i := range g.index.frames.Len() {
-			if at := g.index.frames.At(i).at; holds(at) {
+			if at := g.index.frames.At(i).at; seg.holds(at) {
 				ref := g.index.ref(i)
-				add(at, move{kind: kindMovedFrame, group: id}, ref.meta.Last())
+				live = append(live, liveRecord{at, move{kind: kindMovedFrame, group: id, seq: at.seq, bytes: at.bytes}, ref.meta.Last()})
 			}
 		}
 	}
-	slices.SortFunc(live, func(a, b liveRecord) int { return cmp.Compare(a.at.seq, b.at.seq) })
+	sortLive(live)
 	return live
 }

@@ -26,6 +26,8 @@ type groupEnd struct {
 	bounds
 }
 
+func (s *segmentInfo) holds(at location) bool { return at.seq >= s.first && at.seq <= s.last }
+
 func (s *segmentInfo) add(r *record) {
 	s.last, s.crc = r.seq, r.crc
 	s.bytes += int64(r.size)

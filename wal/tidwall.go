@@ -18,6 +18,9 @@ import (
 // there renames and deletes files without syncing the directory, Read has data races, and neither verifies data. Since the
 // package does not report new segments, this type predicts them and checks that the files exist.
 //
+// tidwall/wal writes at an offset of its own, so the file may be longer than it knows. This type opens the newest segment
+// too, to keep [padding] in it, and to sync it without its modification time.
+//
 // tidwall/wal reads the newest segment into memory at open and keeps up to two segments there.
 //
 // Owner: the writer goroutine.
@@ -28,12 +31,18 @@ type tidwallAppender struct {
 	folder string
 	roll   roll
 	rolled []uint64
+	room   int64 // bytes that may be written before the free space is read again
+
+	tail    string   // name of the newest segment
+	file    vfs.File // that segment; nil until its first sync
+	padding padding
+	syncer  *syncer
 
 	unlinking *sync.Mutex      // see [Log]
 	makeRoom  func(error) bool // see [Log.makeRoom]
 }
 
-func openTidwallAppender(fsys *retryfs.FS, folder string, tail segment, last uint64, segmentBytes int, unlinking *sync.Mutex, makeRoom func(error) bool) (*tidwallAppender, error) {
+func openTidwallAppender(fsys *retryfs.FS, folder string, tail segment, last uint64, segmentBytes int, syncer *syncer, unlinking *sync.Mutex, makeRoom func(error) bool) (*tidwallAppender, error) {
 	info, err := fsys.Stat(tail.name)
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
@@ -58,6 +67,7 @@ func openTidwallAppender(fsys *retryfs.FS, folder string, tail segment, last uin
 	}
 	a := &tidwallAppender{
 		log: log, batch: new(tidwall.Batch), fsys: fsys, folder: folder,
+		tail: tail.name, padding: padding{written: int(info.Size)}, syncer: syncer,
 		roll: roll{size: int(info.Size), limit: segmentBytes}, unlinking: unlinking, makeRoom: makeRoom,
 	}
 	if got, err := log.LastIndex(); err != nil || got != last {
@@ -108,8 +118,21 @@ func (a *tidwallAppender) Append(b *batch) ([]uint64, error) {
 		if _, err := a.fsys.Stat(segmentName(a.folder, first)); err != nil {
 			return nil, fmt.Errorf("tidwall/wal did not begin the expected segment: %w", err)
 		}
+		if err := a.setTail(segmentName(a.folder, first)); err != nil {
+			return nil, err
+		}
 	}
 	return a.rolled, nil
+}
+
+// setTail notes that another segment is the newest one.
+func (a *tidwallAppender) setTail(name string) error {
+	file := a.file
+	a.tail, a.file, a.padding = name, nil, padding{}
+	if file == nil {
+		return nil
+	}
+	return file.Close()
 }
 
 func (a *tidwallAppender) End() { a.roll.ended = true }
@@ -117,6 +140,9 @@ func (a *tidwallAppender) End() { a.roll.ended = true }
 // beginEarly begins a segment although the newest one is not full. tidwall/wal has no call for that, but continues in an empty
 // file of the right name.
 func (a *tidwallAppender) beginEarly(first uint64) error {
+	if err := a.Sync(true); err != nil {
+		return err
+	}
 	a.unlinking.Lock()
 	defer a.unlinking.Unlock()
 	f, err := a.fsys.OpenFile(segmentName(a.folder, first), os.O_CREATE|os.O_WRONLY, filePerm)
@@ -130,8 +156,18 @@ func (a *tidwallAppender) beginEarly(first uint64) error {
 	return a.Renew(first - 1)
 }
 
+// uncheckedBytesMax is the most that is written on one reading of the free space, and uncheckedPart the part of that space.
+const (
+	uncheckedBytesMax = 1 << 20
+	uncheckedPart     = 1 << 10
+)
+
 func (a *tidwallAppender) hasRoom(bytes int) bool {
+	if a.room -= int64(bytes); a.room > 0 {
+		return true
+	}
 	free, known := vfs.FreeBytes(a.fsys, a.folder)
+	a.room = min(free/uncheckedPart, uncheckedBytesMax)
 	return !known || free >= int64(bytes)+roomBytes
 }
 
@@ -174,11 +210,30 @@ func (a *tidwallAppender) goOn(next uint64, failed error) (uint64, error) {
 
 func (a *tidwallAppender) begin(first uint64) { a.roll.size, a.rolled = 0, append(a.rolled, first) }
 
-func (a *tidwallAppender) Sync(bool) error { return a.log.Sync() }
+// Sync implements appender. The first sync of a segment uses the descriptor that wrote it, since another may not be told of
+// errors from before it was opened.
+func (a *tidwallAppender) Sync(last bool) (err error) {
+	first := a.file == nil
+	if first {
+		if a.file, err = a.fsys.OpenFile(a.tail, os.O_RDWR, filePerm); err != nil {
+			return err
+		}
+	}
+	if err := a.padding.prepare(a.file, &a.roll, last); err != nil {
+		return err
+	}
+	if first {
+		return a.log.Sync()
+	}
+	return a.syncer.sync(a.file)
+}
 
 // Renew implements appender. tidwall/wal never forgets a segment that it began, at about 200 bytes each, even after the file
 // was deleted. Reopening it clears them.
 func (a *tidwallAppender) Renew(last uint64) error {
+	if err := a.padding.cut(a.file, &a.roll); err != nil { // tidwall/wal would read zeros as records
+		return err
+	}
 	if err := a.log.Close(); err != nil {
 		return err
 	}
@@ -191,13 +246,13 @@ func (a *tidwallAppender) open(last uint64) error {
 	if err != nil {
 		return err
 	}
-	again, err := openTidwallAppender(a.fsys, a.folder, list.segments[len(list.segments)-1], last, a.roll.limit, a.unlinking, a.makeRoom)
+	again, err := openTidwallAppender(a.fsys, a.folder, list.segments[len(list.segments)-1], last, a.roll.limit, a.syncer, a.unlinking, a.makeRoom)
 	if err != nil {
 		return err
 	}
 	a.log, a.roll = again.log, again.roll
-	return nil
+	return a.setTail(again.tail)
 }
 
 // Close implements appender. tidwall/wal syncs before it closes, which is not needed.
-func (a *tidwallAppender) Close() error { return a.log.Close() }
+func (a *tidwallAppender) Close() error { return errors.Join(a.log.Close(), a.setTail("")) }

@@ -29,8 +29,9 @@ type writer struct {
 	crc             uint32 // of the previous record
 	durable         uint64 // last durable record
 	scratch         []byte
-	openingReserved bool      // space for the next open record is reserved
-	begun           int       // segments since the last appender.Renew
+	openingReserved bool // space for the next open record is reserved
+	begun           int  // segments since the last appender.Renew
+	stagger         stagger
 	timed           bool      // a write in the batch has a Timed callback
 	written         time.Time // when the appender returned, if timed
 }
@@ -218,6 +219,7 @@ func (w *writer) flush(last bool) error {
 	if l.reclaimer.salvage.newest.Load() != 0 {
 		w.endDamagedTail()
 	}
+	l.syncer.busy = len(w.items) > 1
 	rolled, err := w.appender.Append(&w.batch)
 	if err != nil {
 		return fmt.Errorf("write records %d to %d: %w", w.batch.first, w.seq-1, err)
@@ -237,6 +239,9 @@ func (w *writer) flush(last bool) error {
 		if err := w.renew(len(rolled)); err != nil {
 			return err
 		}
+	}
+	if w.stagger.wrote(len(w.batch.bytes), len(rolled) > 0) {
+		w.appender.End()
 	}
 	w.note(rolled)
 	w.durable = w.seq - 1

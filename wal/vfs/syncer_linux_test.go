@@ -1,0 +1,127 @@
+package vfs
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"syscall"
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// openSyncer returns a syncer that has a ring.
+func openSyncer(t *testing.T) *Syncer {
+	t.Helper()
+	r, err := openRing()
+	if err != nil {
+		t.Skipf("SKIPPED: no io_uring here: %v", err)
+	}
+	s := &Syncer{ring: r}
+	t.Cleanup(func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return s
+}
+
+func openFile(t *testing.T, name string) File {
+	t.Helper()
+	f, err := OS{}.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.Close() })
+	return f
+}
+
+// TestSyncerWritesBack: after a sync, no page of the file is dirty.
+func TestSyncerWritesBack(t *testing.T) {
+	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
+	dirty := func() uint64 {
+		var stat unix.Cachestat_t
+		if err := unix.Cachestat(uint(f.(osFile).Fd()), &unix.CachestatRange{}, &stat, 0); err != nil {
+			t.Skipf("SKIPPED: dirty pages can't be counted: %v", err)
+		}
+		return stat.Dirty + stat.Writeback
+	}
+	write := func(i int) {
+		if _, err := f.WriteAt(make([]byte, 5000), int64(i)*4000); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(0)
+	if before, err := dirty(), f.Sync(); err != nil || before == 0 || dirty() != 0 {
+		t.Skipf("SKIPPED: this file system does not show what a sync does: %v", err)
+	}
+	for i := range 20 { // more than the ring has places
+		write(i)
+		if err := s.Sync(f); err != nil || dirty() != 0 || s.ring == nil {
+			t.Fatalf("sync %d: %v, %d dirty pages, ring %v", i, err, dirty(), s.ring != nil)
+		}
+	}
+}
+
+// TestSyncerReturnsTheErrorsOfASync, and works afterwards.
+func TestSyncerReturnsTheErrorsOfASync(t *testing.T) {
+	s, device := openSyncer(t), openFile(t, os.DevNull)
+	if got, want := s.Sync(device), device.Sync(); !errors.Is(got, syscall.EINVAL) || got.Error() != want.Error() {
+		t.Errorf("%v, want %v", got, want)
+	}
+	if err := s.Sync(openFile(t, filepath.Join(t.TempDir(), "file"))); err != nil || s.ring == nil {
+		t.Errorf("afterwards: %v, ring %v", err, s.ring != nil)
+	}
+}
+
+// TestSyncerBesideEndingThreads: the kernel cancels the requests of a thread that ends, which is no failed sync.
+func TestSyncerBesideEndingThreads(t *testing.T) {
+	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
+	for i := range 200 {
+		go runtime.LockOSThread() // takes its thread with it
+		if err := s.Sync(f); err != nil {
+			t.Fatalf("sync %d: %v", i, err)
+		}
+	}
+}
+
+// TestSyncerUnderSeccomp: a process that would be killed for io_uring does not try it.
+func TestSyncerUnderSeccomp(t *testing.T) {
+	const child = "MILLRACE_TEST_SECCOMP"
+	if os.Getenv(child) == "" {
+		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), child+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return
+	}
+	forbidRings(t)
+	var s Syncer
+	if err := s.Sync(openFile(t, filepath.Join(t.TempDir(), "file"))); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// forbidRings makes the kernel kill this process if it calls io_uring_setup.
+func forbidRings(t *testing.T) {
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_IO_URING_SETUP, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_KILL_PROCESS},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		t.Skipf("SKIPPED: no seccomp here: %v", err)
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program)))
+	if errno != 0 {
+		t.Skipf("SKIPPED: no seccomp here: %v", errno)
+	}
+}
