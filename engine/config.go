@@ -306,8 +306,8 @@ type Config struct {
 	// [netio.Config]. It must be 0 if Transport is set.
 	EventLoops int
 	// RecentBytesMax limits the recent entries kept in memory, in bytes, so that followers that
-	// keep up cause no disk reads. Entries that are not flushed yet are always kept. Default: 64
-	// MiB.
+	// are a little behind cause no disk reads. Entries that are applied, and that all followers have,
+	// take a sixteenth of it. Entries that are not flushed yet are always kept. Default: 64 MiB.
 	RecentBytesMax int
 	// WALBackend selects the code that writes the log files in Dir. Both read each other's files.
 	// Default: [wal.BackendDirect].

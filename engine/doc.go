@@ -157,6 +157,43 @@
 // entry is committed, before it is applied. Like [Raft.ProposeIf], it can make a write conditional
 // on a given leadership.
 //
+// # Writing a lot
+//
+// All writes that wait share a batch and its sync, so throughput grows with the writes in flight.
+// With hundreds of them, waking a goroutine for each answer takes a large part of the time.
+// ProposeAsync avoids that. A writer that needs each answer before its next write makes that write
+// in the callback:
+//
+//	var next func(engine.Result, error)
+//	next = func(_ engine.Result, err error) {
+//		if err != nil || len(commands) == 0 {
+//			done <- err
+//			return
+//		}
+//		command := commands[0]
+//		commands = commands[1:]
+//		if err := node.ProposeAsync(command, next); err != nil {
+//			done <- err
+//		}
+//	}
+//	next(engine.Result{}, nil)
+//
+// A server proposes where it reads a request, and queues the answer in the callback, which must not
+// wait for the socket. On an event loop of github.com/panjf2000/gnet, that is:
+//
+//	for line := range bytes.Lines(received[:whole]) {
+//		err := s.node.ProposeAsync(bytes.TrimSpace(line), func(r engine.Result, err error) {
+//			c.AsyncWrite(fmt.Appendf(nil, "%q %v\n", r.Data, err), nil)
+//		})
+//		if err != nil { // an answer now would overtake those to earlier lines
+//			return gnet.Close
+//		}
+//	}
+//
+// The examples of [Raft.ProposeAsync] have the rest. An event loop is faster than a goroutine for
+// each connection only with thousands of them. Either way, a connection with one request at a time
+// costs more in system calls than its write does, so let clients send many at once.
+//
 // # Overload
 //
 // A leader appends only as much as it can commit and apply in about 200 ms, plus the time that a

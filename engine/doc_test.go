@@ -140,6 +140,7 @@ func TestGuide(t *testing.T) {
 	for first, file := range map[string]string{
 		"type total struct {\n": "example_guide_test.go", "func (t *total) Snapshot()": "example_guide_test.go", "func write(": "example_class_test.go", "type queue struct": "example_queue_test.go",
 		"type lock struct {\n": "example_time_test.go", "func (l *lock) Tick(": "example_time_test.go",
+		"var next func(": "example_server_test.go", "for line := range bytes.Lines(": "example_server_test.go",
 	} {
 		example, err := os.ReadFile(file)
 		if err != nil {
@@ -148,7 +149,8 @@ func TestGuide(t *testing.T) {
 		_, code, found := strings.Cut(string(guide), "\n//\t"+first)
 		code, _, ended := strings.Cut(code, "\n//\n// ")
 		code = strings.ReplaceAll(strings.ReplaceAll(first+code, "\n//\t", "\n"), "\n//\n", "\n\n")
-		if !found || !ended || !strings.Contains(string(example), code) {
+		inFunction := strings.ReplaceAll(code, "\n", "\n\t")
+		if !found || !ended || (!strings.Contains(string(example), code) && !strings.Contains(string(example), inFunction)) {
 			t.Errorf("%s has other code than the guide:\n%s", file, code)
 		}
 	}

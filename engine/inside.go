@@ -86,6 +86,8 @@ package engine
 //
 //   - A flush is reported by the sequence number of its write, not by a log ID. Numbers only grow, so a late report can't
 //     acknowledge entries that replaced the flushed ones.
+//   - A leader gets no round for an acknowledgement or a flush that commits nothing; see Core.Idle in consensus/commit.go. They wait
+//     for the round that commits.
 //   - A follower learns of a commit from the next append or heartbeat. No message is sent for it alone.
 //   - A peer's packets are dropped until its incarnation is durable here; see internal/peers.
 //   - A forwarded proposal is sent once, since only its caller, or a [Session], can know that it may be repeated. The leader

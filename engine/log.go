@@ -241,3 +241,10 @@ func (w watchedLog) Trim() {
 		log.Trim()
 	}
 }
+
+// Release implements [replica.Log] for logs that can keep fewer frames in memory.
+func (w watchedLog) Release(upTo Index) {
+	if log, ok := w.GroupLog.(interface{ Release(upTo Index) }); ok {
+		log.Release(upTo)
+	}
+}

@@ -201,7 +201,7 @@ const restAfter = 8
 // Sleep implements [host.Member].
 func (l *loop) Sleep() bool {
 	l.counts.Wakes++
-	return l.box.Sleep(l.member.Flushed())
+	return l.box.Sleep(l.member.Flushed(), l.work.Idle)
 }
 
 // End implements [host.Member]. Shutting down waits for the disk.

@@ -49,6 +49,9 @@ func (s *CommitStage) Hold(lane codec.Lane, p codec.Packet) {
 	s.held = append(s.held, heldPacket{s.submitted, lane, p})
 }
 
+// HoldsNothing reports whether no packet waits for a flush.
+func (s *CommitStage) HoldsNothing() bool { return len(s.held) == 0 }
+
 // Flushed notes that every write up to seq is durable.
 func (s *CommitStage) Flushed(seq uint64) {
 	s.flushed = max(s.flushed, seq)

@@ -13,16 +13,49 @@ func (c *Core) advanceCommit() {
 }
 
 // committable returns the newest entry that a write quorum holds, or commit if that is not beyond it.
-func (c *Core) committable() codec.Index {
+func (c *Core) committable() codec.Index { return c.committableWith(c.log.flushed) }
+
+// committableWith is committable if the leader's own log is durable up to flushed.
+func (c *Core) committableWith(flushed codec.Index) codec.Index {
 	l := &c.lead
 	for i := range l.peers {
 		l.matches[i] = l.peers[i].holds()
 	}
 	if c.members.self >= 0 {
-		l.matches[c.members.self] = c.log.flushed
+		l.matches[c.members.self] = flushed
 	}
 	if index := reached(&c.members, l.matches, l.matchesScratch); index >= l.first && index > c.commit {
 		return index
 	}
 	return c.commit
+}
+
+// Idle describes the inputs that can wait until the next step, since nothing follows from them. A leader of three gets
+// three confirmations of each frame, and only the second commits it. The zero value lets nothing wait.
+type Idle struct {
+	// AcksUpTo is the index up to which acknowledgements can wait, 0 for none.
+	AcksUpTo codec.Index
+	// Flush says that an [InputFlushed] can wait.
+	Flush bool
+}
+
+// Ignores reports whether a message can wait.
+func (i Idle) Ignores(m *codec.Message) bool {
+	return m.Kind == codec.MessageAppendReply && m.Status == codec.StatusOK && m.Log.Index > 0 && m.Log.Index <= i.AcksUpTo
+}
+
+// Idle returns what can wait. That is nothing unless this node leads, waits for a commit, and has sent its whole log to
+// every peer. A step then follows with that commit, or else at the deadline.
+func (c *Core) Idle() Idle {
+	last := c.log.last.Index
+	if c.role != Leader || c.commit == last || len(c.deferred) > 0 {
+		return Idle{}
+	}
+	for i := range c.lead.peers {
+		if p := &c.lead.peers[i]; i != c.members.self && (p.state != stateStream || p.next <= last || p.witness) {
+			return Idle{}
+		}
+	}
+	// A state machine on disk waits for the flush of what the others have committed.
+	return Idle{AcksUpTo: c.commit, Flush: c.log.flushed >= c.commit && c.committableWith(last) == c.commit}
 }

@@ -41,6 +41,17 @@ func (c *Core) Membership() *codec.Membership { return c.members.membership }
 // Flushed returns the last entry that is durable on this node.
 func (c *Core) Flushed() codec.LogID { return c.log.flushedID() }
 
+// Replicated returns the index up to which all peers of a leader have its log. In other roles it is the last index.
+func (c *Core) Replicated() codec.Index {
+	index := c.log.last.Index
+	for i := range c.lead.peers {
+		if i != c.members.self {
+			index = min(index, c.lead.peers[i].match)
+		}
+	}
+	return index
+}
+
 // Verified returns the index up to which this log is known to match that of the followed leader.
 func (c *Core) Verified() codec.Index { return c.verified }
 

@@ -194,8 +194,11 @@ func (n *node) flushed(hostLife int, seq uint64, err error) {
 	}
 	life := n.life
 	report := func() {
-		if life == n.life && n.up {
-			n.reported = max(n.reported, seq)
+		if life != n.life || !n.up {
+			return
+		}
+		n.reported = max(n.reported, seq)
+		if err != nil || !n.work.Idle.Flush {
 			n.post(func(m *replica.Mail) { m.Failure = cmp.Or(m.Failure, err) })
 		}
 	}

@@ -272,10 +272,11 @@ func (n *node) connect() error {
 	return n.transport.Start(codec.Link{
 		Deliver: func(packets []codec.Packet) {
 			before := n.mailBytes
-			n.post(func(m *replica.Mail) {
-				n.s.crowded += m.Deliver(packets, &n.mailBytes, n.parts.Receive.Max(n.s.shape.receiveBytes))
-			})
+			n.s.crowded += n.mail.Deliver(packets, &n.mailBytes, n.parts.Receive.Max(n.s.shape.receiveBytes))
 			n.parts.Receive.Add(n.mailBytes - before)
+			if replica.Wakes(n.work.Idle, packets) {
+				n.wake()
+			}
 		},
 		Down: func(codec.NodeID, codec.Lane) { n.toldOfLoss = true },
 	})

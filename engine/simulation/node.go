@@ -71,6 +71,7 @@ type node struct {
 	machine     machine
 	subject     *subject
 	due         bool // a round is scheduled
+	called      bool // by something other than its timer
 	mail        replica.Mail
 	mailBytes   int
 	read        *replica.Mail // of the newest round
@@ -124,6 +125,11 @@ func (n *node) post(change func(*replica.Mail)) bool {
 }
 
 func (n *node) wake() {
+	n.called = true
+	n.schedule()
+}
+
+func (n *node) schedule() {
 	if n.due {
 		return
 	}
@@ -156,7 +162,12 @@ func (n *node) round(life int) {
 	for i := range mail.Packets {
 		n.hears(&mail.Packets[i])
 	}
+	idle, before, called := n.work.Idle != consensus.Idle{}, n.status, n.called
+	n.called = false
 	n.take(&mail)
+	if idle && !called && n.alive() && n.status.Commit > before.Commit && n.status.MemberAt == before.MemberAt {
+		n.s.violate("node %d could commit index %d before its timer, but was not called for that", n.id, n.status.Commit)
+	}
 	for _, b := range broken { // from now on: the round may have sent something before it read of the loss
 		if p := n.pipes[b.peer]; p != nil {
 			p.broken = b.stream
@@ -240,7 +251,7 @@ func (n *node) arm() {
 		if life == n.life && n.up {
 			n.armed = consensus.Never
 			n.late.join(&n.s.net)
-			n.wake()
+			n.schedule()
 		}
 	})
 }

@@ -59,6 +59,9 @@ func (t *tap) Progress() (flushed, others uint64) {
 	return t.n.reported, 0
 }
 
+// Release implements [replica.Log].
+func (t *tap) Release(upTo codec.Index) { t.log.Release(upTo) }
+
 // Trim implements [replica.Log].
 func (t *tap) Trim() { t.log.Trim() }
 

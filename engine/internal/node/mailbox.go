@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/internal/share"
 )
@@ -29,7 +30,8 @@ type Mailbox struct {
 	mu      sync.Mutex
 	mail    *Mail
 	closed  bool
-	dropped uint64 // packets dropped because bytesMax was reached
+	idle    consensus.Idle // written only by Sleep
+	dropped uint64         // packets dropped because bytesMax was reached
 
 	flushed   atomic.Uint64 // Seq up to which the log is durable
 	otherWork atomic.Uint64 // how often the log reported progress with other work that comes first
@@ -97,22 +99,44 @@ func (b *Mailbox) NoteFlushed(seq uint64) {
 // Progress returns what NoteFlushed has recorded, as [replica.Log] needs it.
 func (b *Mailbox) Progress() (flushed, others uint64) { return b.flushed.Load(), b.otherWork.Load() }
 
-// Sleep makes NoteFlushed call the member from now on. It returns false if the log is durable further than the member knows.
-func (b *Mailbox) Sleep(known uint64) bool {
+// Sleep makes everything call the member from now on, except what it is idle to. It returns false if something has happened
+// for which nobody will call it, such as the log being durable further than the member knows.
+func (b *Mailbox) Sleep(known uint64, idle consensus.Idle) bool {
+	if idle.AcksUpTo != b.idle.AcksUpTo && !b.setIdle(idle) {
+		return false
+	}
+	if idle.Flush {
+		return true
+	}
 	b.asleep.Store(true)
 	return b.flushed.Load() <= known
+}
+
+// setIdle reports whether the packets that have arrived can still wait.
+func (b *Mailbox) setIdle(idle consensus.Idle) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.idle = idle
+	return !replica.Wakes(idle, b.mail.Packets)
 }
 
 // Wake ends what Sleep began.
 func (b *Mailbox) Wake() { b.asleep.Store(false) }
 
-// Deliver accepts packets while there is room for them.
+// Deliver accepts packets while there is room for them, and calls the member if one of them needs a round.
 func (b *Mailbox) Deliver(packets []codec.Packet) {
-	b.Post(func(m *Mail) {
+	b.mu.Lock()
+	wakes := false
+	if m := b.mail; !b.closed {
 		before := m.bytes
 		b.dropped += uint64(m.Deliver(packets, &m.bytes, b.part.Max(b.bytesMax)))
 		b.part.Add(m.bytes - before)
-	})
+		wakes = replica.Wakes(b.idle, packets)
+	}
+	b.mu.Unlock()
+	if wakes {
+		b.Call()
+	}
 }
 
 // Take exchanges the waiting mail for read, whose slices are used again.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 )
 
 // TestPacketsBeyondTheBound are dropped, beginning with the first one without room. A single packet always has room.
@@ -22,5 +23,31 @@ func TestPacketsBeyondTheBound(t *testing.T) {
 	got = b.Take(got)
 	if _, dropped := b.Packets(); len(got.Packets) != 1 || dropped != 4 {
 		t.Errorf("%d packets wait, %d were dropped; want the one, and 4 as before", len(got.Packets), dropped)
+	}
+}
+
+// TestIdleMemberIsNotCalled for what it can leave to its next round, but gets it then. Nothing is missed when that changes.
+func TestIdleMemberIsNotCalled(t *testing.T) {
+	t.Parallel()
+	calls := 0
+	b := NewMailbox(func() { calls++ }, 1<<20, nil)
+	ack := func(index codec.Index) []codec.Packet {
+		return []codec.Packet{{Message: codec.Message{Kind: codec.MessageAppendReply, Status: codec.StatusOK, Log: codec.LogID{Index: index}}}}
+	}
+	if !b.Sleep(0, consensus.Idle{AcksUpTo: 5, Flush: true}) {
+		t.Fatal("a member without mail may not sleep")
+	}
+	b.Deliver(ack(5))
+	b.NoteFlushed(1)
+	if calls != 0 {
+		t.Errorf("%d calls for an old acknowledgement and a flush, want none", calls)
+	}
+	b.Deliver(ack(6))
+	if mail := b.Take(&Mail{}); calls != 1 || len(mail.Packets) != 2 {
+		t.Errorf("%d calls and %d packets after a new acknowledgement, want 1 and both", calls, len(mail.Packets))
+	}
+	b.Deliver(ack(5)) // during the round, after which the member waits for everything
+	if b.Sleep(1, consensus.Idle{}) {
+		t.Error("the member sleeps although nobody calls it for its mail")
 	}
 }

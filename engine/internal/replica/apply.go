@@ -9,10 +9,11 @@ import (
 
 // applying gives committed entries to the applier, in order.
 type applying struct {
-	r       *Replica
-	to      codec.Index // last index given to the applier
-	loading bool        // a frame is being read back from disk
-	since   uint64      // number of log truncations when that read began
+	r        *Replica
+	to       codec.Index // last index given to the applier
+	released codec.Index // last index that the log was told it need not keep in memory
+	loading  bool        // a frame is being read back from disk
+	since    uint64      // number of log truncations when that read began
 }
 
 // end returns the last index that may be applied now. An on-disk state machine gets only entries that are durable here,
@@ -60,6 +61,10 @@ func (a *applying) feed() {
 		if !a.push(f) {
 			return
 		}
+	}
+	if a.to != a.released {
+		a.released = min(a.to, r.core.Replicated())
+		r.log.Release(a.released)
 	}
 	if a.to == r.out.Commit {
 		r.log.Trim()

@@ -75,6 +75,8 @@ type Log interface {
 	Progress() (flushed, others uint64)
 	// Trim frees frames kept in memory beyond the log's bound, once all of them were given to the state machine.
 	Trim()
+	// Release says that neither the state machine nor a peer needs the entries up to an index any more.
+	Release(upTo codec.Index)
 }
 
 // Observer watches a member's steps. It must not change anything.

@@ -13,7 +13,7 @@
 //
 // # Reading order
 //
-//   - replica.go, step.go: a round and a step
+//   - replica.go, step.go: a round and a step; idle.go: what needs no round
 //   - mail.go, work.go: input and output
 //   - standing.go: what the member knows about its leader, its membership and its removal, and why it can't serve
 //   - admitting.go, proposals.go, batchdelay.go, entrytime.go, apply.go: the path of a write; reads.go: the path of a read

@@ -57,6 +57,8 @@ func (m *member) Progress() (uint64, uint64) { return m.flushed, 0 }
 
 func (m *member) Trim() {}
 
+func (m *member) Release(codec.Index) {}
+
 // lanes delivers packets to the other members.
 type lanes struct {
 	pipeline.Transport // only Send is called

@@ -160,7 +160,7 @@ func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	if r.failure == nil {
 		r.commits.Release(func(lane codec.Lane, p codec.Packet) { r.streams.Send(lane, p, codec.FrameMeta{}) })
 	}
-	work.Deadline = r.nextRound()
+	work.Deadline, work.Idle = r.nextRound(), r.idle()
 	r.expected = max(work.Deadline, now)
 }
 

@@ -15,6 +15,8 @@ type Work struct {
 	Reads   []ReadAnswer
 	// Deadline is the latest time for the next round.
 	Deadline consensus.Instant
+	// Idle is what needs no round of its own until then. It must still be in the mail of the next one.
+	Idle consensus.Idle
 }
 
 // Reset empties the work for the next round.
