@@ -110,7 +110,7 @@ func list(w io.Writer) error {
 		fmt.Fprintf(w, "  %-20s %s\n", name, plan.About)
 	}
 	for _, of := range [][2]string{{"Targets", "target"}, {"Stores", "store"}, {"Log implementations", "wal-backend"}, {"Networks", "net"}, {"Events", "event"},
-		{"Other libraries", "peer"}} {
+		{"Front ends", "front-end"}, {"Other libraries", "peer"}} {
 		printChoices(w, of[0]+" (--"+of[1]+")", setting.Choices(of[1]))
 	}
 	printChoices(w, "Faults (chaos --faults)", faults)
@@ -188,16 +188,18 @@ Flags and profiles take 10_000 and 10k for numbers and 64KiB for bytes. Numbers 
 Every run ends with a safety check: all acknowledged writes must be on every node. All kinds of --read are linearizable; a read that misses a
 write acknowledged before it began fails the check, too.
 
-Without --rate, a client waits for its writes before it makes the next ones. With it, latency counts from the time when a write was due.
+Without --rate, a client waits for its writes before it makes the next ones: in a goroutine, or with --callbacks by writing again from the callback
+of ProposeAsync. With --rate, latency counts from the time when a write was due.
 
 With --deadline, each write of an open loop waits only that long, in each of its --attempts. Writes that are refused or late are then counted and do
 not fail the run. --capacity limits the state machines, so that a rate can be far above it on any machine. Both need the nodes in this process.
 
 Nodes run in this process; with --processes in a process each, reached over loopback; with --connect on any machine, started with "node". The
-last two measure writes over TCP to one group. Processor time and memory are those of all processes together, but with --connect of this one.
+last two measure writes over TCP, --connect to one group. Processor time and memory are those of all processes together, but with --connect of this one.
 
 In one process, clients are embedded: they call the leader directly. Remote clients share one connection, on which waiting writes form one
 request; --connections N divides them over more, up to one each. With --processes, --connections 0 embeds them in the leader's process.
+--front-end chooses how a node serves the connections.
 
 --delay adds a round trip between the nodes by a relay in another process, without privileges. It does not delay remote clients.
 

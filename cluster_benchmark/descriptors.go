@@ -30,7 +30,7 @@ func descriptorsNeeded(s setting.Scenario) int {
 	case s.Embedded:
 		busiest = node + descriptorsChild*(s.Nodes-1)
 	case s.Processes:
-		busiest = max(node, descriptorsChild*s.Nodes) + s.Connections
+		busiest = max(node, descriptorsChild*s.Nodes) + s.Connections*min(max(1, s.Groups), s.Nodes) // to each leader
 	}
 	if s.Delay > 0 { // the relay has an end of two connections for each that it delays
 		relay = s.Nodes + 2*descriptorsPeer*s.Nodes*(s.Nodes-1)

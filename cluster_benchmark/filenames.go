@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"reflect"
@@ -36,7 +37,7 @@ func fieldOf(s setting.Scenario, f reflect.StructField) any {
 	if s.Apart() && !s.Embedded {
 		s.Connections = max(1, s.Connections)
 	}
-	s.Embedded = false
+	s.Embedded, s.FrontEnd = false, cmp.Or(s.FrontEnd, setting.FrontEndGoroutines)
 	return reflect.ValueOf(s).FieldByIndex(f.Index).Interface()
 }
 

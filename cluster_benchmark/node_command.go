@@ -43,7 +43,8 @@ FILE is YAML:
 Numbers are decimal, as in profiles: 010 is 10. More keys:
 
   library       ` + strings.Join(setting.LibrariesWithNodes(), ", ") + `: run a node of that library, as "peers"
-                sets it up; "run --connect" then measures it. Such a node has none of the keys below, and needs an empty directory.
+                sets it up; "run --connect" then measures it. Such a node needs an empty directory, and has only front_end of the keys below.
+  front_end     goroutines or gnet: how a node in Go serves its clients; by default goroutines. gnet suits thousands of connections, and has no TLS
   stages        on or off: measure the stages of writes; by default on
   http          host:port for /metrics (Prometheus), /readyz and /livez, which answer 200, or 503 and the reason; by default none
   certificate, key, authorities

@@ -65,6 +65,8 @@ func (c *client) loop() {
 		switch {
 		case c.run.schedule != nil:
 			c.open()
+		case c.run.cfg.Callbacks:
+			c.chains()
 		case c.run.cfg.Inflight == 1 && c.reads == nil && len(c.payloads) == 1:
 			c.singles()
 		default:

@@ -13,6 +13,8 @@
 //	|---- warm-up ----|------------- measured -------------|-- drain --|
 //	                  answered here: counted               wait for outstanding writes
 //
+// With [Config].Callbacks, the next write is made in the callback of ProposeAsync, and the client's goroutine sleeps unless a write fails.
+//
 // In an open loop, writes become due at a given rate, whether or not earlier ones are answered. A free client takes a call that is due; of
 // those that have nothing to do, one watches the clock. All the time since a write was due is its latency.
 //
@@ -49,6 +51,6 @@
 //
 // # Reading order
 //
-// load.go, a run from start to drain; client.go, the loops; open.go, when calls of an open loop are due; deadline.go;
+// load.go, a run from start to drain; client.go, the loops; chain.go; open.go, when calls of an open loop are due; deadline.go;
 // read.go; histogram.go; errors.go.
 package load

@@ -43,6 +43,8 @@ type Config struct {
 	Inflight int // puts outstanding per client; 1 unless Batch is 1 and Rate 0
 	Batch    int // puts per call
 	Payload  int // bytes
+	// Callbacks makes each write from the callback of the one before. Inflight and Batch must be 1, and Rate and ReadRatio 0.
+	Callbacks bool
 	// Rate is the number of writes per second that become due in an open loop, with up to Clients calls outstanding. 0 is a closed loop.
 	Rate     float64
 	Arrivals string // with a rate, as in [setting.Scenario]

@@ -71,7 +71,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	debug.FreeOSMemory()
 	result.ResetPeak()
 	trip := roundTrip()
-	if n := j.Scenario.Procs; n > 0 && (!j.Scenario.Processes || j.Scenario.Embedded) {
+	if n := j.Scenario.Procs; n > 0 {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(n))
 	}
 
@@ -96,7 +96,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 		j.place(one, placed.Nodes())
 	}
 	begun := load.Start(load.Config{
-		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload,
+		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload, Callbacks: s.Callbacks,
 		Rate: s.Rate, Arrivals: s.Arrivals, Warmup: result.Seconds(j.Warmup), Duration: result.Seconds(j.Duration),
 		ReadRatio: s.ReadRatio, Intervals: j.Intervals, Interval: j.interval(), Deadline: time.Duration(s.Deadline), Attempts: s.Attempts,
 		Coarse: s.Capacity > 0, // the state machines sleep in milliseconds too

@@ -109,8 +109,8 @@ func TestMeasured(t *testing.T) {
 	})
 }
 
-// TestGOMAXPROCS is that of the scenario while it is measured, and the process's own again after it. Where nodes have processes of their
-// own, this one keeps it.
+// TestGOMAXPROCS is that of the scenario while it is measured, and the process's own again after it. That includes the
+// clients' process where nodes have their own.
 func TestGOMAXPROCS(t *testing.T) {
 	own := runtime.GOMAXPROCS(0)
 	for _, processes := range []bool{false, true} {
@@ -118,9 +118,6 @@ func TestGOMAXPROCS(t *testing.T) {
 			j := job(newFakeTarget(10 * time.Millisecond))
 			j.Scenario.Procs, j.Scenario.Processes = own+1, processes
 			want := own + 1
-			if processes {
-				want = own
-			}
 			one, err := j.Run(t.Context())
 			if err != nil || one.GOMAXPROCS != want || one.Procs != own+1 || runtime.GOMAXPROCS(0) != own {
 				t.Errorf("processes %v: %v, measured with %d, set %d, left at %d, want %d, %d, %d", processes, err, one.GOMAXPROCS, one.Procs, runtime.GOMAXPROCS(0), want, own+1, own)

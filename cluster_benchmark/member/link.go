@@ -18,6 +18,8 @@ type link struct {
 
 	// mu guards the fields below. There is no single owner: any goroutine sends, and another one writes.
 	mu      sync.Mutex
+	wake    func() // replaces ready for a connection on an event loop
+	woken   bool   // wake was called since the waiting messages were taken
 	waiting []byte
 	filling bool  // what is sent now is written without another call of fill
 	closing bool  // the connection ends when all of that is written
@@ -37,7 +39,15 @@ func (l *link) send(m Message) error {
 	return l.ended
 }
 
+// poke tells the writer that there is work. mu is held.
 func (l *link) poke() {
+	if l.wake != nil {
+		if !l.woken && l.ended == nil {
+			l.woken = true
+			l.wake()
+		}
+		return
+	}
 	select {
 	case l.ready <- struct{}{}:
 	default:
@@ -55,11 +65,7 @@ func (l *link) write() {
 			l.mu.Unlock()
 			l.fill()
 		}
-		l.mu.Lock()
-		l.filling = false
-		out, closing, ended := l.waiting, l.closing, l.ended
-		l.waiting = spare[:0]
-		l.mu.Unlock()
+		out, closing, ended := l.takeWaiting(spare)
 		if ended != nil {
 			return
 		}
@@ -74,10 +80,25 @@ func (l *link) write() {
 			l.end(err)
 			return
 		}
-		if spare = out; cap(spare) > bufferKeptMax {
-			spare = nil
-		}
+		spare = emptied(out)
 	}
+}
+
+// takeWaiting exchanges the waiting messages for an empty buffer.
+func (l *link) takeWaiting(spare []byte) (out []byte, closing bool, ended error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	out, l.waiting = l.waiting, spare
+	l.filling, l.woken = false, false
+	return out, l.closing, l.ended
+}
+
+// emptied returns a buffer for reuse, unless it is large.
+func emptied(b []byte) []byte {
+	if cap(b) > bufferKeptMax {
+		return nil
+	}
+	return b[:0]
 }
 
 // finish closes the connection when everything is written.

@@ -67,8 +67,9 @@ func (m Message) Append(dst []byte) []byte {
 
 // Reader reads messages. It reuses its buffer.
 type Reader struct {
-	from *bufio.Reader
-	body bytes.Buffer
+	from   *bufio.Reader
+	prefix [prefixBytes]byte
+	body   bytes.Buffer
 }
 
 // NewReader returns a reader of messages.
@@ -77,17 +78,48 @@ func NewReader(r io.Reader) *Reader { return &Reader{from: bufio.NewReaderSize(r
 // Next returns the next message, which is valid until the one after it. Errors: [codec.ErrCorrupt], before anything is allocated; those of
 // the connection.
 func (r *Reader) Next() (Message, error) {
-	var head [4 + headerBytes]byte
-	if _, err := io.ReadFull(r.from, head[:]); err != nil {
+	if _, err := io.ReadFull(r.from, r.prefix[:]); err != nil {
 		return Message{}, err
 	}
-	size := int64(binary.LittleEndian.Uint32(head[:]))
-	if size < headerBytes || size > messageBytesMax {
-		return Message{}, fmt.Errorf("a message of %d bytes, want %d to %d: %w", size, headerBytes, messageBytesMax, codec.ErrCorrupt)
+	m, size, err := readHeader(r.prefix[:])
+	if err != nil {
+		return Message{}, err
 	}
 	if r.body.Reset(); r.body.Cap() > bufferKeptMax {
 		r.body = bytes.Buffer{}
 	}
-	_, err := io.CopyN(&r.body, r.from, size-headerBytes) // the buffer grows with what arrives, whatever a client announces
-	return Message{binary.LittleEndian.Uint64(head[4:]), Kind(head[12]), r.body.Bytes()}, err
+	if size <= r.from.Size() { // as for nearly all
+		if m.Body, err = r.from.Peek(size); err == nil {
+			_, err = r.from.Discard(size)
+		}
+		return m, err
+	}
+	_, err = io.CopyN(&r.body, r.from, int64(size)) // the buffer grows with what arrives, whatever a client announces
+	m.Body = r.body.Bytes()
+	return m, err
+}
+
+// prefixBytes stand before a message's body: its size and its header.
+const prefixBytes = 4 + headerBytes
+
+// readHeader returns a message without its body, and the size of that. Errors wrap [codec.ErrCorrupt].
+func readHeader(prefix []byte) (m Message, bodyBytes int, err error) {
+	size := int64(binary.LittleEndian.Uint32(prefix))
+	if size < headerBytes || size > messageBytesMax {
+		return m, 0, fmt.Errorf("a message of %d bytes, want %d to %d: %w", size, headerBytes, messageBytesMax, codec.ErrCorrupt)
+	}
+	return Message{Number: binary.LittleEndian.Uint64(prefix[4:]), Kind: Kind(prefix[12])}, int(size - headerBytes), nil
+}
+
+// cutMessage returns the message at the start of b, whose body is a part of b, and its size; 0 if it is not complete.
+func cutMessage(b []byte) (m Message, size int, err error) {
+	if len(b) < prefixBytes {
+		return m, 0, nil
+	}
+	m, size, err = readHeader(b)
+	if size += prefixBytes; err != nil || len(b) < size {
+		return m, 0, err
+	}
+	m.Body = b[prefixBytes:size]
+	return m, size, nil
 }

@@ -97,14 +97,21 @@ func addressed(group codec.GroupID, k Kind, body []byte) (Kind, []byte) {
 	return kindTo, append(append(binary.LittleEndian.AppendUint64(nil, uint64(group)), byte(k)), body...)
 }
 
+// TakeGroup returns the group that a request is for, and leaves the request as it would be for group 1.
+func (m *Message) TakeGroup() codec.GroupID {
+	if m.Kind != kindTo || len(m.Body) <= 8 {
+		return 1
+	}
+	group := codec.GroupID(binary.LittleEndian.Uint64(m.Body))
+	if group > 1 { // otherwise the kind stays one that nobody serves
+		m.Kind, m.Body = Kind(m.Body[8]), m.Body[9:]
+	}
+	return group
+}
+
 // readRequest decodes a request, and sets the message's kind to its own. Errors: [codec.ErrCorrupt], [codec.ErrVersion].
 func readRequest(m *Message) (*request, error) {
-	r := &request{group: 1}
-	if m.Kind == kindTo && len(m.Body) > 8 {
-		if r.group = codec.GroupID(binary.LittleEndian.Uint64(m.Body)); r.group > 1 {
-			m.Kind, m.Body = Kind(m.Body[8]), m.Body[9:]
-		}
-	}
+	r := &request{group: m.TakeGroup()}
 	if operations[m.Kind] == nil {
 		return nil, fmt.Errorf("a request of kind %d: %w", m.Kind, codec.ErrCorrupt)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -39,13 +40,15 @@ type Server struct {
 	// Left, if not nil, is called when a client is gone and all of its requests are answered.
 	Left func(*Guest)
 
-	work sync.WaitGroup
+	work  sync.WaitGroup
+	loops []*eventLoop
 
 	// mu guards the fields below, since each client has its own goroutine.
-	mu      sync.Mutex
-	guests  map[*Guest]bool
-	places  int
-	closing atomic.Bool
+	mu       sync.Mutex
+	guests   map[*Guest]bool
+	places   int
+	admitted int
+	closing  atomic.Bool
 }
 
 // Guest is a client at the node's end.
@@ -55,13 +58,25 @@ type Guest struct {
 	calls sync.WaitGroup
 	room  chan struct{} // for concurrent calls
 	ctx   context.Context
+	loop  *eventLoop // nil for a guest with its own goroutines
+
+	dismissed context.Context // ends when the server takes no more requests of it
+	dismiss   context.CancelFunc
 }
 
 // Remote returns the client's address.
 func (g *Guest) Remote() net.Addr { return g.under.RemoteAddr() }
 
+var errTooManyCalls = errors.New("too many calls at once")
+
 // Go runs a call on its own goroutine. Its context ends when nobody waits for the answer any more.
 func (g *Guest) Go(call func(context.Context)) {
+	if g.loop != nil && len(g.room) == callsMax { // waiting would hold up the other clients
+		g.end(errTooManyCalls)
+		g.dismiss()
+		call(g.dismissed)
+		return
+	}
 	g.room <- struct{}{}
 	// Goroutine: runs one call; awaited when the client's connection ends.
 	g.calls.Go(func() {
@@ -81,6 +96,19 @@ func (g *Guest) Answer(number uint64, result []byte, err error, leader codec.Nod
 	}
 	_ = g.send(m) // it fails where nobody is there any more
 	g.calls.Done()
+}
+
+// StartLoops makes n event loops serve the clients without TLS, in place of two goroutines for each. A loop serves no other
+// client while Take blocks. Call it before Serve; Close ends the loops, also after an error.
+func (s *Server) StartLoops(n int) error {
+	for range n {
+		l, err := startLoop(s)
+		if err != nil {
+			return fmt.Errorf("start an event loop: %w", err)
+		}
+		s.loops = append(s.loops, l)
+	}
+	return nil
 }
 
 // Serve accepts clients until Close is called.
@@ -116,6 +144,10 @@ func (s *Server) admit(conn *net.TCPConn) {
 		_ = conn.Close() // nothing was said on it
 		return
 	}
+	if s.admitted++; len(s.loops) > 0 && s.Secure == nil {
+		g.loop = s.loops[s.admitted%len(s.loops)]
+	}
+	g.dismissed, g.dismiss = context.WithCancel(context.Background())
 	s.guests[g] = true
 	// Goroutine: serves one client; ends with its connection, or by Close.
 	s.work.Go(func() { s.serve(g) })
@@ -126,6 +158,7 @@ func (s *Server) makeRoom() bool {
 	for g := range s.guests {
 		if s.Uses != nil && !s.Uses(g) {
 			_ = g.under.Close() // whatever it says, the place is free
+			g.dismiss()
 			delete(s.guests, g)
 			return true
 		}
@@ -140,10 +173,14 @@ func (s *Server) Close() error {
 	err := s.Listener.Close()
 	s.mu.Lock()
 	for g := range s.guests {
-		_ = g.under.CloseRead() // it fails where the connection has ended already
+		g.dismiss()
 	}
 	s.mu.Unlock()
 	s.work.Wait()
+	for _, l := range s.loops {
+		err = errors.Join(err, l.client.Stop())
+	}
+	s.loops = nil
 	return err
 }
 
@@ -152,22 +189,21 @@ func (s *Server) serve(g *Guest) {
 	var end context.CancelFunc
 	g.ctx, end = context.WithCancel(context.Background())
 	defer end()
+	defer g.dismiss()
 	defer func() {
 		s.mu.Lock()
 		delete(s.guests, g)
 		s.mu.Unlock()
 	}()
-	if err := s.greet(g); err != nil {
+	read, await, err := s.open(g)
+	if err != nil {
 		g.end(err)
 		if s.Refused != nil {
 			s.Refused(g.Remote(), err)
 		}
 		return
 	}
-	var writing sync.WaitGroup
-	// Goroutine: writes the answers; awaited below.
-	writing.Go(g.write)
-	s.read(g)
+	read()
 	if !s.closing.Load() {
 		end()
 	}
@@ -176,7 +212,24 @@ func (s *Server) serve(g *Guest) {
 		s.Left(g)
 	}
 	g.finish()
-	writing.Wait()
+	await()
+}
+
+// open greets a client. read returns when no more of its requests are taken, and await when its connection is closed.
+func (s *Server) open(g *Guest) (read, await func(), err error) {
+	// Goroutine: ends the reading of a dismissed client; returns at once.
+	unhook := context.AfterFunc(g.dismissed, func() { _ = g.under.CloseRead() }) // it fails where the connection has ended already
+	if err := s.greet(g); err != nil {
+		return nil, nil, err
+	}
+	if g.loop != nil {
+		unhook() // gnet would close the connection at once, without the answers
+		return g.loop.enroll(g)
+	}
+	var writing sync.WaitGroup
+	// Goroutine: writes the answers; awaited by serve.
+	writing.Go(g.write)
+	return func() { s.read(g) }, writing.Wait, nil
 }
 
 func (s *Server) greet(g *Guest) error {
@@ -200,14 +253,18 @@ func (s *Server) greet(g *Guest) error {
 // read takes requests.
 func (s *Server) read(g *Guest) {
 	for in := NewReader(g.conn); !s.closing.Load(); {
-		m, err := in.Next()
-		if err != nil {
-			return
-		}
-		g.calls.Add(1)
-		if err := s.Take(g, m); err != nil {
-			g.calls.Done()
+		if m, err := in.Next(); err != nil || !s.take(g, m) {
 			return
 		}
 	}
+}
+
+// take takes a request, and reports whether the client may send more.
+func (s *Server) take(g *Guest, m Message) bool {
+	g.calls.Add(1)
+	if err := s.Take(g, m); err != nil {
+		g.calls.Done()
+		return false
+	}
+	return true
 }

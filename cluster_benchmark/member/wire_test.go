@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,7 +31,7 @@ const (
 var errRefused = &engine.NotLeaderError{Leader: engine.Node{ID: 3}}
 
 // serve starts a server that does what a request's kind says, and returns its address.
-func serve(t *testing.T) string {
+func serve(t *testing.T, loops int) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -59,6 +60,9 @@ func serve(t *testing.T) string {
 		}
 		return nil
 	}}
+	if err := s.StartLoops(loops); err != nil {
+		t.Fatal(err)
+	}
 	s.Serve()
 	t.Cleanup(func() {
 		close(over)
@@ -67,6 +71,12 @@ func serve(t *testing.T) string {
 		}
 	})
 	return l.Addr().String()
+}
+
+// eachFrontEnd runs a test with goroutines for each connection, and with event loops.
+func eachFrontEnd(t *testing.T, test func(t *testing.T, loops int)) {
+	t.Run("goroutines", func(t *testing.T) { test(t, 0) })
+	t.Run("gnet", func(t *testing.T) { test(t, 2) })
 }
 
 func connect(t *testing.T, address string) *Client {
@@ -80,8 +90,10 @@ func connect(t *testing.T, address string) *Client {
 }
 
 // TestCalls: calls on one connection don't wait for each other, and each gets its own answer.
-func TestCalls(t *testing.T) {
-	c := connect(t, serve(t))
+func TestCalls(t *testing.T) { eachFrontEnd(t, testCalls) }
+
+func testCalls(t *testing.T, loops int) {
+	c := connect(t, serve(t, loops))
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -114,8 +126,10 @@ func TestCalls(t *testing.T) {
 }
 
 // TestBrokenConnection: changes under way have an unknown outcome, reads and later calls none.
-func TestBrokenConnection(t *testing.T) {
-	address := serve(t)
+func TestBrokenConnection(t *testing.T) { eachFrontEnd(t, testBrokenConnection) }
+
+func testBrokenConnection(t *testing.T, loops int) {
+	address := serve(t, loops)
 	for changes, want := range map[bool]engine.Fate{true: engine.FateUnknown, false: engine.FateNotDone} {
 		c := connect(t, address)
 		if _, err := c.Call(t.Context(), hangUp, nil, changes); engine.FateOf(err) != want || !errors.As(err, new(*ConnectionError)) {
@@ -132,7 +146,7 @@ func TestBrokenConnection(t *testing.T) {
 func TestFill(t *testing.T) {
 	answered := make(chan string, 1)
 	ready, on := make(chan struct{}, 1), make(chan *Client, 1)
-	c, err := Dial(t.Context(), serve(t), Options{Ready: ready, Fill: func() {
+	c, err := Dial(t.Context(), serve(t, 0), Options{Ready: ready, Fill: func() {
 		select {
 		case c := <-on:
 			if _, err := c.Send(echo, []byte("filled"), func(m Message, _ error) { answered <- string(m.Body) }); err != nil {
@@ -185,8 +199,10 @@ func TestDial(t *testing.T) {
 }
 
 // TestBadBytes: a client that sends what is no message loses its connection, and no other client does.
-func TestBadBytes(t *testing.T) {
-	address := serve(t)
+func TestBadBytes(t *testing.T) { eachFrontEnd(t, testBadBytes) }
+
+func testBadBytes(t *testing.T, loops int) {
+	address := serve(t, loops)
 	other := connect(t, address)
 	for name, bad := range map[string][]byte{
 		"a browser":    []byte("GET / HTTP/1.1\r\n\r\n"),
@@ -244,7 +260,9 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 }
 
 // TestIdleClientsGiveWay: clients that don't use the node keep nobody out, and one that does stays.
-func TestIdleClientsGiveWay(t *testing.T) {
+func TestIdleClientsGiveWay(t *testing.T) { eachFrontEnd(t, testIdleClientsGiveWay) }
+
+func testIdleClientsGiveWay(t *testing.T, loops int) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -255,6 +273,9 @@ func TestIdleClientsGiveWay(t *testing.T) {
 		g.Go(func(context.Context) { g.Answer(m.Number, nil, nil, 0) })
 		return nil
 	}}
+	if err := s.StartLoops(loops); err != nil {
+		t.Fatal(err)
+	}
 	s.Serve()
 	defer s.Close()
 	first := connect(t, l.Addr().String())
@@ -265,5 +286,83 @@ func TestIdleClientsGiveWay(t *testing.T) {
 		if _, err := connect(t, l.Addr().String()).Call(t.Context(), echo, nil, false); err != nil {
 			t.Errorf("a client after idle ones: %v", err)
 		}
+	}
+}
+
+// TestRequestsInPieces: a request may arrive a byte at a time, and be larger than any buffer.
+func TestRequestsInPieces(t *testing.T) { eachFrontEnd(t, testRequestsInPieces) }
+
+func testRequestsInPieces(t *testing.T, loops int) {
+	conn, err := net.Dial("tcp", serve(t, loops))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if err := greet(conn); err != nil {
+		t.Fatal(err)
+	}
+	answers := NewReader(conn)
+	for i, c := range []struct{ size, piece int }{{0, 1}, {100, 1}, {100, 200}, {900_000, 70_001}} {
+		body := bytes.Repeat([]byte{'a', 'b', byte(i)}, c.size/3)
+		request := Message{Number: 7, Kind: echo, Body: body}
+		for piece := range slices.Chunk(request.Append(request.Append(nil)), c.piece) {
+			if _, err := conn.Write(piece); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 2 {
+			if m, err := answers.Next(); err != nil || m.Number != 7 || !bytes.Equal(m.Body, body) {
+				t.Fatalf("%+v: an answer of %d bytes to request %d, %v", c, len(m.Body), m.Number, err)
+			}
+		}
+	}
+}
+
+// TestTooManyCallsOnALoop: a client with too many calls is disconnected, and does not hold up the others.
+func TestTooManyCallsOnALoop(t *testing.T) {
+	address := serve(t, 1)
+	greedy, other := connect(t, address), connect(t, address)
+	for range callsMax + 1 {
+		if _, err := greedy.Send(silence, nil, func(Message, error) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	<-greedy.done
+	if _, err := other.Call(t.Context(), echo, nil, false); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestCloseAnswersFirst: a server that closes still sends the answers to the requests that it has taken.
+func TestCloseAnswersFirst(t *testing.T) { eachFrontEnd(t, testCloseAnswersFirst) }
+
+func testCloseAnswersFirst(t *testing.T, loops int) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	taken := make(chan struct{})
+	s := &Server{Listener: l, Take: func(g *Guest, m Message) error {
+		g.Go(func(context.Context) {
+			close(taken)
+			<-g.dismissed.Done()
+			g.Answer(m.Number, []byte("late"), nil, 0)
+		})
+		return nil
+	}}
+	if err := s.StartLoops(loops); err != nil {
+		t.Fatal(err)
+	}
+	s.Serve()
+	closed := make(chan error)
+	go func() {
+		<-taken
+		closed <- s.Close()
+	}()
+	if got, err := connect(t, l.Addr().String()).Call(t.Context(), echo, nil, true); err != nil || string(got) != "late" {
+		t.Errorf("%q, %v", got, err)
+	}
+	if err := <-closed; err != nil {
+		t.Error(err)
 	}
 }

@@ -24,11 +24,15 @@ type Config struct {
 	Node    codec.NodeID `json:"node"`
 	// Library is the name of another Raft library, as in --peer; "" for this engine.
 	Library string `json:"library,omitempty"`
+	// Groups is the number of Raft groups, for a node of this engine that a run starts; 0 means one.
+	Groups int `json:"groups,omitempty"`
 	// Advertise is the address of the relay in front of Peers, for a node of this engine that a run starts; "" for none.
 	Advertise string `json:"advertise,omitempty"`
 	// Peers and Clients are the host:port to listen on for other nodes and for clients. Port 0 takes a free one.
 	Peers   string `json:"peers"`
 	Clients string `json:"clients"`
+	// FrontEnd is goroutines, the default, or gnet.
+	FrontEnd string `json:"front_end,omitempty"`
 	// Store is memory or wal. With wal the log is in the directory Dir, which is created if missing.
 	Store string `json:"store"`
 	Dir   string `json:"dir"`
@@ -74,7 +78,7 @@ insecure: true              # allows addresses beyond loopback: nobody who conne
 `
 
 // configKeys lists what a configuration may hold.
-const configKeys = "cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities"
+const configKeys = "cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities, front_end"
 
 // ParseConfig parses a node's configuration, YAML as in [Example]. file is the name for errors; insecure has the effect of the key.
 // Every error is a [setting.FileError].
@@ -102,7 +106,7 @@ func ParseConfig(file string, data []byte, insecure bool) (Config, error) {
 func (c *Config) set(key string, v setting.Value) error {
 	texts := map[string]*string{
 		"cluster": &c.Cluster, "library": &c.Library, "peers": &c.Peers, "clients": &c.Clients, "store": &c.Store, "dir": &c.Dir,
-		"wal_backend": &c.WALBackend, "stages": &c.Stages, "http": &c.HTTP,
+		"wal_backend": &c.WALBackend, "stages": &c.Stages, "http": &c.HTTP, "front_end": &c.FrontEnd,
 		"certificate": &c.Certificate, "key": &c.Key, "authorities": &c.Authorities,
 	}
 	text, _ := v.Text()
@@ -181,6 +185,8 @@ func (c *Config) check() error {
 		{c.Store == setting.StoreWAL || c.WALBackend == "", "wal_backend", c.WALBackend, "none with store " + c.Store},
 		{c.WALBackend == "" || slices.Contains(backends, c.WALBackend), "wal_backend", c.WALBackend, strings.Join(backends, " or ")},
 		{c.Stages == "" || c.Stages == "on" || c.Stages == "off", "stages", c.Stages, "on or off"},
+		{slices.Contains([]string{"", setting.FrontEndGoroutines, setting.FrontEndGnet}, c.FrontEnd), "front_end", c.FrontEnd, "goroutines or gnet"},
+		{c.FrontEnd != setting.FrontEndGnet || !c.secured(), "front_end", c.FrontEnd, "goroutines beside a certificate, since gnet has no TLS"},
 	} {
 		if !rule.ok {
 			return configf(rule.key, rule.value, "%s", rule.want)

@@ -16,7 +16,7 @@ import (
 // dialNode connects to a node, which it claims for a run unless that is zero.
 func dialNode(t *testing.T, address string, run safety.Run) *stream {
 	t.Helper()
-	s, err := newRemote(run, nil).dial(t.Context(), &peer{address: address}, nil)
+	s, err := newRemote(run, nil, 1).dial(t.Context(), &peer{address: address}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func TestOneRunAtATime(t *testing.T) {
 	_, addresses := startNodes(t, 1, setting.StoreMemory)
 	first, second := dialNode(t, addresses[0], runA), dialNode(t, addresses[0], runA)
 	claim := func() error {
-		s, err := newRemote(runB, nil).dial(t.Context(), &peer{address: addresses[0]}, nil)
+		s, err := newRemote(runB, nil, 1).dial(t.Context(), &peer{address: addresses[0]}, nil)
 		if err == nil {
 			s.client.Close()
 		}

@@ -34,9 +34,10 @@
 //
 // # Decisions
 //
-//   - Connections are those of package net, with a reader and a writer goroutine at each end. With all waiting writes in one frame, an event loop would
-//     save little.
-//   - The client uses the engine's own intake, and its writer yields before it drains, as the engine's loop does, so that clients are woken and batched as if
+//   - A connection has a reader and a writer goroutine at each end. With the front end gnet, event loops serve the node's ends, which pays
+//     only with thousands of connections.
+//   - Several groups share the connections to a node. Their leaders are spread over the nodes in turn, or are all on the node with the embedded clients.
+//   - The client uses the engine's own intake, and its writer waits for the clients that were answered together, so that clients are woken and batched as if
 //     the leader were in the same process. Since they do not share a scheduler with three nodes, a run with processes may be faster than one without,
 //     and the two are not compared.
 //   - The node proposes the writes of a frame one by one, as clients would, and answers them together. If only some of them were applied, the outcome of

@@ -18,7 +18,9 @@ func (p *processes) Play(ctx context.Context, duration time.Duration) ([]result.
 }
 
 // Leading implements [target.Cast].
-func (p *processes) Leading(ctx context.Context) (codec.NodeID, error) { return p.leader(ctx) }
+func (p *processes) Leading(ctx context.Context) (codec.NodeID, error) {
+	return p.routes[0].leader(ctx)
+}
 
 // Act implements [target.Cast]: the node's process performs the step.
 func (p *processes) Act(ctx context.Context, id codec.NodeID, act target.Act) (target.Standing, error) {

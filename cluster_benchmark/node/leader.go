@@ -4,19 +4,70 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
 )
+
+// route leads the clients of one Raft group to its leader.
+//
+// Owner: the goroutine that runs look, once the run has begun. Clients read current and gone.
+type route struct {
+	*remote
+	group codec.GroupID
+	// home is the node that has to lead, 0 for any: the one with the embedded clients, or this group's turn among several.
+	home    codec.NodeID
+	current atomic.Pointer[stream] // to the leader, nil while nobody leads
+	lost    chan struct{}          // capacity 1: the leader does not lead any more
+	gone    atomic.Bool            // nobody has led for goneAfter, and no leader is looked for any more
+}
+
+// setRoutes makes a route for each of so many groups, before anything is written.
+func (r *remote) setRoutes(groups int) {
+	r.routes = make([]*route, max(1, groups))
+	for i := range r.routes {
+		r.routes[i] = &route{remote: r, group: codec.GroupID(i + 1), lost: make(chan struct{}, 1)}
+	}
+}
+
+// begin waits for a leader and starts the run in its log.
+func (r *route) begin(ctx context.Context, s setting.Scenario) error {
+	switch {
+	case r.local != nil:
+		r.home = 1
+	case len(r.routes) > 1:
+		r.home = codec.NodeID(int(r.group-1)%s.Nodes + 1)
+	}
+	return target.Await(ctx, func() error {
+		leader, err := r.leader(ctx)
+		if err == nil {
+			_, err = r.ask(ctx, r.node(leader), question{Ask: askBegin, Clients: s.Clients, Payload: s.Payload})
+		}
+		if err != nil {
+			return err
+		}
+		return r.follow(ctx, leader)
+	})
+}
+
+// ask asks a node about this group. A question about group 1 has the form that nodes with one group know.
+func (r *route) ask(ctx context.Context, p *peer, q question) ([]byte, error) {
+	if r.group > 1 {
+		q.Group = r.group
+	}
+	return p.ask(ctx, q)
+}
 
 // lookTimeout bounds the wait for a single node.
 const lookTimeout = 2 * time.Second
 
 // leader asks all nodes for the leader.
-func (r *remote) leader(ctx context.Context) (codec.NodeID, error) {
+func (r *route) leader(ctx context.Context) (codec.NodeID, error) {
 	_, leader, errs := r.stand(ctx, false)
 	if leader == 0 {
 		return 0, errors.Join(append([]error{target.ErrNoLeader}, errs...)...)
@@ -25,7 +76,7 @@ func (r *remote) leader(ctx context.Context) (codec.NodeID, error) {
 }
 
 // stand asks nodes where they stand, and who leads, 0 for nobody; see [member.Look].
-func (r *remote) stand(ctx context.Context, all bool) (heard []*member.Status, leader codec.NodeID, errs []error) {
+func (r *route) stand(ctx context.Context, all bool) (heard []*member.Status, leader codec.NodeID, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	nodes := r.all()
@@ -34,7 +85,7 @@ func (r *remote) stand(ctx context.Context, all bool) (heard []*member.Status, l
 		if err != nil {
 			return nil, err
 		}
-		return s.client, nil
+		return s.client.Group(r.group), nil
 	})
 	return heard, codec.NodeID(at + 1), errs
 }
@@ -54,7 +105,7 @@ const (
 var errSilent = errors.New("no answer in time")
 
 // look finds the new leader whenever the old one is lost or silent.
-func (r *remote) look() {
+func (r *route) look() {
 	ticker := time.NewTicker(r.pause)
 	defer ticker.Stop()
 	for before, since := uint64(0), time.Now(); ; {
@@ -95,16 +146,16 @@ func (r *remote) look() {
 	}
 }
 
-// follow makes clients write to the leader. Embedded clients can't follow it: it is asked to give way to their node.
-func (r *remote) follow(ctx context.Context, leader codec.NodeID) error {
+// follow makes clients write to the leader. If that is not the group's home, it is asked to give way.
+func (r *route) follow(ctx context.Context, leader codec.NodeID) error {
 	p := r.node(leader)
 	s, err := p.connect(ctx)
 	if err != nil {
 		return err
 	}
-	if r.local != nil && leader != 1 {
-		_, err := s.ask(ctx, question{Ask: askTransfer, To: 1})
-		return errors.Join(fmt.Errorf("node %d leads, not the clients' node 1", leader), err)
+	if r.home != 0 && leader != r.home {
+		_, err := r.ask(ctx, p, question{Ask: askTransfer, To: r.home})
+		return errors.Join(fmt.Errorf("node %d leads, not the clients' node %d", leader, r.home), err)
 	}
 	if err := s.pool.fill(ctx, p, r.connections); err != nil {
 		return err
@@ -114,7 +165,7 @@ func (r *remote) follow(ctx context.Context, leader codec.NodeID) error {
 }
 
 // lose makes look find another leader than the one at the other end of a connection, if it is that.
-func (r *remote) lose(s *stream) {
+func (r *route) lose(s *stream) {
 	if r.current.CompareAndSwap(s, nil) {
 		select {
 		case r.lost <- struct{}{}:
@@ -124,13 +175,13 @@ func (r *remote) lose(s *stream) {
 }
 
 // Proposer returns a connection to the leader, or for embedded clients the leader itself.
-func (r *remote) Proposer() (load.Proposer, error) {
+func (r *route) Proposer() (load.Proposer, error) {
 	switch s := r.current.Load(); {
 	case s == nil:
 	case r.local == nil:
-		return s.pool.next(), nil
-	case r.local.replica.Leads():
-		return r.local.replica, nil
+		return s.pool.next().queue(r.group)
+	case r.local.groups[r.group-1].Leads():
+		return r.local.groups[r.group-1].Replica, nil
 	default:
 		r.lose(s)
 	}
@@ -138,4 +189,31 @@ func (r *remote) Proposer() (load.Proposer, error) {
 		return nil, fmt.Errorf("no leader within %v: %w", goneAfter, load.ErrGone)
 	}
 	return nil, target.ErrNoLeader
+}
+
+// settle waits until all reachable nodes have applied the leader's log, including one that is silent at the moment. The error names the
+// unreachable ones.
+func (r *route) settle(ctx context.Context) error {
+	var missing error
+	err := target.Await(ctx, func() error {
+		standings, leader, errs := r.stand(ctx, true)
+		missing = errors.Join(errs...)
+		if r.gone.Load() {
+			return nil // there is nothing to wait for
+		}
+		if leader == 0 {
+			return target.ErrNoLeader
+		}
+		last := standings[leader-1].Last
+		for i, s := range standings {
+			switch {
+			case s != nil && s.Applied < last:
+				return fmt.Errorf("node %d has applied %d of %d entries", i+1, s.Applied, last)
+			case errors.Is(errs[i], context.DeadlineExceeded):
+				return fmt.Errorf("node %d does not say what it has applied", i+1)
+			}
+		}
+		return nil
+	})
+	return errors.Join(err, missing)
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -37,7 +39,7 @@ func (m millrace) Transfer(ctx context.Context, to codec.NodeID) error {
 func (m millrace) Counters() target.Counters { return target.Count(m.Raft) }
 
 // openMillrace opens the engine and its pages, and initializes the cluster if the configuration has members.
-func (n *Node) openMillrace() (err error) {
+func (n *Node) openMillrace() error {
 	cfg := &n.cfg
 	ec := engine.Config{NodeID: cfg.Node, ClusterID: cfg.Cluster, Listen: cfg.Peers, Advertise: cfg.Advertise, Insecure: cfg.Insecure, Logger: cfg.Log}
 	if err := target.OpenLog(&ec, cfg.Store, cfg.Dir, cfg.WALBackend); err != nil {
@@ -46,19 +48,17 @@ func (n *Node) openMillrace() (err error) {
 	if cfg.secured() {
 		ec.TLS = &engine.TLS{Certificate: cfg.Certificate, Key: cfg.Key, Authorities: cfg.Authorities}
 	}
-	ec.Stages = n.stages.Observe
+	n.stages.Attach(&ec, cfg.Groups)
 	var collector *metrics.Collector
 	if cfg.HTTP != "" {
 		collector = metrics.NewCollector(&ec)
 	}
 	if cfg.Stages == "off" {
-		ec.Stages = nil
+		ec.Stages, ec.StageInterval = nil, 0
 	}
-	if n.actor, err = target.OpenActor(ec, n.machine, cfg.Event, cfg.Snapshots); err != nil {
-		return err // the log is closed
+	if err := n.openGroups(ec); err != nil {
+		return err
 	}
-	n.raft = n.actor.Raft()
-	n.replica = millrace{n.raft}
 	if collector != nil {
 		if err := n.servePages(collector); err != nil {
 			return err
@@ -68,6 +68,32 @@ func (n *Node) openMillrace() (err error) {
 		return nil
 	}
 	return n.found()
+}
+
+// openGroups opens the node, or a host with its groups. The log is closed if that fails, or by Close.
+func (n *Node) openGroups(ec engine.Config) (err error) {
+	cfg := &n.cfg
+	if cfg.Groups <= 1 {
+		machine := safety.NewMachine(0, 0)
+		if n.actor, err = target.OpenActor(ec, machine, cfg.Event, cfg.Snapshots); err != nil {
+			return err
+		}
+		n.raft = n.actor.Raft()
+		n.groups = []group{{millrace{n.raft}, machine}}
+		return nil
+	}
+	if n.host, err = target.OpenHost(ec, cfg.Store); err != nil {
+		return err
+	}
+	for i := range cfg.Groups {
+		machine := safety.NewGroupMachine(0, 0, i, cfg.Groups)
+		raft, err := n.host.Open(codec.GroupID(i+1), engine.GroupConfig{}, machine)
+		if err != nil {
+			return fmt.Errorf("group %d: %w", i+1, err)
+		}
+		n.raft, n.groups = cmp.Or(n.raft, raft), append(n.groups, group{millrace{raft}, machine})
+	}
+	return nil
 }
 
 func (n *Node) servePages(collector *metrics.Collector) error {
@@ -95,10 +121,13 @@ func (n *Node) found() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), foundTimeout)
 	defer cancel()
-	if err := n.raft.Initialize(ctx, engine.NewMembership(nodes...)); err != nil && !errors.Is(err, engine.ErrInitialized) {
-		return fmt.Errorf("initialize the cluster: %w", err)
-	}
-	return nil
+	return target.EachGroup(n.groups, func(_ int, g group) error {
+		err := g.Replica.(millrace).Initialize(ctx, engine.NewMembership(nodes...))
+		if err != nil && !errors.Is(err, engine.ErrInitialized) {
+			return fmt.Errorf("initialize the cluster: %w", err)
+		}
+		return nil
+	})
 }
 
 // HTTP returns the address for metrics and probes, "" for none.

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/trust"
 )
@@ -30,8 +31,7 @@ type Node struct {
 	cfg       Config
 	build     result.Build
 	library   Library // zero for this engine
-	machine   *safety.Machine
-	replica   Replica
+	groups    []group // from group 1; empty until they are open
 	clients   *member.Server
 	profiling atomic.Pointer[func() error] // completes the profiles, nil for none
 	trust     *trust.Credentials           // nil without TLS
@@ -42,7 +42,8 @@ type Node struct {
 
 	// These are for this engine alone.
 	actor  target.Actor
-	raft   *engine.Raft // the actor's
+	raft   *engine.Raft // of group 1
+	host   *engine.Host // nil with one group
 	stages target.Stages
 	web    *http.Server // for metrics and probes, nil without
 
@@ -50,6 +51,20 @@ type Node struct {
 	// Invariant: all claims are of one run.
 	mu     sync.Mutex
 	claims map[*member.Guest]safety.Run
+}
+
+// group is a node's member of a Raft group.
+type group struct {
+	Replica
+	machine *safety.Machine
+}
+
+// group returns a group of the node. The error wraps [codec.ErrCorrupt].
+func (n *Node) group(id codec.GroupID) (*group, error) {
+	if id == 0 || id > codec.GroupID(len(n.groups)) {
+		return nil, fmt.Errorf("group %d, want 1 to %d: %w", id, len(n.groups), codec.ErrCorrupt)
+	}
+	return &n.groups[id-1], nil
 }
 
 // Open starts a node and initializes its cluster if the configuration names one. build is reported to clients. libraries are those
@@ -61,11 +76,14 @@ func Open(cfg Config, build result.Build, libraries ...Library) (*Node, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	n := &Node{cfg: cfg, build: build, machine: safety.NewMachine(0, 0), claims: map[*member.Guest]safety.Run{}, refusals: newRefusals()}
+	n := &Node{cfg: cfg, build: build, claims: map[*member.Guest]safety.Run{}, refusals: newRefusals()}
 	if err := n.listen(); err != nil {
 		return nil, err
 	}
 	n.ctx, n.end = context.WithCancel(context.Background())
+	if err := n.startLoops(); err != nil {
+		return nil, errors.Join(err, n.Close())
+	}
 	if err := n.openReplica(libraries); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
@@ -93,6 +111,14 @@ func (n *Node) listen() (err error) {
 	return err
 }
 
+// startLoops starts the event loops of the front end gnet. A loop is busy with system calls, so half of the processors are left to the node.
+func (n *Node) startLoops() error {
+	if n.cfg.FrontEnd != setting.FrontEndGnet {
+		return nil
+	}
+	return n.clients.StartLoops(max(1, runtime.GOMAXPROCS(0)/2))
+}
+
 func (n *Node) openReplica(libraries []Library) error {
 	if n.cfg.Library == "" {
 		return n.openMillrace()
@@ -105,11 +131,12 @@ func (n *Node) openReplica(libraries []Library) error {
 		return configf("dir", n.cfg.Dir, "an empty directory: a node of %s keeps no state of earlier runs, so all nodes must start over", n.cfg.Library)
 	}
 	n.library = libraries[i]
-	replica, err := n.library.Open(n.cfg, n.machine)
+	machine := safety.NewMachine(0, 0)
+	replica, err := n.library.Open(n.cfg, machine)
 	if err != nil {
 		return fmt.Errorf("%s: %w", n.cfg.Library, err)
 	}
-	n.replica = replica
+	n.groups = []group{{replica, machine}}
 	return nil
 }
 
@@ -117,7 +144,7 @@ func (n *Node) openReplica(libraries []Library) error {
 func (n *Node) Addr() string { return n.clients.Listener.Addr().String() }
 
 // Ended is closed when the replica has stopped by itself.
-func (n *Node) Ended() <-chan struct{} { return n.replica.Done() }
+func (n *Node) Ended() <-chan struct{} { return n.groups[0].Done() }
 
 // About returns the node's description.
 func (n *Node) About() About {
@@ -142,8 +169,10 @@ func (n *Node) About() About {
 // node's failure.
 func (n *Node) Close() (err error) {
 	n.end()
-	if n.replica != nil {
-		err = n.replica.Close()
+	if n.host != nil {
+		err = n.host.Close()
+	} else if len(n.groups) > 0 {
+		err = n.groups[0].Close()
 	}
 	err = errors.Join(err, n.clients.Close())
 	if n.web != nil {

@@ -11,7 +11,8 @@ import (
 // pool has the connections of a run to one node. They end together, so that the search for the leader needs to watch
 // only the first one, which also carries the questions.
 type pool struct {
-	first *stream
+	first   *stream
+	filling sync.Mutex // held while connections are added, since each group asks for them
 
 	// mu guards the fields below. There is no single owner: clients take turns while connections come and go.
 	mu    sync.Mutex
@@ -25,6 +26,8 @@ const dialsMax = 32
 
 // fill dials until the pool has so many connections.
 func (p *pool) fill(ctx context.Context, to *peer, size int) error {
+	p.filling.Lock()
+	defer p.filling.Unlock()
 	p.mu.Lock()
 	missing := size - 1 - len(p.more)
 	p.mu.Unlock()

@@ -77,11 +77,14 @@ func OpenProcesses(ctx context.Context, s setting.Scenario, site target.Site, co
 	if libraryOf(s) != "" && s.Event != "" {
 		return nil, fmt.Errorf("event %s: %w", s.Event, target.ErrUnsupported)
 	}
+	if libraryOf(s) != "" && s.Groups > 1 {
+		return nil, fmt.Errorf("%d groups with a process per node: %w", s.Groups, target.ErrUnsupported)
+	}
 	site, err := site.WithLinks(s.Nodes + 1)
 	if err != nil {
 		return nil, err
 	}
-	p := &processes{remote: newRemote(newRun(), nil), scenario: s, site: site, command: command}
+	p := &processes{remote: newRemote(newRun(), nil, s.Groups), scenario: s, site: site, command: command}
 	if err := p.form(ctx); err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
@@ -120,7 +123,7 @@ func (p *processes) form(ctx context.Context) (err error) {
 func (p *processes) configure(id codec.NodeID) (Config, error) {
 	s, link, dir := p.scenario, p.site.Links[id-1], p.site.NodeDir(id)
 	cfg := Config{
-		Cluster: clusterName, Node: id, Library: libraryOf(s), Peers: link.Listen, Advertise: link.Address, Clients: "127.0.0.1:0",
+		Cluster: clusterName, Node: id, Library: libraryOf(s), Peers: link.Listen, Advertise: link.Address, Clients: "127.0.0.1:0", FrontEnd: s.FrontEnd,
 		Store: s.Store, Event: s.Event, Snapshots: dir + "-snapshots", GOMAXPROCS: s.Procs, Profiles: profilesOf(id, p.command),
 	}
 	if id == 1 || cfg.Library != "" { // in this engine, one node initializes the cluster
@@ -131,6 +134,9 @@ func (p *processes) configure(id codec.NodeID) (Config, error) {
 	}
 	if cfg.Library == "" {
 		cfg.WALBackend = s.WALBackend
+	}
+	if s.Groups > 1 {
+		cfg.Groups = s.Groups
 	}
 	if s.NoStages {
 		cfg.Stages = "off"

@@ -80,6 +80,45 @@ func TestProcesses(t *testing.T) {
 	}
 }
 
+// TestGroupsInProcesses: every group is written, led by its node, and checked, whichever way the clients reach it.
+func TestGroupsInProcesses(t *testing.T) {
+	t.Parallel()
+	for name, adapt := range map[string]func(*setting.Scenario){
+		"one connection": func(*setting.Scenario) {},
+		"gnet":           func(s *setting.Scenario) { s.Connections, s.FrontEnd = 4, setting.FrontEndGnet },
+		"embedded":       func(s *setting.Scenario) { s.Embedded = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := scenario(3, 10, 32, setting.StoreMemory)
+			s.Groups = 4
+			adapt(&s)
+			p := openProcesses(t, s)
+			for i, want := range []codec.NodeID{1, 2, 3, 1} {
+				if s.Embedded {
+					want = 1
+				}
+				await(t, "a leader at home", func() bool {
+					leader, _ := p.routes[i].leader(t.Context())
+					return leader == want
+				})
+			}
+			r := startLoad(t, p, s)
+			r.more()
+			await(t, "writes to each group", func() bool {
+				return !slices.ContainsFunc(p.routes, func(g *route) bool {
+					heard, _, _ := g.stand(t.Context(), true)
+					return heard[0] == nil || heard[0].Applied < 50
+				})
+			})
+			v, _, err := r.finish()
+			proven(t, v, err)
+			if len(p.Replicas()) != 12 {
+				t.Errorf("%d state machines, want one for each of 4 groups and 3 nodes", len(p.Replicas()))
+			}
+		})
+	}
+}
+
 // TestClientsAreSpreadOverTheirConnections: each connection carries writes, before and after the leader is lost.
 func TestClientsAreSpreadOverTheirConnections(t *testing.T) {
 	t.Parallel()
@@ -90,7 +129,7 @@ func TestClientsAreSpreadOverTheirConnections(t *testing.T) {
 	for _, failover := range []bool{false, true} {
 		var used *stream
 		await(t, "answers on all connections", func() bool {
-			if used = p.current.Load(); used == nil || !used.client.Open() {
+			if used = p.routes[0].current.Load(); used == nil || !used.client.Open() {
 				return false
 			}
 			used.pool.mu.Lock()
@@ -123,11 +162,11 @@ func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
 	p := openProcesses(t, s)
 	r := startLoad(t, p, s)
 	r.more()
-	await(t, "a transfer", func() bool { return p.local.replica.Transfer(t.Context(), 2) == nil })
+	await(t, "a transfer", func() bool { return p.local.groups[0].Replica.Transfer(t.Context(), 2) == nil })
 	r.more()
 	await(t, "node 1 as the proposer", func() bool {
 		proposer, _ := p.Proposer()
-		return proposer == p.local.replica
+		return proposer == p.local.groups[0].Replica
 	})
 	if p.Counters(); len(p.PIDs()) != 2 || p.counted[0].CPU != 0 {
 		t.Errorf("children %v and %v s of node 1, want two, and this process not counted twice", p.PIDs(), p.counted[0].CPU)
@@ -146,7 +185,7 @@ func TestKilledProcess(t *testing.T) {
 	var leader codec.NodeID
 	await(t, "a leader", func() (ok bool) {
 		var err error
-		leader, err = p.leader(t.Context())
+		leader, err = p.routes[0].leader(t.Context())
 		return err == nil
 	})
 	if err := signal(p.PIDs()[leader-1], os.Kill); err != nil {

@@ -15,7 +15,7 @@ import (
 // Kinds of requests, beside those of package member.
 const (
 	kindAsk member.Kind = 64 // a question, as JSON; the result is JSON, except for askState
-	kindPut member.Kind = 65 // a frame of writes; the result is where they were applied, see appendApplied
+	kindPut member.Kind = 65 // a frame of writes to its group; the result is where they were applied, see appendApplied
 )
 
 // Questions of clients. All but the first two are answered only to the run that has claimed the node.
@@ -32,13 +32,14 @@ const (
 
 // question is the body of a kindAsk.
 type question struct {
-	Ask     string       `json:"ask"`
-	Run     safety.Run   `json:"run"` // drawn by the client, the same on all of its connections
-	Clients int          `json:"clients,omitempty"`
-	Payload int          `json:"payload_bytes,omitempty"`
-	Act     *target.Act  `json:"act,omitempty"`
-	To      codec.NodeID `json:"to,omitempty"`
-	Stop    bool         `json:"stop,omitempty"` // else start
+	Ask     string        `json:"ask"`
+	Run     safety.Run    `json:"run"`             // drawn by the client, the same on all of its connections
+	Group   codec.GroupID `json:"group,omitempty"` // of askBegin, askTransfer and askState; 0 means 1
+	Clients int           `json:"clients,omitempty"`
+	Payload int           `json:"payload_bytes,omitempty"`
+	Act     *target.Act   `json:"act,omitempty"`
+	To      codec.NodeID  `json:"to,omitempty"`
+	Stop    bool          `json:"stop,omitempty"` // else start
 }
 
 // About describes a node.

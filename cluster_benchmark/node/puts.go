@@ -25,16 +25,23 @@ func (n *Node) put(g *member.Guest, m member.Message) error {
 	if meta := f.Meta(); meta.Kind != codec.EntryNormal || f.Compression() != codec.CompressionNone {
 		return fmt.Errorf("frame of %v entries, compression %v, want normal ones, uncompressed: %w", meta.Kind, f.Compression(), codec.ErrCorrupt)
 	}
-	entries, err := f.AppendEntries(nil)
+	to, err := n.group(f.Meta().Group)
 	if err != nil {
 		return err
 	}
+	room := entrySlices.Get().(*[]engine.Entry)
+	defer entrySlices.Put(room)
+	entries, err := f.AppendEntries((*room)[:0])
+	if err != nil {
+		return err
+	}
+	*room = entries
 	p := newPending(g, m.Number, len(entries))
 	for i := range entries {
-		err := n.replica.ProposeAsync(entries[i].Data, p.answers[i])
+		err := to.ProposeAsync(entries[i].Data, p.answers[i])
 		if errors.Is(err, engine.ErrBusy) { // waits for room, and with it the client behind this connection
 			var applied engine.Result
-			applied, err = n.replica.Propose(context.Background(), entries[i].Data)
+			applied, err = to.Propose(context.Background(), entries[i].Data)
 			p.answers[i](applied, err)
 		} else if err != nil {
 			p.answers[i](engine.Result{}, err)
@@ -42,6 +49,8 @@ func (n *Node) put(g *member.Guest, m member.Message) error {
 	}
 	return nil
 }
+
+var entrySlices = sync.Pool{New: func() any { return new([]engine.Entry) }}
 
 // pending is an unanswered frame of writes. It is reused with its functions, so that a write allocates nothing here, and needs no goroutine.
 type pending struct {

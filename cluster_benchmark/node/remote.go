@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -43,13 +42,11 @@ type remote struct {
 	past    target.Counters     // of processes that others have followed
 	stages  []map[string]string // told since TakeStages
 
-	current atomic.Pointer[stream] // to the leader, nil while nobody leads
-	lost    chan struct{}          // capacity 1: the leader does not lead any more
-	pause   time.Duration          // lookPause, but for tests
-	ctx     context.Context        // ends with Close
+	routes  []*route        // from group 1
+	pause   time.Duration   // lookPause, but for tests
+	ctx     context.Context // ends with Close
 	end     context.CancelFunc
 	looking sync.WaitGroup
-	gone    atomic.Bool // nobody has led for goneAfter, and no leader is looked for any more
 }
 
 // ClusterError says that the addresses are not those of one cluster: a node is missing, given twice, or from another cluster.
@@ -104,8 +101,9 @@ func newRun() (run safety.Run) {
 	return run
 }
 
-func newRemote(run safety.Run, secure *trust.Credentials) *remote {
-	r := &remote{run: run, secure: secure, pause: lookPause, lost: make(chan struct{}, 1), counted: map[int]counted{}}
+func newRemote(run safety.Run, secure *trust.Credentials, groups int) *remote {
+	r := &remote{run: run, secure: secure, pause: lookPause, counted: map[int]counted{}}
+	r.setRoutes(groups)
 	r.ctx, r.end = context.WithCancel(context.Background())
 	return r
 }
@@ -116,7 +114,7 @@ func meet(ctx context.Context, run safety.Run, addresses []string, identity stri
 	if err != nil {
 		return nil, err
 	}
-	r := newRemote(run, secure)
+	r := newRemote(run, secure, 1)
 	for _, a := range addresses {
 		r.nodes = append(r.nodes, &peer{remote: r, address: a})
 	}
@@ -165,22 +163,15 @@ func (r *remote) begin(ctx context.Context, s setting.Scenario) error {
 			return err
 		}
 	}
-	err := target.Await(ctx, func() error {
-		leader, err := r.leader(ctx)
-		if err == nil {
-			_, err = r.node(leader).ask(ctx, question{Ask: askBegin, Clients: s.Clients, Payload: s.Payload})
-		}
-		if err != nil {
-			return err
-		}
-		return r.follow(ctx, leader)
-	})
+	err := target.EachGroup(r.routes, func(_ int, g *route) error { return g.begin(ctx, s) })
 	if err != nil {
 		return fmt.Errorf("begin the run: %w", err)
 	}
 	r.begun = true
-	// Goroutine: keeps track of the leader; ended by Close.
-	r.looking.Go(r.look)
+	for _, g := range r.routes {
+		// Goroutine: keeps track of a group's leader; ended by Close.
+		r.looking.Go(g.look)
+	}
 	return nil
 }
 
@@ -245,31 +236,20 @@ func (r *remote) count(i int, p *peer) error {
 	return nil
 }
 
-// Settle waits until all reachable nodes have applied the leader's log, including one that is silent at the moment. The error names the
-// unreachable ones.
+// Settle waits until all reachable nodes have applied the logs of all groups.
 func (r *remote) Settle(ctx context.Context) error {
-	var missing error
-	err := target.Await(ctx, func() error {
-		standings, leader, errs := r.stand(ctx, true)
-		missing = errors.Join(errs...)
-		if r.gone.Load() {
-			return nil // there is nothing to wait for
-		}
-		if leader == 0 {
-			return target.ErrNoLeader
-		}
-		last := standings[leader-1].Last
-		for i, s := range standings {
-			switch {
-			case s != nil && s.Applied < last:
-				return fmt.Errorf("node %d has applied %d of %d entries", i+1, s.Applied, last)
-			case errors.Is(errs[i], context.DeadlineExceeded):
-				return fmt.Errorf("node %d does not say what it has applied", i+1)
-			}
-		}
-		return nil
-	})
-	return errors.Join(err, missing)
+	return target.EachGroup(r.routes, func(_ int, g *route) error { return g.settle(ctx) })
+}
+
+// Proposer returns that of the first group. Clients use GroupSources.
+func (r *remote) Proposer() (load.Proposer, error) { return r.routes[0].Proposer() }
+
+// GroupSources implements [load.GroupSource].
+func (r *remote) GroupSources() (sources []load.Source) {
+	for _, g := range r.routes {
+		sources = append(sources, g)
+	}
+	return sources
 }
 
 // closeTimeout bounds the transfer of a node's state.
@@ -286,20 +266,21 @@ func (r *remote) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	nodes := r.all()
-	r.machine = make([]*safety.Machine, len(nodes))
-	errs := member.AtOnce(nodes, func(i int, p *peer) error {
-		state, err := p.ask(ctx, question{Ask: askState})
-		m := new(safety.Machine)
-		if err == nil {
-			err = m.Load(state)
+	r.machine = make([]*safety.Machine, len(nodes)*len(r.routes))
+	return errors.Join(member.AtOnce(nodes, func(i int, p *peer) error {
+		for group, g := range r.routes {
+			state, err := g.ask(ctx, p, question{Ask: askState})
+			m := safety.NewGroupMachine(0, 0, group, len(r.routes))
+			if err == nil {
+				err = m.Load(state)
+			}
+			if err != nil {
+				return fmt.Errorf("node %d does not say what it has applied: %s", i+1, strings.Join(strings.Fields(err.Error()), " "))
+			}
+			r.machine[group*len(nodes)+i] = m
 		}
-		if err != nil {
-			return fmt.Errorf("node %d does not say what it has applied: %s", i+1, strings.Join(strings.Fields(err.Error()), " "))
-		}
-		r.machine[i] = m
 		return nil
-	})
-	return errors.Join(errs...)
+	})...)
 }
 
 func (r *remote) hangUp() {
@@ -308,7 +289,7 @@ func (r *remote) hangUp() {
 	}
 }
 
-// Replicas returns the state machine of each node, nil for one that did not answer.
+// Replicas returns the state machine of each group and node, nil for one that did not answer.
 func (r *remote) Replicas() []*safety.Machine { return r.machine }
 
 // Nodes implements [target.Placed].

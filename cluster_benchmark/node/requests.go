@@ -22,11 +22,15 @@ import (
 
 // take takes a client's request. An error ends the connection, because the client broke the protocol.
 func (n *Node) take(g *member.Guest, m member.Message) error {
+	asked, err := n.group(m.TakeGroup())
+	if err != nil {
+		return err
+	}
 	switch m.Kind {
 	case kindPut:
 		return n.put(g, m)
 	case member.KindStatus:
-		answerLater(g, m.Number, func(ctx context.Context) ([]byte, error) { return n.replica.Status(ctx).Bytes() })
+		answerLater(g, m.Number, func(ctx context.Context) ([]byte, error) { return asked.Status(ctx).Bytes() })
 		return nil
 	case kindAsk:
 		var q question
@@ -50,8 +54,11 @@ func answerLater(g *member.Guest, number uint64, reply func(context.Context) ([]
 
 // reply answers a question.
 func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte, error) {
+	asked, err := n.group(max(1, q.Group))
+	if err != nil {
+		return nil, err
+	}
 	var value any
-	var err error
 	switch run, claimed := n.runOf(g); {
 	case q.Ask == askAbout:
 		value = n.About()
@@ -60,9 +67,9 @@ func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte,
 	case !claimed:
 		err = fmt.Errorf("%s of a run that has not claimed node %d", brief.Quote(q.Ask), n.cfg.Node)
 	case q.Ask == askBegin:
-		err = n.begin(ctx, q)
+		err = asked.begin(ctx, q)
 	case q.Ask == askTransfer:
-		err = n.replica.Transfer(ctx, q.To)
+		err = asked.Transfer(ctx, q.To)
 	case q.Ask == askCounters:
 		value, err = n.counted()
 	case q.Ask == askAct && n.cfg.Event != "" && q.Act != nil:
@@ -70,7 +77,7 @@ func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte,
 	case q.Ask == askProfile && n.cfg.Profiles != (profile.Files{}): // which the run named at the start, so that no client chooses files
 		err = n.profile(q.Stop)
 	case q.Ask == askState:
-		of, state := n.machine.Encode()
+		of, state := asked.machine.Encode()
 		if of != run {
 			return nil, fmt.Errorf("node %d has not applied the begin of the run", n.cfg.Node)
 		}
@@ -129,10 +136,10 @@ func (n *Node) runOf(g *member.Guest) (run safety.Run, claimed bool) {
 }
 
 // begin starts a run at this position of the log, on all replicas.
-func (n *Node) begin(ctx context.Context, q *question) error {
+func (g *group) begin(ctx context.Context, q *question) error {
 	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
 	defer cancel()
-	_, err := n.replica.Propose(ctx, safety.Begin(q.Run, q.Clients, q.Payload))
+	_, err := g.Propose(ctx, safety.Begin(q.Run, q.Clients, q.Payload))
 	return err
 }
 
@@ -142,7 +149,12 @@ func (n *Node) counted() (counted, error) {
 	if err != nil {
 		return counted{}, err
 	}
-	c := counted{Process: os.Getpid(), Counters: n.replica.Counters(), Stages: map[string]string{}}
+	c := counted{Process: os.Getpid(), Counters: n.groups[0].Counters(), Stages: map[string]string{}}
+	for _, g := range n.groups[1:] {
+		more := g.Counters()
+		more.WALBytes, more.WALSyncs = 0, 0 // the groups share the log
+		c.Add(more)
+	}
 	c.CPU, c.Alloc = usage.CPU, usage.Alloc
 	if c.PeakRSS, err = result.Peak(); err != nil {
 		return c, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/child"
+	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
@@ -76,19 +77,35 @@ func askFor[T any](ctx context.Context, p *peer, q question) (value T, err error
 	return value, err
 }
 
-// stream is a connection to a node, for questions and writes. Writes pass through the engine's own intake, as if the node were in this
-// process: those that wait while the connection is busy become one frame.
+// stream is a connection to a node, for questions and writes.
 type stream struct {
-	*pipeline.Intake
-	remote  *remote
-	node    codec.NodeID
-	client  *member.Client
-	batches []*pipeline.Batch // Owner: fill
-	pool    *pool
+	remote *remote
+	node   codec.NodeID
+	client *member.Client
+	ready  chan struct{} // capacity 1: makes the connection call fill
+	pool   *pool
 
-	// mu guards results and is held while batches are answered: a call may be in two of them, which must not end at the same moment.
-	mu      sync.Mutex
-	results []pipeline.Result
+	// queuing guards the fields below. There is no single owner: clients write while the connection sends.
+	queuing sync.Mutex
+	queues  map[codec.GroupID]*queue
+	waiting []*queue // those with writes
+	closed  bool
+
+	// mu guards the fields below and is held while batches are answered: a call may be in two of them, which must not end at the same moment.
+	mu       sync.Mutex
+	results  []pipeline.Result
+	answered int // bytes of the writes that were answered since the last fill, as an intake counts them
+
+	// Owner: fill.
+	taken   []*queue
+	batches []*pipeline.Batch
+}
+
+// queue has a connection's writes to one group. They pass through the engine's own intake, as if the node were in this
+// process: those that wait while the connection is busy become one frame.
+type queue struct {
+	*pipeline.Intake
+	group codec.GroupID
 }
 
 // dialTimeout bounds an attempt to connect. A port for other clients may never answer.
@@ -96,20 +113,17 @@ const dialTimeout = 5 * time.Second
 
 // dial connects to a node and claims it for the run, unless there is none. The connection is for a pool, or the first of a new one.
 func (r *remote) dial(ctx context.Context, p *peer, in *pool) (*stream, error) {
-	s := &stream{remote: r, node: p.node, pool: in}
+	s := &stream{remote: r, node: p.node, pool: in, ready: make(chan struct{}, 1), queues: map[codec.GroupID]*queue{}}
 	if in == nil {
 		s.pool = &pool{first: s}
 	}
-	o := member.Options{Fill: s.fill, Ready: make(chan struct{}, 1), Ended: s.ended}
+	o := member.Options{Fill: s.fill, Ready: s.ready, Ended: s.ended}
 	if r.secure != nil {
 		o.Secure = r.secure.Client()
 	}
-	var err error
-	if s.Intake, err = pipeline.NewIntake(pipeline.IntakeConfig{Ready: o.Ready}); err != nil {
-		return nil, err
-	}
 	limited, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
+	var err error
 	if s.client, err = member.Dial(limited, p.address, o); err != nil {
 		return nil, whyNot(p.address, err)
 	}
@@ -131,15 +145,84 @@ func (s *stream) ask(ctx context.Context, q question) ([]byte, error) {
 	return s.client.Call(ctx, kindAsk, body, false)
 }
 
-// fill sends the writes that wait. It yields first, so that clients that are about to write can do so: few large frames instead of many
-// small ones.
+// queue returns the proposer for a group.
+func (s *stream) queue(group codec.GroupID) (load.Proposer, error) {
+	s.queuing.Lock()
+	defer s.queuing.Unlock()
+	if q := s.queues[group]; q != nil {
+		return q, nil
+	}
+	if s.closed {
+		return nil, errEnded
+	}
+	q := &queue{group: group}
+	var err error
+	if q.Intake, err = pipeline.NewIntake(pipeline.IntakeConfig{Wake: func() { s.wake(q) }}); err != nil {
+		return nil, err
+	}
+	s.queues[group] = q
+	return q, nil
+}
+
+// wake makes the connection send the writes of a queue.
+func (s *stream) wake(q *queue) {
+	s.queuing.Lock()
+	s.waiting = append(s.waiting, q)
+	s.queuing.Unlock()
+	select {
+	case s.ready <- struct{}{}:
+	default:
+	}
+}
+
+// fill sends the writes that wait.
 func (s *stream) fill() {
-	runtime.Gosched()
-	s.batches = s.Take(s.batches[:0])
+	s.awaitAnswered()
+	s.queuing.Lock()
+	s.taken, s.waiting = s.waiting, s.taken[:0]
+	s.queuing.Unlock()
+	for _, q := range s.taken {
+		s.send(q)
+	}
+}
+
+// yieldsMax is how often a connection yields to its clients before it sends, as long as that brings more writes.
+const yieldsMax = 16
+
+// awaitAnswered lets clients that were answered together write again. Otherwise the first of them would get a frame and
+// a sync of their own.
+func (s *stream) awaitAnswered() {
+	s.mu.Lock() // waits for the answers that are being given
+	expected := s.answered
+	s.answered = 0
+	s.mu.Unlock()
+	before := -1
+	for range yieldsMax {
+		waiting := s.waitingBytes()
+		if waiting >= expected || waiting == before {
+			return
+		}
+		before = waiting
+		runtime.Gosched()
+	}
+}
+
+func (s *stream) waitingBytes() (bytes int) {
+	s.queuing.Lock()
+	defer s.queuing.Unlock()
+	for _, q := range s.waiting {
+		bytes += q.Bytes()
+	}
+	return bytes
+}
+
+// send sends the writes of a queue, a request for each batch.
+func (s *stream) send(q *queue) {
+	s.batches = q.Take(s.batches[:0])
 	for _, b := range s.batches {
-		f, err := b.Seal(1, codec.LeaderID{Term: 1, Node: 1}, 1, codec.CompressionNone)
+		f, err := b.Seal(q.group, codec.LeaderID{Term: 1, Node: 1}, 1, codec.CompressionNone)
 		if err == nil {
-			_, err = s.client.Send(kindPut, f.Bytes(), func(m member.Message, err error) { s.answer(b, m.Body, err) })
+			_, err = s.client.Send(kindPut, f.Bytes(), func(m member.Message, err error) { s.answer(q, b, m.Body, err) })
 		}
 		if err != nil {
 			s.mu.Lock()
@@ -150,11 +233,12 @@ func (s *stream) fill() {
 }
 
 // answer ends a batch. Without the node's own word, its outcome is unknown. After a failure, the run looks for the leader.
-func (s *stream) answer(b *pipeline.Batch, result []byte, err error) {
+func (s *stream) answer(q *queue, b *pipeline.Batch, result []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
 		if s.results, err = readApplied(result, b.Entries(), s.results); err == nil {
+			s.answered += b.Counted()
 			b.Answer(s.results)
 			return
 		}
@@ -162,7 +246,7 @@ func (s *stream) answer(b *pipeline.Batch, result []byte, err error) {
 	if !errors.As(err, new(*member.Error)) {
 		err = &pipeline.UnknownError{Cause: err}
 	}
-	s.remote.lose(s.pool.first)
+	s.remote.routes[q.group-1].lose(s.pool.first)
 	b.Fail(err)
 }
 
@@ -171,8 +255,15 @@ var errEnded = errors.New("the connection with the node has ended")
 
 // ended refuses the writes that were not sent.
 func (s *stream) ended() {
-	s.Close(errEnded)
-	s.remote.lose(s.pool.first)
-	s.fill() // for the last time: nobody else does it any more
+	s.queuing.Lock()
+	s.closed = true // so the queues stay as they are
+	s.queuing.Unlock()
+	for _, g := range s.remote.routes {
+		g.lose(s.pool.first)
+	}
+	for _, q := range s.queues {
+		q.Close(errEnded)
+		s.send(q) // for the last time: nobody else does it any more
+	}
 	s.pool.end(s)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/pipeline"
@@ -33,12 +34,12 @@ func mute(t *testing.T, pause time.Duration, leads bool) (s *stream, owed chan f
 		return nil
 	}}
 	server.Serve()
-	r := newRemote(runA, nil)
+	r := newRemote(runA, nil, 1)
 	r.pause, r.nodes = pause, []*peer{{remote: r, node: 1, address: listener.Addr().String()}}
-	if err := r.follow(t.Context(), 1); err != nil {
+	if err := r.routes[0].follow(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	r.looking.Go(r.look)
+	r.looking.Go(r.routes[0].look)
 	t.Cleanup(func() {
 		err := r.Close()
 		for len(owed) > 0 {
@@ -48,7 +49,16 @@ func mute(t *testing.T, pause time.Duration, leads bool) (s *stream, owed chan f
 			t.Error(err)
 		}
 	})
-	return r.current.Load(), owed
+	return r.routes[0].current.Load(), owed
+}
+
+func proposerOf(t *testing.T, s *stream) load.Proposer {
+	t.Helper()
+	q, err := s.queue(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return q
 }
 
 // TestSilentNode: a node that owes answers and sends nothing is given up, with an unknown fate for what it owes; one that owes
@@ -61,7 +71,7 @@ func TestSilentNode(t *testing.T) {
 	if !s.client.Open() {
 		t.Error("given up although it owes nothing")
 	}
-	_, err := s.Propose(t.Context(), []byte("put"))
+	_, err := proposerOf(t, s).Propose(t.Context(), []byte("put"))
 	if !errors.As(err, new(*pipeline.UnknownError)) || !errors.Is(err, errSilent) {
 		t.Errorf("%v, want an unknown fate, since no answer came", err)
 	}
@@ -71,7 +81,8 @@ func TestSilentNode(t *testing.T) {
 func TestBrokenStream(t *testing.T) {
 	s, owed := mute(t, time.Hour, true)
 	done := make(chan []error, 1)
-	go func() { done <- propose(t, s, 4, make([]byte, 32)) }()
+	q := proposerOf(t, s)
+	go func() { done <- propose(t, q, 4, make([]byte, 32)) }()
 	answer := <-owed
 	defer answer()
 	cut := errors.New("cut off")
@@ -82,8 +93,8 @@ func TestBrokenStream(t *testing.T) {
 		}
 	}
 	s.client.Close()
-	if _, err := s.Propose(t.Context(), nil); !errors.Is(err, errEnded) {
+	if _, err := q.Propose(t.Context(), nil); !errors.Is(err, errEnded) {
 		t.Errorf("afterwards: %v", err)
 	}
-	await(t, "there is a connection again", func() bool { next, err := s.remote.Proposer(); return err == nil && next != s })
+	await(t, "there is a connection again", func() bool { next, err := s.remote.Proposer(); return err == nil && next != q })
 }

@@ -19,7 +19,7 @@ func TestLeaderThatVanishes(t *testing.T) {
 	r.more()
 	var old *stream
 	await(t, "somebody leads", func() bool {
-		old = p.current.Load()
+		old = p.routes[0].current.Load()
 		return old != nil
 	})
 	still := p.node(old.node).process.Process
@@ -27,7 +27,7 @@ func TestLeaderThatVanishes(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "another node leads", func() bool {
-		now := p.current.Load()
+		now := p.routes[0].current.Load()
 		return now != nil && now.node != old.node
 	})
 	r.more()
@@ -46,7 +46,7 @@ func TestNodeThatStandsStillAtTheEnd(t *testing.T) {
 	r := startLoad(t, p, s)
 	r.more()
 	follower := p.node(1)
-	if leader := p.current.Load(); leader != nil && leader.node == follower.node {
+	if leader := p.routes[0].current.Load(); leader != nil && leader.node == follower.node {
 		follower = p.node(2)
 	}
 	if err := follower.process.Process.Signal(syscall.SIGSTOP); err != nil {

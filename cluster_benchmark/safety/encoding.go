@@ -37,7 +37,7 @@ func IsBegin(data []byte) bool {
 
 func (m *Machine) begin(data []byte) {
 	sizes := data[beginBytes-8:]
-	m.state = newState(int(binary.LittleEndian.Uint32(sizes)), int(binary.LittleEndian.Uint32(sizes[4:])), 0, 1)
+	m.state = newState(int(binary.LittleEndian.Uint32(sizes)), int(binary.LittleEndian.Uint32(sizes[4:])), int(m.group), max(1, int(m.groups)))
 	copy(m.run[:], data[len(beginMagic):])
 }
 

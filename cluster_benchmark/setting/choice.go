@@ -50,6 +50,16 @@ const (
 	NetTLS    = "tls"
 )
 
+// Ways in which a node serves remote clients.
+const (
+	FrontEndAuto       = "auto"
+	FrontEndGoroutines = "goroutines"
+	FrontEndGnet       = "gnet"
+)
+
+// gnetConnectionsMin is the number of connections from which gnet is the faster front end; see docs/performance.md.
+const gnetConnectionsMin = 1024
+
 // Distributions of the writes of an open loop.
 const (
 	ArrivalsPoisson  = "poisson"  // exponential gaps, as from many independent callers
@@ -90,7 +100,7 @@ var choices = map[string][]Choice{
 	},
 	"wal-backend": {
 		{Name: string(wal.BackendDirect), About: "the engine's own, in preallocated segments"},
-		{Name: string(wal.BackendTidwall), About: "github.com/tidwall/wal, in files that grow"},
+		{Name: string(wal.BackendTidwall), About: "github.com/tidwall/wal, in files that grow by zeros written ahead"},
 	},
 	"net": {
 		{Name: NetInproc, About: "no sockets: messages stay within the process"},
@@ -98,6 +108,11 @@ var choices = map[string][]Choice{
 		{Name: NetPlain, About: "TCP over loopback, with goroutines for each connection"},
 		{Name: NetGnet, About: "TCP over loopback, with a gnet event loop for each node"},
 		{Name: NetTLS, About: "plain with mutual TLS 1.3; the run creates the certificates"},
+	},
+	"front-end": {
+		{Name: FrontEndAuto, About: "the faster one: gnet from " + Count(gnetConnectionsMin) + " connections on, unless they have TLS"},
+		{Name: FrontEndGoroutines, About: "a goroutine that reads and one that writes for each connection"},
+		{Name: FrontEndGnet, About: "gnet's event loops, which propose all writes of a turn together"},
 	},
 	"arrivals": {{Name: ArrivalsPoisson}, {Name: ArrivalsConstant}},
 	"read":     {{Name: ReadLinearizable}, {Name: ReadLease}, {Name: ReadFollower}},

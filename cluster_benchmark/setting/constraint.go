@@ -63,6 +63,8 @@ func (p *Plan) check() error {
 	apart := slices.Contains(p.Processes, true) || len(p.Connect) > 0
 	all := []constraint{
 		{!apart && slices.Max(p.Connections) > 1, "connections", slices.Max(p.Connections), "processes or connect beside it: in one process, clients need no connection"},
+		{!slices.Equal(p.FrontEnd, defaults.FrontEnd) && (!slices.Contains(p.Processes, true) || slices.Max(p.Connections) == 0), "front-end",
+			strings.Join(p.FrontEnd, ","), "processes and remote clients beside it; a node that is started by hand has the key front_end"},
 		{p.Arrivals != defaults.Arrivals && slices.Max(p.Rate) == 0, "arrivals", p.Arrivals, "a rate beside it, which is 0"},
 		{slices.Max(p.Attempts) > 1 && p.Deadline == 0, "attempts", slices.Max(p.Attempts), "a deadline beside it, which is 0s"},
 		{!slices.Equal(p.Read, defaults.Read) && slices.Max(p.ReadRatio) == 0, "read", strings.Join(p.Read, ","), "a read-ratio beside it, which is 0"},
@@ -106,6 +108,7 @@ func (s Scenario) overloadConstraints(beside string) []constraint {
 // check returns a [ValueError] for the first combination that no target supports.
 func (s Scenario) check() error {
 	reading := fmt.Sprintf(" beside read-ratio %g, since a client then reads or puts, one at a time", s.ReadRatio)
+	const chained = " beside callbacks, since each answer then makes one write"
 	event, killed := " beside event "+s.Event, s.Event == EventLeaderKill
 	apart, beside := s.Processes || s.Connect, " beside processes"
 	if s.Connect {
@@ -119,12 +122,17 @@ func (s Scenario) check() error {
 		{s.ReadRatio > 0 && s.Inflight != 1, "inflight", s.Inflight, "1" + reading},
 		{s.ReadRatio > 0 && s.Batch != 1, "batch", s.Batch, "1" + reading},
 		{s.ReadRatio > 0 && s.Rate != 0, "rate", s.Rate, "0" + reading},
+		{s.Callbacks && s.Inflight != 1, "inflight", s.Inflight, "1" + chained},
+		{s.Callbacks && s.Batch != 1, "batch", s.Batch, "1" + chained},
+		{s.Callbacks && s.Rate != 0, "rate", s.Rate, "0" + chained},
+		{s.Callbacks && s.ReadRatio != 0, "read-ratio", s.ReadRatio, "0" + chained},
 		{s.Read == ReadFollower && s.Nodes < 2, "read", s.Read, "nodes 2 or more beside it: one alone has no follower"},
-		{s.Groups > 1 && apart, "groups", s.Groups, "1" + beside + ": a node in a process of its own has one group"},
+		{s.Groups > 1 && s.Connect, "groups", s.Groups, "1 beside connect: a node that is started by hand has one group"},
 		{s.Groups > 1 && s.Event != "" && s.Event != EventStall, "event", s.Event, fmt.Sprintf("%s beside groups %d: events are for nodes with one group", EventNone, s.Groups)},
 		{s.Processes && s.Connect, ProcessesName, true, "false beside connect, whose nodes run already"},
 		{apart && (s.Net == NetInproc || s.Net == NetGnet), "net", s.Net,
 			NetTCP + ", " + NetPlain + " or " + NetTLS + beside + ": nodes of different processes talk over sockets, without event loops"},
+		{s.FrontEnd != "" && s.Net == NetTLS, "front-end", s.FrontEnd, FrontEndGoroutines + " beside net " + NetTLS + ", since gnet has no TLS"},
 		{apart && s.ReadRatio > 0, "read-ratio", s.ReadRatio, "0" + beside + ": the protocol of clients in another process carries puts alone"},
 		{s.Delay > 0 && s.Net == NetInproc, "net", s.Net, "another beside delay " + s.Delay.String() + ", which delays TCP connections"},
 		{s.Delay > 0 && s.Connect, "delay", s.Delay, "0s beside connect, whose nodes have their own network"},

@@ -18,9 +18,10 @@ type Plan struct {
 	Targets         []string        `name:"target" about:"what to measure, one after the other in each round"`
 	Nodes           []int           `name:"nodes" from:"1" to:"15" about:"number of nodes (for ceiling-disk: files)"`
 	Groups          []int           `name:"groups" from:"1" to:"1024" about:"number of Raft groups on each node, which share its log and its connections; client i writes to group i modulo this number"`
-	Clients         []int           `name:"clients" from:"1" to:"65536" about:"number of clients, a goroutine each"`
+	Clients         []int           `name:"clients" from:"1" to:"65536" about:"number of clients"`
 	Inflight        []int           `name:"inflight" from:"1" to:"4096" about:"writes that a client issues before it waits for all of them; the latency of each is that of the last"`
 	Batch           []int           `name:"batch" from:"1" to:"4096" about:"writes per call"`
+	Callbacks       []bool          `name:"callbacks" words:"false,true" about:"whether each client makes its next write from the callback of the one before, instead of waiting in a goroutine"`
 	Payload         []int           `name:"payload" from:"0" to:"16777216" unit:"bytes" about:"bytes per write"`
 	Rate            []int           `name:"rate" from:"0" to:"10000000" about:"open loop: writes per second that become due, answered or not, issued by clients x inflight goroutines; 0: closed loop"`
 	Arrivals        string          `name:"arrivals" about:"open loop: distribution of the writes over time"`
@@ -40,7 +41,8 @@ type Plan struct {
 	Delay           []time.Duration `name:"delay" from:"0s" to:"500ms" about:"round trip that a relay adds between nodes, half of it each way; 0s: no relay"`
 	Processes       []bool          `name:"processes" words:"false,true" about:"whether each node runs in its own process, reached over TCP"`
 	Connections     []int           `name:"connections" from:"0" to:"4096" about:"with processes or connect: TCP connections to the leader that the clients share, at most one per client; 0: the clients are embedded in the leader's process"`
-	Procs           []int           `name:"gomaxprocs" from:"0" to:"1024" about:"Go's limit for processors in use: of cluster and clients together or, with processes, of each node; 0: Go's own choice"`
+	FrontEnd        []string        `name:"front-end" about:"with processes: how nodes in Go serve remote clients"`
+	Procs           []int           `name:"gomaxprocs" from:"0" to:"1024" about:"Go's limit for processors in use: of cluster and clients together or, with processes, of each process; 0: Go's own choice"`
 	NoStages        bool            `name:"stages" words:"on,off" about:"whether the engine measures the stages of its writes; if given as on, or without a value, tables show them and the use of the machine"`
 	Rounds          int             `name:"rounds" from:"1" to:"1000" about:"number of measurements of each target, interleaved"`
 	About           string          `name:"about" only:"profile" wants:"text" about:"description of the profile"`
@@ -63,11 +65,11 @@ const (
 func Defaults() Plan {
 	return Plan{
 		Targets: []string{Millrace}, Nodes: []int{3}, Groups: []int{1}, Clients: []int{256}, Inflight: []int{1}, Batch: []int{1}, Payload: []int{128},
-		Rate: []int{0}, Arrivals: ArrivalsPoisson, Capacity: []int{0}, Attempts: []int{1},
+		Callbacks: []bool{false}, Rate: []int{0}, Arrivals: ArrivalsPoisson, Capacity: []int{0}, Attempts: []int{1},
 		ReadRatio: []float64{0}, Read: []string{ReadLinearizable}, Event: []string{EventNone},
 		Duration: 10 * time.Second, Warmup: 2 * time.Second, CeilingDuration: 24 * time.Hour, CeilingWarmup: 24 * time.Hour,
 		Store: StoreWAL, WALBackend: string(wal.BackendDirect), Net: NetTCP, Delay: []time.Duration{0},
-		Processes: []bool{false}, Connections: []int{1}, Procs: []int{0}, Rounds: 1,
+		Processes: []bool{false}, Connections: []int{1}, FrontEnd: []string{FrontEndAuto}, Procs: []int{0}, Rounds: 1,
 	}
 }
 
@@ -148,6 +150,16 @@ func (s *Scenario) simplify() {
 	if !s.Apart() || s.Connections == 1 { // as in results from before the setting
 		s.Connections = 0
 	}
+	if s.FrontEnd == FrontEndAuto && s.suitsGnet() {
+		s.FrontEnd = FrontEndGnet
+	}
+	if s.FrontEnd != FrontEndGnet || !s.Processes || s.Embedded {
+		s.FrontEnd = ""
+	}
+}
+
+func (s *Scenario) suitsGnet() bool {
+	return s.Processes && s.Connections >= gnetConnectionsMin && s.Net != NetTLS
 }
 
 // Only returns a plan for a single round of one scenario. What means nothing beside the other settings is "".
@@ -156,6 +168,12 @@ func (p *Plan) Only(s Scenario) Plan {
 	s.Attempts = max(1, s.Attempts)
 	if !s.Embedded {
 		s.Connections = max(1, s.Connections)
+	}
+	switch gnet := s.FrontEnd == FrontEndGnet; {
+	case gnet == s.suitsGnet():
+		s.FrontEnd = FrontEndAuto
+	case !gnet:
+		s.FrontEnd = FrontEndGoroutines
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Scenario]()) {
 		to, v := reflect.ValueOf(&one).Elem().FieldByName(f.Name), reflect.ValueOf(s).FieldByIndex(f.Index)

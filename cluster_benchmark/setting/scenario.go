@@ -19,6 +19,7 @@ type Scenario struct {
 	Clients    int     `json:"clients"`
 	Inflight   int     `json:"inflight"`
 	Batch      int     `json:"batch"`
+	Callbacks  bool    `json:"callbacks,omitempty"` // clients write again from the callback of ProposeAsync
 	Payload    int     `json:"payload_bytes"`
 	Rate       float64 `json:"rate"`                 // writes due per second, 0 in a closed loop
 	Arrivals   string  `json:"arrivals,omitempty"`   // with a rate
@@ -35,10 +36,11 @@ type Scenario struct {
 	// clients are in the leader's process although each node has its own.
 	Connections int     `json:"connections,omitempty"`
 	Embedded    bool    `json:"embedded,omitempty"`
+	FrontEnd    string  `json:"front_end,omitempty"` // "" for goroutines, and for nodes that the run has not started
 	ReadRatio   float64 `json:"read_ratio"`
 	Read        string  `json:"read,omitempty"`  // kind of read, "" without reads
 	Event       string  `json:"event,omitempty"` // event in the measured time, "" for none
-	// Procs is GOMAXPROCS as the run has set it, with Processes for each node, and 0 if Go chose it.
+	// Procs is GOMAXPROCS as the run has set it, with Processes for each process, and 0 if Go chose it.
 	Procs int `json:"gomaxprocs_set,omitempty"`
 	// Profiling is "cpu", "trace" or "cpu+trace" if these are written in the measured time, which slows the target a little.
 	Profiling string `json:"profiling,omitempty"`
@@ -92,11 +94,15 @@ const (
 	TitleWhere      = "where"
 )
 
+// goroutines names clients without callbacks.
+const goroutines = "goroutines"
+
 // Dimensions lists them in the order in which they are said.
 var Dimensions = []Dimension{
 	{"nodes", "% nodes", "no nodes", "Nodes"}, {"groups", "% groups", "no groups", "Groups"}, {"store", "store %", "no store", "Store WALBackend"},
 	{"net", "net %", "no net", "Net"}, {"delay", "% between nodes", "no delay", "Delay"},
-	{TitleWhere, "%", "one process", "Processes Connect Connections Embedded"}, {"clients", "% clients", "no clients", "Clients"},
+	{TitleWhere, "%", "one process", "Processes Connect Connections Embedded FrontEnd"}, {"clients", "% clients", "no clients", "Clients"},
+	{"driven by", "clients driven by %", "", "Callbacks"},
 	{"inflight", "% in flight each", "no inflight", "Inflight"}, {"batch", "batch %", "no batch", "Batch"}, {"payload", "payload %", "", "Payload"},
 	{"due/s", "% put/s due", "no due/s", "Rate Arrivals"}, {"arrivals", "% arrivals", "no arrivals", "Arrivals"}, {"reads", "% reads", "no reads", "ReadRatio Read"},
 	{"capacity", "capacity % put/s", "no capacity", "Capacity"}, {"deadline", "deadline %", "no deadline", "Deadline"}, {"attempts", "% attempts", "no attempts", "Attempts"},
@@ -117,6 +123,10 @@ func (d *Dimension) Of(s *Scenario) string {
 		return strconv.Itoa(s.Payload) + " B"
 	case name == "Processes":
 		return s.Where()
+	case name == "Callbacks" && s.Callbacks:
+		return "callbacks"
+	case name == "Callbacks":
+		return goroutines
 	case v.IsZero():
 		return ""
 	case name == "ReadRatio":
@@ -162,7 +172,7 @@ func (d *Dimension) Clear(s *Scenario) {
 }
 
 // Common returns the dimensions in which scenarios are equal, in words, and those in which they differ. Dimensions without a value are in neither,
-// nor is a single group, nor the target.
+// nor is a single group, nor goroutines as the usual clients, nor the target.
 func Common(scenarios []Scenario) (same []string, differ []Dimension) {
 	for _, d := range Dimensions {
 		var one *Scenario
@@ -176,7 +186,7 @@ func Common(scenarios []Scenario) (same []string, differ []Dimension) {
 		case d.Title == TitleTarget || one == nil:
 		case len(values) > 1:
 			differ = append(differ, d)
-		case !values[""] && !(d.Title == "groups" && values["1"]):
+		case !values[""] && !(d.Title == "groups" && values["1"]) && !values[goroutines]:
 			same = append(same, d.Say(one))
 		}
 	}
@@ -186,6 +196,9 @@ func Common(scenarios []Scenario) (same []string, differ []Dimension) {
 // Where says where nodes and clients ran, "" if all shared one process.
 func (s *Scenario) Where() string {
 	clients := "clients on " + Plural(max(1, s.Connections), "connection")
+	if s.FrontEnd != "" {
+		clients += " to " + s.FrontEnd
+	}
 	switch {
 	case s.Embedded:
 		return "a process per node, clients in the leader's"

@@ -100,7 +100,7 @@ func (c *cluster) configure(id codec.NodeID) (engine.Config, error) {
 		return cfg, errors.Join(err, cfg.Log.Close())
 	}
 	if !s.NoStages {
-		cfg.Stages = c.stages.Observe
+		c.stages.Attach(&cfg, s.Groups)
 	}
 	if s.Event == setting.EventLeaderKill { // without time to answer writes or to transfer its leadership
 		cfg.CloseTimeout, cfg.NoTransferOnClose, cfg.NoLeaderRestore = time.Nanosecond, true, true

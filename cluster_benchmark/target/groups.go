@@ -33,11 +33,14 @@ func (g Groups[T]) GroupSources() []load.Source {
 // atOnce is the number of groups that are asked, opened or elect a leader at the same time. With a thousand, elections would time out.
 const atOnce = 64
 
-// each calls f for all groups, for some at the same time, and returns the first error.
-func (g Groups[T]) each(f func(int, T) error) error {
+// EachGroup calls f for all groups, for some at the same time, and returns the first error. It names the group if there are several.
+func EachGroup[T any](groups []T, f func(int, T) error) error {
+	if len(groups) == 1 {
+		return f(0, groups[0])
+	}
 	var calls errgroup.Group
 	calls.SetLimit(atOnce)
-	for i, c := range g {
+	for i, c := range groups {
 		// Goroutine: calls f for one group; awaited below.
 		calls.Go(func() error {
 			if err := f(i, c); err != nil {
@@ -52,7 +55,7 @@ func (g Groups[T]) each(f func(int, T) error) error {
 // Counters returns the sum over all groups.
 func (g Groups[T]) Counters() (sum Counters) {
 	all := make([]Counters, len(g))
-	_ = g.each(func(i int, c T) error { all[i] = c.Counters(); return nil })
+	_ = EachGroup(g, func(i int, c T) error { all[i] = c.Counters(); return nil })
 	for _, one := range all {
 		sum.Add(one)
 	}
@@ -61,7 +64,7 @@ func (g Groups[T]) Counters() (sum Counters) {
 
 // Settle waits until all nodes have applied the logs of all groups.
 func (g Groups[T]) Settle(ctx context.Context) error {
-	return g.each(func(_ int, c T) error { return c.Settle(ctx) })
+	return EachGroup(g, func(_ int, c T) error { return c.Settle(ctx) })
 }
 
 // Replicas returns the state machines of all groups.
@@ -111,20 +114,25 @@ func (h *hosts) open(node int) error {
 	if err != nil {
 		return err
 	}
-	if s.Store == setting.StoreWAL {
-		cfg.Snapshot.Bytes = groupSnapshotBytes
-	}
-	host, err := engine.OpenHost(engine.HostConfig{Config: cfg})
+	host, err := OpenHost(cfg, s.Store)
 	if err != nil {
 		return err
 	}
 	h.hosts = append(h.hosts, host)
-	return h.each(func(i int, c *cluster) error {
+	return EachGroup(h.Groups, func(i int, c *cluster) error {
 		machine := NewMachine(s, i)
 		raft, err := host.Open(codec.GroupID(i+1), engine.GroupConfig{}, machine)
 		c.members[node] = member{Actor: Actor{node: raft}, machine: machine}
 		return err
 	})
+}
+
+// OpenHost opens a node for several groups, whose log is from [OpenLog].
+func OpenHost(cfg engine.Config, store string) (*engine.Host, error) {
+	if store == setting.StoreWAL {
+		cfg.Snapshot.Bytes = groupSnapshotBytes
+	}
+	return engine.OpenHost(engine.HostConfig{Config: cfg})
 }
 
 // groupSnapshotBytes of a group's log cause a snapshot of its state. Less would let the log reuse its files earlier, but the syncs of so
@@ -134,7 +142,7 @@ const groupSnapshotBytes = 8 << 20
 // elect initializes all groups and waits until each has a leader and the leaders are spread over the hosts.
 func (h *hosts) elect(ctx context.Context) error {
 	// Hosts take turns from the start, so that few leaders have to move.
-	if err := h.each(func(i int, c *cluster) error { return c.elect(ctx, i%len(h.hosts)) }); err != nil {
+	if err := EachGroup(h.Groups, func(i int, c *cluster) error { return c.elect(ctx, i%len(h.hosts)) }); err != nil {
 		return err
 	}
 	for i, host := range h.hosts {

@@ -2,6 +2,7 @@ package target
 
 import (
 	"sync"
+	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
@@ -23,6 +24,11 @@ type Stages struct {
 	// may block only for the time that a recording takes.
 	mu         sync.Mutex
 	histograms [engine.StageEnd]*hdrhistogram.Histogram // nil where nothing was told
+}
+
+// Attach makes a node report its stages. Each group samples for itself, so together they get the interval of one.
+func (s *Stages) Attach(cfg *engine.Config, groups int) {
+	cfg.Stages, cfg.StageInterval = s.Observe, time.Duration(max(1, groups))*time.Millisecond
 }
 
 // Observe records a time. It is a function for [engine.Config].Stages.

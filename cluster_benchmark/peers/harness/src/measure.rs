@@ -218,7 +218,7 @@ fn report<C: Cluster>(
         "machine": machine, "started": chrono::Utc::now().to_rfc3339(),
         "nodes": s.nodes, "groups": 1, "clients": s.clients, "inflight": s.inflight, "batch": s.batch,
         "payload_bytes": s.payload_bytes, "rate": 0, "store": s.store, "wal_backend": wal_backend, "net": s.net,
-        "processes": s.processes, "embedded": s.embedded, "delay_s": s.delay_s,
+        "processes": s.processes, "embedded": s.embedded, "delay_s": s.delay_s, "callbacks": s.callbacks,
         "read_ratio": 0, "gogc": 0, "gomaxprocs": cores,
         "library": system::library(C::CRATES), "configuration": C::configuration(s),
         "node_details": node_details::<C>(q), "warmup_s": q.warmup().as_secs_f64(),

@@ -81,6 +81,9 @@ pub struct Scenario {
     /// With `processes`, the clients are in the leader's process.
     #[serde(default)]
     pub embedded: bool,
+    /// Only repeated in the result: clients here are always tasks on the nodes' thread, which cost no more than callbacks.
+    #[serde(default)]
+    pub callbacks: bool,
     /// For programs in Go; ignored here.
     #[serde(default, rename = "gomaxprocs_set")]
     _gomaxprocs_set: usize,
