@@ -482,14 +482,14 @@ func straceSyncsWithout(t *testing.T, p place, fault string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Contains(calls, []byte("(INJECTED)")) {
-		t.Skip("SKIPPED: the log does not use io_uring here")
-	}
 	sync := regexp.MustCompile(`fdatasync\(\d+<[^>]*/wal/\d{20}>`)
 	parts := bytes.Split(calls, []byte(`"acked `))
 	for i, before := range parts[:len(parts)-1] {
 		if !sync.Match(before) {
 			t.Fatalf("no sync before acknowledgement %d", i+1)
 		}
+	}
+	if !bytes.Contains(calls, []byte("(INJECTED)")) {
+		t.Skip("SKIPPED: the log does not use io_uring here, so only its plain syncs were seen")
 	}
 }

@@ -162,8 +162,11 @@ const (
 	uncheckedPart     = 1 << 10
 )
 
+// hasRoom reports whether a batch fits on the disk. It does if it replaces zeros, except where a file system copies on
+// write, so the free space is then read only now and then.
 func (a *tidwallAppender) hasRoom(bytes int) bool {
-	if a.room -= int64(bytes); a.room > 0 {
+	a.room -= int64(bytes)
+	if a.room > 0 && a.roll.size+bytes < a.padding.end {
 		return true
 	}
 	free, known := vfs.FreeBytes(a.fsys, a.folder)
