@@ -190,9 +190,10 @@
 //		}
 //	}
 //
-// The examples of [Raft.ProposeAsync] have the rest. An event loop is faster than a goroutine for
-// each connection only with thousands of them. Either way, a connection with one request at a time
-// costs more in system calls than its write does, so let clients send many at once.
+// The examples of [Raft.ProposeAsync] have the rest, including a limit for gnet's buffers. An
+// event loop is faster than a goroutine for each connection only with thousands of them. Either way,
+// a connection with one request at a time costs more in system calls than its write does, so let
+// clients send many at once.
 //
 // # Overload
 //

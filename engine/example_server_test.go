@@ -59,7 +59,7 @@ func (s *lineServer) OnTraffic(c gnet.Conn) gnet.Action {
 	if whole > 0 {
 		c.Discard(whole)
 	}
-	if c.InboundBuffered() > 1<<20 {
+	if c.InboundBuffered()+c.OutboundBuffered() > 1<<20 { // gnet sets no limit
 		return gnet.Close
 	}
 	return gnet.None

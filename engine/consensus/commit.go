@@ -48,7 +48,7 @@ func (i Idle) Ignores(m *codec.Message) bool {
 // every peer. A step then follows with that commit, or else at the deadline.
 func (c *Core) Idle() Idle {
 	last := c.log.last.Index
-	if c.role != Leader || c.commit == last || len(c.deferred) > 0 {
+	if c.role != Leader || c.commit == last || len(c.deferred) > 0 || c.reads.n > 0 { // an acknowledgement may confirm a read
 		return Idle{}
 	}
 	for i := range c.lead.peers {
