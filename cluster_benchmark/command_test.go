@@ -46,7 +46,7 @@ func TestBadArguments(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --payload, --rate, --arrivals, --capacity, --deadline, --attempts, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --net, --delay, --processes, --connections, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
+	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --callbacks, --payload, --rate, --arrivals, --capacity, --deadline, --attempts, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --net, --delay, --processes, --connections, --front-end, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
 	peersFlags := strings.Replace(flags, "--connect, --identity", "--peer", 1)
 	peersFlags = strings.Replace(peersFlags, "--limit, --save-baseline", "--programs", 1)
 	known := strings.Join(profiles.Names(), ", ")
@@ -86,8 +86,9 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --read-ratio 0.5 --read follower --nodes 1", "--read follower: want nodes 2 or more beside it: one alone has no follower"},
 		{"run quick --shards=5", `--shards: unknown flag of "run", want one of ` + flags},
 		{"run quick --groups 0", "--groups 0: want different integers from 1 to 1024, separated by commas"},
-		{"run quick --groups 1,4 --processes", "--groups 4: want 1 beside processes: a node in a process of its own has one group"},
-		{"run quick --groups 4 --connect " + own, "--groups 4: want 1 beside connect: a node in a process of its own has one group"},
+		{"run quick --callbacks --inflight 4", "--inflight 4: want 1 beside callbacks, since each answer then makes one write"},
+		{"run quick --processes --net tls --front-end gnet", "--front-end gnet: want goroutines beside net tls, since gnet has no TLS"},
+		{"run quick --groups 4 --connect " + own, "--groups 4: want 1 beside connect: a node that is started by hand has one group"},
 		{"run leader-kill --groups 4", "--event leader-kill: want none beside groups 4: events are for nodes with one group"},
 		{"run quick -c 5", `-c: unknown flag of "run", want one of ` + flags},
 		{"run quick --clients", "--clients: no value, want different integers from 1 to 65536, separated by commas"},
@@ -129,7 +130,7 @@ func TestBadArguments(t *testing.T) {
 		{"node x", "node x: want no argument"},
 		{"node --config " + dir + "/none.yaml", "--config " + dir + "/none.yaml: no such file or directory, want a YAML file"},
 		{"node --config=", `--config "": want a YAML file`},
-		{"node --config " + nodeFile, nodeFile + `:2: unknown key "cleints", known: cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities`},
+		{"node --config " + nodeFile, nodeFile + `:2: unknown key "cleints", known: cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities, front_end`},
 		{"chaos --nodes 4", "--nodes 4: want 3 or 5"},
 		{"chaos --nodes three", "--nodes three: want 3 or 5: number of nodes"},
 		{"chaos --groups 0", "--groups 0: want 1 to 64"},

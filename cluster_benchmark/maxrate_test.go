@@ -138,14 +138,14 @@ func TestMaxRateArguments(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, want := range map[string]string{
-		"--p99 5":                "--p99 5: want a time above 0 with its unit, as 5ms or 10m",
-		"--p99 0s":               "--p99 0s: want a time above 0",
-		"--p99 5ms --p50 1ms":    "--p50: a second goal beside p99 below 5 ms, want one",
-		"--rate 0,1000":          "--rate 0: want the lowest rate to try, above 0",
-		"--deadline 1s":          "--deadline 1s: want 0s",
-		"read-mix":               "--rate 1000: want 0 beside read-ratio 0.9",
-		"two.yaml":               `profile two: adds scenarios with "also"`,
-		"--processes --groups 2": "--groups 2: want 1 beside processes",
+		"--p99 5":             "--p99 5: want a time above 0 with its unit, as 5ms or 10m",
+		"--p99 0s":            "--p99 0s: want a time above 0",
+		"--p99 5ms --p50 1ms": "--p50: a second goal beside p99 below 5 ms, want one",
+		"--rate 0,1000":       "--rate 0: want the lowest rate to try, above 0",
+		"--deadline 1s":       "--deadline 1s: want 0s",
+		"read-mix":            "--rate 1000: want 0 beside read-ratio 0.9",
+		"two.yaml":            `profile two: adds scenarios with "also"`,
+		"--callbacks":         "--rate 1000: want 0 beside callbacks",
 	} {
 		if code, stdout, stderr := try(strings.Fields("max-rate " + args)...); code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, want) {
 			t.Errorf("%s: exit code %d, %q, want %q", args, code, stderr, want)

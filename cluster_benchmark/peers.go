@@ -123,7 +123,7 @@ func adaptToLatency(c *cobra.Command, p *setting.Plan) {
 	p.Targets, p.Peers = []string{setting.Millrace}, latencyPeers
 	both := *p
 	both.Processes = []bool{false, true}
-	// The flags are refused if they need the nodes in one process, as several groups do.
+	// The flags are refused if they need the nodes in one process, as reads do.
 	if !slices.Contains(p.Processes, true) && override(c, &both) == nil {
 		p.Processes = both.Processes
 	}

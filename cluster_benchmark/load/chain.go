@@ -7,17 +7,25 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
+// Waiter is a [Proposer] whose ProposeAsync waits for room. A callback must not do that, since it would hold up the answers
+// that make room.
+type Waiter interface {
+	// ProposeIfRoom is ProposeAsync, but returns [pipeline.ErrBusy] instead of waiting.
+	ProposeIfRoom(data []byte, fn func(pipeline.Result, error)) error
+}
+
 // chain has the writes of a client that makes each one from the callback of the one before, so that no goroutine
 // is woken for an answer.
 //
 // Owner: the goroutine that answers the outstanding write. It owns the client too, until it sends on ended.
 type chain struct {
-	client *client
-	issued int64
-	serial uint64
-	full   bool // the last write found no room
-	answer func(pipeline.Result, error)
-	ended  chan error // capacity 1; the error of the last write, nil at the end of the run
+	client  *client
+	issued  int64
+	serial  uint64
+	full    bool // the last write found no room
+	answer  func(pipeline.Result, error)
+	propose func([]byte, func(pipeline.Result, error)) error
+	ended   chan error // capacity 1; the error of the last write, nil at the end of the run
 }
 
 // chains makes one chain after the other. The client's goroutine takes over after an error, since a callback must not wait.
@@ -25,6 +33,10 @@ func (c *client) chains() {
 	ch := &chain{client: c, ended: make(chan error, 1)}
 	ch.answer = ch.next
 	for ch.issued = c.run.now(); ch.issued < c.run.end.Load(); ch.issued = c.run.now() {
+		ch.propose = c.proposer.ProposeAsync
+		if w, waits := c.proposer.(Waiter); waits {
+			ch.propose = w.ProposeIfRoom
+		}
 		ch.write()
 		err := <-ch.ended
 		for ch.full { // it waits for room, as a caller would
@@ -46,7 +58,7 @@ func (c *client) chains() {
 func (ch *chain) write() {
 	c := ch.client
 	ch.serial = c.book.Issue(c.payloads[0])
-	if err := c.proposer.ProposeAsync(c.payloads[0], ch.answer); err != nil {
+	if err := ch.propose(c.payloads[0], ch.answer); err != nil {
 		ch.full = errors.Is(err, pipeline.ErrBusy)
 		ch.ended <- err
 	}

@@ -200,6 +200,9 @@ func (l *eventLoop) Run(context.Context) error {
 	return nil
 }
 
+// closingPause is the time between two checks whether a connection that is to close has sent everything. gnet does not tell.
+const closingPause = 5 * time.Millisecond
+
 // write passes the waiting answers to gnet. That buffers without a limit, so a client that doesn't take them is disconnected.
 func (c *looped) write() {
 	out, closing, ended := c.takeWaiting(c.spare)
@@ -218,8 +221,12 @@ func (c *looped) write() {
 	case c.behind.IsZero():
 		c.behind = time.Now()
 	}
-	if closing || (!c.behind.IsZero() && time.Since(c.behind) > writeTimeout) {
+	switch sent := c.behind.IsZero(); {
+	case (closing && sent) || (!sent && time.Since(c.behind) > writeTimeout):
 		c.end(errClosed)
+	case closing:
+		// Goroutine: makes the loop check again; returns at once.
+		time.AfterFunc(closingPause, c.finish)
 	}
 	c.spare = emptied(out)
 }

@@ -69,6 +69,9 @@ func (g *Guest) Remote() net.Addr { return g.under.RemoteAddr() }
 
 var errTooManyCalls = errors.New("too many calls at once")
 
+// OnLoop reports whether the client shares an event loop with others, which wait while one of its requests is taken.
+func (g *Guest) OnLoop() bool { return g.loop != nil }
+
 // Go runs a call on its own goroutine. Its context ends when nobody waits for the answer any more.
 func (g *Guest) Go(call func(context.Context)) {
 	if g.loop != nil && len(g.room) == callsMax { // waiting would hold up the other clients

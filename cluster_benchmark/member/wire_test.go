@@ -341,12 +341,12 @@ func testCloseAnswersFirst(t *testing.T, loops int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := make(chan struct{})
+	taken, late := make(chan struct{}), make([]byte, 16<<20) // more than a socket takes at once
 	s := &Server{Listener: l, Take: func(g *Guest, m Message) error {
 		g.Go(func(context.Context) {
 			close(taken)
 			<-g.dismissed.Done()
-			g.Answer(m.Number, []byte("late"), nil, 0)
+			g.Answer(m.Number, late, nil, 0)
 		})
 		return nil
 	}}
@@ -359,8 +359,8 @@ func testCloseAnswersFirst(t *testing.T, loops int) {
 		<-taken
 		closed <- s.Close()
 	}()
-	if got, err := connect(t, l.Addr().String()).Call(t.Context(), echo, nil, true); err != nil || string(got) != "late" {
-		t.Errorf("%q, %v", got, err)
+	if got, err := connect(t, l.Addr().String()).Call(t.Context(), echo, nil, true); err != nil || len(got) != len(late) {
+		t.Errorf("%d of %d bytes, %v", len(got), len(late), err)
 	}
 	if err := <-closed; err != nil {
 		t.Error(err)

@@ -32,6 +32,7 @@ type Node struct {
 	build     result.Build
 	library   Library // zero for this engine
 	groups    []group // from group 1; empty until they are open
+	ended     <-chan struct{}
 	clients   *member.Server
 	profiling atomic.Pointer[func() error] // completes the profiles, nil for none
 	trust     *trust.Credentials           // nil without TLS
@@ -87,6 +88,7 @@ func Open(cfg Config, build result.Build, libraries ...Library) (*Node, error) {
 	if err := n.openReplica(libraries); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
+	n.watchGroups()
 	if n.trust != nil {
 		// Goroutine: reloads changed certificates; ended and awaited by Close.
 		n.serving.Go(func() { n.trust.Watch(n.ctx) })
@@ -143,8 +145,26 @@ func (n *Node) openReplica(libraries []Library) error {
 // Addr returns the address for clients.
 func (n *Node) Addr() string { return n.clients.Listener.Addr().String() }
 
-// Ended is closed when the replica has stopped by itself.
-func (n *Node) Ended() <-chan struct{} { return n.groups[0].Done() }
+// Ended is closed when the replica of any group has stopped.
+func (n *Node) Ended() <-chan struct{} { return n.ended }
+
+// watchGroups sets what Ended returns.
+func (n *Node) watchGroups() {
+	if len(n.groups) == 1 {
+		n.ended = n.groups[0].Done()
+		return
+	}
+	ended := make(chan struct{})
+	end := sync.OnceFunc(func() { close(ended) })
+	for _, g := range n.groups {
+		// Goroutine: waits for the end of a group; ended and awaited by Close.
+		n.serving.Go(func() {
+			<-g.Done()
+			end()
+		})
+	}
+	n.ended = ended
+}
 
 // About returns the node's description.
 func (n *Node) About() About {

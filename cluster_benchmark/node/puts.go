@@ -1,9 +1,11 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -37,17 +39,30 @@ func (n *Node) put(g *member.Guest, m member.Message) error {
 	}
 	*room = entries
 	p := newPending(g, m.Number, len(entries))
+	p.propose(to, entries, p.answers[:len(entries)], !g.OnLoop())
+	return nil
+}
+
+// propose proposes writes, each with its function for the answer. If the node has no room, it waits, and with it the client behind the
+// connection. Where it may not wait, a goroutine takes the rest.
+func (p *pending) propose(to Replica, entries []engine.Entry, answers []func(engine.Result, error), mayWait bool) {
 	for i := range entries {
-		err := to.ProposeAsync(entries[i].Data, p.answers[i])
-		if errors.Is(err, engine.ErrBusy) { // waits for room, and with it the client behind this connection
-			var applied engine.Result
-			applied, err = to.Propose(context.Background(), entries[i].Data)
-			p.answers[i](applied, err)
-		} else if err != nil {
-			p.answers[i](engine.Result{}, err)
+		err := to.ProposeAsync(entries[i].Data, answers[i])
+		switch busy := errors.Is(err, engine.ErrBusy); {
+		case busy && mayWait:
+			answers[i](to.Propose(context.Background(), entries[i].Data))
+		case busy:
+			rest := slices.Clone(entries[i:])
+			for j := range rest {
+				rest[j].Data = bytes.Clone(rest[j].Data)
+			}
+			// Goroutine: waits for room for one frame; awaited by Close.
+			p.from.Go(func(context.Context) { p.propose(to, rest, answers[i:], true) })
+			return
+		case err != nil:
+			answers[i](engine.Result{}, err)
 		}
 	}
-	return nil
 }
 
 var entrySlices = sync.Pool{New: func() any { return new([]engine.Entry) }}

@@ -47,8 +47,8 @@ func NewFutures[F any](begin func(data []byte, timeout time.Duration) (F, error)
 	return f
 }
 
-// propose passes a write to the library, once that has room. A caller with a deadline gets the library's refusal instead of waiting.
-func (f *Futures[F]) propose(ctx context.Context, data []byte) (future F, err error) {
+// propose passes a write to the library, once that has room. A caller that does not wait, or has a deadline, gets the library's refusal instead.
+func (f *Futures[F]) propose(ctx context.Context, data []byte, waits bool) (future F, err error) {
 	f.pending.Add(1)
 	timeout := time.Duration(0)
 	if deadline, ok := ctx.Deadline(); ok {
@@ -61,7 +61,7 @@ func (f *Futures[F]) propose(ctx context.Context, data []byte) (future F, err er
 		if err == nil {
 			future, err = f.begin(data, timeout)
 		}
-		if timeout > 0 || !errors.Is(err, pipeline.ErrBusy) {
+		if !waits || timeout > 0 || !errors.Is(err, pipeline.ErrBusy) {
 			break
 		}
 		select {
@@ -89,7 +89,7 @@ func (f *Futures[F]) await(future F) (pipeline.Result, error) {
 // Propose writes data and waits for the result. Once the library has accepted the write, only a context with a deadline ends the
 // wait, with an unknown outcome.
 func (f *Futures[F]) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
-	future, err := f.propose(ctx, data)
+	future, err := f.propose(ctx, data, true)
 	if err != nil {
 		return pipeline.Result{}, err
 	}
@@ -119,7 +119,16 @@ func (f *Futures[F]) awaitUntil(ctx context.Context, future F) (pipeline.Result,
 
 // ProposeAsync writes data and passes the result to answer on another goroutine.
 func (f *Futures[F]) ProposeAsync(data []byte, answer func(pipeline.Result, error)) error {
-	future, err := f.propose(context.Background(), data)
+	return f.proposeAsync(data, answer, true)
+}
+
+// ProposeIfRoom implements [load.Waiter].
+func (f *Futures[F]) ProposeIfRoom(data []byte, answer func(pipeline.Result, error)) error {
+	return f.proposeAsync(data, answer, false)
+}
+
+func (f *Futures[F]) proposeAsync(data []byte, answer func(pipeline.Result, error), waits bool) error {
+	future, err := f.propose(context.Background(), data, waits)
 	if err == nil {
 		f.waiting <- waiting[F]{future, answer}
 	}
@@ -131,7 +140,7 @@ func (f *Futures[F]) ProposeBatch(ctx context.Context, datas [][]byte) ([]pipeli
 	futures := make([]F, 0, len(datas))
 	var failure error
 	for _, data := range datas {
-		future, err := f.propose(ctx, data)
+		future, err := f.propose(ctx, data, true)
 		if err != nil {
 			failure = err
 			break
