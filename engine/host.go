@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"reflect"
 	"runtime"
 	"slices"
 	"sync"
@@ -142,11 +143,12 @@ type Host struct {
 	past   GroupWork         // for groups that have ended
 	closed bool
 
-	events   eventHub
-	caughtUp atomic.Bool             // all groups have been ready
-	leaving  atomic.Pointer[leaders] // set before Close closes the groups
-	opening  sync.WaitGroup          // groups that are nil; none is added once closed is set
-	failure  atomic.Pointer[error]   // why the host stops by itself; set before any group gets that error
+	events       eventHub
+	caughtUp     atomic.Bool             // all groups have been ready
+	leaving      atomic.Pointer[leaders] // set before Close closes the groups
+	opening      sync.WaitGroup          // groups that are nil; none is added once closed is set
+	machineTypes sync.Map                // of the groups that were opened
+	failure      atomic.Pointer[error]   // why the host stops by itself; set before any group gets that error
 
 	running  context.Context // until Close is called
 	stop     context.CancelFunc
@@ -317,6 +319,12 @@ func (h *Host) Open(group GroupID, g GroupConfig, sm StateMachine) (*Raft, error
 		return nil, fmt.Errorf("group %d: %w", group, brief.Error(err))
 	}
 	return r, nil
+}
+
+// firstOfType reports whether no group was opened with a state machine of this type before, so that a warning is given once.
+func (h *Host) firstOfType(sm StateMachine) bool {
+	_, known := h.machineTypes.LoadOrStore(reflect.TypeOf(sm), true)
+	return !known
 }
 
 // release ends what reserve began. r is nil unless the group is open now.

@@ -1,0 +1,133 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"strings"
+
+	"github.com/millrace/millrace/engine/internal/fault"
+)
+
+// A state machine gets a feature by implementing an interface, so one wrong signature turns the feature off, and the
+// compiler does not notice. Open looks for such near misses.
+
+// optional is an interface that a state machine may implement.
+type optional struct {
+	name    string
+	is      reflect.Type
+	methods []string // as they must be declared; those of the interface that it embeds are not among them
+	without string   // the consequence
+}
+
+var (
+	optionalSnapshots = optional{"Snapshotter", reflect.TypeFor[Snapshotter](),
+		[]string{"Snapshot() (engine.SnapshotSource, error)", "Restore(io.Reader) error"}, "the log is never purged"}
+	optionalDisk = optional{"OnDisk", reflect.TypeFor[OnDisk](),
+		[]string{"Applied() (engine.LogID, error)", "Sync() (engine.LogID, error)"}, "entries are applied again at each start"}
+	optionalAdopt = optional{"Adopter", reflect.TypeFor[Adopter](),
+		[]string{"Adopt(io.Reader, engine.LogID) error"}, "no export can be imported or restored"}
+	optionalCheck = optional{"StateChecker", reflect.TypeFor[StateChecker](),
+		[]string{"CheckState(io.Reader) error"}, "it is not asked before a restore"}
+	optionalTicks = optional{"Ticker", reflect.TypeFor[Ticker](),
+		[]string{"Tick(engine.Entry) error"}, "it gets no ticks"}
+)
+
+// nearMiss is an interface that a state machine does not implement, although it has methods of that name.
+type nearMiss struct {
+	optional
+	named, right int // methods with the right name, and those of them with the right signature
+	problems     []string
+}
+
+// missedBy returns how a type misses the interface; named is 0 if it implements it, or does not try to.
+func (o optional) missedBy(t reflect.Type) nearMiss {
+	miss := nearMiss{optional: o}
+	if t.Implements(o.is) {
+		return miss
+	}
+	for _, declared := range o.methods {
+		name, _, _ := strings.Cut(declared, "(")
+		want, _ := o.is.MethodByName(name)
+		got, has := signature(t, name)
+		onPointer, pointerHas := signature(reflect.PointerTo(t), name)
+		if has || pointerHas {
+			miss.named++
+		}
+		switch {
+		case got == want.Type:
+			miss.right++
+		case onPointer == want.Type:
+			miss.right++
+			miss.problems = append(miss.problems, fmt.Sprintf("%s has a pointer receiver, so pass a pointer", name))
+		case has || pointerHas:
+			miss.problems = append(miss.problems, fmt.Sprintf("%s has another signature than %s", name, declared))
+		default:
+			miss.problems = append(miss.problems, "there is no "+declared)
+		}
+	}
+	if len(miss.problems) == 0 { // its own methods are right
+		miss.problems = []string{"it also needs " + o.embedded()}
+	}
+	return miss
+}
+
+// embedded names the methods of the interface that this one embeds.
+func (o optional) embedded() string {
+	if o.is == optionalAdopt.is {
+		return strings.Join(optionalDisk.methods, " and ")
+	}
+	return strings.Join(optionalSnapshots.methods, " and ")
+}
+
+// signature returns the type of a method without its receiver.
+func signature(t reflect.Type, name string) (reflect.Type, bool) {
+	m, has := t.MethodByName(name)
+	if !has {
+		return nil, false
+	}
+	return reflect.Zero(t).Method(m.Index).Type(), true
+}
+
+func (m nearMiss) String() string {
+	return fmt.Sprintf("no %s, so %s: %s", m.name, m.without, strings.Join(m.problems, "; "))
+}
+
+// checkNearMisses refuses a state machine that is clearly meant to be OnDisk, since its state would be corrupted. Of other
+// near misses it warns: such names may be there for other purposes.
+func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
+	if sm == nil {
+		return nil
+	}
+	t := reflect.TypeOf(sm)
+	if disk := optionalDisk.missedBy(t); disk.named == len(disk.methods) && disk.right > 0 {
+		return fault.Config("StateMachine", t.String(), fmt.Sprintf("all methods of OnDisk, or other names for Applied and Sync; it is %v", disk))
+	}
+	var misses []string
+	for _, o := range []optional{optionalSnapshots, optionalDisk, optionalAdopt, optionalCheck, optionalTicks} {
+		if miss := o.missedBy(t); miss.suspicious(c) {
+			misses = append(misses, miss.String())
+		}
+	}
+	if len(misses) > 0 && warns {
+		log := c.logger(ComponentStateMachine)
+		if !c.Logger.Enabled(context.Background(), slog.LevelError) { // the program has no logger
+			log = slog.Default()
+		}
+		log.Warn("the state machine nearly implements an interface of package engine", "state_machine", t.String(), "error", strings.Join(misses, ". It is "))
+	}
+	return nil
+}
+
+// suspicious reports whether the methods are probably meant for the interface. A single Applied or Tick is common in
+// programs that never heard of it.
+func (m nearMiss) suspicious(c *Config) bool {
+	switch m.is {
+	case optionalDisk.is:
+		return m.right > 0 || m.named == len(m.methods)
+	case optionalTicks.is:
+		return m.named > 0 && c.EntryTime != 0
+	}
+	return m.named > 0
+}

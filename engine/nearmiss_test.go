@@ -1,0 +1,140 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/internal/logging"
+)
+
+// Parts of state machines, with right and wrong methods.
+type (
+	applies       struct{}
+	takes         struct{}
+	restores      struct{}
+	restoresFile  struct{}
+	knowsApplied  struct{}
+	countsApplied struct{}
+	syncs         struct{}
+	syncsLikeAKV  struct{}
+	syncsByPoint  struct{}
+	ticksByTime   struct{}
+	adoptsWithout struct{}
+)
+
+func (applies) Apply([]Entry, []Result) error    { return nil }
+func (takes) Snapshot() (SnapshotSource, error)  { return nil, nil }
+func (restores) Restore(io.Reader) error         { return nil }
+func (restoresFile) Restore(io.ReadCloser) error { return nil }
+func (knowsApplied) Applied() (LogID, error)     { return LogID{}, nil }
+func (countsApplied) Applied() int               { return 0 }
+func (syncs) Sync() (LogID, error)               { return LogID{}, nil }
+func (syncsLikeAKV) Sync() error                 { return nil }
+func (*syncsByPoint) Sync() (LogID, error)       { return LogID{}, nil }
+func (ticksByTime) Tick(time.Time) error         { return nil }
+func (adoptsWithout) Adopt(io.Reader) error      { return nil }
+
+type (
+	inMemoryMachine struct {
+		applies
+		takes
+		restores
+	}
+	onDiskMachine struct {
+		inMemoryMachine
+		knowsApplied
+		syncs
+	}
+	syncsWrongly struct {
+		inMemoryMachine
+		knowsApplied
+		syncsLikeAKV
+	}
+	passedByValue struct {
+		inMemoryMachine
+		knowsApplied
+		syncsByPoint
+	}
+	withoutSnapshots struct {
+		applies
+		knowsApplied
+		syncs
+	}
+	restoresWrongly struct {
+		applies
+		takes
+		restoresFile
+	}
+	withoutSync struct {
+		inMemoryMachine
+		knowsApplied
+	}
+	withOwnMethods struct {
+		inMemoryMachine
+		countsApplied
+		ticksByTime
+	}
+	adoptsWrongly struct {
+		onDiskMachine
+		adoptsWithout
+	}
+)
+
+func TestNearMisses(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		sm              StateMachine
+		entryTime       time.Duration
+		refusal, warned string
+	}{
+		{sm: applies{}},
+		{sm: inMemoryMachine{}},
+		{sm: onDiskMachine{}},
+		{sm: &passedByValue{}},
+		{sm: withOwnMethods{}},
+		{sm: syncsWrongly{}, refusal: "Sync has another signature than Sync() (engine.LogID, error)"},
+		{sm: passedByValue{}, refusal: "Sync has a pointer receiver"},
+		{sm: withoutSnapshots{}, refusal: "it also needs Snapshot() (engine.SnapshotSource, error) and Restore(io.Reader) error"},
+		{sm: restoresWrongly{}, warned: "the log is never purged: Restore has another signature than Restore(io.Reader) error"},
+		{sm: withoutSync{}, warned: "there is no Sync() (engine.LogID, error)"},
+		{sm: withOwnMethods{}, entryTime: time.Second, warned: "Tick(engine.Entry) error"},
+		{sm: adoptsWrongly{}, warned: "Adopt(io.Reader, engine.LogID) error"},
+	} {
+		var said bytes.Buffer
+		cfg := Config{Logger: slog.New(slog.NewTextHandler(&said, nil)), EntryTime: c.entryTime}
+		err := cfg.checkNearMisses(c.sm, true)
+		if errors.As(err, new(*ConfigError)) != (c.refusal != "") || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
+			t.Errorf("%T: %v, want %q", c.sm, err, c.refusal)
+		}
+		if (said.Len() > 0) != (c.warned != "") || !strings.Contains(said.String(), c.warned) {
+			t.Errorf("%T: logged %q, want %q", c.sm, &said, c.warned)
+		}
+	}
+}
+
+// TestNearMissWithoutALogger is seen in the default logger, which other tests must not use meanwhile.
+func TestNearMissWithoutALogger(t *testing.T) {
+	var said bytes.Buffer
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&said, nil)))
+	cfg := Config{Logger: logging.Plain(nil).With("group", 1)}
+	if err := cfg.checkNearMisses(restoresWrongly{}, true); err != nil || !strings.Contains(said.String(), "no Snapshotter") {
+		t.Errorf("%v; logged %q", err, &said)
+	}
+}
+
+// TestOpenRefusesANearMiss before it creates anything.
+func TestOpenRefusesANearMiss(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_, err := Open(Config{NodeID: 1, ClusterID: "near", Dir: dir, Listen: "127.0.0.1:0"}, syncsWrongly{})
+	if files, _ := os.ReadDir(dir); !errors.As(err, new(*ConfigError)) || len(files) > 0 {
+		t.Errorf("%v, and %d files", err, len(files))
+	}
+}
