@@ -31,6 +31,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputCommitted:      (*Core).noteCommitted,
 		InputApply:          (*Core).noteApply,
 		InputPeerEnded:      (*Core).peerEnded,
+		InputAnswered:       (*Core).noteAnswered,
 	},
 	Follower: {
 		InputPropose:        (*Core).refuseProposal,
@@ -53,6 +54,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputCommitted:      (*Core).noteCommitted,
 		InputApply:          (*Core).noteApply,
 		InputPeerEnded:      (*Core).peerEnded,
+		InputAnswered:       (*Core).noteAnswered,
 	},
 	Candidate: {
 		InputPropose:        (*Core).refuseProposal,
@@ -106,7 +108,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 func (k InputKind) asks() bool {
 	switch k {
 	case InputTick, InputMessage, InputFlushed, InputPeerDown, InputSwitch, InputSnapshot, InputSnapshotLost, InputWentBack, InputApply, InputPeerEnded,
-		InputUnreadable, InputLeaseKeeper, InputCommitted:
+		InputUnreadable, InputLeaseKeeper, InputCommitted, InputAnswered:
 		return false
 	}
 	return true

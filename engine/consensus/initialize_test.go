@@ -130,7 +130,8 @@ func TestDispatchTables(t *testing.T) {
 		{Candidate, uint8(InputPeerDown)}:   true,
 		{Learner, uint8(InputSnapshotLost)}: true, {Follower, uint8(InputSnapshotLost)}: true,
 		{Candidate, uint8(InputSnapshotLost)}: true,
-		{Candidate, uint8(InputPeerEnded)}:    true, {Leader, uint8(InputPeerEnded)}: true,
+		{Candidate, uint8(InputAnswered)}:     true, {Leader, uint8(InputAnswered)}: true,
+		{Candidate, uint8(InputPeerEnded)}: true, {Leader, uint8(InputPeerEnded)}: true,
 		{Learner, uint8(InputLeaseKeeper)}: true, {Follower, uint8(InputLeaseKeeper)}: true, {Candidate, uint8(InputLeaseKeeper)}: true,
 		{Learner, uint8(InputUnreadable)}: true, {Follower, uint8(InputUnreadable)}: true, {Candidate, uint8(InputUnreadable)}: true,
 	}

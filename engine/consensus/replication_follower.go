@@ -171,6 +171,13 @@ func (c *Core) takeFrame(in *Input) bool {
 	return true
 }
 
+// noteAnswered commits an entry that the leader has answered, as its next heartbeat would.
+func (c *Core) noteAnswered(in *Input) {
+	if in.Message.Vote == c.vote && c.vote.Committed && in.Peer == c.vote.Leader.Node && c.log.matches(in.Log) {
+		c.verify(0, in.Log.Index)
+	}
+}
+
 // verify notes that the log matches the leader's up to index, and commits up to the leader's commit within that range.
 // Entries beyond it may come from an older leader.
 func (c *Core) verify(index, leaderCommit codec.Index) {

@@ -182,6 +182,9 @@ const (
 	// InputCommitted: another node knows entry Log to be committed, so no candidate without it gets this node's vote. It replaces
 	// the last such entry; zero means none. See floor.go.
 	InputCommitted
+	// InputAnswered: Peer has answered a forwarded proposal under Message.Vote, so its entry Log is committed. A node that follows
+	// this leadership need not wait for the next heartbeat to apply it. Other roles ignore it.
+	InputAnswered
 
 	inputKindEnd
 )

@@ -369,6 +369,7 @@ func (w *forwarding) replied(p *codec.Packet) {
 		return
 	}
 	if p.Message.Status == codec.StatusOK {
+		r.Step(consensus.Input{Kind: consensus.InputAnswered, Peer: p.Node, Message: codec.Message{Vote: p.Message.Vote}, Log: p.Message.Log})
 		w.end(f, pipeline.Result{LogID: p.Message.Log, Data: p.Data.Payload()}, nil)
 		return
 	}

@@ -230,3 +230,15 @@ func TestProposalWaitsForALeaderThatResumes(t *testing.T) {
 		t.Fatalf("refused: %v, answered %v, %v", refused, a.results, a.errs)
 	}
 }
+
+// TestOwnWriteIsAppliedWithItsAnswer: the follower does not wait for a heartbeat to learn of the commit.
+func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
+	g, _, follower := led(t, 3)
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageHeartbeat }
+	f, a := forwarding1("x")
+	follower.mail.Asks = append(follower.mail.Asks, f)
+	g.until("the answer", func() bool { return len(a.errs) > 0 })
+	if a.errs[0] != nil || follower.Given() != a.results[0].LogID.Index {
+		t.Errorf("answered %v, %v; the follower's state machine has the entries up to %d", a.results, a.errs, follower.Given())
+	}
+}
