@@ -241,7 +241,8 @@ type LeadershipError = replica.LeadershipError
 type SessionExpiredError = session.ExpiredError
 
 // AppliedError is returned for a command that took effect once, but whose result is no longer
-// cached. Don't retry it under another serial number.
+// cached. Don't retry it under another serial number. A node with an [OnDisk] state machine also
+// loses the results since its last snapshot when it crashes, but not when it is closed.
 type AppliedError = session.AppliedError
 
 // SessionAnsweredError is returned for a command that is no longer open: it has completed or was

@@ -88,7 +88,7 @@ package engine
 //     acknowledge entries that replaced the flushed ones.
 //   - A leader gets no round for an acknowledgement or a flush that commits nothing; see Core.Idle in consensus/commit.go. They wait
 //     for the round that commits.
-//   - A follower learns of a commit from the next append or heartbeat. No message is sent for it alone.
+//   - A follower learns of a commit from the next append or heartbeat, or from the answer to its own forwarded write. No message is sent for it alone.
 //   - A peer's packets are dropped until its incarnation is durable here; see internal/peers.
 //   - A forwarded proposal is sent once, since only its caller, or a [Session], can know that it may be repeated. The leader
 //     accepts it from members only, learners included, so a removed node can't write.
@@ -109,7 +109,8 @@ package engine
 //
 // What users call, in the order of the guide:
 //
-//   - types.go, config.go, errors.go: what all calls share. raft.go: opening and closing a node. join.go: joining a cluster;
+//   - types.go, config.go, errors.go: what all calls share. raft.go: opening and closing a node; nearmiss.go: state machines
+//     that miss an interface. join.go: joining a cluster;
 //     repair.go: again, with a damaged or lost log. storage.go: where a node's files are; space.go: what gives way on a full disk.
 //     damage.go: entries that a host's log can't read.
 //   - write.go, read.go, session.go, entrytime.go.

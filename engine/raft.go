@@ -79,7 +79,9 @@ type Raft struct {
 //
 // Errors:
 //
-//   - a [ConfigError];
+//   - a [ConfigError], also for a state machine that has Applied and Sync, but is not [OnDisk]. Other
+//     methods that miss an interface cause a warning, in the default logger of package slog if
+//     there is no [Config].Logger;
 //   - a [WitnessError], or one that wraps [ErrWitnessLog], if the log belongs to another kind of node;
 //   - an [IncarnationError] if the log is empty, but its directory has snapshots that were taken
 //     with another log, as when the log's volume is not mounted;
@@ -106,6 +108,9 @@ func open(cfg Config, sm StateMachine, on *hosted, again *Rejoined) (*Raft, erro
 	}
 	if err == nil {
 		err = cfg.checkMachine(sm)
+	}
+	if err == nil {
+		err = cfg.checkNearMisses(sm, on == nil || on.host.firstOfType(sm))
 	}
 	if err != nil {
 		return nil, err
@@ -487,11 +492,13 @@ func (l *loop) shutdown() {
 	transportErr := l.transport.Close()
 	l.book.Close()
 	r.setCloseWait("the state machine or a ProposeAsync callback to return")
+	saveSessions := l.snapshots.CaptureLast()
 	if err := l.applier.Close(); failure == nil && !l.snapshots.Interrupted() {
 		failure = err // from an entry that was applied meanwhile
 	}
 	r.setCloseWait("a snapshot to be written or read")
 	l.jobs.Wait()
+	saveSessions()
 	snapshotsErr := l.snapshots.Close()
 	r.setCloseWait("the disk, to make the end of the log durable")
 	l.member.SaveCommit()

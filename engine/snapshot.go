@@ -55,7 +55,8 @@ type LogKeep struct {
 	// Bytes is their size in the log. Default: 256 MiB.
 	Bytes int64
 	// Ratio is their size as a multiple of the newest snapshot: a peer that missed more catches up
-	// faster from the snapshot. It always permits 1 MiB. Default: 2.
+	// faster from the snapshot. It always permits 1 MiB, and does not apply to snapshots without a
+	// state, which are the usual ones of an [OnDisk] state machine. Default: 2.
 	Ratio float64
 }
 

@@ -59,7 +59,8 @@ type (
 	//     is applied meanwhile. A copy of a map, or a read transaction, will do. The node writes
 	//     the source later, while Apply continues. After an error the node tries again later.
 	//   - Restore replaces the whole state with one that WriteTo wrote, perhaps on another node. It
-	//     must read r to its end. After an error the node stops, except while [Raft.Restore]
+	//     need not read r to its end, where damage is reported, unless it is [OnDisk] and about to
+	//     store the state. After an error the node stops, except while [Raft.Restore]
 	//     validates a state: Restore is then called again with the previous one.
 	//
 	// Both are called on the same goroutine as Apply, never at the same time. A panic in either
@@ -89,7 +90,7 @@ type (
 	//     called once, when the node starts; Apply then continues after that entry.
 	//   - Sync() (LogID, error) makes all applied entries durable, and returns the log ID of the
 	//     last of those entries. After an error the node stops. It is called on the same goroutine
-	//     as Apply, never at the same time.
+	//     as Apply, never at the same time. [Raft.Close] may call it, so close the database after the node.
 	OnDisk = pipeline.OnDisk
 
 	// Adopter is an [OnDisk] state machine that can load the state of another cluster, which

@@ -207,7 +207,9 @@ func (a *Applier) collect(raw Entry) error {
 	}
 	o := outcome{slot: -1, result: Result{LogID: raw.ID}, err: c.Refusal}
 	if c.State != nil && raw.ID.Index > a.held.Index {
-		err = a.restoreState(raw.ID, true, c.State)
+		if err = a.restoreState(raw.ID, true, c.State); err == nil {
+			_, err = ConfirmLoaded(a.sm, raw.ID, true)
+		}
 	}
 	if c.State != nil {
 		a.state.given = raw.ID

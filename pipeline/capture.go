@@ -101,10 +101,17 @@ func (a *Applier) Sync(fn func(Captured, error)) {
 // everything else. fn must not block. The error wraps [ErrNotSnapshotter]; or it is a [StateMachineError] that stops
 // the node, because Sync failed or returned another entry than the last one; or the error that stopped the state
 // machine before.
-func (a *Applier) SyncShare(fn func(CapturedShare, error)) {
+func (a *Applier) SyncShare(fn func(CapturedShare, error)) { a.syncShare(fn, false) }
+
+// SyncIfSessions is [Applier.SyncShare] if clients have sessions. Otherwise it does nothing, and does not call fn.
+func (a *Applier) SyncIfSessions(fn func(CapturedShare, error)) { a.syncShare(fn, true) }
+
+func (a *Applier) syncShare(fn func(CapturedShare, error), ifSessions bool) {
 	a.put(applyItem{turn: func(failure error) error {
 		sm, ok := a.sm.(OnDisk)
 		switch {
+		case ifSessions && !a.state.sessions.HasClients():
+			return nil
 		case failure != nil:
 			fn(CapturedShare{}, failure)
 			return nil
@@ -163,12 +170,20 @@ func (a *Applier) restore(base codec.LogBase, sessions []byte, open func() (io.R
 	if err != nil {
 		return err
 	}
+	var held codec.LogID
 	if a.sm != nil {
-		if err := a.restoreState(base.ID, base.ID.Leader.Term == 0, open); err != nil {
+		foreign, want := base.ID.Leader.Term == 0, state.given
+		if foreign {
+			want = base.ID
+		}
+		if err := a.restoreState(base.ID, foreign, open); err != nil {
+			return err
+		}
+		if held, err = ConfirmLoaded(a.sm, want, foreign); err != nil {
 			return err
 		}
 	}
-	a.state, a.held = state, codec.LogID{}
+	a.state, a.held = state, held
 	a.noteTime()
 	if a.results != nil {
 		a.results.restart(base.ID.Index)
@@ -198,17 +213,35 @@ func (a *Applier) restoreState(id codec.LogID, foreign bool, open func() (io.Rea
 	return readWhole(call, at, r, restore)
 }
 
+// ConfirmLoaded checks that an [OnDisk] state machine has stored the log ID of the state that it has just restored or
+// adopted, and returns that ID. Otherwise the mistake would show only at some later Sync, or after a restart. A zero want
+// also accepts the ID of an import, after which nothing was given. The error is a [StateMachineError].
+func ConfirmLoaded(sm StateMachine, want codec.LogID, adopted bool) (held codec.LogID, err error) {
+	disk, ok := sm.(OnDisk)
+	if !ok {
+		return held, nil
+	}
+	call, advice := "Restore", "write the log ID into the snapshot, and store it with the state"
+	if adopted {
+		call, advice = "Adopt", "store the log ID that Adopt is given"
+	}
+	err = Guard("Sync", want.Index, want.Index, func() (err error) {
+		held, err = disk.Sync()
+		return err
+	})
+	onlyImported := want.IsZero() && held.Leader.Term == 0
+	if err == nil && held != want && !onlyImported {
+		err = &StateMachineError{Call: call, First: want.Index, Last: want.Index,
+			Cause: fmt.Errorf("afterwards Sync returned %v, want %v, the last entry of that state; %s", held, want, advice)}
+	}
+	return held, err
+}
+
 func readWhole(call string, at codec.Index, r io.ReadCloser, read func(io.Reader) error) error {
 	err := Guard(call, at, at, func() error { return read(r) })
 	if err == nil {
-		// Only the end of the stream tells whether the data before it was undamaged.
-		var more [1]byte
-		switch n, end := r.Read(more[:]); {
-		case n > 0:
-			err = &StateMachineError{call, at, at, errors.New("it did not read the state to its end; read until io.EOF"), ""}
-		case end != io.EOF:
-			err = end
-		}
+		// Only the end of the stream tells whether the data before it was undamaged. A decoder may stop before it.
+		_, err = io.Copy(io.Discard, r)
 	}
 	return errors.Join(err, r.Close())
 }

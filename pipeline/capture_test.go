@@ -278,6 +278,17 @@ func TestWhatCannotBeCaptured(t *testing.T) {
 	}
 }
 
+func TestRestoreNeedNotReadToTheEnd(t *testing.T) {
+	a := newTestApplier(t, &keptJournal{leaves: true}, ApplierEvents{})
+	defer a.Close()
+	done := make(chan error, 1)
+	open := func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("\n")), nil }
+	a.Restore(codec.LogBase{ID: at(7)}, nil, open, func(err error) { done <- err })
+	if err := <-done; err != nil || a.Applied() != 7 {
+		t.Errorf("got %v at entry %d, want the state of entry 7", err, a.Applied())
+	}
+}
+
 func TestFailedRestoreStopsTheNode(t *testing.T) {
 	damaged := errors.New("damaged at its end")
 	base := codec.LogBase{ID: at(7)}
@@ -291,7 +302,7 @@ func TestFailedRestoreStopsTheNode(t *testing.T) {
 		"no Snapshotter":    {sm: &journal{}, base: base, want: "*pipeline.journal is no Snapshotter"},
 		"error":             {sm: &keptJournal{restoreErr: errors.New("no")}, base: base, want: "state machine failed in Restore at entry 7: no"},
 		"panic":             {sm: &keptJournal{panics: "Restore"}, base: base, want: "state machine failed in Restore at entry 7: panic"},
-		"not read":          {sm: &keptJournal{leaves: true}, base: base, want: "state machine failed in Restore at entry 7: it did not read"},
+		"no log ID":         {sm: &disk{}, base: base, sessions: NoSessions(at(6)), want: "state machine failed in Restore at entry 6: afterwards Sync returned T1-N1-1, want T1-N1-6"},
 		"bad sessions":      {sm: &keptJournal{}, base: base, sessions: make([]byte, 30), want: "captured sessions of version 0, want 1"},
 		"cut sessions":      {sm: &keptJournal{}, base: base, sessions: []byte{1}, want: "captured sessions of 1 bytes, want at least 25"},
 		"bad table":         {sm: &keptJournal{}, base: base, sessions: append([]byte{1}, make([]byte, 24)...), want: "session table of 0 bytes"},

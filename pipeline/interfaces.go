@@ -40,8 +40,9 @@ type Snapshotter interface {
 	// another goroutine while it goes on calling Apply, Restore, [Adopter].Adopt and Snapshot, so the source must not
 	// see later changes. An error leaves the node running without this snapshot; a panic stops it.
 	Snapshot() (SnapshotSource, error)
-	// Restore replaces the state with one that a SnapshotSource of the same type of state machine has written. It
-	// must read r to io.EOF: only there does a damaged snapshot report its error. After an error the node stops and
+	// Restore replaces the state with one that a SnapshotSource of the same type of state machine has written. The node
+	// reads what it leaves of r, since only the end reports a damaged snapshot. An [OnDisk] state machine must get there
+	// before it stores the state. After an error the node stops and
 	// no longer uses the state, except in [Applier.Try], which then restores the previous one.
 	Restore(r io.Reader) error
 }

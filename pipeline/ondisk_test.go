@@ -70,7 +70,7 @@ func TestOnDiskRebuildsItsSessions(t *testing.T) {
 		b.Close()
 		want := "7:2:<nil> 9:1:<nil>" // the snapshot's sessions contain the answer
 		if from.Sessions == nil {
-			want = "0::command 1 of session 1 was applied as T1-N1-7, but its answer is no longer stored (see SessionBytesMax); don't repeat it 9:1:<nil>"
+			want = "0::command 1 of session 1 was applied as T1-N1-7, but its answer is no longer stored: it exceeded SessionBytesMax, or the node keeps its state on disk and crashed since; don't repeat it 9:1:<nil>"
 		}
 		if told() != want || fmt.Sprint(sm.entries) != "[9=next]" {
 			t.Errorf("told %q, want %q; applied %v", told(), want, sm.entries)

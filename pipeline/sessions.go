@@ -25,14 +25,20 @@ const (
 	sessionsHeaderSize = 25
 )
 
-func (a *Applier) shareSessions() *Sessions {
-	given := a.state.given
+func sessionsHeader(given codec.LogID) []byte {
 	head := append(make([]byte, 0, sessionsHeaderSize), sessionsVersion)
 	for _, v := range [...]uint64{uint64(given.Leader.Term), uint64(given.Leader.Node), uint64(given.Index)} {
 		head = binary.LittleEndian.AppendUint64(head, v)
 	}
-	return &Sessions{head, a.state.sessions.Share(), a, a.state.sessions}
+	return head
 }
+
+func (a *Applier) shareSessions() *Sessions {
+	return &Sessions{sessionsHeader(a.state.given), a.state.sessions.Share(), a, a.state.sessions}
+}
+
+// NoSessions returns a [Captured].Sessions without any session, for a state that ends with the entry given.
+func NoSessions(given codec.LogID) []byte { return session.NewTable().AppendTo(sessionsHeader(given)) }
 
 // OnlyTime returns the encoded sessions of a new log whose state and time continue those of another one: all but the clock of the other's
 // sessions, a [Captured].Sessions, is left out. It is nil if there is no time. Errors are those of [SessionsGiven].
@@ -43,7 +49,7 @@ func OnlyTime(sessions []byte) ([]byte, error) {
 	}
 	only := session.NewTable()
 	only.SetTime(before.sessions.Time())
-	return only.AppendTo(append([]byte{sessionsVersion}, make([]byte, sessionsHeaderSize-1)...)), nil
+	return only.AppendTo(sessionsHeader(codec.LogID{})), nil
 }
 
 // Size returns the number of bytes that WriteTo writes.

@@ -69,8 +69,8 @@
 //     nor results, and doesn't change answers later.
 //   - snapshot: a snapshot contains the state as captured, whatever is applied or restored before it is written.
 //     Capturing changes nothing. A capture may be closed without being written. Errors of the writer are returned.
-//   - restore: it replaces the whole state, reads its source to the end, in pieces of any size, and returns its
-//     errors. The result behaves like the original.
+//   - restore: it replaces the whole state, reads its source in pieces of any size, and returns its errors. A state
+//     machine on disk reads to the end before it stores the state. The result behaves like the original.
 //   - disk: Sync returns the last entry given to Apply. After reopening, the state is exactly that of Applied, and
 //     includes at least everything synced. A snapshot contains the last entry's log id, and a restored state is as
 //     durable as any other.

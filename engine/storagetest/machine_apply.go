@@ -310,6 +310,9 @@ var restoreCases = []machineCase{
 	}},
 	{"reads to the end", func(s *machineRun) { // only there does a damaged snapshot report its error
 		l := s.instance()
+		if !l.onDisk() { // the node reads the rest, and no damaged state outlives it
+			return
+		}
 		for _, n := range []int{0, commands} {
 			l.applyTo(n)
 			r := &watched{r: bytes.NewReader(s.written(l.capture()))}
@@ -323,6 +326,9 @@ var restoreCases = []machineCase{
 		l.applyTo(commands)
 		state := s.written(l.capture())
 		for _, n := range []int{0, len(state) / 2, len(state)} {
+			if n == len(state) && !l.onDisk() {
+				continue
+			}
 			r := io.MultiReader(bytes.NewReader(state[:n]), iotest.ErrReader(errOfTest{}))
 			if err := s.instance().m.(pipeline.Snapshotter).Restore(r); err == nil {
 				s.Fatalf("Restore accepted a state that failed after %d of %d bytes", n, len(state))

@@ -5,6 +5,11 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
+func (l *instance) onDisk() bool {
+	_, is := l.m.(pipeline.OnDisk)
+	return is
+}
+
 func (l *instance) disk() pipeline.OnDisk { return l.m.(pipeline.OnDisk) }
 
 func (l *instance) sync() {

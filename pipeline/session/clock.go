@@ -25,6 +25,12 @@ func (t *Table) Time() uint64 {
 	return 0
 }
 
+// HasClients reports whether the table has a session other than the clock.
+func (t *Table) HasClients() bool {
+	_, clock := t.sessions[Clock]
+	return len(t.sessions) > 1 || (len(t.sessions) == 1 && !clock)
+}
+
 // SetTime sets the time, unless that is later already. A table without a clock gets one: it may come from a node of an older version, which had
 // evicted it.
 func (t *Table) SetTime(millis uint64) {

@@ -35,7 +35,7 @@ func (e *AppliedError) Error() string {
 	if e.Session == 0 {
 		return fmt.Sprintf("the proposal was applied as %v, but its answer is too large to be sent; don't repeat it", e.LogID)
 	}
-	return fmt.Sprintf("command %d of session %d was applied as %v, but its answer is no longer stored (see SessionBytesMax); don't repeat it", e.Serial, e.Session, e.LogID)
+	return fmt.Sprintf("command %d of session %d was applied as %v, but its answer is no longer stored: it exceeded SessionBytesMax, or the node keeps its state on disk and crashed since; don't repeat it", e.Serial, e.Session, e.LogID)
 }
 
 // AnsweredError is the answer to a command whose serial the client has already acknowledged. It is a delayed

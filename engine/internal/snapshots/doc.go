@@ -14,7 +14,7 @@
 //   - group.go, env.go: the type and what it runs on
 //   - start.go: opening the files and choosing the snapshot to start from
 //   - policy.go, logsizes.go: when to take a snapshot and what to purge
-//   - take.go: taking one; purge.go: purging, and how much is kept for peers
+//   - take.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers
 //   - space.go: what the group gives up on a full disk, for package space
 //   - skip.go: skipping entries that a slow state machine would take too long for
 //   - heal.go: purging entries that the log can't read

@@ -109,10 +109,26 @@ type Group struct {
 	interrupted              atomic.Bool   // closing the node interrupted a restore
 }
 
-// size returns the size by which the policies judge the newest snapshot.
+// size returns the size of the state as last seen, 0 if unknown. For a state on disk that may be long ago.
 func (g *Group) size() int64 {
 	if g.newest.Stateless {
 		return g.full
+	}
+	return g.newest.Size
+}
+
+// currentSize returns the size of the state in the newest snapshot, 0 if that has none.
+func (g *Group) currentSize() int64 {
+	if g.newest.Stateless {
+		return 0
+	}
+	return g.newest.Size
+}
+
+// cost returns about how many bytes the next snapshot by policy writes. A state on disk is only synced.
+func (g *Group) cost() int64 {
+	if g.onDisk {
+		return 0
 	}
 	return g.newest.Size
 }
@@ -180,7 +196,7 @@ func (g *Group) writePast(info snapshot.Info, past codec.Past) {
 func (g *Group) sinceNewest() logSince {
 	return logSince{
 		entries: uint64(g.member.Given() - g.newest.Base.ID.Index), bytes: g.sizes.total - g.marked,
-		snapshot: earlier(&g.cfg, g.size()), age: time.Duration(g.member.Now() - g.newestAt),
+		snapshot: earlier(&g.cfg, g.cost()), age: time.Duration(g.member.Now() - g.newestAt),
 	}
 }
 

@@ -38,7 +38,7 @@ func (g *Group) purge() { g.purgeBeyond(g.cfg.Keep, math.MaxInt64) }
 
 func (g *Group) purgeBeyond(keep Keep, forPeers int64) {
 	newest := g.newest.Base.ID.Index
-	target := keep.target(newest, g.size(), &g.sizes)
+	target := keep.target(newest, g.currentSize(), &g.sizes)
 	if target <= g.member.Status().Purged.Index {
 		return
 	}
@@ -108,7 +108,7 @@ func (g *Group) Shrink(s Shortage) {
 		return
 	}
 	g.purgeBeyond(less, s.ForPeers)
-	tooCostly := since < g.size() && !s.Urgent
+	tooCostly := since < g.cost() && !s.Urgent
 	if since <= s.Keep || tooCostly || g.member.Now() < g.take.retry {
 		return
 	}

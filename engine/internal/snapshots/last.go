@@ -1,0 +1,32 @@
+package snapshots
+
+import "github.com/millrace/millrace/pipeline"
+
+// CaptureLast is called before the applier is closed. A state machine on disk is not given its entries again at the next
+// start, so the answers that sessions have got since the newest snapshot would be lost. The returned function saves them in
+// a snapshot without a state. Call it once the applier and all jobs have ended.
+func (g *Group) CaptureLast() (save func()) {
+	given := g.member.Given()
+	if !g.onDisk || g.stateless() || g.member.Failure() != nil || given <= g.newest.Base.ID.Index {
+		return func() {}
+	}
+	run := &take{at: given, past: g.member.DigestAt(given)}
+	var last *pipeline.CapturedShare
+	g.applier.SyncIfSessions(func(c pipeline.CapturedShare, err error) {
+		if err == nil { // otherwise the applier reports its failure
+			last = &c
+		}
+	})
+	return func() {
+		if last == nil {
+			return
+		}
+		blocked, err := g.collector.blocks(last.Base.ID.Leader)
+		if !blocked && err == nil {
+			_, err = g.write(run, last)
+		}
+		if err != nil {
+			g.log.Warn("could not save the answers of sessions; retries after the next start may get none", "error", err)
+		}
+	}
+}
