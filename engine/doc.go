@@ -10,8 +10,8 @@
 //   - [Open]: starts a node and returns its handle, a [Raft].
 //   - [Node]: a member of the cluster, by ID and address.
 //   - [NewMembership]: the initial members of a cluster.
-//   - [Raft.Initialize]: creates the cluster. Only the first call has an effect, so a program may
-//     call it at every start; but see Joining below, which is safer for a cluster of several nodes.
+//   - [Raft.Initialize]: creates the cluster. Only the first call has an effect. A single node may
+//     call it at every start; several nodes call it once, or use [Config].Join.
 //   - [Raft.WaitLeader]: waits until a leader is known, and returns it.
 //   - [Raft.Propose]: writes, on the leader, and returns the state machine's result.
 //   - [Raft.Submit]: with [Proposal].Forward, writes through any node. A cluster of several nodes
