@@ -61,8 +61,9 @@ type Group struct {
 	unlock  func() error    // of the directory, if it has a lock of its own
 	member  *replica.Replica
 	applier *pipeline.Applier
-	mail    []func() // functions to run in the next round
-	onDisk  bool     // the state machine keeps its own state on disk
+	mail    []func()    // functions to run in the next round
+	onDisk  bool        // the state machine keeps its own state on disk
+	held    codec.Index // the last entry of that state at the start, or 0 if a snapshot has replaced it
 
 	ending context.Context // ends when the member does
 	end    context.CancelCauseFunc

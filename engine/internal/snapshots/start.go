@@ -204,7 +204,7 @@ func (g *Group) Start(sm pipeline.StateMachine, member *replica.Replica, b *Star
 	if err != nil {
 		return nil, err
 	}
-	g.member, g.applier = member, applier
+	g.member, g.applier, g.held = member, applier, from.Held.Index
 	base := b.start.Base
 	g.member.Start(g.applier, base.ID.Index)
 	for f := range log.All() {
@@ -256,7 +256,7 @@ func (q *queuedRestore) replace(by *restoreFrom) (*restoreFrom, bool) {
 
 // restore makes the applier replace its state by a snapshot's. The file is pinned until then; release unpins it.
 func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
-	g.installing = true
+	g.installing, g.held = true, 0
 	g.restoreBytes = info.StateBytes
 	g.restored.Store(0)
 	g.log.Info("restoring state", "snapshot", info.Base.ID, "bytes", info.StateBytes)

@@ -103,7 +103,7 @@ func (g *Group) takeRound() {
 		}
 	}
 	if g.member.Now() >= t.retry {
-		if g.sendWants() {
+		if g.sendWants() && !g.rebuildsSessions() {
 			full, wanted = true, true
 		}
 		// A snapshot lets the log drop the parts of a restored state.
@@ -139,6 +139,10 @@ func (t *taking) leaveLine() {
 func (g *Group) stateless() bool {
 	return g.store == nil || g.member.Given() == 0 || g.installing || g.member.Status().WantsSnapshot || g.collects()
 }
+
+// rebuildsSessions reports whether the state machine started with entries that the applier has not been given again yet. Its state
+// can't be captured until then, since the sessions belong to an earlier entry.
+func (g *Group) rebuildsSessions() bool { return g.member.Given() < g.held }
 
 func (g *Group) takeDeadline() consensus.Instant {
 	t := &g.take
