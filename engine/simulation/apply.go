@@ -18,7 +18,12 @@ type machine struct {
 	index codec.Index // of the last entry that changed it
 	hash  uint64
 	plain codec.Index // the last plain entry that it answered since it loaded its state, 0 for none
+	// resumed is the entry whose state it found on its disk at the start, until it loads another one.
+	resumed codec.Index
 }
+
+// resume continues from a state that was kept on disk.
+func (m *machine) resume(e effect) { m.index, m.hash, m.resumed = e.index, e.hash, e.index }
 
 // Apply implements [pipeline.StateMachine]. The answer to an entry is its index.
 func (m *machine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
@@ -65,7 +70,7 @@ func (m *machine) Restore(r io.Reader) error {
 	if !bytes.Equal(b, s.bytes()) {
 		m.n.s.violate("node %d loads an invalid state of %d bytes: index %d, hash %x", m.n.id, len(b), s.index, s.hash)
 	}
-	m.index, m.hash, m.plain = s.index, s.hash, 0
+	m.index, m.hash, m.plain, m.resumed = s.index, s.hash, 0, 0
 	if m.index == 0 && m.n.s.check.wasImported(m.hash) {
 		m.index = 1
 		return nil

@@ -290,7 +290,7 @@ func (k *checker) applied(n *node) {
 	if n.witness || n.fromEarlierCluster || n.machine.index == 1 && n.appliedTo() == 1 && k.wasImported(n.machine.hash) {
 		return // several initial states may still be possible
 	}
-	if want := k.stateAt(n.appliedTo()); want != (effect{n.machine.index, n.machine.hash}) {
+	if want := k.stateAt(max(n.appliedTo(), n.machine.resumed)); want != (effect{n.machine.index, n.machine.hash}) {
 		k.s.violate("node %d has applied %d, its state is that at %d, want that at %d", n.id, n.appliedTo(),
 			n.machine.index, want.index)
 	}

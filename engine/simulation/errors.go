@@ -11,7 +11,21 @@ type TestedError struct {
 	Call    string   // method that failed, or ""
 	History string   // the commands that led to it, and what happened then
 	Numbers []uint64 // of all commands, for [Tested].Only
+	Finding Finding  // what was wrong, if no method failed
 }
+
+// Finding is the way in which a tested state machine was wrong.
+type Finding uint8
+
+// The findings. All but the first concern a [pipeline.OnDisk].
+const (
+	FindingDifference Finding = iota // answers or digests differ between nodes
+	FindingSyncedID                  // Sync returned another ID than that of the last entry of Apply
+	FindingTickID                    // Sync returned another ID than that of the tick before it
+	FindingRestoredID                // Sync returned another ID than that of the state that was just restored
+	FindingLostSync                  // after a restart, Applied returned an earlier entry than Sync had
+	FindingUnknownID                 // Applied returned an ID that the state machine was never given
+)
 
 // Error returns the history.
 func (e *TestedError) Error() string { return e.History }

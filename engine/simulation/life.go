@@ -302,6 +302,7 @@ func (n *node) end(how closing) {
 			}
 		}
 	}
+	n.subject.close(n.dying)
 	n.up, n.core = false, nil
 	n.life++
 	if last {
@@ -330,7 +331,7 @@ func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 		cfg := replica.Config{
 			ClusterID: "simulation", Witness: n.witness, Compression: h.compression, UnappliedBytesMax: h.unappliedBytes, ForwardBytesMax: h.forwardBytes,
 			Compare: h.compare, ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(), SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes,
-			Shared: n.parts.Shared, EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick,
+			Shared: n.parts.Shared, EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick, OnDisk: n.onDisk(),
 		}
 		cfg.Config = consensus.Config{
 			Node: n.id, Group: n.s.id, Witness: n.witness,

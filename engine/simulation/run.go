@@ -170,6 +170,9 @@ func Run(opts Options) (result Result) {
 		if p := recover(); p != nil {
 			s.record("panic: %v\n%s", p, ownFrames(debug.Stack()))
 		}
+		if s.trial != nil {
+			s.trial.close()
+		}
 		result = s.cluster.result()
 	}()
 	s.begin()

@@ -63,9 +63,15 @@ func (n *node) stateMachine() pipeline.StateMachine {
 		return nil
 	}
 	if n.s.trial != nil {
-		return n.s.trial.subject(n)
+		return n.s.trial.stateMachine(n)
 	}
 	return &n.machine
+}
+
+// onDisk reports whether a node's state machine keeps its own state.
+func (n *node) onDisk() bool {
+	_, is := n.stateMachine().(pipeline.OnDisk)
+	return is
 }
 
 // snapshotConfig returns the configuration of a node's snapshots.

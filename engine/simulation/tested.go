@@ -22,6 +22,12 @@ import (
 type Tested struct {
 	// New returns one in its first state. Old, unless nil, returns one of an earlier version; a node runs either until it starts again.
 	New, Old func() pipeline.StateMachine
+	// Storage, unless nil, replaces New and Old. It returns empty storage, in which a [pipeline.OnDisk] keeps its state when its node
+	// restarts. With StartEmpty, each life of a node gets new storage instead, and the node treats the state machine like one in memory.
+	Storage    func() Storage
+	StartEmpty bool
+	// NoOld lets all nodes run the new version. NoTicks keeps all ticks from the state machine.
+	NoOld, NoTicks bool
 	// Command draws a command.
 	Command func(r *rand.Rand) []byte
 	// Clock is told the virtual time before each call of the user's code.
@@ -51,6 +57,7 @@ type trial struct {
 
 // step is a command, with the first answer to it, and the first digest of the state after it.
 type step struct {
+	id             codec.LogID
 	number         uint64
 	at             time.Time
 	text           string
@@ -66,36 +73,28 @@ type reply struct {
 // subject is the tested state machine in one life of a node. It wraps the simulator's own, and a snapshot holds both.
 type subject struct {
 	*machine
-	t       *trial
-	life    int
-	name    string
-	tested  pipeline.StateMachine
-	steps   int      // that the state includes
-	origins []origin // snapshots through which it came
+	t      *trial
+	life   int
+	name   string
+	tested pipeline.StateMachine
+	position
+	tickedLast bool     // told is a tick that it was given in this life
+	origins    []origin // snapshots and restarts through which the state came
+	sources    []*saved // that are not closed yet
+
+	storage   *Storage
+	old       bool     // it is the old version
+	keepsDisk bool     // its next life opens the same storage
+	synced    position // what must be durable there
+	// closed says that the user's code must not be called again: it was closed, has crashed, or has panicked and may still hold a lock.
+	closed  bool
+	crashed bool // its storage has lost power since Applied was last called
 }
 
-// origin is a snapshot that a node loaded.
+// origin is a line of the history about a snapshot that a node loaded, or a restart.
 type origin struct {
-	from *saved
-	text string
-}
-
-// subject returns the tested state machine in a node's current life.
-func (t *trial) subject(n *node) *subject {
-	if x := n.subject; x != nil && x.life == n.life {
-		return x
-	}
-	x := &subject{machine: &n.machine, t: t, life: n.life, name: fmt.Sprintf("node %d", n.id)}
-	create := t.New
-	if t.Old != nil && n.rng.IntN(2) == 0 {
-		x.name, create = x.name+" (old version)", t.Old
-	}
-	if t.Before != nil {
-		x.name += " (repeated with a later time.Now)"
-	}
-	t.Clock(t.now())
-	x.tested, n.subject = create(), x
-	return x
+	after, shown int // it follows so many steps, and refers to so many
+	text         string
 }
 
 func (t *trial) now() time.Time { return time.UnixMilli(daybreak).UTC().Add(time.Duration(t.s.now)) }
@@ -105,10 +104,14 @@ func timeOfDay(t time.Time) string { return t.Format("15:04:05.000") }
 
 // call calls the user's code. An error or panic there ends the run.
 func (x *subject) call(method string, steps int, fn func() error) error {
+	if x.closed {
+		return errDown
+	}
 	x.t.Clock(x.t.now())
 	err := pipeline.Guard(method, 0, 0, fn)
 	if failed := (*pipeline.StateMachineError)(nil); errors.As(err, &failed) {
-		x.t.found(method, x.steps+steps, fmt.Sprintf("      %s, at %s: %v\n%s", x.name, timeOfDay(x.t.now()), failed.Cause, usersFrames(failed.Stack)), x)
+		x.closed = failed.Stack != ""
+		x.t.found(&TestedError{Call: method}, x.steps+steps, fmt.Sprintf("      %s, at %s: %v\n%s", x.name, timeOfDay(x.t.now()), failed.Cause, usersFrames(failed.Stack)), x)
 	}
 	return err
 }
@@ -129,15 +132,15 @@ func (t *trial) hides(number uint64) bool { return t.Only != nil && !t.Only[numb
 
 // step records what follows after so many steps, unless another node has applied it before. A repeated run that applies something else is given
 // up: its snapshots may contain the time and differ in length, which changes how long they take to send.
-func (t *trial) step(after int, number uint64, at time.Time, command []byte) {
+func (t *trial) step(after int, id codec.LogID, number uint64, at time.Time, command []byte) {
 	if after == len(t.steps) {
 		text := fmt.Sprintf("%.200s", command)
 		if strings.ContainsFunc(text, func(r rune) bool { return r == unicode.ReplacementChar || !unicode.IsPrint(r) }) {
 			text = fmt.Sprintf("%.100q", command)
 		}
-		t.steps = append(t.steps, step{number: number, at: at, text: text})
+		t.steps = append(t.steps, step{id: id, number: number, at: at, text: text})
 	}
-	if s := &t.steps[after]; s.number != number || !s.at.Equal(at) {
+	if s := &t.steps[after]; s.id != id || s.number != number || !s.at.Equal(at) {
 		t.s.givenUp = true
 	}
 }
@@ -145,14 +148,16 @@ func (t *trial) step(after int, number uint64, at time.Time, command []byte) {
 // Tick implements [pipeline.Ticker].
 func (x *subject) Tick(e pipeline.Entry) error {
 	number := math.MaxUint64 - uint64(e.ID.Index) // no command has it
-	if x.t.hides(number) {
+	x.applied = e.ID
+	if x.t.hides(number) || x.t.NoTicks {
 		return x.machine.Tick(e)
 	}
-	x.t.step(x.steps, number, e.Time, []byte("(tick)"))
+	x.t.step(x.steps, e.ID, number, e.Time, []byte("(tick)"))
 	if m, ok := x.tested.(pipeline.Ticker); ok { // the other version may be none
 		if err := x.call("Tick", 1, func() error { return m.Tick(e) }); err != nil {
 			return err
 		}
+		x.told, x.tickedLast = e.ID, true
 	}
 	x.steps++
 	x.digests()
@@ -168,7 +173,7 @@ func (x *subject) Apply(entries []pipeline.Entry, results []pipeline.Result) err
 			continue
 		}
 		e.Data = bytes.Clone(e.Data[8:])
-		x.t.step(x.steps+len(own), number, e.Time, e.Data)
+		x.t.step(x.steps+len(own), e.ID, number, e.Time, e.Data)
 		own = append(own, e)
 	}
 	for len(own) > 0 {
@@ -181,6 +186,7 @@ func (x *subject) Apply(entries []pipeline.Entry, results []pipeline.Result) err
 		}
 		own = own[n:]
 	}
+	x.applied = entries[len(entries)-1].ID
 	return x.machine.Apply(entries, results)
 }
 
@@ -189,6 +195,7 @@ func (x *subject) apply(entries []pipeline.Entry) error {
 	for i := range entries {
 		answers[i].LogID = entries[i].ID
 	}
+	x.told, x.tickedLast = entries[len(entries)-1].ID, false
 	if err := x.call("Apply", len(entries), func() error { return x.tested.Apply(entries, answers) }); err != nil {
 		return err
 	}
@@ -201,7 +208,7 @@ func (x *subject) apply(entries []pipeline.Entry) error {
 }
 
 func (x *subject) digests() {
-	if d, ok := x.tested.(pipeline.Digester); ok && x.steps > 0 {
+	if d, ok := x.tested.(pipeline.Digester); ok && x.steps > 0 && !x.closed {
 		x.says(&x.t.steps[x.steps-1].digest, fmt.Sprintf("digest %d", d.Digest()))
 	}
 }
@@ -213,7 +220,7 @@ func (x *subject) says(first **reply, text string) {
 		*first = mine
 	}
 	if (*first).text != text {
-		x.t.found("", x.steps, (*first).String()+mine.String(), (*first).by, x)
+		x.t.found(&TestedError{}, x.steps, (*first).String()+mine.String(), (*first).by, x)
 	}
 }
 
@@ -224,7 +231,7 @@ func (r *reply) String() string {
 
 // Snapshot implements [pipeline.Snapshotter].
 func (x *subject) Snapshot() (pipeline.SnapshotSource, error) {
-	s := &saved{by: x, steps: x.steps, origins: x.origins}
+	s := &saved{by: x, position: x.position, origins: x.origins}
 	for _, v := range []uint64{uint64(x.index), x.hash, uint64(len(x.t.saved))} {
 		s.bytes = binary.LittleEndian.AppendUint64(s.bytes, v)
 	}
@@ -233,19 +240,27 @@ func (x *subject) Snapshot() (pipeline.SnapshotSource, error) {
 		s.state, err = x.tested.(pipeline.Snapshotter).Snapshot()
 		return err
 	})
-	if err == nil && x.t.WrittenAtOnce {
+	if err != nil {
+		return nil, err
+	}
+	x.sources = append(x.sources, s)
+	if x.t.WrittenAtOnce {
 		err = s.write()
+	}
+	if err == nil && !x.keepsDisk { // its node never calls Sync, but a real one does
+		err = x.checkSync(false)
 	}
 	return s, err
 }
 
 // saved is a snapshot.
 type saved struct {
-	by             *subject
-	steps, written int // that its state includes, and that its node had applied when it was written
-	origins        []origin
-	state          pipeline.SnapshotSource
-	bytes          []byte // the simulator's own state, the snapshot's number and, once it is written, the user's state
+	by *subject
+	position
+	written int // steps that its node had applied when it was written
+	origins []origin
+	state   pipeline.SnapshotSource
+	bytes   []byte // the simulator's own state, the snapshot's number and, once it is written, the user's state
 }
 
 const savedHeader = 24
@@ -273,7 +288,14 @@ func (s *saved) WriteTo(w io.Writer) (int64, error) {
 }
 
 // Close implements [pipeline.SnapshotSource].
-func (s *saved) Close() error { return s.state.Close() }
+func (s *saved) Close() error {
+	i := slices.Index(s.by.sources, s)
+	if i < 0 {
+		return nil // it was closed with its state machine
+	}
+	s.by.sources = slices.Delete(s.by.sources, i, i+1)
+	return s.by.call("Close of a snapshot", 0, func() error { return s.state.Close() })
+}
 
 // Restore implements [pipeline.Snapshotter].
 func (x *subject) Restore(r io.Reader) error {
@@ -286,6 +308,9 @@ func (x *subject) Restore(r io.Reader) error {
 	if err := x.call("Restore", 0, func() error { return x.tested.(pipeline.Snapshotter).Restore(r) }); err != nil {
 		return err
 	}
+	if err := x.checkSync(true); err != nil {
+		return err
+	}
 	x.digests()
 	own := source{codec.Index(binary.LittleEndian.Uint64(head)), binary.LittleEndian.Uint64(head[8:])}
 	return x.machine.Restore(bytes.NewReader(own.bytes()))
@@ -293,26 +318,27 @@ func (x *subject) Restore(r io.Reader) error {
 
 // loads records where the state comes from, unless both states are the first.
 func (x *subject) loads(from *saved) {
-	if x.steps == 0 && from.written == 0 {
+	had := x.steps
+	x.position, x.tickedLast = from.position, false
+	if had == 0 && from.written == 0 {
 		return
 	}
 	text := fmt.Sprintf("%s loads the snapshot that %s took here", x.name, from.by.name)
 	if from.written > from.steps {
 		text += fmt.Sprintf(" and wrote after command %d", from.written)
 	}
-	if x.steps > 0 {
-		text += fmt.Sprintf(", in place of its state after command %d", x.steps)
+	if had > 0 {
+		text += fmt.Sprintf(", in place of its state after command %d", had)
 	}
-	x.steps, x.origins = from.steps, append(slices.Clone(from.origins), origin{from, text})
+	x.origins = append(slices.Clone(from.origins), origin{from.steps, from.written, text})
 }
 
 // found ends the run with an error that shows what led to it: the commands, and the snapshots through which the states came. what is about the
 // state after so many steps.
-func (t *trial) found(call string, steps int, what string, states ...*subject) {
+func (t *trial) found(e *TestedError, steps int, what string, states ...*subject) {
 	if t.s.failure != nil || t.s.givenUp {
 		return
 	}
-	e := &TestedError{Call: call}
 	var b strings.Builder
 	shown, told := steps, map[string]bool{}
 	for i := 0; i <= shown; i++ {
@@ -326,9 +352,9 @@ func (t *trial) found(call string, steps int, what string, states ...*subject) {
 		}
 		for _, x := range states {
 			for _, o := range x.origins {
-				if o.from.steps == i && !told[o.text] {
+				if o.after == i && !told[o.text] {
 					told[o.text] = true
-					shown = max(shown, o.from.written)
+					shown = max(shown, o.shown)
 					fmt.Fprintf(&b, "      %s\n", o.text)
 				}
 			}
@@ -368,12 +394,13 @@ func (t *trial) adapt(h *shape) {
 	h.gap, h.batch = logDuration(r, h.timeout/50, h.timeout/4), 1+r.IntN(6)
 	h.beside = logDuration(r, h.gap/8, 2*h.gap)                                                         // entries are applied while a snapshot is written
 	h.snapshotEvery, h.tick = codec.Index(logUniform(r, 2, 20)), logDuration(r, h.timeout/8, h.timeout) // a tick for every few commands
-	t.Clock(t.now())
-	first := t.New()
-	if _, ok := first.(pipeline.Snapshotter); !ok || t.NoSnapshots {
+	first := &subject{t: t, name: "a new state machine", storage: t.storage()}
+	first.open(first.storage.Open)
+	defer first.close(false)
+	if _, ok := first.tested.(pipeline.Snapshotter); !ok || t.NoSnapshots {
 		h.snapshotEvery = math.MaxInt64
 	}
-	if _, ok := first.(pipeline.Ticker); !ok {
+	if _, ok := first.tested.(pipeline.Ticker); !ok {
 		h.tick = 1000 * time.Hour // entries have a time, and that is all
 	}
 	h.events = int(logUniform(r, 200, 800))

@@ -88,10 +88,19 @@
 // All nodes apply an entry at almost the same time, and may agree although they use the clock. Every tenth run is therefore repeated with
 // a later time.Now, and its answers are compared with the first ones.
 //
-// The run that failed is repeated without the old version, with snapshots that are written at once, without snapshots, and
-// with one entry for each call of Apply. The first of these that hides the failure names the broken rule. If none does, it
-// is Apply itself: one that uses the time fails in the same way again, since time is virtual, and one that uses random
-// numbers in another.
+// A state machine on disk is opened again on its storage when its node restarts, after Close or after Crash. Sync must return
+// the last entry that was applied, ticked or restored. After a restart, Applied must return that entry or a later one, and
+// the answers from there on must be those of the other nodes.
+//
+// The run that failed is repeated without the old version, with snapshots that are written at once, with empty storage at
+// each start, without snapshots, and with one entry for each call of Apply. The first of these that hides the failure names
+// the broken rule, unless a wrong ID already does. A failure that needs both the stored state and ticks is blamed on Tick. If
+// nothing hides it, it is Apply itself: one that uses the time fails in the same way again, since time is virtual, and one
+// that uses random numbers in another.
+//
+// The virtual time.Now comes from package testing/synctest. A database with goroutines can't run there: its tickers would
+// fire for hours of virtual time, a goroutine that waits for a mutex stops the clock, and pooled channels end the process when
+// another run uses them. Such a state machine gets the real time.Now, and its runs are not repeated.
 //
 // # Tests of the tests
 //
@@ -102,5 +111,5 @@
 //
 // suite.go, the entry points; group.go, the model; log_append.go, log_begin.go, log_life.go, log_remove.go and
 // log_together.go, the cases for logs; machine.go, machine_apply.go, machine_disk.go, machine_adopt.go;
-// simulate.go.
+// simulate.go, the search for a failure and its rule; simulate_run.go, one run with its clock and its timeout.
 package storagetest

@@ -16,11 +16,15 @@ type MachinePlace struct {
 	// Open creates an empty state machine. If a [pipeline.OnDisk] used this storage before, Open returns one with the
 	// state that it made durable. Required.
 	Open func() (pipeline.StateMachine, error)
-	// Close, if not nil, closes a state machine before the storage is opened again.
+	// Close, if not nil, closes a state machine before the storage is opened again. If it is nil, [Simulate] closes
+	// a state machine that is an [io.Closer].
 	Close func(m pipeline.StateMachine) error
 	// Crash, if not nil, simulates a power cut while an on-disk state machine is open. That one is neither used nor
-	// closed afterwards.
+	// closed afterwards, so Crash or a cleanup function must release its goroutines and files.
 	Crash func()
+	// OpenOld, if not nil, is Open for an earlier version of the state machine. Only [Simulate] uses it, like
+	// [Simulation].Old. Open must be able to read what that version has stored, but not the other way round.
+	OpenOld func() (pipeline.StateMachine, error)
 }
 
 // MachineConfig configures [StateMachine].

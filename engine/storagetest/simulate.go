@@ -8,7 +8,6 @@ import (
 	"runtime/debug"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine/simulation"
@@ -17,7 +16,7 @@ import (
 
 // Simulation configures [Simulate]. Its functions are called from several goroutines.
 type Simulation struct {
-	// New returns a state machine in its first state. Required.
+	// New returns a state machine in its first state. Either New or Storage is required.
 	New func() pipeline.StateMachine
 	// Command draws a command. It may use time.Now, as the program that proposes it would. Required.
 	Command func(r *rand.Rand) []byte
@@ -28,6 +27,16 @@ type Simulation struct {
 	Runs int
 	// Seed repeats one run, which a failed test has named. 0 means all.
 	Seed uint64
+
+	// Storage creates empty storage for one node, in place of New and Old; the function for [MachineConfig].New will do. A
+	// [pipeline.OnDisk] keeps its state there when its node restarts. If the place has a Crash function, nodes also lose power.
+	// The directories and cleanup functions of t last until the end of one run.
+	Storage func(t testing.TB) MachinePlace
+	// RealTime turns the virtual clock off. Set it if the state machine starts goroutines only after it was opened, or shares
+	// goroutines with other code. Simulate detects those that run once it is open.
+	RealTime bool
+	// Timeout is how long one call of the state machine may take before the test fails, in real time. 0 means a minute.
+	Timeout time.Duration
 }
 
 // Simulate tests a state machine in simulated clusters of three nodes, which run the code of real ones. They lose messages,
@@ -39,7 +48,15 @@ type Simulation struct {
 // A run depends on its seed alone, if the functions in s do. A [pipeline.Ticker] is told the time whenever no client writes for a while.
 // To find uses of time.Now in the state machine, every tenth run is repeated with the same commands and a later time.Now. The answers must not change.
 //
-// The state machine must not start goroutines. A [pipeline.OnDisk] is tested like one in memory: New must return it empty.
+// Give a [pipeline.OnDisk] its Storage. Simulate then also checks the IDs that Sync and Applied return, and the state after each
+// restart. With New, which must return it empty, it loses its state at a restart like one in memory, and only Sync is checked.
+//
+// A state machine that is an [io.Closer] is closed when its node stops, after its snapshots. One that runs goroutines, as most
+// databases do, must be closed that way or by [MachinePlace].Close. It sees the real time.Now, so that a use of the clock is found
+// only if it changes an answer at once. Entries still have the virtual Time. A database makes runs slow: set Runs to about 100.
+//
+// All calls come from one goroutine at a time, so no method may wait until a snapshot is written or closed. If a call does not return,
+// the test fails with the stacks of the run's goroutines.
 func Simulate(t *testing.T, s Simulation) {
 	t.Helper()
 	if problem := s.run(t); problem != "" {
@@ -49,8 +66,11 @@ func Simulate(t *testing.T, s Simulation) {
 
 // run returns what is wrong with the state machine, or "".
 func (s *Simulation) run(t *testing.T) (problem string) {
-	if s.New == nil || s.Command == nil {
-		return "storagetest: Simulation needs New and Command"
+	if (s.New == nil) == (s.Storage == nil) || s.Command == nil {
+		return "storagetest: Simulation needs Command, and either New or Storage"
+	}
+	if s.Storage != nil && s.Old != nil {
+		return "storagetest: with Simulation.Storage, set MachinePlace.OpenOld instead of Simulation.Old"
 	}
 	first, count := max(s.Seed, 1), s.Runs
 	switch {
@@ -61,41 +81,16 @@ func (s *Simulation) run(t *testing.T) (problem string) {
 	case count == 0:
 		count = 1000
 	}
-	c := &clusters{t, simulation.Tested{
-		New: s.New, Old: s.Old, Command: s.Command,
-		Clock: func(now time.Time) { time.Sleep(time.Until(now)) },
-	}}
+	c := &clusters{t: t, config: s, tested: simulation.Tested{New: s.New, Old: s.Old, Command: s.Command}}
+	if err := c.chooseTime(); err != nil {
+		return fmt.Sprintf("A state machine could not be opened and closed: %v", err)
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // a run has little memory, and fills it often
 	seed, err := c.search(first, count, c.tested)
 	if err == nil {
 		return ""
 	}
 	return fmt.Sprintf("%sTo repeat this, set Simulation.Seed to %d.", c.explain(seed, err), seed)
-}
-
-// clusters runs clusters with a state machine, and without what its failure does not need.
-type clusters struct {
-	t      *testing.T
-	tested simulation.Tested
-}
-
-// run runs one in a bubble, where sleeping sets the time of time.Now. Every tenth seed runs again, with time.Now fixed at a day after the end of
-// the first run. The answers must be the same.
-func (c *clusters) run(seed uint64, tested simulation.Tested) (err error) {
-	defer func() {
-		if p := recover(); p != nil { // by synctest.Test
-			err = fmt.Errorf("the state machine left a goroutine behind: %v", p)
-		}
-	}()
-	synctest.Test(c.t, func(*testing.T) {
-		first := simulation.Run(simulation.Options{Seed: seed, Tested: &tested})
-		if err = first.Err; err == nil && seed%10 == 1 {
-			time.Sleep(24 * time.Hour)
-			tested.Before = &first
-			err = simulation.Run(simulation.Options{Seed: seed, Tested: &tested}).Err
-		}
-	})
-	return err
 }
 
 // search runs consecutive seeds on all processors until one fails, and returns the first that does.
@@ -128,21 +123,43 @@ func (c *clusters) search(first uint64, count int, tested simulation.Tested) (se
 	return end, failure
 }
 
+// The rules that a state machine can break.
+const (
+	ruleVersions = "The old and the new version must give the same answers, also after loading each other's snapshots."
+	ruleCapture  = "WriteTo must write the state as it was captured by Snapshot, whatever Apply changes meanwhile."
+	ruleRestore  = "Restore must load everything that the state had at Snapshot, and keep nothing else."
+	ruleBatches  = "Apply must treat an entry the same way whether it comes alone or with others."
+	ruleTime     = "Apply and Tick must not use the clock. Use Entry.Time, or put the time into the command."
+	ruleRandom   = "Apply and Tick must not depend on random numbers, the order of a map, or variables outside of the state machine."
+
+	ruleRestart    = "After a restart, the state must be exactly that of the entry that Applied returns. Store the whole state and that ID in one atomic write."
+	ruleTickID     = "Tick must store the ID of its entry, in the same atomic write as its changes, just as Apply does."
+	ruleSyncedID   = "Sync must return the ID of the last entry that Apply was given."
+	ruleRestoredID = "A snapshot must contain the ID of its last entry, and Restore must store that ID with the state."
+	ruleDurable    = "Sync must make everything durable that was applied or restored, together with the ID of its last entry."
+	ruleApplied    = "Applied must return the whole ID of the last stored entry, or zero if the storage is new."
+)
+
 // parts are what a run can do without. If a failure needs one, the state machine breaks its rule; the first one counts.
 var parts = []struct {
 	leaveOut func(*simulation.Tested)
 	rule     string
 }{
-	{func(t *simulation.Tested) { t.Old = nil }, "The old and the new version must give the same answers, also after loading each other's snapshots."},
-	{func(t *simulation.Tested) { t.WrittenAtOnce = true }, "WriteTo must write the state as it was captured by Snapshot, whatever Apply changes meanwhile."},
-	{func(t *simulation.Tested) { t.NoSnapshots = true }, "Restore must load everything that the state had at Snapshot, and keep nothing else."},
-	{func(t *simulation.Tested) { t.OneByOne = true }, "Apply must treat an entry the same way whether it comes alone or with others."},
+	{func(t *simulation.Tested) { t.NoOld = true }, ruleVersions},
+	{func(t *simulation.Tested) { t.WrittenAtOnce = true }, ruleCapture},
+	{func(t *simulation.Tested) { t.StartEmpty = true }, ruleRestart},
+	{func(t *simulation.Tested) { t.NoSnapshots = true }, ruleRestore},
+	{func(t *simulation.Tested) { t.OneByOne = true }, ruleBatches},
 }
 
-const (
-	ruleTime   = "Apply and Tick must not use the clock. Use Entry.Time, or put the time into the command."
-	ruleRandom = "Apply and Tick must not depend on random numbers, the order of a map, or variables outside of the state machine."
-)
+// findings are the rules that a run can check directly.
+var findings = map[simulation.Finding]string{
+	simulation.FindingSyncedID:   ruleSyncedID,
+	simulation.FindingTickID:     ruleTickID,
+	simulation.FindingRestoredID: ruleRestoredID,
+	simulation.FindingLostSync:   ruleDurable,
+	simulation.FindingUnknownID:  ruleApplied,
+}
 
 // explain returns the broken rule and the shortest history found.
 func (c *clusters) explain(seed uint64, err error) string {
@@ -150,15 +167,27 @@ func (c *clusters) explain(seed uint64, err error) string {
 	if !errors.As(err, &found) {
 		return fmt.Sprintf("A run could not be completed: %v\n", err)
 	}
+	// needs reports whether the failure needs a part of the run. If not, later runs do without it.
+	needs := func(leaveOut func(*simulation.Tested)) bool {
+		less := c.tested
+		leaveOut(&less)
+		other, err := c.search(seed, 20+4*int(min(seed, 100)), less)
+		if !errors.As(err, &found) {
+			return true
+		}
+		seed, c.tested = other, less
+		return false
+	}
 	rule := ""
 	for _, part := range parts {
-		less := c.tested
-		part.leaveOut(&less)
-		if other, err := c.search(seed, 20+4*int(min(seed, 100)), less); errors.As(err, &found) {
-			seed, c.tested = other, less
-		} else if rule == "" {
+		if needs(part.leaveOut) && rule == "" {
 			rule = part.rule
 		}
+	}
+	// A tick that is not stored shows only when the stored state is read: at a restart, or for a snapshot.
+	readsStored := rule == ruleRestart || (rule == ruleRestore && found.Finding == simulation.FindingRestoredID)
+	if readsStored && needs(func(t *simulation.Tested) { t.NoTicks = true }) {
+		rule = ruleTickID
 	}
 	tries := 1
 	if rule == "" {
@@ -168,7 +197,12 @@ func (c *clusters) explain(seed uint64, err error) string {
 	switch {
 	case found.Call != "":
 		rule = found.Call + " must not fail."
+	case rule == ruleVersions, rule == ruleCapture, rule == ruleTickID: // these also cause wrong IDs
+	case findings[found.Finding] != "":
+		rule = findings[found.Finding]
 	case rule != "":
+	case c.realTime: // no time repeats, so the two look alike
+		rule = ruleTime + "\n" + ruleRandom
 	case c.repeats(seed, found):
 		rule = ruleTime
 	default:
