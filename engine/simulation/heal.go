@@ -118,7 +118,9 @@ func (s *run) await(what string, so func() bool) {
 		if s.now < next {
 			return false
 		}
-		next = s.now + int64(s.shape.timeout)/10
+		if s.trial == nil { // otherwise ticks are so frequent that each look may come just before the followers learn of one
+			next = s.now + int64(s.shape.timeout)/10
+		}
 		return so() || s.now > end
 	})
 	switch {

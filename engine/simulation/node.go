@@ -114,6 +114,9 @@ func newNode(s *run, h *host, witness bool) *node {
 	}
 	n := &node{host: h, s: s, at: len(s.nodes), rng: r, witness: witness, snaps: snapshotFiles{rotten: map[codec.LogID]bool{}, keep: drawKeep(r)}}
 	n.snaps.n = n
+	if s.trial != nil && s.trial.Storage != nil {
+		n.snaps.keep = 0 // a state machine on disk restores a snapshot only if it lacks purged entries
+	}
 	n.restoreLeader, n.switches = s.shape.drawSwitches(r)
 	return n
 }

@@ -322,7 +322,7 @@ func (n *node) copyNewestSnapshot(st *codec.LogState) (given snapshot.Info) {
 		return snapshot.Info{}
 	}
 	info, ok := from.snaps.Store().Newest()
-	if _, imported := n.s.check.imports[info.Base.ID]; !ok || imported || info.Base.ID.Index <= n.snaps.durable {
+	if _, imported := n.s.check.imports[info.Base.ID]; !ok || imported || info.Stateless || info.Base.ID.Index <= n.snaps.durable {
 		return snapshot.Info{}
 	}
 	if err := n.copySnapshot(from, info); err != nil {

@@ -178,6 +178,20 @@ type diskSubject struct{ *subject }
 // Sync implements [pipeline.OnDisk].
 func (x diskSubject) Sync() (codec.LogID, error) { return x.applied, x.checkSync(false) }
 
+// Restore implements [pipeline.Snapshotter]. The power often fails right afterwards, since the next Apply would hide a state that
+// was not stored.
+func (x diskSubject) Restore(r io.Reader) error {
+	if n := x.n; n.rng.IntN(3) == 0 {
+		n.s.after(0, func() {
+			if n.life == x.life && n.up {
+				n.crash(n.rng, false)
+				n.startLater()
+			}
+		})
+	}
+	return x.subject.Restore(r)
+}
+
 // Applied implements [pipeline.OnDisk]. It also sets the simulator's own state to the entry that
 // the user's state machine has kept.
 func (x diskSubject) Applied() (codec.LogID, error) {
