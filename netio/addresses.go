@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"sync/atomic"
+	"syscall"
 )
 
 // source is where an address of a peer comes from. The order is that in which a peer is looked for.
@@ -63,7 +64,7 @@ func (s *stream) locate(ctx context.Context) string {
 // heard notes the address that the peer announced, and the host that it came from.
 func (w *addresses) heard(announced, remote string) {
 	w.known[fromPeer].Store(&announced)
-	if _, port, err := net.SplitHostPort(announced); err == nil {
+	if _, port, err := net.SplitHostPort(announced); err == nil && remote != "" {
 		there := net.JoinHostPort(remote, port)
 		w.known[fromConnection].Store(&there)
 	}
@@ -87,8 +88,30 @@ func reachable(address, remote string) string {
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && (ip.IsUnspecified() || ip.IsLinkLocalUnicast()) {
 		host = remote
 	}
+	if host == "" {
+		return ""
+	}
 	return net.JoinHostPort(host, port)
 }
 
-// hostOf returns the IP address of a connection's end, with its zone if it is a link-local one.
-func hostOf(end net.Addr) string { return end.(*net.TCPAddr).AddrPort().Addr().Unmap().String() }
+// hostOf returns the IP address of a connection's end, with its zone if it is a link-local one, or "" if it has none.
+func hostOf(end net.Addr) string {
+	if end == nil {
+		return ""
+	}
+	at, err := netip.ParseAddrPort(end.String())
+	if err != nil {
+		return ""
+	}
+	return at.Addr().Unmap().String()
+}
+
+// socketOf returns the socket of a plain TCP connection, else nil. A wrapper is not looked into: it may hold bytes that it
+// has read ahead, or encrypt.
+func socketOf(c net.Conn) syscall.RawConn {
+	if tcp, ok := c.(*net.TCPConn); ok {
+		socket, _ := tcp.SyscallConn() // fails only for a nil connection
+		return socket
+	}
+	return nil
+}

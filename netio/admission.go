@@ -33,7 +33,7 @@ type admission struct {
 
 // newConn is an accepted connection without a completed handshake.
 type newConn struct {
-	conn    *net.TCPConn
+	conn    net.Conn
 	remote  string
 	since   time.Time
 	evicted bool // closed to make room; guarded by the lock of admission
@@ -41,7 +41,7 @@ type newConn struct {
 
 // add queues a connection. If the queue is full, it closes and returns the longest waiting connection of the address
 // that has most of them, so that an address harms itself first.
-func (d *admission) add(c *net.TCPConn) (evicted *newConn) {
+func (d *admission) add(c net.Conn) (evicted *newConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {

@@ -49,7 +49,7 @@ func (t *TCP) Ask(ctx context.Context, address string, question []byte) (codec.H
 }
 
 func (t *TCP) askOnce(ctx context.Context, address string, question []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
-	err = t.dial(ctx, address, func(c *net.TCPConn) (err error) {
+	err = t.dial(ctx, address, func(c net.Conn) (err error) {
 		defer c.Close()
 		defer closeOnEnd(ctx, c)()
 		from, answer, err = t.askOn(c, question, secure)
@@ -58,11 +58,11 @@ func (t *TCP) askOnce(ctx context.Context, address string, question []byte, secu
 	return from, answer, err
 }
 
-func (t *TCP) askOn(c *net.TCPConn, question []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
+func (t *TCP) askOn(c net.Conn, question []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
 	if err := c.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		return from, nil, err
 	}
-	s := &peerConn{Conn: c, tcp: c}
+	s := &peerConn{Conn: c, raw: c}
 	if secure {
 		if s, err = t.secureDialed(c, 0); err != nil {
 			return from, nil, err

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -25,9 +26,21 @@ type Config struct {
 	// Incarnation is the random identity of this node's data directory, not zero. Peers that know the node by another
 	// one refuse it. Required.
 	Incarnation codec.Incarnation
-	// Listen is the host:port to listen on; port 0 picks a free one. Required. For a name such as localhost, the node
-	// listens on all its addresses and announces the first. A host other than loopback needs TLS or Insecure.
+	// Listen is the host:port to listen on; port 0 picks a free one. Required without Listener. For a name such as
+	// localhost, the node listens on all its addresses and announces the first. A host other than loopback needs TLS or
+	// Insecure.
 	Listen string
+	// Listener, if not nil, takes the place of Listen. A transport that was started closes it, which must end Accept.
+	// It needs TLS or Insecure unless its address is loopback or a Unix socket, and [TCP.Advertise] unless that is
+	// host:port. It requires EventLoops to be 0.
+	Listener net.Listener
+	// Dial, if not nil, connects to a peer's host:port, whose name is not resolved before. It is called from several
+	// goroutines, and must return when its context ends. An error that wraps [syscall.ECONNREFUSED] means that the
+	// peer's process has ended.
+	//
+	// Connections from Listener and Dial must support deadlines. Only a [*net.TCPConn] gets PeerTimeout; any other
+	// must fail by itself when its peer is gone.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 
 	// LaneBytesMax limits the unsent data for one peer on one stream, in bytes on the wire. Default 128 MiB: two of
 	// the largest messages. The queue only references data that exists anyway, and normally the engine's windows are
@@ -122,6 +135,10 @@ func (c *Config) validate() error {
 	case len(c.ClusterID) == 0 || len(c.ClusterID) > codec.ClusterIDBytesMax:
 		return fmt.Errorf("setting ClusterID %s has %d bytes, want 1 to %d: %w",
 			brief.Quote(c.ClusterID), len(c.ClusterID), codec.ClusterIDBytesMax, ErrConfig)
+	case c.Listener != nil && c.Listen != "":
+		return fmt.Errorf("setting Listen is %s, want \"\" with a Listener: %w", brief.Quote(c.Listen), ErrConfig)
+	case c.Listener != nil && c.EventLoops != 0:
+		return fmt.Errorf("setting EventLoops is %d, want 0 with a Listener, whose connections may be no sockets: %w", c.EventLoops, ErrConfig)
 	case c.Incarnation.IsZero():
 		return fmt.Errorf("setting Incarnation is zero, want the log's incarnation: %w", ErrConfig)
 	}
@@ -165,6 +182,11 @@ func (c *Config) validate() error {
 // listenAddresses resolves c.Listen once, so that the addresses that were checked are those that are bound. It reports
 // whether only this machine can reach them. If that differs between the addresses of a name, the first one counts.
 func (c *Config) listenAddresses() (all []*net.TCPAddr, loopback bool, err error) {
+	if c.Listener != nil {
+		at := c.Listener.Addr()
+		address, _ := netip.ParseAddrPort(at.String())
+		return nil, address.Addr().IsLoopback() || at.Network() == "unix", nil
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.DialTimeout)
 	defer cancel()
 	host, port, err := net.SplitHostPort(c.Listen)
@@ -184,6 +206,14 @@ func (c *Config) listenAddresses() (all []*net.TCPAddr, loopback bool, err error
 	}
 	loopback = all[0].IP.IsLoopback()
 	return slices.DeleteFunc(all, func(a *net.TCPAddr) bool { return a.IP.IsLoopback() != loopback }), loopback, nil
+}
+
+// listenName returns Listen, or the address of Listener.
+func (c *Config) listenName() string {
+	if c.Listener != nil {
+		return c.Listener.Addr().String()
+	}
+	return c.Listen
 }
 
 // checkIncarnation fails if the transport was created with another incarnation than that of the log that it is

@@ -205,7 +205,7 @@ func (s *stream) connectTo(ctx context.Context, address string) (*outConn, error
 }
 
 func (s *stream) attempt(ctx context.Context, address string, secure bool) (o *outConn, err error) {
-	err = s.t.dial(ctx, address, func(c *net.TCPConn) (err error) {
+	err = s.t.dial(ctx, address, func(c net.Conn) (err error) {
 		o, err = s.greet(ctx, c, address, secure)
 		return err
 	})
@@ -213,9 +213,9 @@ func (s *stream) attempt(ctx context.Context, address string, secure bool) (o *o
 }
 
 // greet starts using a connection to address if the peer is there, or closes it.
-func (s *stream) greet(ctx context.Context, c *net.TCPConn, address string, secure bool) (*outConn, error) {
+func (s *stream) greet(ctx context.Context, c net.Conn, address string, secure bool) (*outConn, error) {
 	release := closeOnEnd(ctx, c)
-	s.t.limitSilence(c)
+	s.t.watchPeer(c)
 	conn, answer, err := s.t.dialHandshake(c, s.peer, s.id, secure)
 	release()
 	if err != nil {
@@ -223,10 +223,7 @@ func (s *stream) greet(ctx context.Context, c *net.TCPConn, address string, secu
 		return nil, err
 	}
 	connected := reachable(answer.Address, hostOf(c.RemoteAddr()))
-	o, err := s.open(conn, address)
-	if err != nil {
-		return nil, err
-	}
+	o := s.open(conn, address)
 	if s.id == codec.LaneControl {
 		s.where.connected.Store(&connected)
 	}
@@ -264,7 +261,7 @@ func (s *stream) serve(ctx context.Context, o *outConn) {
 			return
 		case <-done:
 			done = nil // ended arrives soon
-			_ = o.to.tcp.Close()
+			_ = o.to.raw.Close()
 		case <-s.kick:
 		case <-timer.C:
 		}

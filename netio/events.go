@@ -89,7 +89,7 @@ func (in *inConn) read(c gnet.Conn) gnet.Action {
 
 // serve reads the connection until it ends, if there is no event loop.
 func (in *inConn) serve() {
-	c := in.from.tcp
+	c := in.from.raw
 	in.t.counters.connectionsIn.Add(1)
 	in.t.counters.countTLS(in.from, 1)
 	defer in.t.counters.connectionsIn.Add(-1)

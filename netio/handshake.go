@@ -15,11 +15,11 @@ import (
 
 // dialHandshake starts TLS if secure is set, sends the hello and returns the checked answer. Errors: [ErrRefused],
 // [ErrUntrusted], codec's errors for bad bytes, and those of the connection.
-func (t *TCP) dialHandshake(c *net.TCPConn, peer codec.NodeID, id codec.Lane, secure bool) (*peerConn, codec.Handshake, error) {
+func (t *TCP) dialHandshake(c net.Conn, peer codec.NodeID, id codec.Lane, secure bool) (*peerConn, codec.Handshake, error) {
 	if err := c.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		return nil, codec.Handshake{}, err
 	}
-	s := &peerConn{Conn: c, tcp: c}
+	s := &peerConn{Conn: c, raw: c}
 	if secure {
 		var err error
 		if s, err = t.secureDialed(c, peer); err != nil {

@@ -18,6 +18,9 @@ const acceptPauseMax = time.Second
 // openListeners listens on every address of the name in Config.Listen: peers may use any. It is enough if one works, since
 // /etc/hosts often has an IPv6 address for localhost on machines without IPv6.
 func (t *TCP) openListeners() (all []net.Listener, failed error) {
+	if t.cfg.Listener != nil {
+		return []net.Listener{t.cfg.Listener}, nil
+	}
 	config := net.ListenConfig{KeepAliveConfig: t.keepAlive()}
 	for _, at := range t.listen {
 		if at.Port == 0 && len(all) > 0 { // the same one for all
@@ -53,10 +56,13 @@ func (t *TCP) acceptLoop(ctx context.Context, listener net.Listener) {
 		switch {
 		case err == nil:
 			wait = 5 * time.Millisecond
-			if evicted := t.admission.add(c.(*net.TCPConn)); evicted != nil {
+			if evicted := t.admission.add(c); evicted != nil {
 				t.reportLimit(AcceptTooManyHandshakes, evicted.remote)
 			}
-		case ctx.Err() != nil || errors.Is(err, net.ErrClosed):
+		case ctx.Err() != nil || t.closing.Load():
+			return
+		case errors.Is(err, net.ErrClosed):
+			t.cfg.Logger.Error("the listener was closed before the node; peers can't connect any more", "listen", listener.Addr())
 			return
 		default:
 			t.counters.count(AcceptFailed, 1)
@@ -137,7 +143,7 @@ func (t *TCP) handshake(ctx context.Context, g *newConn) (*inConn, Cause, error)
 	if err := c.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		return nil, HandshakeTimedOut, err
 	}
-	t.limitSilence(c)
+	t.watchPeer(c)
 	s, err := t.secureAccepted(c)
 	var hello codec.Handshake
 	if err == nil {

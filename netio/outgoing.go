@@ -1,7 +1,6 @@
 package netio
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -29,7 +28,7 @@ type outConn struct {
 	stream *stream
 	remote string
 	to     *peerConn
-	eager  *eagerWriter
+	eager  *eagerWriter  // nil if the connection is no socket: senders then leave all writes to its goroutine
 	turn   chan struct{} // capacity 1: the goroutine must write
 
 	// mu is held while writing. Only the connection's end waits for it: the stream's field writing decides who
@@ -46,12 +45,11 @@ type outConn struct {
 }
 
 // open starts using a dialed connection.
-func (s *stream) open(to *peerConn, remote string) (*outConn, error) {
-	raw, err := to.tcp.SyscallConn()
-	if err != nil {
-		return nil, errors.Join(err, to.tcp.Close())
+func (s *stream) open(to *peerConn, remote string) *outConn {
+	o := &outConn{stream: s, remote: remote, to: to, turn: make(chan struct{}, 1), ended: make(chan struct{})}
+	if socket := socketOf(to.raw); socket != nil {
+		o.eager = newEagerWriter(socket)
 	}
-	o := &outConn{stream: s, remote: remote, to: to, eager: newEagerWriter(raw), turn: make(chan struct{}, 1), ended: make(chan struct{})}
 	if to.begin(true); to.under != nil {
 		o.w.max = sealBytesMax
 	}
@@ -63,7 +61,7 @@ func (s *stream) open(to *peerConn, remote string) (*outConn, error) {
 	go func() { ended <- o.listen() }()
 	// Goroutine: writes to the connection; ends with it, at the latest by Close.
 	go o.run(ended)
-	return o, nil
+	return o
 }
 
 func (o *outConn) run(ended <-chan error) {
@@ -94,7 +92,7 @@ func (o *outConn) listen() error {
 	if o.to.finished(err) {
 		err = errReadAll
 	}
-	_ = o.to.tcp.Close() // a writer gets an error
+	_ = o.to.raw.Close() // a writer gets an error
 	return err
 }
 
@@ -113,7 +111,7 @@ func (o *outConn) write() {
 	if o.gone {
 		return
 	}
-	if now := time.Now(); now.Sub(o.before) >= inlineInterval && !o.exhausted() {
+	if now := time.Now(); o.eager != nil && now.Sub(o.before) >= inlineInterval && !o.exhausted() {
 		o.before = now
 		if !o.take() || o.w.left <= inlineBytesMax && o.writeNow() && !o.exhausted() && !o.take() {
 			return
@@ -149,8 +147,8 @@ func (o *outConn) drain() {
 			o.fill()
 			o.rest = o.w.slices
 		}
-		if _, err := o.rest.WriteTo(o.to.tcp); err != nil {
-			_ = o.to.tcp.Close()
+		if _, err := o.rest.WriteTo(o.to.raw); err != nil {
+			_ = o.to.raw.Close()
 			return
 		}
 		o.wrote()
@@ -165,7 +163,7 @@ func (o *outConn) drain() {
 func (o *outConn) contain() {
 	if cause := recover(); cause != nil {
 		o.stream.t.panicked("write", cause)
-		_ = o.to.tcp.Close()
+		_ = o.to.raw.Close()
 	}
 }
 
@@ -180,7 +178,7 @@ func (o *outConn) fill() {
 	}
 	sealed, err := o.to.seal(o.w.slices)
 	if err != nil {
-		_ = o.to.tcp.Close()
+		_ = o.to.raw.Close()
 	}
 	o.w.release()
 	o.w.slices = append(o.w.slices, sealed)

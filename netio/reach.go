@@ -2,6 +2,7 @@ package netio
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -17,12 +18,30 @@ const nextAddressAfter = 250 * time.Millisecond
 //
 // [net.Dialer] can't do that: it returns the first connection, even if another node answers there, and an address that
 // drops packets uses up all of DialTimeout.
-func (t *TCP) dial(ctx context.Context, address string, use func(*net.TCPConn) error) error {
+func (t *TCP) dial(ctx context.Context, address string, use func(net.Conn) error) error {
+	if t.cfg.Dial != nil {
+		c, err := t.dialOwn(ctx, address)
+		if err != nil {
+			return &net.OpError{Op: "dial", Net: "Config.Dial", Err: err}
+		}
+		return use(c)
+	}
 	found, err := t.resolve(ctx, address)
 	if err != nil {
 		return &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
-	return race(ctx, found, t.dialOne, use)
+	return race(ctx, found, t.dialOne, func(c *net.TCPConn) error { return use(c) })
+}
+
+// dialOwn calls [Config].Dial.
+func (t *TCP) dialOwn(ctx context.Context, address string) (c net.Conn, err error) {
+	defer t.contain("Dial", func() { c, err = nil, errors.New("it panicked") })
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
+	defer cancel()
+	if c, err = t.cfg.Dial(ctx, address); c == nil && err == nil {
+		err = errors.New("it returned neither a connection nor an error")
+	}
+	return c, err
 }
 
 func (t *TCP) resolve(ctx context.Context, address string) ([]*net.TCPAddr, error) {
@@ -51,7 +70,11 @@ func lookup(ctx context.Context, host string, port int) (all []*net.TCPAddr, err
 // that this node listens on instead, since the peer will look for the node where its connections come from.
 func (t *TCP) dialOne(ctx context.Context, to *net.TCPAddr) (*net.TCPConn, error) {
 	dialer := net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: t.keepAlive()}
-	if own := t.listen[0].IP.To4(); own.IsLoopback() && !own.Equal(net.IPv4(127, 0, 0, 1)) && to.IP.To4().IsLoopback() {
+	var own net.IP
+	if len(t.listen) > 0 {
+		own = t.listen[0].IP.To4()
+	}
+	if own.IsLoopback() && !own.Equal(net.IPv4(127, 0, 0, 1)) && to.IP.To4().IsLoopback() {
 		dialer.LocalAddr = &net.TCPAddr{IP: own}
 	}
 	c, err := dialer.DialContext(ctx, "tcp", to.String())

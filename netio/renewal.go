@@ -36,14 +36,14 @@ func (o *outConn) retire() bool {
 	s.setUnsent(0)
 	s.mu.Unlock()
 	err := o.to.finish()
-	if deadline := o.to.tcp.SetDeadline(time.Now().Add(s.t.cfg.PeerTimeout)); err == nil { // also limits the wait for the answer; finish leaves an expired deadline
+	if deadline := o.to.raw.SetDeadline(time.Now().Add(s.t.cfg.PeerTimeout)); err == nil { // also limits the wait for the answer; finish leaves an expired deadline
 		err = deadline
 	}
 	if err == nil {
-		_, err = o.to.tcp.Write(o.to.under.take())
+		_, err = o.to.raw.Write(o.to.under.take())
 	}
 	if err != nil {
-		_ = o.to.tcp.Close()
+		_ = o.to.raw.Close()
 	}
 	return true
 }

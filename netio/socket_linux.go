@@ -48,8 +48,8 @@ func (w *eagerWriter) write(slices [][]byte) int {
 
 // reader returns the function that reads the connection, for one goroutine and buffers that are not empty.
 func (s *peerConn) reader() func([]byte) (int, error) {
-	conn, err := s.tcp.SyscallConn()
-	if err != nil || s.Conn != s.tcp {
+	conn := socketOf(s.Conn)
+	if conn == nil {
 		return s.Read
 	}
 	var (

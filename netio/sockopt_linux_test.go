@@ -41,7 +41,7 @@ func TestSilentPeersAreTimedOutByTheSystem(t *testing.T) {
 	})
 	l := a.peer(2).streams[codec.LaneAppend]
 	l.mu.Lock()
-	out := fileOf(t, l.conn.to.tcp)
+	out := fileOf(t, l.conn.to.raw)
 	l.mu.Unlock()
 	for side, fd := range map[string]int{"dialed": out, "accepted": in} {
 		for name, o := range map[string][3]int{

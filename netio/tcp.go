@@ -25,7 +25,7 @@ import (
 type TCP struct {
 	cfg    Config
 	trust  *trust.Credentials
-	listen []*net.TCPAddr // all addresses of the name in Config.Listen, at least one
+	listen []*net.TCPAddr // all addresses of the name in Config.Listen; none with Config.Listener
 	report *reporter
 
 	link      codec.Link
@@ -84,7 +84,7 @@ func NewTCP(cfg Config) (*TCP, error) {
 	}
 	plain := cfg.TLS == nil || cfg.TLS.AllowPlain
 	if !loopback && plain && !cfg.Insecure {
-		return nil, fmt.Errorf("listen address %q can be reached by other machines: set TLS without AllowPlain, or Insecure if the network is trusted, or listen on loopback: %w", cfg.Listen, ErrInsecure)
+		return nil, fmt.Errorf("listen address %q can be reached by other machines: set TLS without AllowPlain, or Insecure if the network is trusted, or listen on loopback: %w", cfg.listenName(), ErrInsecure)
 	}
 	cfg.Insecure = !loopback && plain
 	credentials, err := cfg.credentials()
@@ -174,10 +174,17 @@ func (t *TCP) keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: third, Interval: third, Count: 2}
 }
 
-// limitSilence limits how long a peer may leave bytes unacknowledged. If that fails, the connection is used without
-// the limit.
-func (t *TCP) limitSilence(c *net.TCPConn) {
-	if err := setUserTimeout(c, t.cfg.PeerTimeout); err != nil && !errors.Is(err, net.ErrClosed) {
+// watchPeer limits how long a peer may leave bytes unacknowledged, or ignore keep-alive probes. If that fails, the
+// connection is used without the limit. A connection that is no plain socket must notice a dead peer by itself.
+func (t *TCP) watchPeer(c net.Conn) {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return
+	}
+	if t.cfg.Listener != nil || t.cfg.Dial != nil {
+		_ = tcp.SetKeepAliveConfig(t.keepAlive()) // otherwise the program's setting stays
+	}
+	if err := setUserTimeout(tcp, t.cfg.PeerTimeout); err != nil && !errors.Is(err, net.ErrClosed) {
 		t.report.report(slog.LevelWarn, "user timeout", "can't set TCP_USER_TIMEOUT, so a dead peer may be noticed late", "error", err)
 	}
 }
@@ -312,10 +319,13 @@ func (t *TCP) unknown(node codec.NodeID, id codec.Lane, n int) {
 
 // Addr returns the listen address; for port 0, with the port that the system chose.
 func (t *TCP) Addr() string {
-	if t.listeners == nil {
-		return t.listen[0].String()
+	switch {
+	case t.listeners != nil:
+		return t.listeners[0].Addr().String()
+	case t.cfg.Listener != nil:
+		return t.cfg.Listener.Addr().String()
 	}
-	return t.listeners[0].Addr().String()
+	return t.listen[0].String()
 }
 
 // Stats returns the counters.

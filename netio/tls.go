@@ -72,7 +72,7 @@ const (
 // large writes.
 type peerConn struct {
 	net.Conn
-	tcp    *net.TCPConn
+	raw    net.Conn    // as it was accepted or dialed
 	under  *socket     // the connection below TLS, nil without it
 	party  trust.Party // the peer, by its certificate
 	record []byte
@@ -81,7 +81,7 @@ type peerConn struct {
 
 // socket sits between TLS and the connection.
 type socket struct {
-	*net.TCPConn
+	net.Conn
 	first   []byte // read in advance to detect TLS
 	ended   bool   // reading has failed; used by the reader
 	allowed int    // bytes that may still be read, below 0 for no limit; not changed after the handshake
@@ -102,14 +102,14 @@ func (s *socket) Read(b []byte) (int, error) {
 		return n, nil
 	}
 	if s.allowed < 0 {
-		n, err := s.TCPConn.Read(b)
+		n, err := s.Conn.Read(b)
 		s.ended = err != nil
 		return n, err
 	}
 	if b = b[:min(len(b), s.allowed)]; len(b) == 0 {
 		return 0, errHandshakeTooLarge
 	}
-	n, err := s.TCPConn.Read(b)
+	n, err := s.Conn.Read(b)
 	s.allowed -= n
 	return n, err
 }
@@ -119,7 +119,7 @@ func (s *socket) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.gathers {
-		return s.TCPConn.Write(b)
+		return s.Conn.Write(b)
 	}
 	s.out = append(s.out, b...)
 	return len(b), nil
@@ -183,8 +183,8 @@ func (s *peerConn) encrypt(b []byte) error {
 }
 
 // secureDialed starts TLS with a peer, or with any node of the cluster if peer is 0.
-func (t *TCP) secureDialed(c *net.TCPConn, peer codec.NodeID) (*peerConn, error) {
-	k := &socket{TCPConn: c, allowed: handshakeBytesMax}
+func (t *TCP) secureDialed(c net.Conn, peer codec.NodeID) (*peerConn, error) {
+	k := &socket{Conn: c, allowed: handshakeBytesMax}
 	s, err := t.secure(tls.Client(k, t.trust.Client()), k)
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)), trust.IsBroken(err) && !isTimeout(err):
@@ -201,11 +201,11 @@ func (t *TCP) secureDialed(c *net.TCPConn, peer codec.NodeID) (*peerConn, error)
 }
 
 // secureAccepted starts TLS on an accepted connection, unless it is plain and may be.
-func (t *TCP) secureAccepted(c *net.TCPConn) (*peerConn, error) {
+func (t *TCP) secureAccepted(c net.Conn) (*peerConn, error) {
 	if t.trust == nil {
-		return &peerConn{Conn: c, tcp: c}, nil
+		return &peerConn{Conn: c, raw: c}, nil
 	}
-	k := &socket{TCPConn: c, allowed: handshakeBytesMax}
+	k := &socket{Conn: c, allowed: handshakeBytesMax}
 	first := make([]byte, 1)
 	if _, err := io.ReadFull(k, first); err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (t *TCP) secureAccepted(c *net.TCPConn) (*peerConn, error) {
 	if k.first = first; first[0] != recordHandshake {
 		if t.cfg.TLS.AllowPlain {
 			k.allowed = -1
-			return &peerConn{Conn: k, tcp: c}, nil
+			return &peerConn{Conn: k, raw: c}, nil
 		}
 		_, _ = io.WriteString(c, alertNotTLS) // refused, even if it doesn't hear why
 		hangUp(c)
@@ -232,8 +232,10 @@ func (t *TCP) secureAccepted(c *net.TCPConn) (*peerConn, error) {
 
 // hangUp lets the peer read why it is refused: if unread bytes were left at the close, the system would discard the
 // answer. It waits no longer than a handshake may take.
-func hangUp(c *net.TCPConn) {
-	_ = c.CloseWrite()
+func hangUp(c net.Conn) {
+	if half, ok := c.(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite()
+	}
 	_, _ = io.CopyN(io.Discard, c, handshakeBytesMax)
 }
 
@@ -244,7 +246,7 @@ func (t *TCP) secure(c *tls.Conn, k *socket) (s *peerConn, err error) {
 		return nil, err
 	}
 	state := c.ConnectionState()
-	return &peerConn{Conn: c, tcp: k.TCPConn, under: k, party: t.trust.PartyOf(&state)}, nil
+	return &peerConn{Conn: c, raw: k.Conn, under: k, party: t.trust.PartyOf(&state)}, nil
 }
 
 // otherRefuses is the advice for a peer that ended the TLS handshake, nearly always because of this node's

@@ -34,7 +34,7 @@ func (t *TCP) connectedBy() (hosts []netip.Addr) {
 		s.mu.Lock()
 		var local net.Addr
 		if s.conn != nil {
-			local = s.conn.to.tcp.LocalAddr()
+			local = s.conn.to.raw.LocalAddr()
 		}
 		s.mu.Unlock()
 		if tcp, ok := local.(*net.TCPAddr); ok {
