@@ -5,14 +5,14 @@ type Level uint8
 
 // The levels.
 const (
-	// Level1 is what nodes understand that don't announce a level: all versions up to commit 60f17182. Some of those mishandle
+	// Level1 is what nodes understand that don't announce a level: all versions up to 0.4. Some of those mishandle
 	// the time in entries.
 	Level1 Level = 1
 	// Level2 adds [MessageLease], [MessageCommitted], [MessageClock], their replies, and [Membership].Level. Its
 	// nodes all handle the time in entries.
 	Level2 Level = 2
-	// Level3 adds [MessageWithdraw], [Forward].Timeout and [RefusalOverload]. It changes nothing in the log, so no cluster
-	// requires it.
+	// Level3 adds [MessageWithdraw], [Forward].Timeout and [RefusalOverload], which change nothing in the log, and
+	// [MessageMemberData] with [Node].Data.
 	Level3 Level = 3
 
 	// LevelEnd is one past the level of this version.

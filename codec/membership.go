@@ -22,6 +22,8 @@ const (
 	MembershipConfigsMax = 16
 	// AddressBytesMax is the maximum size of an address in bytes.
 	AddressBytesMax = 255
+	// MemberDataBytesMax is the maximum size of [Node].Data in bytes.
+	MemberDataBytesMax = 255
 )
 
 // Node is a member of a cluster. It is a voter if a [VoterConfig] of the [Membership] lists its ID, otherwise a learner,
@@ -42,6 +44,8 @@ type Node struct {
 	// Incarnation identifies the data directory of the node. It is zero until the cluster has recorded it. From then on all
 	// members reject the node ID with any other directory.
 	Incarnation Incarnation
+	// Data belongs to the program, for example a name or the address for clients. A membership with any needs [Level3].
+	Data string
 }
 
 // Membership lists the nodes of a cluster and defines which of them vote. An election or commit needs a quorum in each of
@@ -62,6 +66,13 @@ type Membership struct {
 // RequiredLevel returns the protocol level that every member must have.
 func (m *Membership) RequiredLevel() Level { return max(m.Level, Level1) }
 
+// RaiseLevelForData sets the level that the data of members needs, if any has some.
+func (m *Membership) RaiseLevelForData() {
+	if slices.ContainsFunc(m.Nodes, func(n Node) bool { return n.Data != "" }) {
+		m.Level = max(m.Level, Level3)
+	}
+}
+
 // NewMembership returns a membership in which each of the given nodes has one vote, and a majority decides.
 func NewMembership(mode VoteMode, nodes ...Node) Membership {
 	nodes = slices.Clone(nodes)
@@ -70,11 +81,13 @@ func NewMembership(mode VoteMode, nodes ...Node) Membership {
 	for i, n := range nodes {
 		voters[i] = n.ID
 	}
-	return Membership{
+	m := Membership{
 		Mode:    mode,
 		Configs: []VoterConfig{{Voters: voters, Quorum: QuorumSystem{Kind: QuorumMajority}}},
 		Nodes:   nodes,
 	}
+	m.RaiseLevelForData()
+	return m
 }
 
 // IsVoter reports whether the node is a voter in any config.
@@ -131,6 +144,12 @@ func (m *Membership) Validate() error {
 		}
 		if len(n.Address) > AddressBytesMax {
 			return fmt.Errorf("membership: address of node %d has %d bytes, limit %d", n.ID, len(n.Address), AddressBytesMax)
+		}
+		if len(n.Data) > MemberDataBytesMax {
+			return fmt.Errorf("membership: data of node %d has %d bytes, limit %d", n.ID, len(n.Data), MemberDataBytesMax)
+		}
+		if n.Data != "" && m.Level < Level3 {
+			return fmt.Errorf("membership: node %d has data at protocol level %d, want level %d", n.ID, m.RequiredLevel(), Level3)
 		}
 		last = n.ID
 	}
@@ -215,6 +234,7 @@ const (
 	flagPromote   = 1 << 1
 	flagLeaving   = 1 << 2
 	flagIncarnate = 1 << 3 // an incarnation follows
+	flagData      = 1 << 4 // data follows the address; from level 3 on
 )
 
 func bit(on bool, mask byte) byte {
@@ -225,7 +245,7 @@ func bit(on bool, mask byte) byte {
 }
 
 // AppendMembership appends the encoding of a valid membership: version, level (in version 2), mode, flags, configs (voters, quorum system), nodes
-// (ID, priority, flags, incarnation if set, address). Counts, IDs and thresholds are uvarints. It has no checksum, because
+// (ID, priority, flags, incarnation if set, address, data if set). Counts, IDs and thresholds are uvarints. It has no checksum, because
 // it is part of a frame.
 func AppendMembership(dst []byte, m *Membership) []byte {
 	if m.Level > Level1 {
@@ -243,12 +263,16 @@ func AppendMembership(dst []byte, m *Membership) []byte {
 	for _, n := range m.Nodes {
 		dst = binary.AppendUvarint(dst, uint64(n.ID))
 		dst = append(dst, n.Priority, bit(n.Witness, flagWitness)|bit(n.Promote, flagPromote)|
-			bit(n.Leaving, flagLeaving)|bit(!n.Incarnation.IsZero(), flagIncarnate))
+			bit(n.Leaving, flagLeaving)|bit(!n.Incarnation.IsZero(), flagIncarnate)|bit(n.Data != "", flagData))
 		if !n.Incarnation.IsZero() {
 			dst = append(dst, n.Incarnation[:]...)
 		}
 		dst = binary.AppendUvarint(dst, uint64(len(n.Address)))
 		dst = append(dst, n.Address...)
+		if n.Data != "" {
+			dst = binary.AppendUvarint(dst, uint64(len(n.Data)))
+			dst = append(dst, n.Data...)
+		}
 	}
 	return dst
 }
@@ -269,13 +293,17 @@ func ReadMembership(src []byte) (Membership, int, error) {
 	nodes := r.count(MembershipNodesMax)
 	for m.Nodes = slices.Grow(m.Nodes, nodes); nodes > 0; nodes-- {
 		n := Node{ID: NodeID(r.uvarint()), Priority: r.byte()}
-		flags := r.flags(flagWitness | flagPromote | flagLeaving | flagIncarnate)
+		flags := r.flags(flagWitness | flagPromote | flagLeaving | flagIncarnate | bit(level >= Level3, flagData))
 		n.Witness, n.Promote, n.Leaving = flags&flagWitness != 0, flags&flagPromote != 0, flags&flagLeaving != 0
 		if flags&flagIncarnate != 0 {
 			copy(n.Incarnation[:], r.bytes(len(n.Incarnation)))
 			r.failed = r.failed || n.Incarnation.IsZero()
 		}
 		n.Address = string(r.bytes(r.count(AddressBytesMax)))
+		if flags&flagData != 0 {
+			n.Data = string(r.bytes(r.count(MemberDataBytesMax)))
+			r.failed = r.failed || n.Data == ""
+		}
 		m.Nodes = append(m.Nodes, n)
 	}
 	if r.failed {

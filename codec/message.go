@@ -45,6 +45,8 @@ const (
 	MessageClockReply
 	// MessageWithdraw tells the leader that the caller of a forwarded proposal has left. It needs [Level3], and has no reply.
 	MessageWithdraw
+	// MessageMemberData asks the leader to make its data the sender's [Node].Data. It needs [Level3], and has no reply.
+	MessageMemberData
 
 	// MessageKindEnd is one past the last kind.
 	MessageKindEnd
@@ -54,7 +56,7 @@ const (
 func (k MessageKind) String() string {
 	names := [...]string{"", "vote", "vote-reply", "append", "append-reply", "heartbeat", "heartbeat-reply",
 		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply",
-		"lease", "lease-reply", "committed", "clock", "clock-reply", "withdraw"}
+		"lease", "lease-reply", "committed", "clock", "clock-reply", "withdraw", "member-data"}
 	if k == 0 || k >= MessageKindEnd {
 		return fmt.Sprintf("MessageKind(%d)", uint8(k))
 	}
@@ -93,7 +95,7 @@ func (s Status) String() string {
 // Lane returns the lane for messages of this kind.
 func (k MessageKind) Lane() Lane {
 	switch k {
-	case MessageAppend, MessageAppendReply, MessageForward, MessageForwardReply, MessageWithdraw:
+	case MessageAppend, MessageAppendReply, MessageForward, MessageForwardReply, MessageWithdraw, MessageMemberData:
 		return LaneAppend
 	case MessageSnapshot, MessageSnapshotReply:
 		return LaneSnapshot
@@ -108,6 +110,8 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 		return bodySize == 0 || bodySize >= FrameHeaderSize
 	case MessageSnapshot, MessageForward:
 		return bodySize > DataHeaderSize
+	case MessageMemberData:
+		return bodySize > DataHeaderSize && bodySize <= DataHeaderSize+MemberDataBytesMax
 	case MessageForwardReply:
 		return bodySize == 0 || bodySize > DataHeaderSize
 	}
@@ -139,6 +143,7 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	clock       -               -                            -           token   -
 //	   reply    -               -                            -           echoed  milliseconds since 1970
 //	withdraw    -               -                            -           token   -
+//	member-data -               -                            -           -       -
 //
 //	-           unused
 //	origin      hash of the cluster's first membership, 0 if unknown
@@ -251,7 +256,7 @@ func (m *Message) valid() bool {
 	}
 	switch m.Kind {
 	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward,
-		MessageLease, MessageCommitted, MessageClock, MessageWithdraw:
+		MessageLease, MessageCommitted, MessageClock, MessageWithdraw, MessageMemberData:
 		return m.Status == StatusNone
 	case MessageClockReply:
 		return m.Status == StatusOK

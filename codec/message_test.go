@@ -55,8 +55,8 @@ func TestSamplesAreComplete(t *testing.T) {
 			}
 		}
 	}
-	if frames == 0 || len(data) != 3 {
-		t.Errorf("%d samples with a frame, data in %v; want some, and three kinds", frames, data)
+	if frames == 0 || len(data) != 4 {
+		t.Errorf("%d samples with a frame, data in %v; want some, and four kinds", frames, data)
 	}
 }
 
@@ -206,7 +206,7 @@ func takesBody(kind MessageKind) (none, frame, data bool) {
 	switch kind {
 	case MessageAppend:
 		return true, true, false
-	case MessageSnapshot, MessageForward:
+	case MessageSnapshot, MessageForward, MessageMemberData:
 		return false, false, true
 	case MessageForwardReply:
 		return true, false, true
@@ -249,6 +249,7 @@ var statusesByKind = map[MessageKind]string{
 	MessageClock:          "none",
 	MessageClockReply:     "ok",
 	MessageWithdraw:       "none",
+	MessageMemberData:     "none",
 	MessageHeartbeatReply: "ok conflict refused",
 	MessageTransfer:       "none",
 	MessageTransferReply:  "refused",
@@ -343,7 +344,7 @@ func TestLaneByKind(t *testing.T) {
 		MessageAppend: LaneAppend, MessageAppendReply: LaneAppend, MessageForward: LaneAppend, MessageForwardReply: LaneAppend,
 		MessageSnapshot: LaneSnapshot, MessageSnapshotReply: LaneSnapshot,
 		MessageLease: LaneControl, MessageLeaseReply: LaneControl, MessageCommitted: LaneControl,
-		MessageClock: LaneControl, MessageClockReply: LaneControl, MessageWithdraw: LaneAppend,
+		MessageClock: LaneControl, MessageClockReply: LaneControl, MessageWithdraw: LaneAppend, MessageMemberData: LaneAppend,
 	}
 	for kind := MessageVote; kind < MessageKindEnd; kind++ {
 		if kind.Lane() != want[kind] {
@@ -362,7 +363,7 @@ func TestMessageNames(t *testing.T) {
 		MessageTransfer: "transfer", MessageTransferReply: "transfer-reply", MessageSnapshot: "snapshot",
 		MessageSnapshotReply: "snapshot-reply", MessageRead: "read", MessageReadReply: "read-reply",
 		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageLease: "lease", MessageCommitted: "committed",
-		MessageClock: "clock", MessageWithdraw: "withdraw", MessageKindEnd: "MessageKind(21)",
+		MessageClock: "clock", MessageWithdraw: "withdraw", MessageMemberData: "member-data", MessageKindEnd: "MessageKind(22)",
 	} {
 		if kind.String() != want {
 			t.Errorf("kind %d prints as %q, want %q", uint8(kind), kind, want)

@@ -134,6 +134,7 @@ func sampleMessages(t testing.TB) []named[Packet] {
 		{"clock", of(all(MessageClock, StatusNone))},
 		{"clock reply", of(all(MessageClockReply, StatusOK))},
 		{"withdraw", of(all(MessageWithdraw, StatusNone))},
+		{"member data", data(MessageMemberData, StatusNone, "http://10.0.0.1:8001")},
 		{"read", of(all(MessageRead, StatusNone))},
 		{"read reply ok", of(all(MessageReadReply, StatusOK))},
 		{"read reply refused", of(all(MessageReadReply, StatusRefused))},
@@ -206,7 +207,10 @@ func sampleMemberships() []named[Membership] {
 			{ID: 4, Address: "d"}, {ID: 5, Address: "e", Witness: true, Promote: true}, {ID: 6, Leaving: true, Promote: true},
 		},
 	}
-	return []named[Membership]{{"three voters", three}, {"joint with a learner", joint}, {"quorum systems", systems}, {"transient", leaving}}
+	withData := NewMembership(SeveralLeadersPerTerm, Node{ID: 1, Address: "a", Data: "first"}, Node{ID: 2, Address: "b"})
+	return []named[Membership]{
+		{"three voters", three}, {"joint with a learner", joint}, {"quorum systems", systems}, {"transient", leaving}, {"data of a member", withData},
+	}
 }
 
 func sampleHandshakes() []named[Handshake] {
