@@ -15,7 +15,6 @@ import (
 	"github.com/millrace/millrace/engine/internal/offline"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/brief"
-	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -198,7 +197,8 @@ func OpenExport(dir string) (*Exported, error) { return snapshot.OpenExport(vfs.
 // state. cfg is the configuration with which the node is opened afterwards, and m the first
 // membership, as for [Raft.Initialize]; the new cluster needs no Initialize. Call it for one voter
 // or several, with the same export and membership. Members that were not prepared receive the state
-// from the leader. If root calls Import, the directory gets the owner of its parent.
+// from the leader. If root calls Import, the directory gets the owner of its parent. [ImportState]
+// takes a state from any reader, and lets you choose the index.
 //
 // The log of the new cluster begins with an entry at index 1 that represents the state and the
 // membership, and whose log ID is derived from both. Sessions of the old cluster don't exist in the
@@ -228,23 +228,20 @@ func importExport(cfg Config, dir string, m Membership, resetTime bool) error {
 	if err != nil {
 		return err
 	}
+	invalid := cfg.prepareFirst(&m)
 	switch n, member := m.Node(cfg.NodeID); {
 	case cfg.Dir == "":
 		return fault.Config("Dir", `""`, "a directory, since only that can be prepared")
 	case cfg.Witness:
 		return fault.Config("Witness", true, "false: a witness has no state, so open it with an empty directory")
-	case cfg.Transport == nil && !isHostPort(cfg.Listen):
+	case cfg.Transport == nil && cfg.Listener == nil && !isHostPort(cfg.Listen):
 		return fault.Config("Listen", cfg.Listen, "host:port")
-	case m.Validate() != nil:
-		return fmt.Errorf("%w: %w", ErrMembership, m.Validate())
+	case invalid != nil:
+		return invalid
 	case !member || !m.IsVoter(cfg.NodeID) || n.Witness:
 		return fmt.Errorf("%w: node %d is not among its voters, want one that is a voter and not a witness", ErrMembership, cfg.NodeID)
 	}
-	var transport any = cfg.Transport
-	if transport == nil {
-		transport = (*netio.TCP)(nil)
-	}
-	if err := checkAddresses(transport, nil, &m); err != nil {
+	if err := checkAddresses(cfg.futureTransport(), nil, &m); err != nil {
 		return err
 	}
 	if err := offline.MustBeApart("Import", cfg.directories(), []string{dir}); err != nil {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"math"
+	"net"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -57,8 +58,24 @@ type Config struct {
 	Dir string
 	// Listen is the host:port on which the node listens for peers: for a name such as localhost, on
 	// all its addresses. Port 0 selects a free port; [Raft.Addr] returns it. Required unless
-	// Transport is set. A host other than loopback requires TLS or Insecure.
+	// Listener or Transport is set. A host other than loopback requires TLS or Insecure.
 	Listen string
+	// Listener takes the place of Listen, so that Raft can share a port with the program's other
+	// traffic. The node accepts connections of peers from it, and closes it when the node is closed;
+	// that must end a call of Accept. If Open fails, close it yourself. Unless its address is loopback
+	// or a Unix socket, it requires TLS or Insecure, even if it encrypts by itself. If its address is
+	// no host:port, it requires Advertise. Default: nil.
+	Listener net.Listener
+	// Dial makes the connections to peers, for example to send a first byte by which their
+	// programs pass them to Listener. It gets a peer's host:port as it is, without a DNS lookup. It
+	// is called from several goroutines, and must return when its context ends, after 2 s at most.
+	// If its error wraps [syscall.ECONNREFUSED], as that of a [net.Dialer] does, a leader whose
+	// process has ended is replaced without a timeout. Default: nil, plain TCP.
+	//
+	// TLS and Join work on top of both; each entry of Join must then lead to one node only. The
+	// connections must support deadlines. A [*net.TCPConn] is fastest, and is closed after 5 s of
+	// silence; any other must fail by itself when its peer is gone.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Advertise is the host:port at which other nodes reach this one, if that differs from Listen:
 	// behind a proxy or port forwarding, or if Listen covers all addresses of a machine that has
 	// several, as ":7001" does. Port 0 stands for the port on which the node listens. Peers are
@@ -73,6 +90,16 @@ type Config struct {
 	// Insecure permits plain, unauthenticated connections beyond loopback. Anyone who reaches the
 	// port can then destroy the cluster. Default: false.
 	Insecure bool
+
+	// MemberData is a string of up to 255 bytes that the node publishes as its [Node].Data, such as
+	// its name or its address for clients. All nodes then find it in [Raft.Membership], [Raft.Leader]
+	// and [NotLeaderError]. The leader writes it into the membership, shortly after the node has
+	// joined or was restarted with another value. Package engine/admin uses it if it is a URL.
+	// Default: "", the membership keeps what it has.
+	//
+	// Data needs protocol level 3, so it appears only once every member has announced that; a new
+	// cluster does not wait for unreachable members. From then on, older versions are rejected.
+	MemberData string
 
 	// PeerAddress, if not nil, returns the current address of a peer, or "" if it does not know. It
 	// is needed only if all nodes move to new addresses at once, for example into a new network,
@@ -513,7 +540,7 @@ func (c *Config) replica(group codec.GroupID, sm StateMachine) replica.Config {
 	}
 	return replica.Config{
 		Config: c.consensus(group), ClusterID: c.ClusterID, Witness: c.Witness, OnDisk: onDisk, NoTransferOnClose: c.NoTransferOnClose,
-		Compare: c.Compare, Level: c.ProtocolLevel,
+		Compare: c.Compare, Level: c.ProtocolLevel, MemberData: c.MemberData,
 		Compression: c.Compression, UnappliedBytesMax: c.UnappliedBytesMax, ForwardBytesMax: c.ForwardBytesMax,
 		ProposalBytesMax: c.ProposalBytesMax, FrameBytesMax: c.FrameBytesMax,
 		SessionsMax: uint64(c.SessionsMax), SessionBytesMax: uint64(c.SessionBytesMax),
@@ -535,12 +562,22 @@ func (c *Config) validate() error {
 		return fault.Config("NodeID", c.NodeID, "a number above 0")
 	case c.ClusterID == "" || len(c.ClusterID) > codec.ClusterIDBytesMax:
 		return fault.Config("ClusterID", c.ClusterID, "a name of 1 to 64 bytes")
+	case len(c.MemberData) > codec.MemberDataBytesMax:
+		return fault.Config("MemberData", c.MemberData, fmt.Sprintf("at most %d bytes", codec.MemberDataBytesMax))
 	case c.Dir == "" && c.Log == nil:
 		return fault.Config("Dir", `""`, "a directory, or a Log")
 	case c.Dir != "" && c.Log != nil:
 		return fault.Config("Dir", c.Dir, `"" when a Log is given`)
-	case c.Listen == "" && c.Transport == nil:
-		return fault.Config("Listen", `""`, "host:port, or a Transport")
+	case c.Listen == "" && c.Listener == nil && c.Transport == nil:
+		return fault.Config("Listen", `""`, "host:port, or a Listener or a Transport")
+	case c.Listen != "" && c.Listener != nil:
+		return fault.Config("Listen", c.Listen, `"" when a Listener is given`)
+	case c.Listener != nil && c.Transport != nil:
+		return fault.Config("Listener", "set", "nil when a Transport is given, which makes its connections itself")
+	case c.Dial != nil && c.Transport != nil:
+		return fault.Config("Dial", "set", "nil when a Transport is given, which makes its connections itself")
+	case c.EventLoops != 0 && c.Listener != nil:
+		return fault.Config("EventLoops", c.EventLoops, "0 with a Listener, whose connections may be no sockets")
 	case c.PeerAddress != nil && c.Transport != nil:
 		return fault.Config("PeerAddress", "set", "nil when a Transport is given, which finds peers itself")
 	case c.Listen != "" && c.Transport != nil:

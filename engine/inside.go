@@ -115,7 +115,7 @@ package engine
 //     damage.go: entries that a host's log can't read.
 //   - write.go, read.go, session.go, entrytime.go.
 //   - membership.go, leadership.go.
-//   - snapshot.go, log.go: snapshots, and the log before them. backup.go, recover.go: export, import and recovery.
+//   - snapshot.go, log.go: snapshots, and the log before them. backup.go, importstate.go, recover.go: export, import and recovery.
 //   - host.go, host_groups.go: several groups.
 //   - metrics.go, watch.go, health.go, event.go, logging.go, trace.go: observability.
 //

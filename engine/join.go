@@ -99,7 +99,7 @@ func (r *Raft) newJoiner(l *loop) (*search.Joiner, error) {
 	}
 	return search.New(search.Config{
 		Self:    codec.Node{ID: r.cfg.NodeID, Address: r.transport.Addr(), Incarnation: r.log.Incarnation()},
-		Witness: r.cfg.Witness, Entries: r.cfg.Join, Expect: r.cfg.JoinExpect, Group: asked(r.group), File: r.cfg.joinFile(r.group),
+		Witness: r.cfg.Witness, Entries: r.cfg.Join, Literal: r.cfg.Dial != nil, Expect: r.cfg.JoinExpect, Group: asked(r.group), File: r.cfg.joinFile(r.group),
 		Ask: r.wholeTransport().(located).Ask, Log: r.cfg.logger(ComponentConsensus),
 		Belongs: func() bool { return r.standing.Load().Membership != nil },
 		Create:  r.askInitialize,
@@ -113,7 +113,7 @@ func (c *Config) newFinder(transport pipeline.Transport, needed func() bool) *se
 		return nil
 	}
 	return &search.Finder{
-		Self: c.NodeID, Entries: c.Join, After: c.ElectionTimeoutMax, Needed: needed,
+		Self: c.NodeID, Entries: c.Join, Literal: c.Dial != nil, After: c.ElectionTimeoutMax, Needed: needed,
 		Ask: transport.(located).Ask, Address: transport.Addr, Log: c.logger(ComponentNetwork),
 	}
 }

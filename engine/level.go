@@ -5,12 +5,12 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// Level is a protocol level: a set of messages and log formats. Versions up to commit 60f17182 have
-// level 1, commit f2e63b2a has level 2, and this one has level 3.
+// Level is a protocol level: a set of messages and log formats. Versions up to 0.4 have level 1,
+// version 0.5 has level 2, and this one has level 3.
 //
 // Nodes at different levels interoperate, and use newer messages only if both ends understand them.
 // A cluster also has a level, which all of its members must support. It stays 1 until a feature
-// such as [Config].EntryTime requires more. docs/design.md describes how levels are negotiated.
+// such as [Config].EntryTime or MemberData requires more. docs/design.md describes how levels are negotiated.
 type Level = codec.Level
 
 // LevelError says that a node has a lower protocol level than its cluster. A leader returns it from

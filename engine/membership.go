@@ -35,6 +35,7 @@ import (
 //     returned if another member was prepared for this membership by [Import]; this node then
 //     receives its state.
 //   - One that wraps [ErrMembership] and says what is wrong with the membership.
+//   - A [LevelError] if members have data, which [Config].ProtocolLevel forbids.
 //   - An [IncarnationError] if a peer rejected this node because it knows its ID with another disk.
 //   - The context's error if it had ended before the call, and one that wraps [ErrStopped].
 //   - An [UnknownError] if ctx or the node ended meanwhile. The call may then be retried.
@@ -46,8 +47,8 @@ func (r *Raft) askInitialize(ctx context.Context, m codec.Membership) error {
 	if len(m.Nodes) == 0 {
 		return fmt.Errorf("%w: it has no nodes, want the nodes that the cluster begins with, as NewMembership takes them", ErrMembership)
 	}
-	if err := m.Validate(); err != nil {
-		return fmt.Errorf("%w: %w", ErrMembership, err)
+	if err := r.cfg.prepareFirst(&m); err != nil {
+		return err
 	}
 	if !m.IsVoter(r.cfg.NodeID) {
 		return fmt.Errorf("%w: node %d is not among its voters, want the node that is initialized to be one", ErrMembership, r.cfg.NodeID)
@@ -61,6 +62,18 @@ func (r *Raft) askInitialize(ctx context.Context, m codec.Membership) error {
 	m = m.Clone()
 	c := newCaller("the first membership to be durable")
 	return r.askDurable(ctx, c, replica.Bootstrap{Caller: c, Membership: &m})
+}
+
+// prepareFirst gives the first membership of a cluster the level that it needs, and validates it.
+func (c *Config) prepareFirst(m *Membership) error {
+	m.RaiseLevelForData()
+	if err := m.Validate(); err != nil {
+		return fmt.Errorf("%w: %w", ErrMembership, err)
+	}
+	if c.ProtocolLevel != 0 && c.ProtocolLevel < m.RequiredLevel() {
+		return &LevelError{Node: c.NodeID, Level: c.ProtocolLevel, Required: m.RequiredLevel()}
+	}
+	return nil
 }
 
 // EffectiveMembership is the membership that a node uses: the newest one in its log.
@@ -113,6 +126,7 @@ func (r *Raft) Membership() EffectiveMembership {
 //   - one that wraps [ErrMembership] or [ErrNotMember] and says what is wrong with the request,
 //     such as quorums that don't intersect;
 //   - a [ChangedError] if [IfMembership] was given;
+//   - a [LevelError] for the first [Node].Data of a cluster, if a member is too old or out of reach;
 //   - the context's error, with a [BehindError] if the call was waiting for a new voter;
 //   - for a node that is being added: an [IncarnationError] if its ID is bound to a different data
 //     directory, an [OtherClusterError] if it belongs to another cluster, a [WitnessError] if it
@@ -357,9 +371,9 @@ func SetQuorum(q QuorumSystem) Change {
 	}
 }
 
-// SetNode updates a member's settings: address, priority and Promote. An empty address leaves the
-// address as it is. Peers connect to a new address at once. A member can't become a witness, or
-// stop being one.
+// SetNode updates a member's settings: address, data, priority and Promote. An empty address or
+// data stays as it is. Peers connect to a new address at once. A member with [Config].MemberData
+// publishes that again. A member can't become a witness, or stop being one.
 func SetNode(n Node) Change {
 	return func(e *edit) error {
 		if _, ok := e.membership.Node(n.ID); !ok {

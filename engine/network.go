@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,10 +27,8 @@ func (c *Config) checkTransport() error {
 	if c.Transport != nil {
 		return nil
 	}
-	if _, port, err := net.SplitHostPort(c.Listen); err != nil {
-		return fault.Config("Listen", c.Listen, "host:port")
-	} else if _, err := net.LookupPort("tcp", port); err != nil {
-		return fault.Config("Listen", c.Listen, "a port from 0 to 65535, or the name of a service")
+	if err := c.checkListen(); err != nil {
+		return err
 	}
 	t, err := newTransport(c, codec.Incarnation{1})
 	if err != nil {
@@ -38,13 +37,31 @@ func (c *Config) checkTransport() error {
 	return t.Close()
 }
 
+// checkListen checks Listen, or that peers can be told where Listener is.
+func (c *Config) checkListen() error {
+	if c.Listener != nil {
+		if at := c.Listener.Addr().String(); c.Advertise == "" && !isHostPort(at) {
+			return fault.Config("Advertise", `""`, fmt.Sprintf("the host:port for other nodes to dial, since Listener has the address %q", at))
+		} else if strings.HasSuffix(c.Advertise, ":0") && !isHostPort(at) {
+			return fault.Config("Advertise", c.Advertise, fmt.Sprintf("a port above 0, since Listener has none in its address %q", at))
+		}
+		return nil
+	}
+	if _, port, err := net.SplitHostPort(c.Listen); err != nil {
+		return fault.Config("Listen", c.Listen, "host:port")
+	} else if _, err := net.LookupPort("tcp", port); err != nil {
+		return fault.Config("Listen", c.Listen, "a port from 0 to 65535, or the name of a service")
+	}
+	return nil
+}
+
 func newTransport(c *Config, incarnation codec.Incarnation) (pipeline.Transport, error) {
 	// This node's limits apply to its own proposals. It must accept every entry in another node's log, up to the largest
 	// possible frame.
 	const message = codec.MessageHeaderSize + codec.FrameHeaderSize + codec.FrameBodyMax
 	t, err := netio.NewTCP(netio.Config{
 		Node: c.NodeID, ClusterID: c.ClusterID, Incarnation: incarnation, Listen: c.Listen, TLS: c.TLS, Insecure: c.Insecure,
-		MessageBytesMax: message, LaneBytesMax: 2*max(c.WindowBytesMax, c.SnapshotWindowBytes) + message,
+		Listener: c.Listener, Dial: c.Dial, MessageBytesMax: message, LaneBytesMax: 2*max(c.WindowBytesMax, c.SnapshotWindowBytes) + message,
 		EventLoops: c.EventLoops, Logger: c.logger(ComponentNetwork),
 	})
 	if err != nil {
@@ -65,6 +82,28 @@ type located struct {
 func (t located) Start(link codec.Link) error {
 	link.Locate = t.locate
 	return t.TCP.Start(link)
+}
+
+// unusedListener has an address, but no connections.
+type unusedListener struct {
+	addr   net.Addr
+	closed chan struct{}
+}
+
+func newUnusedListener(addr net.Addr) unusedListener {
+	return unusedListener{addr, make(chan struct{})}
+}
+
+func (l unusedListener) Addr() net.Addr { return l.addr }
+
+func (l unusedListener) Accept() (net.Conn, error) {
+	<-l.closed
+	return nil, net.ErrClosed
+}
+
+func (l unusedListener) Close() error {
+	close(l.closed)
+	return nil
 }
 
 // advertiseBytesMax leaves room for the port that replaces port 0.

@@ -12,7 +12,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/offline"
-	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -289,12 +288,8 @@ func recoverFiles(cfg *Config, fsys vfs.FS, from *offline.Files, address string,
 		return err
 	}
 	member := codec.Node{ID: cfg.NodeID, Address: address}
-	var transport any = cfg.Transport
-	if transport == nil {
-		transport = (*netio.TCP)(nil)
-	}
 	m := codec.NewMembership(members[0].Core.Membership().Mode, member)
-	err = checkAddresses(transport, nil, &m)
+	err = checkAddresses(cfg.futureTransport(), nil, &m)
 	if err == nil && from.Missing != nil {
 		cfg.logger(ComponentLog).Warn("end of the log is missing, recovering the rest", "error", from.Missing)
 	}

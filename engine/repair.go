@@ -240,7 +240,11 @@ func (p *repairer) begin(cfg *Config, files repair.Node, why repair.Reason) erro
 
 // awaitLeaders returns nil once all groups have shown that they have a quorum without this node.
 func (c *Config) awaitLeaders(groups []GroupID) error {
-	transport, err := newTransport(c, codec.Incarnation{1})
+	asking := *c
+	if c.Listener != nil { // the repaired node still needs it
+		asking.Listener = newUnusedListener(c.Listener.Addr())
+	}
+	transport, err := newTransport(&asking, codec.Incarnation{1})
 	if err != nil {
 		return err
 	}
@@ -258,7 +262,7 @@ func (c *Config) awaitLeaders(groups []GroupID) error {
 	for i, group := range groups {
 		questions[i] = asked(group)
 	}
-	return search.AwaitLeaders(c.Join, questions, transport.(located).Ask, c.ElectionTimeoutMax)
+	return search.AwaitLeaders(c.Join, c.Dial != nil, questions, transport.(located).Ask, c.ElectionTimeoutMax)
 }
 
 // listGroups returns the list that tells a later repair which groups the host has. Every host with

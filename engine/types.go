@@ -229,6 +229,7 @@ type (
 	//		Promote     bool   // a learner that becomes a voter once it has caught up
 	//		Leaving     bool   // set by the engine, as is Incarnation
 	//		Incarnation Incarnation
+	//		Data        string // up to 255 bytes for the program; see Config.MemberData
 	//	}
 	Node = codec.Node
 

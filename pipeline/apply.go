@@ -207,8 +207,8 @@ func (a *Applier) collect(raw Entry) error {
 	}
 	o := outcome{slot: -1, result: Result{LogID: raw.ID}, err: c.Refusal}
 	if c.State != nil && raw.ID.Index > a.held.Index {
-		if err = a.restoreState(raw.ID, true, c.State); err == nil {
-			_, err = ConfirmLoaded(a.sm, raw.ID, true)
+		if err = restoreState(a.sm, raw.ID, true, c.State); err == nil {
+			_, err = confirmLoaded(a.sm, raw.ID, true)
 		}
 	}
 	if c.State != nil {

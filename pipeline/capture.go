@@ -78,18 +78,23 @@ func (a *Applier) capture() (CapturedShare, error) {
 	case at < a.held.Index:
 		return CapturedShare{}, fmt.Errorf("the sessions are being rebuilt from the log and have reached entry %d of %d: %w", at, a.held.Index, ErrBusy)
 	}
-	c := CapturedShare{Base: a.state.base}
-	err := Guard("Snapshot", at, at, func() (err error) {
-		if c.Source, err = sm.Snapshot(); c.Source == nil && err == nil {
+	source, err := AskSnapshot(sm, at)
+	if err != nil {
+		return CapturedShare{}, err
+	}
+	return CapturedShare{Base: a.state.base, Source: source, Sessions: a.shareSessions()}, nil
+}
+
+// AskSnapshot calls Snapshot of a state machine that has applied the entries up to an index. The error is a
+// [StateMachineError].
+func AskSnapshot(sm Snapshotter, at codec.Index) (source SnapshotSource, err error) {
+	err = Guard("Snapshot", at, at, func() (err error) {
+		if source, err = sm.Snapshot(); source == nil && err == nil {
 			err = errors.New("it returned neither a source nor an error; return one of them")
 		}
 		return err
 	})
-	if err != nil {
-		return CapturedShare{}, err
-	}
-	c.Sessions = a.shareSessions()
-	return c, nil
+	return source, err
 }
 
 // Sync is [Applier.SyncShare] with encoded sessions. Nothing is applied during the encoding.
@@ -176,10 +181,10 @@ func (a *Applier) restore(base codec.LogBase, sessions []byte, open func() (io.R
 		if foreign {
 			want = base.ID
 		}
-		if err := a.restoreState(base.ID, foreign, open); err != nil {
+		if err := restoreState(a.sm, base.ID, foreign, open); err != nil {
 			return err
 		}
-		if held, err = ConfirmLoaded(a.sm, want, foreign); err != nil {
+		if held, err = confirmLoaded(a.sm, want, foreign); err != nil {
 			return err
 		}
 	}
@@ -192,17 +197,28 @@ func (a *Applier) restore(base codec.LogBase, sessions []byte, open func() (io.R
 	return nil
 }
 
+// LoadForeign gives a state machine that no applier uses a state from outside its log, as of the entry id. It calls Adopt if
+// the state machine is [OnDisk], and else Restore. Errors wrap [ErrNotSnapshotter] or [ErrNotAdopter], or are a
+// [StateMachineError] or those of the reader.
+func LoadForeign(sm StateMachine, state io.Reader, id codec.LogID) error {
+	if err := restoreState(sm, id, true, func() (io.ReadCloser, error) { return io.NopCloser(state), nil }); err != nil {
+		return err
+	}
+	_, err := confirmLoaded(sm, id, true)
+	return err
+}
+
 // restoreState replaces the state machine's state as of the entry id. A foreign state comes from another log.
-func (a *Applier) restoreState(id codec.LogID, foreign bool, open func() (io.ReadCloser, error)) error {
-	sm, ok := a.sm.(Snapshotter)
+func restoreState(machine StateMachine, id codec.LogID, foreign bool, open func() (io.ReadCloser, error)) error {
+	sm, ok := machine.(Snapshotter)
 	if !ok {
-		return fmt.Errorf("%T is %w", a.sm, ErrNotSnapshotter)
+		return fmt.Errorf("%T is %w", machine, ErrNotSnapshotter)
 	}
 	at, call, restore := id.Index, "Restore", sm.Restore
 	if _, onDisk := sm.(OnDisk); onDisk && foreign {
 		adopter, ok := sm.(Adopter)
 		if !ok {
-			return fmt.Errorf("%T is %w", a.sm, ErrNotAdopter)
+			return fmt.Errorf("%T is %w", machine, ErrNotAdopter)
 		}
 		call, restore = "Adopt", func(r io.Reader) error { return adopter.Adopt(r, id) }
 	}
@@ -213,10 +229,10 @@ func (a *Applier) restoreState(id codec.LogID, foreign bool, open func() (io.Rea
 	return readWhole(call, at, r, restore)
 }
 
-// ConfirmLoaded checks that an [OnDisk] state machine has stored the log ID of the state that it has just restored or
+// confirmLoaded checks that an [OnDisk] state machine has stored the log ID of the state that it has just restored or
 // adopted, and returns that ID. Otherwise the mistake would show only at some later Sync, or after a restart. A zero want
 // also accepts the ID of an import, after which nothing was given. The error is a [StateMachineError].
-func ConfirmLoaded(sm StateMachine, want codec.LogID, adopted bool) (held codec.LogID, err error) {
+func confirmLoaded(sm StateMachine, want codec.LogID, adopted bool) (held codec.LogID, err error) {
 	disk, ok := sm.(OnDisk)
 	if !ok {
 		return held, nil

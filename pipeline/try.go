@@ -65,12 +65,12 @@ func (a *Applier) try(open func() (io.ReadCloser, error), keep func(SnapshotSour
 		return fmt.Errorf("saving the current state before the trial: %w", err), nil
 	}
 	id := a.state.base.ID
-	refusal = a.restoreState(id, false, open)
+	refusal = restoreState(a.sm, id, false, open)
 	var failed *StateMachineError
 	if errors.As(refusal, &failed) && failed.Stack != "" {
 		return nil, refusal
 	}
-	if err := a.restoreState(id, false, own); err != nil {
+	if err := restoreState(a.sm, id, false, own); err != nil {
 		failure = fmt.Errorf("restoring the state from before the trial: %w", err)
 	}
 	return refusal, failure

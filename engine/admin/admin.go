@@ -17,10 +17,11 @@ import (
 // Config says how others reach the handlers of a cluster.
 type Config struct {
 	// Address returns HOST:PORT at which another member serves its handler, followed by the path before /millrace/ if there is one.
-	// Clients need it to find all members from one. Default: the host of the member's Raft address, and a port that is as far from the
+	// Clients need it to find all members from one. Default: the member's data, if that is a URL such as http://10.0.0.1:8001; see
+	// [engine.Config].MemberData. Without one, it guesses: the host of the member's Raft address, and a port that is as far from the
 	// member's Raft port as on this node. That is right for one node per machine or pod, and for the ports 7001, 7002 with 8001, 8002.
 	Address func(engine.Node) string
-	// Names are host names, besides localhost and those in the members' addresses, by which clients may call this handler; see [Guard].
+	// Names are host names, besides localhost and those in the members' addresses and URLs, by which clients may call this handler; see [Guard].
 	Names []string
 }
 
@@ -143,7 +144,8 @@ func (g *groups) know(name string) bool {
 	addresses := []string{g.own()} // a new node knows no other yet
 	for _, node := range g.all() {
 		for _, n := range node.Membership().Nodes {
-			addresses = append(addresses, n.Address)
+			published, _, _ := strings.Cut(publishedBy(n), "/")
+			addresses = append(addresses, n.Address, cmp.Or(published, n.Address))
 		}
 	}
 	return slices.ContainsFunc(g.cfg.Names, func(own string) bool { return sameName(own, name) }) ||

@@ -7,6 +7,9 @@
 //
 //	mux.Handle("/ops/millrace/", http.StripPrefix("/ops", admin.New(node, admin.Config{})))    millrace status --at 10.0.0.1:8001/ops
 //
+// Give each node the URL of its server as [engine.Config].MemberData, such as http://10.0.0.1:8001/ops. The command then finds all nodes
+// from one, whatever their ports.
+//
 // A host with several groups serves them all. Requests then name a group, as in /millrace/v1/status?group=2:
 //
 //	mux.Handle("/millrace/", admin.NewHost(host, admin.Config{}))    millrace status --group 2

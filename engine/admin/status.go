@@ -1,11 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
 	"net/http"
+	"net/url"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -51,6 +54,7 @@ type Member struct {
 	Admin    string        `json:"admin,omitempty"` // where its handler should be
 	Role     string        `json:"role"`            // voter, learner or witness
 	Priority uint8         `json:"priority,omitempty"`
+	Data     string        `json:"data,omitempty"` // see [engine.Config].MemberData
 	// Incarnation is the random ID of its data directory, once the cluster has recorded it. Members of another cluster have others.
 	Incarnation string `json:"incarnation,omitempty"`
 
@@ -159,7 +163,8 @@ func (h *handler) metrics(ctx context.Context) (engine.Metrics, error) {
 func (h *handler) members(r *http.Request, m *engine.Metrics) (all []Member) {
 	address := h.cfg.Address
 	if address == nil {
-		address = besides(r, h.node.Addr())
+		guess := besides(r, h.node.Addr())
+		address = func(n engine.Node) string { return cmp.Or(publishedBy(n), guess(n)) }
 	}
 	peers := map[engine.NodeID]engine.PeerMetrics{}
 	for _, p := range m.Peers {
@@ -170,7 +175,7 @@ func (h *handler) members(r *http.Request, m *engine.Metrics) (all []Member) {
 		sent[s.Peer] = s
 	}
 	for _, n := range m.Membership.Nodes {
-		one := Member{ID: n.ID, Address: n.Address, Admin: address(n), Role: "learner", Priority: n.Priority}
+		one := Member{ID: n.ID, Address: n.Address, Admin: address(n), Role: "learner", Priority: n.Priority, Data: n.Data}
 		if !n.Incarnation.IsZero() {
 			one.Incarnation = n.Incarnation.String()
 		}
@@ -195,7 +200,20 @@ func (h *handler) members(r *http.Request, m *engine.Metrics) (all []Member) {
 	return all
 }
 
-// besides returns the default of [Config].Address for a request: it expects the ports as far apart as on this node.
+// publishedBy returns HOST:PORT and the path of the URL that is a member's data, or "" if that is none.
+func publishedBy(n engine.Node) string {
+	u, err := url.Parse(n.Data)
+	if err != nil || u.Hostname() == "" {
+		return ""
+	}
+	port, web := map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	if !web {
+		return ""
+	}
+	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)) + strings.TrimRight(u.EscapedPath(), "/")
+}
+
+// besides guesses the addresses of other handlers for a request: it expects the ports as far apart as on this node.
 func besides(r *http.Request, own string) func(engine.Node) string {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if local == nil {

@@ -86,6 +86,7 @@
 //	drafts.go                 snapshots that are sent while they are written
 //	entrytime.go              wall clocks, their faults, and the checks for the time of entries
 //	levels.go                 nodes of several protocol levels, and with different settings for leases
+//	memberdata.go             data that nodes want in the membership
 //	tested.go                 a user's state machine beside that
 //	workload.go, sessions.go, reads.go   clients, and the known outcome of their entries and reads
 //	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores

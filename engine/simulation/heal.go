@@ -89,19 +89,20 @@ func (s *run) recover() {
 			s.freshRead(n)
 		}
 	}
+	s.awaitMemberData()
 	s.await("equal logs after fresh writes", func() bool { return s.settled() && !s.workload.pending() })
 	s.awaitSameVersion()
 	s.hangHealthyLeader()
 	s.restartWithSlowState()
 }
 
-// endFaults ends all faults of a node. One with a damaged disk is restarted, so that it detects the damage, and one of level 1
+// endFaults ends all faults of a node. One with a damaged disk is restarted, so that it detects the damage, and one that is too old
 // to upgrade it.
 func (n *node) endFaults() {
 	d := n.disk
 	n.paused, d.until, d.full, d.eio, d.short, d.badRead, d.lose, d.stray = 0, 0, 0, false, false, false, false, false
 	n.load = load{}
-	if n.up && (d.damaged || n.level == codec.Level1) {
+	if n.up && (d.damaged || n.tooOld()) {
 		n.stop()
 	}
 	n.start()

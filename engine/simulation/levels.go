@@ -16,15 +16,21 @@ import (
 func (n *node) drawLevel() codec.Level {
 	s := n.s
 	mixed := s.trial == nil && mix(s.seed, 0x1e7e1)%3 == 0
-	if mixed && !s.healing && !n.upgraded && n.lot(4)%3 == 0 {
+	if mixed && !s.healing && n.upgradedTo == 0 && n.lot(4)%3 == 0 {
 		s.oldLives++
 		return codec.Level1
 	}
-	n.wasNew = true
-	if mixed && n.lot(6)%2 == 0 {
-		return codec.Level2
+	level := codec.Level3
+	if mustBeNewest := (s.hasMemberData() && s.healing) || n.upgradedTo == codec.Level3; mixed && !mustBeNewest && n.lot(6)%2 == 0 {
+		level = codec.Level2
 	}
-	return codec.Level3
+	n.highestLevel = max(n.highestLevel, level)
+	return level
+}
+
+// tooOld reports whether the node's level is below one that the cluster may need.
+func (n *node) tooOld() bool {
+	return n.level == codec.Level1 || (n.level == codec.Level2 && n.s.hasMemberData())
 }
 
 // drawLeaseReads returns whether a node's next life reads under a lease while it leads.
@@ -35,14 +41,15 @@ func (n *node) drawLeaseReads() bool {
 
 // refusedForLevel upgrades a node that has stopped, or did not start, because of its level. It reports whether that was why.
 func (n *node) refusedForLevel(err error) bool {
-	if !errors.As(err, new(*replica.LevelError)) {
+	var refused *replica.LevelError
+	if !errors.As(err, &refused) {
 		return false
 	}
-	if n.level != codec.Level1 {
+	if n.level >= refused.Required {
 		n.s.violate("node %d has level %d, and is refused: %v", n.id, n.level, err)
 	}
 	n.s.tracef("node %d is upgraded: %v", n.id, err)
-	n.upgraded = true
+	n.upgradedTo = max(n.upgradedTo, refused.Required)
 	return true
 }
 
@@ -58,7 +65,7 @@ func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	k.s.raises++
 	hasCommands := slices.ContainsFunc(n.ghost.mem.entries, func(e ghostEntry) bool { return e.kind.Commands() })
 	for _, member := range next.Nodes {
-		if hasCommands && !k.s.node(member.ID).wasNew {
+		if hasCommands && k.s.node(member.ID).highestLevel < next.RequiredLevel() {
 			k.s.violate("node %d raises the level, although node %d has never had it", n.id, member.ID)
 		}
 	}

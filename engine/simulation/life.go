@@ -322,7 +322,7 @@ func (n *node) end(how closing) {
 func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 	var err error
 	h := &n.s.shape
-	n.level, n.leaseReads = n.drawLevel(), n.drawLeaseReads()
+	n.level, n.leaseReads, n.memberData = n.drawLevel(), n.drawLeaseReads(), n.drawMemberData()
 	if n.parts = (shared.Parts{}); n.queueLimits != nil {
 		n.parts = n.queueLimits.Group()
 	}
@@ -331,7 +331,7 @@ func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
 		cfg := replica.Config{
 			ClusterID: "simulation", Witness: n.witness, Compression: h.compression, UnappliedBytesMax: h.unappliedBytes, ForwardBytesMax: h.forwardBytes,
 			Compare: h.compare, ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(), SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes,
-			Shared: n.parts.Shared, EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick, OnDisk: n.onDisk(),
+			Shared: n.parts.Shared, EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick, MemberData: n.memberData, OnDisk: n.onDisk(),
 		}
 		cfg.Config = consensus.Config{
 			Node: n.id, Group: n.s.id, Witness: n.witness,

@@ -41,11 +41,14 @@ type node struct {
 	leftBy         codec.LogID    // newest committed membership then, of which it was no member
 	wiped          bool           // returned with an empty disk, and must be refused
 	wentBack       bool           // was restored from an older copy of its disk
-	// level and leaseReads are the settings of this life. wasNew says that some life had level 2, and upgraded that all later ones do.
-	level                        codec.Level
-	leaseReads, wasNew, upgraded bool
-	informed                     bool // was told so by a peer
-	refused                      bool // a peer reported that its log diverged
+	// level, leaseReads and memberData are the settings of this life. highestLevel is that of all lives, if above 1. No later
+	// life has a level below upgradedTo.
+	memberData               string
+	highestLevel, upgradedTo codec.Level
+	level                    codec.Level
+	leaseReads               bool
+	informed                 bool // was told so by a peer
+	refused                  bool // a peer reported that its log diverged
 
 	restoreLeader   bool
 	switches        consensus.Switches

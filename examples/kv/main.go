@@ -47,7 +47,7 @@ func main() {
 // inFlags replaces the engine's names of settings by the flags of this program.
 var inFlags = strings.NewReplacer(
 	"Config.ClusterID", "-cluster", "config: ClusterID", "-cluster", "config: JoinExpect", "-expect", "config: Join", "-join", "Config.Join", "-join",
-	"config: Advertise", "-advertise", "the configured directory and cluster name", "-dir and -cluster",
+	"config: MemberData", "-url", "config: Advertise", "-advertise", "the configured directory and cluster name", "-dir and -cluster",
 	"the configured directory and node ID", "-dir and -id", "Certificate \"", "-cert \"", "Key \"", "-key \"", "Authorities \"", "-ca \"",
 )
 
@@ -77,6 +77,7 @@ func serve(ctx context.Context, args []string) error {
 	listen := flags.String("listen", "", "`address` for the other nodes (default 127.0.0.1:7000+ID)")
 	advertise := flags.String("advertise", "", "`address` at which the other nodes reach this one, if that is not -listen")
 	httpAddress := flags.String("http", "", "`address` for clients (default 127.0.0.1:8000+ID)")
+	url := flags.String("url", "", "`URL` at which clients reach this node, such as http://10.0.0.1:8001, for the other nodes to tell command millrace; versions before 0.6 can't be members afterwards")
 	names := flags.String("names", "", "`hosts`, NAME,..., that clients may use for this node besides its IP addresses and localhost")
 	files := certificateFlags(flags)
 	insecure := flags.Bool("insecure", false, "allow addresses beyond loopback without TLS, although anyone who reaches them can read and change everything")
@@ -117,7 +118,7 @@ func serve(ctx context.Context, args []string) error {
 	store := &store{values: map[string]string{}}
 	cfg := engine.Config{
 		NodeID: engine.NodeID(*id), ClusterID: *cluster, Dir: *dir, Listen: *listen, Advertise: *advertise, Insecure: *insecure,
-		Join: strings.FieldsFunc(*join, isComma), JoinExpect: *expect,
+		Join: strings.FieldsFunc(*join, isComma), JoinExpect: *expect, MemberData: *url,
 		Snapshot: engine.SnapshotPolicy{Entries: *every}, Keep: engine.LogKeep{Entries: int64(*every)},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	}

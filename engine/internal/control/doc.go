@@ -33,9 +33,11 @@
 //
 //	Withdraw       a member, the leader        when the caller of a forwarded         drops the proposal, unless it is in the log
 //	                                           proposal leaves
+//	MemberData     a member, the leader        while the membership has other data    writes it into the membership
+//	                                           for it than its configuration
 //
 // [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica handles StateCheck, AddressHint,
-// TraceContext, Withdraw, the two about clocks and the three about removals, and package peers the rest.
+// TraceContext, Withdraw, MemberData, the two about clocks and the three about removals, and package peers the rest.
 //
 // # Reading order
 //

@@ -259,3 +259,9 @@ type Withdraw struct {
 	// Proposal is the number of that proposal.
 	Proposal uint64
 }
+
+// MemberData tells the leader which data the sender wants in its entry of the membership. It needs level 3.
+type MemberData struct {
+	// Data must not be empty.
+	Data string
+}

@@ -94,7 +94,7 @@ func TestMessagesOfNewerLevels(t *testing.T) {
 		Announce{Level: 2}: codec.Level1, Announce{Level: 200, WantsReply: true}: codec.Level1,
 		LeaseTerms{Leader: leader, Duration: 1e9, Token: 5}: codec.Level2, Committed{Entry: codec.LogID{Leader: leader, Index: 9}}: codec.Level2,
 		LeaseAck{Leader: leader, Token: 5, Kept: true}: codec.Level2, LeaseAck{Leader: leader, Token: 6}: codec.Level2,
-		Withdraw{Proposal: 7}: codec.Level3,
+		Withdraw{Proposal: 7}: codec.Level3, MemberData{Data: "east"}: codec.Level3,
 	} {
 		lane, sent := Encode(4, 9, m)
 		p, _, err := codec.ReadMessage(bytesOf(&sent), 1<<10)

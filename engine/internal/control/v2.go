@@ -24,6 +24,8 @@ func decodeV2(p *codec.Packet) Message {
 		return ClockReply{Token: m.Stream, Millis: m.Stamp}
 	case codec.MessageWithdraw:
 		return Withdraw{Proposal: m.Stream}
+	case codec.MessageMemberData:
+		return MemberData{Data: string(p.Data.Payload())}
 	}
 	return nil
 }
@@ -56,4 +58,9 @@ func (r ClockReply) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 
 func (w Withdraw) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 	return codec.LaneAppend, codec.Packet{Message: codec.Message{Kind: codec.MessageWithdraw, Group: group, Stream: w.Proposal}}
+}
+
+func (d MemberData) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	m := codec.Message{Kind: codec.MessageMemberData, Group: group}
+	return codec.LaneAppend, codec.Packet{Message: m, Data: codec.SealData(append(dataHeader(), d.Data...))}
 }

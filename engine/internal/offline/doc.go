@@ -2,11 +2,11 @@
 //
 //	stopped node --- overlay --- Files --- Member, one a group ---+
 //	                                                              +--- Target --- new node
-//	export -------------------------------------------------------+
+//	export, or a state from a reader -----------------------------+
 //
 // Nothing that belongs to a stopped node is changed: what opens and repairs its log writes to an overlay in memory. A new node exists
 // once all of it is durable; until then, its directory is rejected.
 //
 // stopped.go opens and interprets the data, and overlay.go is the file system for that. make.go makes a node, and copy.go fills one with
-// the data of a stopped node.
+// the data of a stopped node. begin.go fills one with a state from a reader.
 package offline

@@ -53,12 +53,20 @@ func (e *OtherClusterError) Error() string {
 // LevelError says that a node has a lower protocol level than its cluster (rule 11).
 type LevelError struct {
 	Node codec.NodeID
-	// Level is that of the node, and Required that of the cluster.
+	// Level is that of the node, 0 if it is unknown, and Required that of the cluster.
 	Level, Required codec.Level
 }
 
 // Error names both levels and what to do.
 func (e *LevelError) Error() string {
-	return fmt.Sprintf("node %d has protocol level %d, want %d, which the cluster needs since its entries have a time; "+
-		"run a newer version of the engine there, without Config.ProtocolLevel", e.Node, e.Level, e.Required)
+	feature := "the time in entries"
+	if e.Required >= codec.Level3 {
+		feature = "data on members"
+	}
+	if e.Level == 0 {
+		return fmt.Sprintf("node %d is not known to have protocol level %d, which the cluster needs for %s; start or remove that node",
+			e.Node, e.Required, feature)
+	}
+	return fmt.Sprintf("node %d has protocol level %d, want %d, which the cluster needs for %s; "+
+		"run a newer version of the engine there, without Config.ProtocolLevel", e.Node, e.Level, e.Required, feature)
 }

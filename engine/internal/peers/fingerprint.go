@@ -57,12 +57,13 @@ func ImportLogID(m *codec.Membership, state uint64) codec.LogID {
 	return codec.LogID{Index: 1, Leader: codec.LeaderID{Node: codec.NodeID(members>>32<<32 | uint64(low))}}
 }
 
-// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities, incarnations and level.
+// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities, incarnations, data and level.
 func FingerprintOf(m *codec.Membership) uint64 {
 	voters := m.Clone()
 	voters.Level = 0
 	for i := range voters.Nodes {
-		voters.Nodes[i].Address, voters.Nodes[i].Priority, voters.Nodes[i].Incarnation = "", 0, codec.Incarnation{}
+		n := &voters.Nodes[i]
+		n.Address, n.Priority, n.Incarnation, n.Data = "", 0, codec.Incarnation{}, ""
 	}
 	h := fnv.New64a()
 	h.Write(codec.AppendMembership(nil, &voters))

@@ -104,6 +104,16 @@ func (t *Table) askLevel(p *peer) {
 	t.member.SendControl(p.id, control.Announce{Level: t.level, WantsReply: true})
 }
 
+// DoubtLevel asks a peer again, at most once per election timeout, whose announced level holds something up. The announcement
+// may have come from before its upgrade.
+func (t *Table) DoubtLevel(id codec.NodeID) {
+	l, now := &t.add(id).level, t.member.Now()
+	if l.phase == levelAnnounced && now >= l.askAt {
+		l.askAt = now.Add(t.cfg.ElectionTimeoutMax)
+		t.member.SendControl(id, control.Announce{Level: t.level, WantsReply: true})
+	}
+}
+
 // noteUnannounced is called for each of Raft's messages from a peer that has not announced its level.
 func (t *Table) noteUnannounced(p *peer, kind codec.MessageKind) {
 	l, now := &p.level, t.member.Now()
@@ -128,7 +138,11 @@ func (t *Table) handleAnnounce(p *peer, m control.Announce) {
 	if t.level == codec.Level1 {
 		return
 	}
+	before := p.level
 	p.level = levelState{phase: levelAnnounced, last: m.Level}
+	if before.phase == levelAnnounced && before.last == m.Level {
+		p.level.askAt, p.level.reported = before.askAt, before.reported
+	}
 	t.sendCommitted(p)
 	if m.WantsReply {
 		t.member.SendControl(p.id, control.Announce{Level: t.level})
@@ -146,6 +160,7 @@ func (t *Table) refusesLevel(p *peer) bool {
 	if !known || p.level.last >= required {
 		return false
 	}
+	t.DoubtLevel(p.id)
 	err := &LevelError{Node: p.id, Level: p.level.last, Required: required}
 	t.member.Refused(p.id, err)
 	if !p.level.reported {

@@ -161,6 +161,11 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 	} else if undecided {
 		return false, false
 	}
+	if undecided, err := r.levels.checkRaise(want.RequiredLevel()); err != nil {
+		return c.fail(r, err)
+	} else if undecided {
+		return false, false
+	}
 	if sameMembership(now, want) {
 		return c.finishUnchanged(r)
 	}
@@ -232,8 +237,9 @@ func (c *change) stage(r *Replica, now *codec.Membership, learners []codec.Node)
 	return false, true
 }
 
-// SetNode adds a node to a membership or updates it. An empty address or incarnation keeps the old value.
+// SetNode adds a node to a membership or updates it. An empty address, incarnation or data keeps the old value.
 func SetNode(m *codec.Membership, n codec.Node) {
+	defer m.RaiseLevelForData()
 	i, found := slices.BinarySearchFunc(m.Nodes, n.ID, func(n codec.Node, id codec.NodeID) int { return cmp.Compare(n.ID, id) })
 	if !found {
 		m.Nodes = slices.Insert(m.Nodes, i, n)
@@ -244,6 +250,9 @@ func SetNode(m *codec.Membership, n codec.Node) {
 	}
 	if n.Address == "" {
 		n.Address = m.Nodes[i].Address
+	}
+	if n.Data == "" {
+		n.Data = m.Nodes[i].Data
 	}
 	m.Nodes[i] = n
 }

@@ -25,6 +25,9 @@ type Config struct {
 	UnappliedBytesMax, ForwardBytesMax, ProposalBytesMax, FrameBytesMax int
 	Shared                                                              Shared
 
+	// MemberData, unless it is empty, is what this member wants as its data in the membership.
+	MemberData string
+
 	// Level restricts the member to a protocol level; 0 means that of this version.
 	Level codec.Level
 

@@ -20,6 +20,8 @@ func (r *Replica) receiveControl(p *codec.Packet) {
 		r.compare.handleStateCheck(p.Node, m)
 	case control.AddressHint:
 		r.members.moves.handleAddressHint(p.Node, m)
+	case control.MemberData:
+		r.members.data.handleMemberData(p.Node, m)
 	case control.TraceContext:
 		r.serving.handleTraceContext(p.Node, m)
 	case control.Withdraw:

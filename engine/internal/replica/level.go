@@ -71,18 +71,34 @@ func (l *levels) wanted() bool {
 	return r.status.Role == consensus.Leader && (r.cfg.EntryTime || r.applier.Time() != 0) && !l.reached(timeLevel)
 }
 
-// obstacles returns the members that hold the level back. A new cluster does not wait for members that it has never reached: its
+// obstacles returns the members that hold a level back. A new cluster does not wait for members that it has never reached: its
 // program expects a time from the first entry on, and a member that turns out to be too old has nothing to lose.
-func (l *levels) obstacles() peers.Readiness {
+func (l *levels) obstacles(level codec.Level) peers.Readiness {
 	r := l.r
-	ready := r.table.ReadyFor(timeLevel)
+	ready := r.table.ReadyFor(level)
 	if isNew := !l.hasCommands && r.status.Purged.Index <= 1; isNew {
 		ready.Unheard = nil
 	}
-	if r.cfg.level() < timeLevel {
+	if r.cfg.level() < level {
 		ready.Lower = append(ready.Lower, r.cfg.Node)
 	}
 	return ready
+}
+
+// checkRaise returns a [peers.LevelError] if a member holds back the level of a membership that a caller wants. undecided says
+// that one is about to answer.
+func (l *levels) checkRaise(to codec.Level) (undecided bool, err error) {
+	if l.reached(to) {
+		return false, nil
+	}
+	switch o := l.obstacles(to); {
+	case len(o.Lower) > 0:
+		return false, &peers.LevelError{Node: o.Lower[0], Level: l.r.Level(o.Lower[0]), Required: to}
+	case len(o.Unheard) > 0:
+		return false, &peers.LevelError{Node: o.Unheard[0], Required: to}
+	default:
+		return len(o.Asked) > 0, nil
+	}
 }
 
 // waitEnd returns until when a new leader lets proposals wait for the level. The wait for its first commit does not count: a slow
@@ -96,7 +112,7 @@ func (l *levels) imminent() bool {
 	if !l.wanted() || l.r.applier.Time() != 0 || l.r.now >= l.waitEnd() {
 		return false
 	}
-	o := l.obstacles()
+	o := l.obstacles(timeLevel)
 	return len(o.Lower) == 0 && len(o.Unheard) == 0
 }
 
@@ -110,7 +126,7 @@ func (l *levels) round() {
 		l.earlyAt = r.now
 		return
 	}
-	o, now := l.obstacles(), r.core.Membership()
+	o, now := l.obstacles(timeLevel), r.core.Membership()
 	missing := o.Missing()
 	switch {
 	case len(missing) == 0 && r.members.mayChange(now):

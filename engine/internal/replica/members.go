@@ -17,6 +17,7 @@ type members struct {
 	connected   []codec.Node      // peers, with former members until partAt
 	partAt      consensus.Instant // 0 while the membership is not committed
 	moves       moves
+	data        memberData
 }
 
 func (m *members) changed() {

@@ -102,7 +102,7 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 	r.requests = requests{r: r}
 	r.forwarding = newForwarding(r)
 	r.serving = newServing(r)
-	r.members = members{r: r, moves: moves{r: r}}
+	r.members = members{r: r, moves: moves{r: r}, data: memberData{r: r}}
 	r.table = peers.NewTable(peers.Config{Config: cfg.Config, ClusterID: cfg.ClusterID, Level: cfg.level(), Since: floor.Since}, p.Peers, peering{r}, core, &state)
 	r.removal = removal{r: r}
 	r.compare = newComparing(r)
@@ -151,6 +151,7 @@ func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.reads.round()
 	r.requests.round()
 	r.snapshots.Round()
+	r.members.data.round()
 	r.members.writeIncarnations()
 	r.table.Round()
 	r.compare.round()

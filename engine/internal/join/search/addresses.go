@@ -80,13 +80,18 @@ func eachAddress(entries []entry, ask func(address string)) {
 	asked.Wait()
 }
 
-// lookUp finds the addresses of entries of [Config].Join.
-func lookUp(ctx context.Context, entries []string) []entry {
+// lookUp finds the addresses of entries of [Config].Join. With literal set, each entry is its own address: the
+// program's dial function may know names that DNS doesn't.
+func lookUp(ctx context.Context, entries []string, literal bool) []entry {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	all := make([]entry, len(entries))
 	var looked sync.WaitGroup
 	for i, name := range entries {
+		if literal {
+			all[i] = entry{name: name, addresses: []string{name}}
+			continue
+		}
 		// Goroutine: resolves one name; awaited below.
 		looked.Go(func() {
 			all[i].name = name

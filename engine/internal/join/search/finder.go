@@ -16,6 +16,7 @@ import (
 type Finder struct {
 	Self    codec.NodeID
 	Entries []string      // Config.Join
+	Literal bool          // names in Entries are not looked up
 	After   time.Duration // how long there must be no leader
 	Needed  func() bool   // whether a member has no leader
 	Ask     Ask
@@ -81,7 +82,7 @@ func (f *Finder) look(ctx context.Context, needed bool) {
 	question := (&join.Message{Member: new(join.Member)}).Encode()
 	found := map[codec.NodeID]string{}
 	var mu sync.Mutex // guards found while the questions run
-	eachAddress(lookUp(ctx, f.Entries), func(address string) {
+	eachAddress(lookUp(ctx, f.Entries, f.Literal), func(address string) {
 		from, _, err := f.Ask(ctx, address, question)
 		if err != nil {
 			return

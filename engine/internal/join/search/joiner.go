@@ -27,6 +27,7 @@ type Config struct {
 	Self    codec.Node    // with the incarnation of its log
 	Witness bool          // it joins as one
 	Entries []string      // Config.Join
+	Literal bool          // names in Entries are not looked up
 	Expect  int           // Config.JoinExpect
 	Group   codec.GroupID // in questions
 	File    string        // keeps what the node has promised to others
@@ -223,7 +224,7 @@ func (r *round) run(ctx context.Context) {
 	if member := r.member.Load(); member != nil {
 		entries = append(entries, *member)
 	}
-	all := lookUp(ctx, entries)
+	all := lookUp(ctx, entries, r.cfg.Literal)
 	answers := map[string]answer{}
 	eachAddress(all, func(address string) {
 		a := r.question(ctx, cancel, address)

@@ -19,9 +19,9 @@ const leasesMax = 5
 
 // AwaitLeaders waits until each group has had one leader for lease. A leader without a quorum gives up
 // within that time, so the groups need no node that was not running meanwhile. The groups are those in
-// questions: 0 stands for group 1. Their leases run at the same time.
-func AwaitLeaders(entries []string, groups []codec.GroupID, ask Ask, lease time.Duration) error {
-	w := leaderWatch{entries: entries, ask: ask, lease: lease}
+// questions: 0 stands for group 1. Their leases run at the same time. literal is as in [Config].
+func AwaitLeaders(entries []string, literal bool, groups []codec.GroupID, ask Ask, lease time.Duration) error {
+	w := leaderWatch{entries: entries, literal: literal, ask: ask, lease: lease}
 	seen := make([]sighting, len(groups))
 	for _, held := range []time.Duration{0, lease} {
 		for i, group := range groups {
@@ -46,6 +46,7 @@ type sighting struct {
 // leaderWatch asks for the leaders of groups.
 type leaderWatch struct {
 	entries []string
+	literal bool
 	ask     Ask
 	lease   time.Duration
 	// helpful is the last address that led to a leader. It is asked first, so that an address which
@@ -80,7 +81,7 @@ func (w *leaderWatch) leading(group codec.GroupID) (leader codec.NodeID) {
 		return leader
 	}
 	var mu sync.Mutex // guards leader and helpful while the questions run
-	eachAddress(lookUp(context.Background(), w.entries), func(address string) {
+	eachAddress(lookUp(context.Background(), w.entries, w.literal), func(address string) {
 		found := w.follow(address, question)
 		mu.Lock()
 		defer mu.Unlock()

@@ -1,0 +1,117 @@
+package replica
+
+import (
+	"fmt"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// dataLevel is the protocol level that a membership with data on its members needs.
+const dataLevel = codec.Level3
+
+// memberData brings each member's [Config].MemberData into the membership. A member repeats its request for as long as the
+// membership has something else, so nothing needs to survive a restart, a lost message or a change of the leader.
+type memberData struct {
+	r     *Replica
+	askAt consensus.Instant
+	// wanted has the requests that this leader has not written yet, and since is when the first of them came.
+	wanted map[codec.NodeID]string
+	since  consensus.Instant
+	// reportedIn is the leadership in which the operator was told which members hold the level back.
+	reportedIn codec.Vote
+}
+
+func (d *memberData) round() {
+	if r := d.r; r.cfg.MemberData != "" && r.now >= d.askAt {
+		d.askAt = r.now.Add(r.cfg.HeartbeatInterval)
+		d.ask()
+	}
+	if len(d.wanted) > 0 {
+		d.write()
+	}
+}
+
+// ask requests this member's own data, unless the membership has it.
+func (d *memberData) ask() {
+	r := d.r
+	now := r.core.Membership()
+	if now == nil {
+		return
+	}
+	if self, member := now.Node(r.cfg.Node); !member || self.Data == r.cfg.MemberData {
+		return
+	}
+	request := control.MemberData{Data: r.cfg.MemberData}
+	switch leader := r.status.Leader; {
+	case r.status.Role == consensus.Leader:
+		d.handleMemberData(r.cfg.Node, request)
+	case leader == 0 || leader == r.cfg.Node || r.cfg.level() < dataLevel:
+	case !r.Understands(leader, dataLevel):
+		r.table.DoubtLevel(leader)
+	default:
+		r.SendControl(leader, request)
+		d.askAt = r.now.Add(r.cfg.ElectionTimeoutMin) // the level may hold it up for long
+	}
+}
+
+func (d *memberData) handleMemberData(from codec.NodeID, m control.MemberData) {
+	r := d.r
+	if r.status.Role != consensus.Leader {
+		return
+	}
+	if _, member := r.core.Membership().Node(from); !member {
+		return
+	}
+	if len(d.wanted) == 0 {
+		d.wanted, d.since = map[codec.NodeID]string{}, r.now
+	}
+	d.wanted[from] = m.Data
+}
+
+// write proposes a membership with all requests, once the members can read it and nobody else is changing it.
+func (d *memberData) write() {
+	r := d.r
+	if r.status.Role != consensus.Leader {
+		d.wanted = nil
+		return
+	}
+	now := r.core.Membership()
+	if !r.status.Established || !r.members.mayChange(now) {
+		return
+	}
+	if !r.levels.reached(dataLevel) {
+		obstacles := r.levels.obstacles(dataLevel)
+		if missing := obstacles.Missing(); len(missing) > 0 {
+			d.reportWait(missing)
+			for _, id := range obstacles.Lower {
+				r.table.DoubtLevel(id)
+			}
+			return
+		}
+	}
+	next := now.Clone()
+	for i := range next.Nodes {
+		if data, wanted := d.wanted[next.Nodes[i].ID]; wanted {
+			next.Nodes[i].Data = data
+		}
+	}
+	d.wanted = nil
+	next.RaiseLevelForData()
+	// Without incarnations the entry would be the same in every cluster that began alike; see [peers.SharedEntries].
+	if !sameMembership(now, &next) && r.book.Complete(&next) == nil && r.changeTo(&next, nil) {
+		r.members.ownChange = r.status.MemberAt
+	}
+}
+
+// reportWait tells the operator once per leadership, unless the members are just about to answer.
+func (d *memberData) reportWait(missing []codec.NodeID) {
+	r := d.r
+	if r.now >= d.since.Add(r.cfg.ElectionTimeoutMax) && d.reportedIn != r.status.Vote {
+		d.reportedIn = r.status.Vote
+		err := fmt.Errorf("nodes %v are not known to have protocol level %d", missing, dataLevel)
+		r.notice(event.Notice{Kind: event.MemberDataAwaited, Err: err})
+	}
+}

@@ -1,0 +1,146 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+func awaitData(c *testbed.Cluster, of codec.NodeID, want string) {
+	c.T.Helper()
+	for id := range c.Nodes {
+		c.AwaitMembership(id, fmt.Sprintf("node %d with the data %q", of, want), func(m engine.EffectiveMembership) bool {
+			n, _ := m.Node(of)
+			return m.Committed && n.Data == want
+		})
+	}
+}
+
+func withData(cfg *engine.Config) { cfg.MemberData = fmt.Sprint("name ", cfg.NodeID) }
+
+// TestMemberData: it reaches all nodes and their errors, follows the configuration, and outlasts other changes and snapshots.
+func TestMemberData(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
+			testbed.ManualSnapshots(cfg)
+			withData(cfg)
+		}})
+		for id := range c.Nodes {
+			awaitData(c, id, fmt.Sprint("name ", id))
+		}
+		leader, follower := c.Follower()
+		var refused *engine.NotLeaderError
+		if _, err := follower.Propose(t.Context(), nil); !errors.As(err, &refused) || refused.Leader.Data != fmt.Sprint("name ", leader.NodeID()) {
+			t.Errorf("a follower refuses with %#v, want the data of the leader", err)
+		}
+
+		id := follower.NodeID()
+		c.Change(engine.SetNode(engine.Node{ID: id, Priority: 0}), engine.Demote(id))
+		c.Propose("x")
+		c.Agree(1)
+		c.Purge(id)
+		for _, data := range []string{"", "renamed"} {
+			c.Close(id)
+			cfg := c.Configs[id]
+			cfg.MemberData = data
+			c.Configs[id] = cfg
+			c.Open(id)
+			if n := memberOf(c.Nodes[id], id); n.Data != fmt.Sprint("name ", id) {
+				t.Errorf("the node starts from its snapshot as %+v", n)
+			}
+		}
+		awaitData(c, id, "renamed")
+	})
+}
+
+func memberOf(r *engine.Raft, id codec.NodeID) engine.Node {
+	m := r.Membership()
+	n, _ := m.Node(id)
+	return n
+}
+
+// TestMemberDataWaitsForTheLevel: one older node keeps it out of the membership, however it is set, and can't return afterwards.
+func TestMemberDataWaitsForTheLevel(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
+			withData(cfg)
+			if cfg.NodeID == 3 {
+				cfg.ProtocolLevel = 2
+			}
+		}})
+		c.Propose("x")
+		time.Sleep(time.Minute)
+		if m := c.Leader().Membership(); m.RequiredLevel() != 1 {
+			t.Fatalf("the membership is %+v beside a node of level 2", m)
+		}
+		wantRefusal := func(want engine.LevelError) {
+			t.Helper()
+			_, err := c.Leader().ChangeMembership(t.Context(), engine.SetNode(engine.Node{ID: 2, Data: "by hand"}))
+			if refused := (*engine.LevelError)(nil); !errors.As(err, &refused) || *refused != want {
+				t.Errorf("got %v, want %v", err, &want)
+			}
+		}
+		wantRefusal(engine.LevelError{Node: 3, Level: 2, Required: 3})
+		older := c.Configs[3]
+		c.Close(3)
+		time.Sleep(time.Minute)
+		wantRefusal(engine.LevelError{Node: 3, Required: 3})
+
+		newer := older
+		newer.ProtocolLevel = 0
+		c.Configs[3] = newer
+		c.Open(3)
+		for id := range c.Nodes {
+			awaitData(c, id, fmt.Sprint("name ", id))
+		}
+		c.Close(3)
+		c.Configs[3] = older
+		older.Log, older.Dir, older.Listen = testbed.OpenFileLog(t, older), "", ""
+		older.Transport = c.Net.Transport(3, older.ClusterID, older.Log.Incarnation())
+		if _, err := engine.Open(older, testbed.NewRegister()); !errors.As(err, new(*engine.LevelError)) {
+			t.Errorf("the older node opens with %v", err)
+		}
+	})
+}
+
+func TestDataInMembershipsOfTheProgram(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, First: func(nodes []codec.Node) codec.Membership {
+			m := engine.NewMembership(nodes...)
+			m.Nodes[1].Data = "second"
+			return m
+		}})
+		awaitData(c, 2, "second")
+		fourth := c.Add(4)
+		fourth.Data = "fourth"
+		c.Change(engine.AddVoter(fourth))
+		awaitData(c, 4, "fourth")
+		_, err := c.Leader().ChangeMembership(t.Context(), engine.SetNode(engine.Node{ID: 2, Data: strings.Repeat("x", 256)}))
+		if !errors.Is(err, engine.ErrMembership) || !strings.Contains(err.Error(), "256 bytes, limit 255") {
+			t.Errorf("too much data: %v", err)
+		}
+	})
+}
+
+// TestFirstDataComesWithANewVoter: the level rises with the entry that makes it a learner.
+func TestFirstDataComesWithANewVoter(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 2})
+		c.Propose("x")
+		third := c.Add(3)
+		third.Data = "third"
+		c.Change(engine.AddVoter(third))
+		awaitData(c, 3, "third")
+	})
+}
