@@ -1,0 +1,175 @@
+package hashicorp
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/loopback"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// oldNode is a node of hashicorp/raft, with its files and a TCP transport.
+type oldNode struct {
+	*raft.Raft
+	dir   string
+	store *store
+	stop  func()
+}
+
+func startOldCluster(t *testing.T) (nodes []*oldNode) {
+	var servers []raft.Server
+	for id := range 3 {
+		n := &oldNode{dir: t.TempDir(), store: newStore()}
+		cfg := raft.DefaultConfig()
+		cfg.LocalID, cfg.LogOutput, cfg.TrailingLogs = raft.ServerID(fmt.Sprint(id)), io.Discard, 10
+		logs, err := raftboltdb.NewBoltStore(filepath.Join(n.dir, "raft.db"))
+		check(t, err)
+		snapshots, err := raft.NewFileSnapshotStore(n.dir, 2, io.Discard)
+		check(t, err)
+		transport, err := raft.NewTCPTransport("127.0.0.1:0", nil, 2, time.Minute, io.Discard)
+		check(t, err)
+		n.Raft, err = raft.NewRaft(cfg, n.store, logs, logs, snapshots, transport)
+		check(t, err)
+		n.stop = func() { check(t, errors.Join(n.Shutdown().Error(), logs.Close())) }
+		t.Cleanup(n.stop)
+		nodes, servers = append(nodes, n), append(servers, raft.Server{ID: cfg.LocalID, Address: transport.LocalAddr()})
+	}
+	check(t, nodes[0].BootstrapCluster(raft.Configuration{Servers: servers}).Error())
+	return nodes
+}
+
+// until repeats an attempt until it succeeds.
+func until(t *testing.T, attempt func() error) {
+	t.Helper()
+	timeout, tick := time.After(2*time.Minute), time.Tick(10*time.Millisecond)
+	for err := attempt(); err != nil; err = attempt() {
+		select {
+		case <-tick:
+		case <-timeout:
+			t.Fatal(err)
+		}
+	}
+}
+
+// atLeader returns the node at which a call has succeeded.
+func atLeader[N any](t *testing.T, nodes []N, call func(N) error) (leader N) {
+	t.Helper()
+	until(t, func() (err error) {
+		for _, leader = range nodes {
+			if err = call(leader); err == nil {
+				break
+			}
+		}
+		return err
+	})
+	return leader
+}
+
+// fillOldCluster returns the last leader of a stopped cluster, whose state is partly in a snapshot and partly in the log.
+func fillOldCluster(t *testing.T) *oldNode {
+	nodes := startOldCluster(t)
+	write := func(from, to int) {
+		for i := from; i < to; i++ {
+			atLeader(t, nodes, func(n *oldNode) error { return n.Apply(fmt.Appendf(nil, "key%d=%d", i%50, i), 0).Error() })
+		}
+	}
+	write(0, 60)
+	for _, n := range nodes {
+		until(t, func() error {
+			if len(n.store.all()) < 50 {
+				return errors.New("the node is behind")
+			}
+			return n.Snapshot().Error()
+		})
+	}
+	write(60, 80)
+	leader := atLeader(t, nodes, func(n *oldNode) error { return n.Barrier(0).Error() })
+	if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), newStore(), leader.dir, ""); err == nil || !strings.Contains(err.Error(), "must be stopped") {
+		t.Errorf("the import of a running node returns %v", err)
+	}
+	for _, n := range nodes {
+		n.stop()
+	}
+	return leader
+}
+
+func newConfig(t *testing.T, addresses []string, i int) engine.Config {
+	return engine.Config{ClusterID: "store", Dir: t.TempDir(), Listen: addresses[i], Join: addresses}
+}
+
+type newNode struct {
+	*engine.Raft
+	machine *Machine
+	store   *store
+}
+
+func TestMoveACluster(t *testing.T) {
+	old := fillOldCluster(t)
+	want := old.store.all()
+
+	addresses := loopback.Addresses(t, 3)
+	var nodes []newNode
+	for i := range addresses {
+		cfg := newConfig(t, addresses, i)
+		if i == 0 {
+			check(t, Import(cfg, newStore(), old.dir, cfg.Listen))
+		}
+		n := newNode{store: newStore()}
+		n.machine = NewMachine(n.store)
+		var err error
+		n.Raft, err = engine.Open(cfg, n.machine)
+		check(t, err)
+		defer n.Close()
+		nodes = append(nodes, n)
+	}
+	for _, n := range nodes {
+		_, err := n.Wait(t.Context(), engine.When("three voters", func(m engine.Metrics) bool {
+			return m.Membership.Committed && len(m.Membership.Configs) == 1 && len(m.Membership.Configs[0].Voters) == 3
+		}))
+		check(t, err)
+	}
+	check(t, nodes[0].Close())
+
+	var response any
+	var index uint64
+	leader := atLeader(t, nodes[1:], func(n newNode) (err error) {
+		response, index, err = n.machine.Propose(t.Context(), n.Raft, []byte("key29=new"))
+		return err
+	})
+	previous, _ := response.(versioned)
+	if repeated := previous.Value == "new"; (!repeated && previous != want["key29"]) || index <= old.LastIndex() {
+		t.Errorf("the write at %d responds %+v, want %+v, and an index above %d", index, response, want["key29"], old.LastIndex())
+	}
+	want["key29"] = versioned{"new", index}
+	for _, n := range nodes[1:] {
+		until(t, func() error { _, err := n.EnsureLinearizable(t.Context()); return err })
+		if got := n.store.all(); !maps.Equal(got, want) || len(got) != 50 {
+			t.Errorf("node %d has %v, want %v", n.NodeID(), got, want)
+		}
+	}
+	if response, _, err := leader.machine.Propose(t.Context(), leader.Raft, []byte("nonsense")); err == nil && fmt.Sprint(response) != `"nonsense" has no =` {
+		t.Errorf("the response is %v, want the error of the FSM", response)
+	}
+
+	check(t, os.RemoveAll(filepath.Join(old.dir, "snapshots")))
+	if err := Import(newConfig(t, addresses, 0), newStore(), old.dir, ""); !errors.Is(err, raft.ErrLogNotFound) {
+		t.Errorf("the import without the snapshots returns %v, want that entries are missing", err)
+	}
+}
