@@ -563,7 +563,7 @@ func (c *Config) validate() error {
 	case c.ClusterID == "" || len(c.ClusterID) > codec.ClusterIDBytesMax:
 		return fault.Config("ClusterID", c.ClusterID, "a name of 1 to 64 bytes")
 	case len(c.MemberData) > codec.MemberDataBytesMax:
-		return fault.Config("MemberData", c.MemberData, fmt.Sprintf("at most %d bytes", codec.MemberDataBytesMax))
+		return fault.Config("MemberData", fmt.Sprint(len(c.MemberData), " bytes"), fmt.Sprint("at most ", codec.MemberDataBytesMax))
 	case c.Dir == "" && c.Log == nil:
 		return fault.Config("Dir", `""`, "a directory, or a Log")
 	case c.Dir != "" && c.Log != nil:

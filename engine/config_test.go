@@ -75,9 +75,18 @@ func TestConfigRefusals(t *testing.T) {
 			`ClusterID is "` + strings.Repeat(`\x1b`, 100) + `"... (104857600 bytes), want a name of 1 to 64 bytes`},
 		{"Dir", func(c *Config) { c.Dir = "" }, `Dir is "", want a directory, or a Log`},
 		{"Dir", func(c *Config) { c.Log = MemoryLog() }, `Dir is data, want "" when a Log is given`},
-		{"Listen", func(c *Config) { c.Listen = "" }, `Listen is "", want host:port, or a Transport`},
+		{"Listen", func(c *Config) { c.Listen = "" }, `Listen is "", want host:port, or a Listener or a Transport`},
 		{"Advertise", func(c *Config) { c.Advertise = "0.0.0.0:7001" },
 			"Advertise is 0.0.0.0:7001, want the host:port at which other nodes reach this one, such as 10.0.0.1:7001"},
+		{"MemberData", func(c *Config) { c.MemberData = strings.Repeat("x", 256) }, "MemberData is 256 bytes, want at most 255"},
+		{"Listener", func(c *Config) {
+			c.Listen, c.Listener, c.Transport = "", taken, netio.NewNetwork().Transport(1, "c", Incarnation{1})
+		},
+			"Listener is set, want nil when a Transport is given, which makes its connections itself"},
+		{"Dial", func(c *Config) {
+			c.Listen, c.Transport = "", netio.NewNetwork().Transport(1, "c", Incarnation{1})
+			c.Dial = func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }
+		}, "Dial is set, want nil when a Transport is given, which makes its connections itself"},
 		{"PeerAddress", func(c *Config) {
 			c.Listen, c.Transport = "", netio.NewNetwork().Transport(1, "c", codec.Incarnation{1})
 			c.PeerAddress = func(context.Context, codec.NodeID) string { return "" }
