@@ -25,7 +25,7 @@ import (
 
 func reportCommand(stdout, stderr io.Writer) *cobra.Command {
 	out := output{stdout: stdout, stderr: stderr}
-	var name string
+	var name, picture string
 	var reading histogramFlags
 	c := &cobra.Command{
 		Use:   "report RESULT...",
@@ -40,7 +40,8 @@ Duplicate results count once. Results of several commits or machines in one file
 
 The page is named after the files, and lies beside the first, unless --html names it. An existing report is replaced, any other file is not.
 
---csv and --benchfmt write what they write for "run", for spreadsheets and benchstat. With them, a page is written only if --html names one.
+--csv and --benchfmt write what they write for "run", for spreadsheets and benchstat. --svg writes a picture of throughput and p99,
+for a README. With any of them, a page is written only if --html names one.
 
 Exit codes: 0; 1 if a file or standard output could not be written completely; 2 if a file has no results or can't be created.`,
 		Example: `  cluster_benchmark report results/sweep.jsonl
@@ -48,13 +49,19 @@ Exit codes: 0; 1 if a file or standard output could not be written completely; 2
   cluster_benchmark report results/*.jsonl --csv all.csv`,
 		Args: arguments(1, math.MaxInt, "files of results"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if name == "" && out.path("csv") == "" && out.path("benchfmt") == "" {
+			if name == "" && picture == "" && out.path("csv") == "" && out.path("benchfmt") == "" {
 				name = pageName(args)
+			}
+			if picture != "" {
+				if err := writePicture(&out, args, reading, picture); err != nil {
+					return err
+				}
 			}
 			return reportOn(&out, args, reading, name)
 		},
 	}
 	addPath(c, &name, "html", "FILE", wantsFile, "the file to write")
+	addPath(c, &picture, "svg", "FILE", wantsFile, "write a picture of throughput and p99 to this file")
 	addHistogramFlags(c, &reading)
 	addFiles(c, &out, "benchfmt", "csv")
 	return c
@@ -104,27 +111,48 @@ func reportOn(out *output, files []string, reading histogramFlags, name string) 
 	return err
 }
 
-// writePage writes the page on the sources to a file. It replaces a report, and no other file.
+// writePage writes the page on the sources to a file.
 func writePage(sources []report.Source, name string) error {
-	result.FindDisturbed(report.Results(sources)...)
-	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() { // others may wait
-		if old, err := os.ReadFile(name); err == nil && !bytes.HasPrefix(old, []byte(report.Mark)) {
-			return usagef("--html %s: there is a file that is no report, want another name", brief.Value(name))
-		}
-	}
-	var page bytes.Buffer
-	if err := report.Write(&page, portable(sources, filepath.Dir(name))); err != nil {
+	return writeRendered(sources, "html", name, report.Mark, report.Write)
+}
+
+// writePicture writes the picture of the results in some files.
+func writePicture(out *output, files []string, reading histogramFlags, name string) error {
+	sources, err := readSources(files, reading)
+	if err != nil {
 		return err
 	}
-	err := replaceFile(name, page.Bytes())
+	if at := slices.IndexFunc(sources, report.Source.Imported); at >= 0 {
+		return usagef("--svg: %s is a histogram, want files of results", brief.Value(sources[at].Name))
+	}
+	if err := writeRendered(sources, "svg", name, report.PictureMark, report.WritePicture); err != nil {
+		return err
+	}
+	fmt.Fprintf(out.told(), "Picture: %s\n", brief.Line(name))
+	return nil
+}
+
+// writeRendered writes the file that a flag names. It replaces one that begins with the mark, and no other.
+func writeRendered(sources []report.Source, flag, name, mark string, render func(io.Writer, []report.Source) error) error {
+	result.FindDisturbed(report.Results(sources)...)
+	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() { // others may wait
+		if old, err := os.ReadFile(name); err == nil && !bytes.HasPrefix(old, []byte(mark)) {
+			return usagef("--%s %s: there is a file that is no report, want another name", flag, brief.Value(name))
+		}
+	}
+	var rendered bytes.Buffer
+	if err := render(&rendered, portable(sources, filepath.Dir(name))); err != nil {
+		return err
+	}
+	err := replaceFile(name, rendered.Bytes())
 	var failed *fs.PathError
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, syscall.ENOSPC), errors.As(err, &failed) && slices.Contains([]string{"write", "sync", "close"}, failed.Op):
-		return fmt.Errorf("--html %s: %w", brief.Value(name), cause(err)) // the disk is at fault, not the name
+		return fmt.Errorf("--%s %s: %w", flag, brief.Value(name), cause(err)) // the disk is at fault, not the name
 	}
-	return usagef("--html %s: %v, want %s", brief.Value(name), cause(err), wantsFile)
+	return usagef("--%s %s: %v, want %s", flag, brief.Value(name), cause(err), wantsFile)
 }
 
 // replaceFile writes a file beside the old one and then renames it, so that a failure leaves the

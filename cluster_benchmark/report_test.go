@@ -55,6 +55,17 @@ func TestReportCommand(t *testing.T) {
 	}
 }
 
+func TestReportWritesAPicture(t *testing.T) {
+	_, stdout, err := reported(t, "old.jsonl", "--svg", "old.svg")
+	picture, _ := os.ReadFile("old.svg")
+	if err != nil || stdout != "Picture: old.svg\n" || !strings.HasPrefix(string(picture), report.PictureMark) {
+		t.Errorf("%q, %v, and the file begins with %.30q", stdout, err, picture)
+	}
+	if _, _, err := reported(t, "old.jsonl", "--svg", "mine.html"); err == nil || !strings.Contains(err.Error(), "--svg mine.html: there is a file") {
+		t.Errorf("over another file: %v", err)
+	}
+}
+
 func TestReportRefuses(t *testing.T) {
 	for _, c := range []struct {
 		args []string

@@ -1,0 +1,49 @@
+package report
+
+import (
+	"bytes"
+	"encoding/xml"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+)
+
+func TestPicture(t *testing.T) {
+	broken := edited(judgeable("broken", 64, 9e6, 100), func(r *result.Result) { r.Invalid = "no leader" })
+	results := slices.Concat(
+		judgeable("millrace", 1, 2000, 500), judgeable("<a&b>", 1, 1000, 900),
+		judgeable("millrace", 64, 123_456, 1500), judgeable("<a&b>", 64, 246_912, 2500), broken,
+	)
+	var written bytes.Buffer
+	if err := WritePicture(&written, []Source{{Name: "all.jsonl", Results: results}}); err != nil {
+		t.Fatal(err)
+	}
+	var picture struct {
+		Rects []struct {
+			Width string `xml:"width,attr"`
+		} `xml:"rect"`
+		Texts []struct {
+			Text string `xml:",chardata"`
+			Tail string `xml:"tspan"`
+		} `xml:"text"`
+	}
+	if err := xml.Unmarshal(written.Bytes(), &picture); err != nil {
+		t.Fatal(err)
+	}
+	var widths, texts []string
+	for _, r := range picture.Rects[1:] {
+		widths = append(widths, r.Width)
+	}
+	for _, text := range picture.Texts[1:] {
+		texts = append(texts, text.Text+text.Tail)
+	}
+	if got, want := strings.Join(widths, " "), "110 55 55 110"; got != want {
+		t.Errorf("the bars have the widths %s, want %s", got, want)
+	}
+	want := "1 client|64 clients|millrace|2,000 500 µs|123,000 1.50 ms|<a&b>|1,000 900 µs|247,000 2.50 ms|broken|can't be used"
+	if got := strings.Join(texts, "|"); got != want {
+		t.Errorf("the texts are\n%s, want\n%s", got, want)
+	}
+}
