@@ -60,6 +60,7 @@ var mayImport = map[string][]string{
 	"engine/internal/testbed/...": withLowerLayers("engine"),
 	"engine/tests/...":            withLowerLayers("engine/..."),
 	"examples/...":                withLowerLayers("engine", "engine/admin", "engine/health", "engine/metrics", "engine/storagetest"),
+	"examples/events/...":         withLowerLayers("engine", "engine/storagetest", "examples/events/..."),
 
 	// The benchmark suite, which nothing else imports.
 	"cluster_benchmark/...": withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),
@@ -119,7 +120,7 @@ var aboveCore = layer{
 // could import says in its first sentence that it is not for them.
 var forPrograms = []string{
 	".", "codec", "engine", "engine/admin", "engine/consensus", "engine/health", "engine/metrics",
-	"engine/storagetest", "engine/tracing", "netio", "wal", "wal/vfs",
+	"engine/storagetest", "engine/tracing", "examples/events/pebblestate", "netio", "wal", "wal/vfs",
 }
 
 // sleepFiles lists the test files that may sleep, because they poll something without an event.

@@ -1,0 +1,70 @@
+// Package pebblestate keeps the state of a state machine in a pebble database
+// (github.com/cockroachdb/pebble), so that it can be larger than memory and needs no loading at a
+// restart.
+//
+// A state machine embeds a [Store] and adds Apply. It is then an [engine.OnDisk], an
+// [engine.Adopter] and an [engine.StateChecker]:
+//
+//	type notes struct{ *pebblestate.Store }
+//
+//	func (n notes) Apply(entries []engine.Entry, results []engine.Result) error {
+//		return n.Update(entries[len(entries)-1].ID, func(b *pebblestate.Batch) error {
+//			for _, entry := range entries {
+//				key, value, _ := bytes.Cut(entry.Data, []byte("="))
+//				b.Set(key, value)
+//			}
+//			return nil
+//		})
+//	}
+//
+// An [engine.Ticker] calls [Store.Update] from Tick in the same way, even if it changes nothing.
+// Other goroutines read with [Store.Read], and wait for changes with [Store.Changed]. Keep the whole
+// state in the store: a copy in memory would be out of date after a Restore. Close the store after
+// the node.
+//
+// # Guarantees
+//
+//   - An update and its log ID are stored together or not at all.
+//   - After a power cut, the state is that of some update, no older than the last Sync. The node
+//     applies the rest again. Pebble's own write-ahead log is off, since the Raft log does its job.
+//   - Restore and Adopt replace the state in one durable step, after they have checked all of it.
+//     A power cut or an invalid state never leaves a mixture.
+//   - Reads and snapshots see the state of the moment at which they began, whatever is applied or
+//     restored meanwhile.
+//   - Snapshots are written and loaded one key at a time. A Restore needs disk space for both the
+//     old and the new state, until pebble's compactions have removed the old one.
+//
+// If pebble can't write its tables, Update and Sync return the error, which stops the node. If it
+// can't write its manifest, it ends the process through the Fatalf of its logger.
+//
+// # How it works
+//
+//	Update ---> batch: keys and log ID ---> memtable --- Sync ---> tables ---> Snapshot, Read
+//	                                                                 ^
+//	Restore ---> new tables in DIR/incoming --- one ingestion -------+
+//
+// Each new table also deletes the range of keys that it covers, and together they cover all keys.
+// Pebble adds them to the database with a single record in its manifest.
+//
+// # Importing data
+//
+// A [Writer] turns a program's own keys and values into a state that Adopt accepts, for a cluster
+// that starts with existing data. If the keys can't be listed in order, put them into a temporary
+// store with Update, using any log ID, and write its Snapshot instead.
+//
+// # Format of a state
+//
+//	"pebblestate 1\n"
+//	term, node and index of the log ID       8 bytes each, big-endian
+//	for each key, in ascending order:
+//	    length of the key + 1                uvarint
+//	    length of the value                  uvarint
+//	    key, value
+//	0                                        1 byte
+//	CRC-32C of all bytes before it           4 bytes, big-endian
+//
+// # Reading order
+//
+// store.go has the store, batch.go the access to keys, snapshot.go snapshots and restores, and
+// format.go their bytes.
+package pebblestate

@@ -1,0 +1,282 @@
+package pebblestate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/millrace/millrace/engine"
+)
+
+// The database holds the program's keys behind keyPrefix, and the log ID at appliedKey. The log ID
+// sorts last, so that a program with ascending keys writes tables that hardly overlap.
+const (
+	keyPrefix  = "k"
+	appliedKey = "l"
+	keysEnd    = "m" // above every key of the database
+)
+
+const (
+	memTableBytesDefault = 16 << 20 // pebble's 4 MiB make many small tables; Sync waits longer for more
+	tableBytesDefault    = 32 << 20
+)
+
+// Store is an ordered map of keys to values on disk, with the log ID of its last update.
+//
+// Owner: the goroutine on which the node calls Apply. Read, Changed, CheckState and Close may be
+// called from any goroutine.
+type Store struct {
+	db         *pebble.DB
+	options    *pebble.Options
+	incoming   string // the directory in which Restore writes its tables
+	tableBytes int    // of keys and values in each of those tables
+	applied    engine.LogID
+	unsynced   bool // an update may be in memory only
+
+	// broken ends with the first error of a flush, which pebble itself would retry forever.
+	broken context.Context
+	// calls counts the calls that use db, for Close.
+	calls sync.WaitGroup
+
+	// mu guards the fields below, which readers on any goroutine need. Restore also holds it while
+	// it replaces the state, so that no view begins halfway through.
+	mu      sync.Mutex
+	closed  bool
+	changed chan struct{} // nil while nobody waits
+	views   map[*pebble.Snapshot]bool
+}
+
+// Open opens the store in a directory of its own, which it creates if necessary. The store and the
+// node's log belong together: keep both or delete both.
+//
+// Options may be nil. Set them to tune pebble, for example its CacheSize, or to use another FS.
+// Open does not change them. It always turns pebble's write-ahead log off, and orders keys by
+// their bytes. Unless the options say otherwise, memtables have 16 MiB and only errors are logged.
+func Open(dir string, options *pebble.Options) (*Store, error) {
+	broken, fail := context.WithCancelCause(context.Background())
+	options = withDefaults(options)
+	options.AddEventListener(pebble.EventListener{FlushEnd: func(info pebble.FlushInfo) {
+		if info.Err != nil && info.InputBytes > 0 { // pebble also reports an empty flush as an error
+			fail(fmt.Errorf("pebblestate: write a table in %s: %w", dir, info.Err))
+		}
+	}})
+	db, err := pebble.Open(dir, options)
+	if err != nil {
+		return nil, fmt.Errorf("pebblestate: open %s: %w", dir, err)
+	}
+	s := &Store{
+		db: db, options: options, incoming: options.FS.PathJoin(dir, "incoming"), tableBytes: tableBytesDefault,
+		broken: broken, views: map[*pebble.Snapshot]bool{},
+	}
+	s.applied, err = readApplied(db)
+	if err == nil {
+		err = options.FS.RemoveAll(s.incoming) // left by a Restore that was interrupted
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("pebblestate: open %s: %w", dir, err), db.Close())
+	}
+	return s, nil
+}
+
+func withDefaults(given *pebble.Options) *pebble.Options {
+	o := given.Clone()
+	o.DisableWAL = true
+	o.Comparer = pebble.DefaultComparer
+	// Such an ingestion would be recorded only in the write-ahead log.
+	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
+	if o.MemTableSize == 0 {
+		o.MemTableSize = memTableBytesDefault
+	}
+	if o.FormatMajorVersion == pebble.FormatDefault {
+		o.FormatMajorVersion = pebble.FormatColumnarBlocks // fixed, so that a newer pebble changes no files
+	}
+	if o.Logger == nil {
+		o.Logger = errorsOnly{pebble.DefaultLogger}
+	}
+	if o.EventListener != nil {
+		listener := *o.EventListener // pebble fills in the missing functions
+		o.EventListener = &listener
+	}
+	o.EnsureDefaults()
+	return o
+}
+
+type errorsOnly struct{ pebble.Logger }
+
+func (errorsOnly) Infof(string, ...any) {}
+
+// readApplied returns the stored log ID. It refuses a database that another program has filled,
+// whose keys would be misread, and deleted by a Restore.
+func readApplied(db *pebble.DB) (id engine.LogID, err error) {
+	it, err := db.NewIter(nil)
+	if err != nil {
+		return id, err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	if !it.Last() {
+		return id, nil
+	}
+	if string(it.Key()) != appliedKey || len(it.Value()) != logIDBytes {
+		return id, errors.New("another program wrote this database; import its keys with a Writer")
+	}
+	return decodeLogID(it.Value()), nil
+}
+
+// Update calls change, and stores what it wrote to the batch together with a log ID, atomically.
+// Call it once in each Apply with the ID of the last entry, and once in each Tick.
+//
+// If change returns an error, or an operation on the batch fails, Update stores nothing and returns
+// that error. The batch must not be used after change has returned.
+func (s *Store) Update(last engine.LogID, change func(*Batch) error) error {
+	if err := s.enter(); err != nil {
+		return err
+	}
+	defer s.calls.Done()
+	if err := context.Cause(s.broken); err != nil {
+		return err
+	}
+	b := newBatch(s.db)
+	defer b.close()
+	if err := change(b); err != nil || b.err != nil {
+		return errors.Join(b.err, err)
+	}
+	if err := b.commit(last); err != nil {
+		return err
+	}
+	s.applied, s.unsynced = last, true
+	s.notify()
+	return nil
+}
+
+// Read calls read with a view of the current state, which no Update or Restore changes. It returns
+// the errors of read and of the view; after an error, discard what was read.
+//
+// The state is that of this node, and may lag. To see every acknowledged write, call
+// [engine.Raft.EnsureLinearizable] first. A view keeps old data on disk and delays Close, so read
+// should not wait for a client. The view must not be used after read has returned.
+func (s *Store) Read(read func(*View) error) error {
+	if err := s.enter(); err != nil {
+		return err
+	}
+	defer s.calls.Done()
+	snapshot := s.openView()
+	v := &View{source: func() pebble.Reader { return snapshot }}
+	defer s.closeView(snapshot)
+	err := read(v)
+	if v.err != nil {
+		return errors.Join(v.err, err)
+	}
+	return err
+}
+
+// Changed returns a channel that is closed after the next Update, Restore, Adopt or Close. To miss
+// no change, call Changed, then Read, and then wait for the channel.
+func (s *Store) Changed() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.changed == nil {
+		s.changed = make(chan struct{})
+		if s.closed {
+			close(s.changed)
+		}
+	}
+	return s.changed
+}
+
+func (s *Store) notify() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.changed != nil && !s.closed {
+		close(s.changed)
+		s.changed = nil
+	}
+}
+
+// Applied implements [engine.OnDisk].
+func (s *Store) Applied() (engine.LogID, error) { return s.applied, nil }
+
+// Sync implements [engine.OnDisk]. It writes pebble's memtables to disk.
+func (s *Store) Sync() (engine.LogID, error) {
+	if err := s.enter(); err != nil {
+		return engine.LogID{}, err
+	}
+	defer s.calls.Done()
+	if err := s.flush(); err != nil {
+		return engine.LogID{}, err
+	}
+	return s.applied, nil
+}
+
+func (s *Store) flush() error {
+	if err := context.Cause(s.broken); err != nil || !s.unsynced {
+		return err
+	}
+	flushed, err := s.db.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+		s.unsynced = false
+	case <-s.broken.Done():
+	}
+	return context.Cause(s.broken)
+}
+
+// Close waits for running calls, makes the state durable, and closes the database. Call it after
+// [engine.Raft.Close]. A second call returns [ErrClosed].
+func (s *Store) Close() error {
+	s.mu.Lock()
+	again := s.closed
+	s.closed = true
+	if s.changed != nil && !again {
+		close(s.changed)
+	}
+	s.mu.Unlock()
+	if again {
+		return ErrClosed
+	}
+	s.calls.Wait()
+	err := s.flush()
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for snapshot := range s.views { // of snapshots that are still open
+		err = errors.Join(err, snapshot.Close())
+	}
+	clear(s.views)
+	return errors.Join(err, s.db.Close())
+}
+
+// enter begins a call that uses the database. Unless it fails, the caller ends with calls.Done.
+func (s *Store) enter() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return ErrClosed
+	}
+	s.calls.Add(1)
+	return nil
+}
+
+func (s *Store) openView() *pebble.Snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	snapshot := s.db.NewSnapshot()
+	s.views[snapshot] = true
+	return snapshot
+}
+
+// closeView releases a view, unless Close has done so.
+func (s *Store) closeView(snapshot *pebble.Snapshot) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.views[snapshot] {
+		return nil
+	}
+	delete(s.views, snapshot)
+	return snapshot.Close()
+}
