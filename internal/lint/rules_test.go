@@ -135,6 +135,8 @@ var sleepFiles = map[string]string{
 	"engine/tests/hosts/snapshot_test.go":                 "a state machine that takes its time, in virtual time",
 	"engine/tests/membership/membership_test.go":          "clients that pause, so that virtual time passes",
 	"engine/tests/membership/handover_test.go":            "clients that pause, so that virtual time passes",
+	"examples/events/cluster_test.go":                     "repeats HTTP requests, as a client does while no node leads",
+	"examples/events/counter/main_test.go":                "repeats HTTP requests until the service listens and a node leads",
 	"pipeline/pace_test.go":                               "a state machine that takes its time, in virtual time",
 	"engine/crash/load_test.go":                           "rests between puts, which are part of the load, and looks for a leader among nodes that are exchanged meanwhile",
 }

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"log"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/examples/events/eventlog"
+	"github.com/millrace/millrace/examples/events/pebblestate"
+)
+
+func main() {
+	dir := flag.String("dir", "events-data", "directory for this node's log and database")
+	listen := flag.String("listen", "127.0.0.1:7001", "address for the other nodes")
+	join := flag.String("join", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "the -listen addresses of all nodes, at least two")
+	api := flag.String("http", "127.0.0.1:8001", "address for clients")
+	insecure := flag.Bool("insecure", false, "permit plain connections between nodes beyond loopback")
+	flag.Parse()
+
+	cfg := config(*listen, strings.Split(*join, ","))
+	cfg.Insecure, cfg.Logger = *insecure, slog.Default()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, cfg, *dir, *api); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func config(listen string, join []string) engine.Config {
+	return engine.Config{ClusterID: "events", Listen: listen, Join: join, JoinExpect: len(join), EntryTime: time.Second}
+}
+
+// run serves clients until ctx ends or the node fails.
+func run(ctx context.Context, cfg engine.Config, dir, api string) (err error) {
+	listener, err := net.Listen("tcp", api)
+	if err != nil {
+		return err
+	}
+	s, err := open(cfg, dir)
+	if err != nil {
+		return errors.Join(err, listener.Close())
+	}
+	defer func() { err = errors.Join(err, s.close()) }()
+
+	web := &http.Server{Handler: s.handler(), ReadHeaderTimeout: requestTimeout}
+	served := make(chan error, 1)
+	// Goroutine: serves clients; ends when web is closed below.
+	go func() { served <- web.Serve(listener) }()
+	select {
+	case err := <-served:
+		return errors.Join(err, web.Close())
+	case <-s.node.Done():
+	case <-ctx.Done():
+	}
+	err = web.Close() // Shutdown would wait for consumers, which never finish
+	<-served
+	return err
+}
+
+// open opens the database and then the node, each in its own part of dir.
+func open(cfg engine.Config, dir string) (*server, error) {
+	store, err := pebblestate.Open(filepath.Join(dir, "state"), nil)
+	if err != nil {
+		return nil, err
+	}
+	events := eventlog.Log{Store: store}
+	cfg.Dir = filepath.Join(dir, "raft")
+	node, err := engine.Open(cfg, events)
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return &server{node, events}, nil
+}
+
+// close closes the node first, since it uses the database until then.
+func (s *server) close() error { return errors.Join(s.node.Close(), s.events.Close()) }
