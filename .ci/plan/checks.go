@@ -66,8 +66,9 @@ var suiteChecks = []check{
 	{
 		name:    "Go peers",
 		seconds: 200,
-		paths: expand("go.mod", "go.sum", "cluster_benchmark/peers/{cluster.go,futures.go,program.go,standalone.go,dragonboat/,etcd/,hashicorp/}",
-			"cluster_benchmark/{child,cleanup,load,measure,member,node,pause,result,safety,setting,target}/", "internal/loopback/"),
+		paths: expand("go.mod", "go.sum", "cluster_benchmark/peers/{cluster.go,futures.go,program.go,standalone.go,dragonboat/,etcd/,events/,hashicorp/}",
+			"cluster_benchmark/{child,cleanup,load,measure,member,node,pause,result,safety,setting,target}/", "internal/loopback/",
+			"examples/events/{go.mod,eventlog/,pebblestate/}"),
 	},
 	{
 		name:    "browser",

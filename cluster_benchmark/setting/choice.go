@@ -32,6 +32,9 @@ const (
 	CeilingNet     = "ceiling-net"
 )
 
+// MillracePebble is this engine with its state on disk. It has a program of its own, as other libraries do.
+const MillracePebble = "millrace-pebble"
+
 // IsCeiling reports whether a target is a ceiling, which has no Raft.
 func IsCeiling(target string) bool { return strings.HasPrefix(target, "ceiling-") }
 
@@ -131,6 +134,7 @@ var choices = map[string][]Choice{
 		{"dragonboat-pebble", "dragonboat v4 with its log in pebble", "dragonboat"},
 		{"openraft", "openraft, in Rust; in memory only", "openraft"},
 		{"raft-rs", "TiKV's raft-rs, in Rust, with a log written for this comparison", "raft-rs"},
+		{MillracePebble, "this engine with the state machine of examples/events, on pebble; measured only if named", "events"},
 	},
 }
 
@@ -148,7 +152,10 @@ func ProgramOf(library string) string {
 // Choices returns the values of a setting that takes names, by its flag; nil for another.
 func Choices(flag string) []Choice { return choices[flag] }
 
-// Measures reports whether a plan measures a library: it measures all by default.
+// Measures reports whether a plan measures a library: by default, all but [MillracePebble].
 func (p *Plan) Measures(peer Choice) bool {
-	return len(p.Peers) == 0 || slices.Contains(p.Peers, peer.Name)
+	if len(p.Peers) == 0 {
+		return peer.Name != MillracePebble
+	}
+	return slices.Contains(p.Peers, peer.Name)
 }
