@@ -48,9 +48,10 @@
 //
 // # Importing data
 //
-// A [Writer] turns a program's own keys and values into a state that Adopt accepts, for a cluster
-// that starts with existing data. If the keys can't be listed in order, put them into a temporary
-// store with Update, using any log ID, and write its Snapshot instead.
+// A [Writer] turns a program's own keys and values into a state. [engine.ImportState] starts a new
+// cluster from it, and [engine.Raft.Restore] loads it into a running one. If the keys can't be listed
+// in order, put them into a temporary store with Update, using any log ID, and write its Snapshot
+// instead.
 //
 // # Format of a state
 //

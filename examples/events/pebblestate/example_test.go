@@ -42,7 +42,7 @@ func ExampleWriter() {
 	}
 	defer store.Close()
 
-	// A program passes the state to the engine, which calls Adopt.
+	// A program passes the state to engine.ImportState, which calls Adopt.
 	if err := store.Adopt(&state, engine.LogID{Index: 1000}); err != nil {
 		log.Fatal(err)
 	}
