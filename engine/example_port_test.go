@@ -73,8 +73,10 @@ func route(c net.Conn, branches map[byte]*branch) {
 	c.Close()
 }
 
-// Raft and an HTTP server share one port on each of two nodes. A library such as
-// github.com/soheilhy/cmux can take the place of branch and route.
+// Raft and an HTTP server share one port on each of two nodes. A multiplexer that looks at the first
+// bytes without consuming them needs no Dial: connections of peers begin with "MLRC", or with a TLS
+// handshake. If closing one of its listeners closes the whole port, as with github.com/soheilhy/cmux,
+// close the node last.
 func ExampleConfig_listener() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "ports")

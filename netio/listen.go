@@ -44,7 +44,9 @@ func (t *TCP) openListeners() (all []net.Listener, failed error) {
 
 func (t *TCP) closeListeners() (failed error) {
 	for _, l := range t.listeners {
-		failed = errors.Join(failed, l.Close())
+		if err := l.Close(); !errors.Is(err, net.ErrClosed) { // a program may close its port first
+			failed = errors.Join(failed, err)
+		}
 	}
 	return failed
 }

@@ -2,6 +2,7 @@ package netio
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"sync"
@@ -28,6 +29,7 @@ type outConn struct {
 	stream *stream
 	remote string
 	to     *peerConn
+	out    io.Writer     // for the connection's goroutine
 	eager  *eagerWriter  // nil if the connection is no socket: senders then leave all writes to its goroutine
 	turn   chan struct{} // capacity 1: the goroutine must write
 
@@ -47,8 +49,9 @@ type outConn struct {
 // open starts using a dialed connection.
 func (s *stream) open(to *peerConn, remote string) *outConn {
 	o := &outConn{stream: s, remote: remote, to: to, turn: make(chan struct{}, 1), ended: make(chan struct{})}
+	o.out = struct{ io.Writer }{to.raw} // net.Buffers would write past a wrapper that embeds a socket
 	if socket := socketOf(to.raw); socket != nil {
-		o.eager = newEagerWriter(socket)
+		o.out, o.eager = to.raw, newEagerWriter(socket)
 	}
 	if to.begin(true); to.under != nil {
 		o.w.max = sealBytesMax
@@ -147,7 +150,7 @@ func (o *outConn) drain() {
 			o.fill()
 			o.rest = o.w.slices
 		}
-		if _, err := o.rest.WriteTo(o.to.raw); err != nil {
+		if _, err := o.rest.WriteTo(o.out); err != nil {
 			_ = o.to.raw.Close()
 			return
 		}
