@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -18,10 +19,16 @@ type memberData struct {
 	r     *Replica
 	askAt consensus.Instant
 	// wanted has the requests that this leader has not written yet, and since is when the first of them came.
-	wanted map[codec.NodeID]string
+	wanted map[codec.NodeID]dataRequest
 	since  consensus.Instant
 	// reportedIn is the leadership in which the operator was told which members hold the level back.
 	reportedIn codec.Vote
+}
+
+// dataRequest expires unless it is repeated: the member may have dropped its setting, so that it can go back to an older version.
+type dataRequest struct {
+	data    string
+	expires consensus.Instant
 }
 
 func (d *memberData) round() {
@@ -48,9 +55,14 @@ func (d *memberData) ask() {
 	switch leader := r.status.Leader; {
 	case r.status.Role == consensus.Leader:
 		d.handleMemberData(r.cfg.Node, request)
-	case leader == 0 || leader == r.cfg.Node || r.cfg.level() < dataLevel:
+	case leader == 0 || leader == r.cfg.Node:
+	case r.cfg.level() < dataLevel:
+		d.report([]codec.NodeID{r.cfg.Node})
 	case !r.Understands(leader, dataLevel):
 		r.table.DoubtLevel(leader)
+		if level := r.Level(leader); level != 0 && level < dataLevel {
+			d.report([]codec.NodeID{leader})
+		}
 	default:
 		r.SendControl(leader, request)
 		d.askAt = r.now.Add(r.cfg.ElectionTimeoutMin) // the level may hold it up for long
@@ -66,9 +78,9 @@ func (d *memberData) handleMemberData(from codec.NodeID, m control.MemberData) {
 		return
 	}
 	if len(d.wanted) == 0 {
-		d.wanted, d.since = map[codec.NodeID]string{}, r.now
+		d.wanted, d.since = map[codec.NodeID]dataRequest{}, r.now
 	}
-	d.wanted[from] = m.Data
+	d.wanted[from] = dataRequest{m.Data, r.now.Add(r.cfg.ElectionTimeoutMax)}
 }
 
 // write proposes a membership with all requests, once the members can read it and nobody else is changing it.
@@ -78,14 +90,17 @@ func (d *memberData) write() {
 		d.wanted = nil
 		return
 	}
+	maps.DeleteFunc(d.wanted, func(_ codec.NodeID, q dataRequest) bool { return r.now > q.expires })
 	now := r.core.Membership()
-	if !r.status.Established || !r.members.mayChange(now) {
+	if len(d.wanted) == 0 || !r.status.Established || !r.members.mayChange(now) {
 		return
 	}
 	if !r.levels.reached(dataLevel) {
 		obstacles := r.levels.obstacles(dataLevel)
 		if missing := obstacles.Missing(); len(missing) > 0 {
-			d.reportWait(missing)
+			if r.now >= d.since.Add(r.cfg.ElectionTimeoutMax) { // until then they may be about to answer
+				d.report(missing)
+			}
 			for _, id := range obstacles.Lower {
 				r.table.DoubtLevel(id)
 			}
@@ -94,8 +109,8 @@ func (d *memberData) write() {
 	}
 	next := now.Clone()
 	for i := range next.Nodes {
-		if data, wanted := d.wanted[next.Nodes[i].ID]; wanted {
-			next.Nodes[i].Data = data
+		if q, wanted := d.wanted[next.Nodes[i].ID]; wanted {
+			next.Nodes[i].Data = q.data
 		}
 	}
 	d.wanted = nil
@@ -106,10 +121,10 @@ func (d *memberData) write() {
 	}
 }
 
-// reportWait tells the operator once per leadership, unless the members are just about to answer.
-func (d *memberData) reportWait(missing []codec.NodeID) {
+// report tells the operator once per leadership.
+func (d *memberData) report(missing []codec.NodeID) {
 	r := d.r
-	if r.now >= d.since.Add(r.cfg.ElectionTimeoutMax) && d.reportedIn != r.status.Vote {
+	if d.reportedIn != r.status.Vote {
 		d.reportedIn = r.status.Vote
 		err := fmt.Errorf("nodes %v are not known to have protocol level %d", missing, dataLevel)
 		r.notice(event.Notice{Kind: event.MemberDataAwaited, Err: err})

@@ -144,3 +144,31 @@ func TestFirstDataComesWithANewVoter(t *testing.T) {
 		awaitData(c, 3, "third")
 	})
 }
+
+// TestWithdrawnDataKeepsTheWayBack: a request that had to wait is forgotten with its setting.
+func TestWithdrawnDataKeepsTheWayBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
+			switch cfg.NodeID {
+			case 2:
+				withData(cfg)
+			case 3:
+				cfg.ProtocolLevel = 2
+			}
+		}})
+		c.Propose("x")
+		for _, id := range []codec.NodeID{2, 3} {
+			time.Sleep(time.Minute)
+			c.Close(id)
+			cfg := c.Configs[id]
+			cfg.MemberData, cfg.ProtocolLevel = "", 0
+			c.Configs[id] = cfg
+			c.Open(id)
+		}
+		time.Sleep(time.Minute)
+		if m := c.Leader().Membership(); m.RequiredLevel() != 1 {
+			t.Errorf("no node has the setting, but the membership is %+v", m)
+		}
+	})
+}
