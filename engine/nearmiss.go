@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/engine/internal/fault"
@@ -90,6 +91,15 @@ func signature(t reflect.Type, name string) (reflect.Type, bool) {
 	return reflect.Zero(t).Method(m.Index).Type(), true
 }
 
+// returnsLogID reports whether a method has a LogID among its results, whatever its receiver.
+func returnsLogID(t reflect.Type, name string) bool {
+	method, has := signature(t, name)
+	if !has {
+		method, has = signature(reflect.PointerTo(t), name)
+	}
+	return has && slices.Contains(slices.Collect(method.Outs()), reflect.TypeFor[LogID]())
+}
+
 func (m nearMiss) String() string {
 	return fmt.Sprintf("no %s, so %s: %s", m.name, m.without, strings.Join(m.problems, "; "))
 }
@@ -101,7 +111,9 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 		return nil
 	}
 	t := reflect.TypeOf(sm)
-	if disk := optionalDisk.missedBy(t); disk.named == len(disk.methods) && disk.right > 0 {
+	disk := optionalDisk.missedBy(t)
+	bothNamed := disk.named == len(disk.methods) && (returnsLogID(t, "Applied") || returnsLogID(t, "Sync"))
+	if disk.right > 0 || bothNamed {
 		return fault.Config("StateMachine", t.String(), fmt.Sprintf("all methods of OnDisk, or other names for Applied and Sync; it is %v", disk))
 	}
 	var misses []string
@@ -125,7 +137,7 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 func (m nearMiss) suspicious(c *Config) bool {
 	switch m.is {
 	case optionalDisk.is:
-		return m.right > 0 || m.named == len(m.methods)
+		return m.named == len(m.methods)
 	case optionalTicks.is:
 		return m.named > 0 && c.EntryTime != 0
 	}

@@ -21,6 +21,7 @@ type (
 	restoresFile  struct{}
 	knowsApplied  struct{}
 	countsApplied struct{}
+	neverFails    struct{}
 	syncs         struct{}
 	syncsLikeAKV  struct{}
 	syncsByPoint  struct{}
@@ -34,6 +35,7 @@ func (restores) Restore(io.Reader) error         { return nil }
 func (restoresFile) Restore(io.ReadCloser) error { return nil }
 func (knowsApplied) Applied() (LogID, error)     { return LogID{}, nil }
 func (countsApplied) Applied() int               { return 0 }
+func (neverFails) Applied() LogID                { return LogID{} }
 func (syncs) Sync() (LogID, error)               { return LogID{}, nil }
 func (syncsLikeAKV) Sync() error                 { return nil }
 func (*syncsByPoint) Sync() (LogID, error)       { return LogID{}, nil }
@@ -71,6 +73,11 @@ type (
 		takes
 		restoresFile
 	}
+	bothWrong struct {
+		inMemoryMachine
+		neverFails
+		syncsLikeAKV
+	}
 	withoutSync struct {
 		inMemoryMachine
 		knowsApplied
@@ -101,8 +108,9 @@ func TestNearMisses(t *testing.T) {
 		{sm: syncsWrongly{}, refusal: "Sync has another signature than Sync() (engine.LogID, error)"},
 		{sm: passedByValue{}, refusal: "Sync has a pointer receiver"},
 		{sm: withoutSnapshots{}, refusal: "it also needs Snapshot() (engine.SnapshotSource, error) and Restore(io.Reader) error"},
+		{sm: bothWrong{}, refusal: "Applied has another signature"},
 		{sm: restoresWrongly{}, warned: "the log is never purged: Restore has another signature than Restore(io.Reader) error"},
-		{sm: withoutSync{}, warned: "there is no Sync() (engine.LogID, error)"},
+		{sm: withoutSync{}, refusal: "there is no Sync() (engine.LogID, error)"},
 		{sm: withOwnMethods{}, entryTime: time.Second, warned: "Tick(engine.Entry) error"},
 		{sm: adoptsWrongly{}, warned: "Adopt(io.Reader, engine.LogID) error"},
 	} {

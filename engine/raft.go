@@ -79,9 +79,9 @@ type Raft struct {
 //
 // Errors:
 //
-//   - a [ConfigError], also for a state machine that has Applied and Sync, but is not [OnDisk]. Other
-//     methods that miss an interface cause a warning, in the default logger of package slog if
-//     there is no [Config].Logger;
+//   - a [ConfigError], also for a state machine whose Applied or Sync shows that it is meant to be [OnDisk],
+//     but that is not. Other methods that miss an interface cause a warning, in the default logger
+//     of package slog if there is no [Config].Logger;
 //   - a [WitnessError], or one that wraps [ErrWitnessLog], if the log belongs to another kind of node;
 //   - an [IncarnationError] if the log is empty, but its directory has snapshots that were taken
 //     with another log, as when the log's volume is not mounted;

@@ -59,9 +59,10 @@ type (
 	//     is applied meanwhile. A copy of a map, or a read transaction, will do. The node writes
 	//     the source later, while Apply continues. After an error the node tries again later.
 	//   - Restore replaces the whole state with one that WriteTo wrote, perhaps on another node. It
-	//     need not read r to its end, where damage is reported, unless it is [OnDisk] and about to
-	//     store the state. After an error the node stops, except while [Raft.Restore]
-	//     validates a state: Restore is then called again with the previous one.
+	//     may leave padding and a trailer of 64 bytes unread, as decoders do. Damage is reported at
+	//     the end of r, so an [OnDisk] must get there before it stores the state. After an error the
+	//     node stops, except while [Raft.Restore] validates a state: Restore is then called again with
+	//     the previous one.
 	//
 	// Both are called on the same goroutine as Apply, never at the same time. A panic in either
 	// stops the node.

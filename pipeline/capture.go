@@ -109,6 +109,7 @@ func (a *Applier) Sync(fn func(Captured, error)) {
 func (a *Applier) SyncShare(fn func(CapturedShare, error)) { a.syncShare(fn, false) }
 
 // SyncIfSessions is [Applier.SyncShare] if clients have sessions. Otherwise it does nothing, and does not call fn.
+// It is for a node that closes, so an error of Sync does not stop the node: the program may have closed its database first.
 func (a *Applier) SyncIfSessions(fn func(CapturedShare, error)) { a.syncShare(fn, true) }
 
 func (a *Applier) syncShare(fn func(CapturedShare, error), ifSessions bool) {
@@ -137,6 +138,9 @@ func (a *Applier) syncShare(fn func(CapturedShare, error), ifSessions bool) {
 		})
 		if err != nil {
 			fn(CapturedShare{}, err)
+			if ifSessions {
+				return nil
+			}
 			return err
 		}
 		fn(CapturedShare{Base: a.state.base, Sessions: a.shareSessions()}, nil)
@@ -253,11 +257,30 @@ func confirmLoaded(sm StateMachine, want codec.LogID, adopted bool) (held codec.
 	return held, err
 }
 
+// trailerBytesMax is what a decoder may leave unread beside padding, such as the checksum at the end of a compressed
+// stream. More than that is a part of the state, which would be lost in silence.
+const trailerBytesMax = 64
+
+// unread counts the bytes written to it, except for white space and zeros.
+type unread int64
+
+func (n *unread) Write(b []byte) (int, error) {
+	for _, c := range b {
+		if c != 0 && c != ' ' && (c < '\t' || c > '\r') {
+			*n++
+		}
+	}
+	return len(b), nil
+}
+
 func readWhole(call string, at codec.Index, r io.ReadCloser, read func(io.Reader) error) error {
 	err := Guard(call, at, at, func() error { return read(r) })
 	if err == nil {
 		// Only the end of the stream tells whether the data before it was undamaged. A decoder may stop before it.
-		_, err = io.Copy(io.Discard, r)
+		var rest unread
+		if _, err = io.Copy(&rest, r); err == nil && rest > trailerBytesMax {
+			err = &StateMachineError{call, at, at, fmt.Errorf("it left %d bytes of the state unread; read until io.EOF", rest), ""}
+		}
 	}
 	return errors.Join(err, r.Close())
 }

@@ -299,9 +299,13 @@ func TestFailedRestoreStopsTheNode(t *testing.T) {
 		open     func() (io.ReadCloser, error)
 		want     string
 	}{
-		"no Snapshotter":    {sm: &journal{}, base: base, want: "*pipeline.journal is no Snapshotter"},
-		"error":             {sm: &keptJournal{restoreErr: errors.New("no")}, base: base, want: "state machine failed in Restore at entry 7: no"},
-		"panic":             {sm: &keptJournal{panics: "Restore"}, base: base, want: "state machine failed in Restore at entry 7: panic"},
+		"no Snapshotter": {sm: &journal{}, base: base, want: "*pipeline.journal is no Snapshotter"},
+		"error":          {sm: &keptJournal{restoreErr: errors.New("no")}, base: base, want: "state machine failed in Restore at entry 7: no"},
+		"panic":          {sm: &keptJournal{panics: "Restore"}, base: base, want: "state machine failed in Restore at entry 7: panic"},
+		"not read": {sm: &keptJournal{leaves: true}, base: base, want: "state machine failed in Restore at entry 7: it left 300 bytes",
+			open: func() (io.ReadCloser, error) {
+				return io.NopCloser(strings.NewReader(strings.Repeat("1=z\n", 100))), nil
+			}},
 		"no log ID":         {sm: &disk{}, base: base, sessions: NoSessions(at(6)), want: "state machine failed in Restore at entry 6: afterwards Sync returned T1-N1-1, want T1-N1-6"},
 		"bad sessions":      {sm: &keptJournal{}, base: base, sessions: make([]byte, 30), want: "captured sessions of version 0, want 1"},
 		"cut sessions":      {sm: &keptJournal{}, base: base, sessions: []byte{1}, want: "captured sessions of 1 bytes, want at least 25"},

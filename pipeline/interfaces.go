@@ -41,7 +41,7 @@ type Snapshotter interface {
 	// see later changes. An error leaves the node running without this snapshot; a panic stops it.
 	Snapshot() (SnapshotSource, error)
 	// Restore replaces the state with one that a SnapshotSource of the same type of state machine has written. The node
-	// reads what it leaves of r, since only the end reports a damaged snapshot. An [OnDisk] state machine must get there
+	// reads the padding or trailer that a decoder leaves of r, since only the end reports a damaged snapshot. An [OnDisk] state machine must get there
 	// before it stores the state. After an error the node stops and
 	// no longer uses the state, except in [Applier.Try], which then restores the previous one.
 	Restore(r io.Reader) error

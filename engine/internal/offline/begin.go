@@ -2,7 +2,9 @@ package offline
 
 import (
 	"errors"
+	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 
 	"github.com/millrace/millrace/codec"
@@ -25,7 +27,10 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, sm pipeline.Snapshotter, 
 	if err := t.mustBeEmpty(fsys); err != nil { // before a state on disk is replaced
 		return err
 	}
-	id := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: codec.NodeID(rand.Uint64()>>1 | 1<<62)}, Index: at}
+	if err := mustBeUnused(sm); err != nil {
+		return err
+	}
+	id := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: importerMin + rand.N(importerMin)}, Index: at}
 	if err := pipeline.LoadForeign(sm, state, id); err != nil {
 		return err
 	}
@@ -43,6 +48,23 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, sm pipeline.Snapshotter, 
 		return beginLog(log, &base)
 	})
 	return errors.Join(err, pipeline.Guard("Close", at, at, source.Close))
+}
+
+// importerMin is the least ID of the made-up leader, far above the IDs that nodes draw.
+const importerMin codec.NodeID = 1 << 62
+
+// mustBeUnused protects the database of a node whose directory was mistyped. One that holds nothing but an import may be
+// replaced, so that an import can be repeated.
+func mustBeUnused(sm pipeline.StateMachine) error {
+	disk, onDisk := sm.(pipeline.OnDisk)
+	if !onDisk {
+		return nil
+	}
+	held, err := pipeline.AskApplied(disk)
+	if imported := held.Leader.Term == 1 && held.Leader.Node >= importerMin; err != nil || held.IsZero() || imported {
+		return err
+	}
+	return fmt.Errorf("the state machine has applied entries up to %v, want an empty one: %w", held, fs.ErrExist)
 }
 
 func (t *Target) mustBeEmpty(fsys vfs.FS) error {

@@ -12,21 +12,26 @@ func (g *Group) CaptureLast() (save func()) {
 	}
 	run := &take{at: given, past: g.member.DigestAt(given)}
 	var last *pipeline.CapturedShare
+	var failure error
 	g.applier.SyncIfSessions(func(c pipeline.CapturedShare, err error) {
-		if err == nil { // otherwise the applier reports its failure
+		if failure = err; err == nil {
 			last = &c
 		}
 	})
 	return func() {
-		if last == nil {
-			return
+		if last != nil {
+			failure = g.writeLast(run, last)
 		}
-		blocked, err := g.collector.blocks(last.Base.ID.Leader)
-		if !blocked && err == nil {
-			_, err = g.write(run, last)
-		}
-		if err != nil {
-			g.log.Warn("could not save the answers of sessions; retries after the next start may get none", "error", err)
+		if failure != nil {
+			g.log.Warn("could not save the answers of sessions; retries after the next start may get none", "error", failure)
 		}
 	}
+}
+
+func (g *Group) writeLast(run *take, last *pipeline.CapturedShare) error {
+	blocked, err := g.collector.blocks(last.Base.ID.Leader)
+	if !blocked && err == nil {
+		_, err = g.write(run, last)
+	}
+	return err
 }

@@ -117,10 +117,16 @@ func TestImportStateLeavesAnExistingNodeAlone(t *testing.T) {
 	t.Parallel()
 	o, disks := adopting(testbed.Options{})
 	c := beginWithState(t, o)
+	c.Propose("c")
+	c.Snapshot(1)
 	c.Close(1)
-	sm, _ := o.Machine(1)
-	err := engine.ImportState(c.Configs[1], sm, bytes.NewReader(testbed.ForeignState(t, "other")), 7, c.Configs[1].Listen)
-	if !errors.Is(err, fs.ErrExist) || disks[1].Restores != 1 {
-		t.Errorf("got %v after %d calls of Adopt, want a refusal after one", err, disks[1].Restores)
+	mistyped := c.Configs[1]
+	mistyped.Dir = t.TempDir()
+	for _, cfg := range []engine.Config{c.Configs[1], mistyped} {
+		sm, _ := o.Machine(1)
+		err := engine.ImportState(cfg, sm, bytes.NewReader(testbed.ForeignState(t, "other")), 7, cfg.Listen)
+		if !errors.Is(err, fs.ErrExist) || disks[1].Restores != 1 {
+			t.Errorf("got %v after %d calls of Adopt, want a refusal after one", err, disks[1].Restores)
+		}
 	}
 }

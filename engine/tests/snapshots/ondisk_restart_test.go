@@ -48,3 +48,19 @@ func TestOldExportDoesNotShortenTheLog(t *testing.T) {
 		}
 	})
 }
+
+// closedFirst is a database that the program closes before the node.
+type closedFirst struct{ *testbed.DiskRegister }
+
+func (closedFirst) Sync() (engine.LogID, error) { panic("closed") }
+
+func TestDatabaseMayBeClosedFirst(t *testing.T) {
+	t.Parallel()
+	node := testbed.OpenAloneIn(t, t.TempDir(), closedFirst{testbed.NewDiskRegister(&testbed.RegisterDisk{})}, nil)
+	if _, err := testbed.OpenSession(t, node).Do(t.Context(), []byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	if err := node.Close(); err != nil {
+		t.Error(err)
+	}
+}
