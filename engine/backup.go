@@ -20,8 +20,12 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Exported is the state in a directory written by [Raft.Export]. Read returns it as the state
-// machine wrote it; Info and Cluster describe it.
+// Exported is the state in a directory written by [Raft.Export]. Its main methods are:
+//
+//	Read(p []byte) (int, error) // the state as the state machine wrote it; io.EOF once it is verified
+//	Info() snapshot.Info        // describes the snapshot
+//	Cluster() (string, GroupID) // where it was taken
+//	Close() error
 type Exported = snapshot.Reader
 
 // Export writes the state, as of every entry that this node has applied, to a directory, and

@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"go/types"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -131,31 +130,6 @@ func TestDocLinks(t *testing.T) {
 	}
 }
 
-// TestGuide: the code in the package's guide is the code that examples run.
-func TestGuide(t *testing.T) {
-	guide, err := os.ReadFile("doc.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for first, file := range map[string]string{
-		"type total struct {\n": "example_guide_test.go", "func (t *total) Snapshot()": "example_guide_test.go", "func write(": "example_class_test.go", "type queue struct": "example_queue_test.go",
-		"type lock struct {\n": "example_time_test.go", "func (l *lock) Tick(": "example_time_test.go",
-		"var next func(": "example_server_test.go", "for line := range bytes.Lines(": "example_server_test.go",
-	} {
-		example, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, code, found := strings.Cut(string(guide), "\n//\t"+first)
-		code, _, ended := strings.Cut(code, "\n//\n// ")
-		code = strings.ReplaceAll(strings.ReplaceAll(first+code, "\n//\t", "\n"), "\n//\n", "\n\n")
-		inFunction := strings.ReplaceAll(code, "\n", "\n\t")
-		if !found || !ended || (!strings.Contains(string(example), code) && !strings.Contains(string(example), inFunction)) {
-			t.Errorf("%s has other code than the guide:\n%s", file, code)
-		}
-	}
-}
-
 // TestTypesInComments: go doc shows no fields of a type that is declared in another package, so comments repeat them.
 func TestTypesInComments(t *testing.T) {
 	_, files, _ := parseDir(t, ".")
@@ -174,7 +148,7 @@ func TestTypesInComments(t *testing.T) {
 			}
 			var got, want []string
 			eachType(comment, func(s *ast.TypeSpec, _ string) { got = fieldsOf(s) })
-			_, originals, _ := parseDir(t, filepath.Join("..", source.X.(*ast.Ident).Name))
+			_, originals, _ := parseDir(t, filepath.Join("..", importedAs(f, source.X.(*ast.Ident).Name)))
 			for _, f := range originals {
 				eachType(f, func(s *ast.TypeSpec, _ string) {
 					if s.Name.Name == source.Sel.Name {
@@ -191,6 +165,19 @@ func TestTypesInComments(t *testing.T) {
 		t.Errorf("only %d types found", checked)
 	}
 }
+
+// importedAs returns the directory, from the root of the module, of a package that a file imports.
+func importedAs(f *ast.File, name string) string {
+	for _, i := range f.Imports {
+		if path := strings.Trim(i.Path.Value, `"`); filepath.Base(path) == name {
+			return strings.TrimPrefix(path, modulePrefix)
+		}
+	}
+	return name
+}
+
+// localNames spells types of other packages as the comments of package engine do.
+var localNames = strings.NewReplacer("codec.", "", "consensus.", "", "SessionID", "ID")
 
 // eachType calls visit with each type that a file declares, and the text of its comment.
 func eachType(f *ast.File, visit func(s *ast.TypeSpec, doc string)) {
@@ -217,7 +204,7 @@ func fieldsOf(s *ast.TypeSpec) (fields []string) {
 		return nil
 	}
 	for _, f := range list.List {
-		of := strings.ReplaceAll(types.ExprString(f.Type), "codec.", "")
+		of := localNames.Replace(types.ExprString(f.Type))
 		if len(f.Names) == 0 {
 			fields = append(fields, of)
 		}

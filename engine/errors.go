@@ -26,11 +26,16 @@ import (
 var ErrBusy = pipeline.ErrBusy
 
 // BusyError is an [ErrBusy] that names the limit.
+//
+//	type BusyError struct {
+//		What         string // the queue that is full
+//		Bytes, Limit int    // its current and its maximum size
+//	}
 type BusyError = pipeline.BusyError
 
 // OverloadError is an [ErrBusy] for a write that can't be answered before its context's deadline,
 // because the leader has more writes than it can handle. Nothing was proposed. Pass the refusal on
-// to the client, or retry after a delay; see "Overload" in the package's guide.
+// to the client, or retry after a delay; see "Overload" in docs/guide.md.
 //
 // Its fields are the time that the write was expected to take (Needs), and the time that it had Left.
 type OverloadError = pipeline.OverloadError
@@ -43,8 +48,8 @@ var ErrStopped = pipeline.ErrStopped
 var ErrTooLarge = pipeline.ErrTooLarge
 
 // ErrInitialized is returned by [Raft.Initialize] if the node already has a log or a vote, and so
-// belongs to a cluster, or did before [Host.Remove]. A program that calls Initialize at every start
-// ignores it.
+// belongs to a cluster, or did before [Host.Remove]. A cluster of one node that calls Initialize
+// at every start ignores it.
 var ErrInitialized = consensus.ErrInitialized
 
 // ErrMembership is wrapped by errors of [Raft.Initialize] and [Raft.ChangeMembership] for an
@@ -54,10 +59,23 @@ var ErrInitialized = consensus.ErrInitialized
 var ErrMembership = consensus.ErrMembership
 
 // IntersectionError comes with [ErrMembership] and names two quorums that don't intersect.
+//
+//	type IntersectionError struct {
+//		Position int                    // index of Config in the membership
+//		Config   VoterConfig
+//		Uses     [2]consensus.QuorumUse // the purposes of the two quorums
+//		Quorums  [2][]NodeID            // nil if the weights are too varied to decide
+//	}
 type IntersectionError = consensus.IntersectionError
 
 // WitnessQuorumError comes with [ErrMembership] and names witnesses that could commit entries
 // without any other node.
+//
+//	type WitnessQuorumError struct {
+//		Position int         // index of Config in the membership
+//		Config   VoterConfig
+//		Quorum   []NodeID
+//	}
 type WitnessQuorumError = consensus.WitnessQuorumError
 
 // ErrNotMember is wrapped when a call names a node that is not in the membership. Nothing was changed.
@@ -96,10 +114,20 @@ var ErrWitnessLog = consensus.ErrWitnessLog
 
 // ChangedError is returned by [Raft.ChangeMembership] if the membership is no longer the one that
 // [IfMembership] named. Nothing was changed; read the membership again.
+//
+//	type ChangedError struct {
+//		Want, Have LogID
+//	}
 type ChangedError = consensus.ChangedError
 
 // BehindError names a new voter that had not caught up when the wait for it ended; see
 // [Raft.ChangeMembership].
+//
+//	type BehindError struct {
+//		Node        NodeID
+//		Match, Last Index         // its last index that is known to match, and the leader's last
+//		Silent      time.Duration // since the newest message that it answered was sent
+//	}
 type BehindError = consensus.BehindError
 
 // ErrPurged is wrapped by a [PurgedError].
@@ -214,13 +242,31 @@ type WitnessError = replica.WitnessError
 // ContextError means that the context ended before the call started any work, so nothing happened.
 // errors.Is matches the context's error. The context's cause is set by the caller, and may be the
 // error of an unrelated call. Within an [UnknownError], it says what the call was waiting for.
+//
+//	type ContextError struct {
+//		Err   error  // context.Canceled or context.DeadlineExceeded
+//		Cause error  // as context.Cause returns it
+//		What  string // what the call was waiting for
+//	}
 type ContextError = pipeline.ContextError
 
 // UnknownError means that a proposal, or another operation, was started and may or may not take
 // effect. Find out before retrying it, or use a [Session].
+//
+//	type UnknownError struct {
+//		LogID LogID // of the entry, or the first of several; zero if unknown
+//		Cause error // the context's error, lost leadership, or what stopped the node
+//	}
 type UnknownError = pipeline.UnknownError
 
 // StateMachineError stops a node whose state machine returned an error or panicked.
+//
+//	type StateMachineError struct {
+//		Call        string // the method that failed, such as Apply
+//		First, Last Index  // the entries that it concerned
+//		Cause       error
+//		Stack       string // of a panic, else empty
+//	}
 type StateMachineError = pipeline.StateMachineError
 
 // DivergedError stops a node whose state machine differs from all others; see [Config].Compare. Its
@@ -238,15 +284,30 @@ type LeadershipError = replica.LeadershipError
 // SessionExpiredError is returned for a command of a [Session] that was closed or evicted. This
 // attempt had no effect; the outcome of earlier attempts with the same serial number is no longer
 // known. Open a new session.
+//
+//	type SessionExpiredError struct {
+//		Session SessionID
+//	}
 type SessionExpiredError = session.ExpiredError
 
 // AppliedError is returned for a command that took effect once, but whose result is no longer
 // cached. Don't retry it under another serial number. A node with an [OnDisk] state machine also
 // loses the results since its last snapshot when it crashes, but not when it is closed.
+//
+//	type AppliedError struct {
+//		Session SessionID // 0 for a command outside of sessions
+//		Serial  uint64
+//		LogID   LogID     // of the entry that took effect
+//	}
 type AppliedError = session.AppliedError
 
 // SessionAnsweredError is returned for a command that is no longer open: it has completed or was
 // abandoned. This attempt had no effect.
+//
+//	type SessionAnsweredError struct {
+//		Session          SessionID
+//		Serial, Answered uint64    // Serial <= Answered
+//	}
 type SessionAnsweredError = session.AnsweredError
 
 // ErrInFlight is wrapped by errors of [Session.Retry] and [Session.GiveUp] while another call waits
@@ -394,9 +455,8 @@ func (c Class) String() string {
 	return fmt.Sprintf("Class(%d)", uint8(c))
 }
 
-// ClassOf returns what to do about an error of this package, even if it is wrapped. The package's
-// guide has the loop around a write that most programs need, under "Errors"; see also
-// example_class_test.go.
+// ClassOf returns what to do about an error of this package, even if it is wrapped. Its example,
+// and "Errors" in docs/guide.md, have the loop around a write that most programs need.
 func ClassOf(err error) Class {
 	if err == nil {
 		return ClassDone

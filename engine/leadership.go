@@ -56,6 +56,12 @@ func (r *Raft) notLeader() error {
 
 // Switches are parts of the protocol that can be turned off while a node runs. The zero value has
 // everything on.
+//
+//	type Switches struct {
+//		NoElections  bool // campaign only on request, not after a timeout
+//		NoHeartbeats bool // as leader, send heartbeats only on request
+//		NoPreVote    bool // campaign without a pre-vote
+//	}
 type Switches = consensus.Switches
 
 // SetSwitches replaces the current switches, which [Metrics] shows. A node that may campaign again
@@ -94,8 +100,8 @@ func (t Trigger) Heartbeat() error {
 }
 
 // AllowReversion allows the leader, once, to resume replication to a peer whose log lost
-// acknowledged entries. Only peers that run an early version need it: newer ones are told about the
-// loss, and then catch up. Without it such a peer receives nothing more, and its metrics show Lost.
+// acknowledged entries. Only peers that run a version before 0.3 need it: newer ones are told about
+// the loss, and then catch up. Without it such a peer receives nothing more, and its metrics show Lost.
 // Entries that were committed with its copies may be lost. Errors: [NotLeaderError]; one that wraps
 // [ErrNotMember] or [ErrStopped].
 func (t Trigger) AllowReversion(peer NodeID) error {

@@ -6,7 +6,7 @@ import (
 )
 
 // Level is a protocol level: a set of messages and log formats. Versions up to 0.4 have level 1,
-// version 0.5 has level 2, and this one has level 3.
+// version 0.5 has level 2, and 0.6 has level 3.
 //
 // Nodes at different levels interoperate, and use newer messages only if both ends understand them.
 // A cluster also has a level, which all of its members must support. It stays 1 until a feature
@@ -15,7 +15,10 @@ type Level = codec.Level
 
 // LevelError says that a node has a lower protocol level than its cluster. A leader returns it from
 // calls that wait for such a member, and [Open] if [Config].ProtocolLevel is too low. Upgrade that
-// node, or remove the setting.
+// node, or remove the setting. Calls that would give a member data return it too, if a member is
+// not known to support that.
+//
+// Its fields are the Node, its Level, which is 0 if unknown, and the Required level.
 type LevelError = replica.LevelError
 
 // Levels are the protocol levels of a node and of its cluster.

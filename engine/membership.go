@@ -17,10 +17,10 @@ import (
 // membership is durable on this node. Don't call it on a node that joins an existing cluster; see
 // [Raft.ChangeMembership].
 //
-// Only the first call has an effect, so a program may call it at every start. But Initialize
-// doesn't wait for nodes that are down: if most nodes have lost their disks, and those with the
-// data are down, it creates an empty cluster. If nodes start unattended, use [Config].Join instead,
-// which waits for the others.
+// Only the first call has an effect, so a cluster of one node may call it at every start. Several
+// nodes must not, since Initialize doesn't wait for nodes that are down: if most nodes have lost
+// their disks, and those with the data are down, it creates an empty cluster. If nodes start
+// unattended, use [Config].Join instead, which waits for the others.
 //
 // First Initialize asks the other nodes, waiting up to [Config].ElectionTimeoutMin for those that
 // can be reached. If one belongs to a cluster that was created with a different membership,

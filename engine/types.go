@@ -55,6 +55,8 @@ type (
 	//		Restore(r io.Reader) error
 	//	}
 	//
+	// The methods must keep these rules:
+	//
 	//   - Snapshot captures the state after the last Apply and must return quickly, since no entry
 	//     is applied meanwhile. A copy of a map, or a read transaction, will do. The node writes
 	//     the source later, while Apply continues. After an error the node tries again later.
@@ -75,6 +77,8 @@ type (
 	//		Close() error
 	//	}
 	//
+	// The methods must keep these rules:
+	//
 	//   - WriteTo writes the state as it was captured, whatever has been applied or restored since,
 	//     and returns the number of bytes. It runs on its own goroutine, at the same time as Apply
 	//     and as other sources. It must return errors from w unchanged.
@@ -86,43 +90,73 @@ type (
 	// an entry to it only once its own log holds that entry durably, and takes snapshots of it only
 	// for other nodes and for exports.
 	//
-	//   - Applied() (LogID, error) returns the last entry that the stored state includes, or zero
-	//     if there is none. The state and this log ID must change in the same atomic write. It is
-	//     called once, when the node starts; Apply then continues after that entry.
-	//   - Sync() (LogID, error) makes all applied entries durable, and returns the log ID of the
-	//     last of those entries. After an error the node stops. It is called on the same goroutine
-	//     as Apply, never at the same time. [Raft.Close] may call it, so close the database after the node.
+	//	type OnDisk interface {
+	//		Snapshotter
+	//		Applied() (LogID, error)
+	//		Sync() (LogID, error)
+	//	}
+	//
+	// The methods must keep these rules:
+	//
+	//   - Applied returns the last entry that the stored state includes, or zero if there is none.
+	//     The state and this log ID must change in the same atomic write. It is called once, when
+	//     the node starts; Apply then continues after that entry.
+	//   - Sync makes all applied entries durable, and returns the log ID of the last of those
+	//     entries. After an error the node stops. It is called on the same goroutine as Apply,
+	//     never at the same time. [Raft.Close] may call it, so close the database after the node.
+	//   - Restore stores the log ID of the state that it loads, in the same atomic write. Otherwise
+	//     the node stops with a [StateMachineError].
 	OnDisk = pipeline.OnDisk
 
 	// Adopter is an [OnDisk] state machine that can load the state of another cluster, which
-	// [Import] and [Raft.Restore] require.
+	// [Import], [ImportState] and [Raft.Restore] require.
 	//
-	// Its method Adopt(r io.Reader, at LogID) error works like Restore, except that the log ID
-	// stored in r belongs to another log. Adopt must store the log ID in the parameter at instead,
-	// in the same atomic write as the state, and Applied must return it from then on.
+	//	type Adopter interface {
+	//		OnDisk
+	//		Adopt(r io.Reader, at LogID) error
+	//	}
+	//
+	// Adopt works like Restore, except that the log ID stored in r belongs to another log. Adopt
+	// must store the log ID in the parameter at instead, in the same atomic write as the state, and
+	// Applied must return it from then on.
 	Adopter = pipeline.Adopter
 
 	// StateChecker is a [Snapshotter] that can check whether it could load a state; see [Raft.Restore].
 	//
-	// Its method CheckState(r io.Reader) error reads r as Restore or Adopt would, returns the error
-	// that they would return, and changes nothing. It runs on its own goroutine, at the same time
-	// as Apply. Most state machines can create a new instance of themselves and call its Restore.
+	//	type StateChecker interface {
+	//		Snapshotter
+	//		CheckState(r io.Reader) error
+	//	}
+	//
+	// CheckState reads r as Restore or Adopt would, returns the error that they would return, and
+	// changes nothing. It runs on its own goroutine, at the same time as Apply. Most state machines
+	// can create a new instance of themselves and call its Restore.
 	StateChecker = pipeline.StateChecker
 
 	// Digester is a [StateMachine] whose state can be compared between nodes; see [Config].Compare.
 	//
-	// Its method Digest() uint64 returns a number that depends on the state alone: nodes that have
-	// applied the same entries must return the same number, also after Restore or Adopt. It is
-	// called every few seconds on the same goroutine as Apply, and delays it, so update the number
-	// incrementally in Apply instead of reading the whole state.
+	//	type Digester interface {
+	//		StateMachine
+	//		Digest() uint64
+	//	}
+	//
+	// Digest returns a number that depends on the state alone: nodes that have applied the same
+	// entries must return the same number, also after Restore or Adopt. It is called every few
+	// seconds on the same goroutine as Apply, and delays it, so update the number incrementally in
+	// Apply instead of reading the whole state.
 	Digester = pipeline.Digester
 
 	// Ticker is a [StateMachine] that receives the time once per [Config].EntryTime interval,
 	// regardless of other writes, so that deadlines also expire in an idle cluster.
 	//
-	// Its method Tick(entry Entry) error works like Apply for an entry that nobody proposed: it has
-	// an ID and a Time, and no data. An [OnDisk] state machine stores that ID, too. [Open] and
-	// [Host.Open] refuse a Ticker if EntryTime is not set.
+	//	type Ticker interface {
+	//		StateMachine
+	//		Tick(Entry) error
+	//	}
+	//
+	// Tick works like Apply for an entry that nobody proposed: it has an ID and a Time, and no
+	// data. An [OnDisk] state machine stores that ID, too. [Open] and [Host.Open] refuse a Ticker
+	// if EntryTime is not set.
 	Ticker = pipeline.Ticker
 
 	// Comparison selects what nodes compare to detect state machines that differ; see [Config].Compare.
@@ -155,20 +189,27 @@ type (
 	// called from any goroutine, concurrently with each other and with those of its groups. Package
 	// engine/storagetest tests an implementation.
 	//
-	//   - Incarnation() Incarnation returns the random identity that was created together with the log.
-	//   - Peers() map[NodeID]Incarnation returns the latest value that RememberPeer stored for each
-	//     ID.
-	//   - RememberPeer(id NodeID, incarnation Incarnation, done func(error)) stores a peer's
-	//     incarnation durably, and calls done once, on any goroutine, possibly before it returns.
-	//     See below for what else the node stores this way.
-	//   - Group(group codec.GroupID, flushed func(seq uint64, err error)) (GroupLog,
-	//     codec.LogState, error) opens one group's part and returns the state found in it. The log
-	//     calls flushed(seq, nil), on any goroutine, once every write up to seq is durable. A call
-	//     with an error is the last one, and means that no further write will become durable. A
-	//     repeated seq means that the disk is working on other groups' writes first: without such
-	//     calls, a leader mistakes a long wait for a stalled disk and steps down.
-	//   - Close() error makes everything submitted durable, seals the log and frees its resources.
-	//     It returns the error that made the log unusable, if any.
+	//	type Log interface {
+	//		Incarnation() Incarnation
+	//		Peers() map[NodeID]Incarnation
+	//		RememberPeer(id NodeID, incarnation Incarnation, done func(error))
+	//		Group(group GroupID, flushed func(seq uint64, err error)) (GroupLog, codec.LogState, error)
+	//		Close() error
+	//	}
+	//
+	// The methods must keep these rules:
+	//
+	//   - Incarnation returns the random identity that was created together with the log.
+	//   - Peers returns the latest value that RememberPeer stored for each ID.
+	//   - RememberPeer stores a peer's incarnation durably, and calls done once, on any goroutine,
+	//     possibly before it returns. See below for what else the node stores this way.
+	//   - Group opens one group's part and returns the state found in it. The log calls
+	//     flushed(seq, nil), on any goroutine, once every write up to seq is durable. A call with
+	//     an error is the last one, and means that no further write will become durable. A repeated
+	//     seq means that the disk is working on other groups' writes first: without such calls, a
+	//     leader mistakes a long wait for a stalled disk and steps down.
+	//   - Close makes everything submitted durable, seals the log and frees its resources. It
+	//     returns the error that made the log unusable, if any.
 	//
 	// The node also uses RememberPeer as a small key-value store, for its cluster fingerprint,
 	// epochs, floor and peer addresses (docs/design.md defines these terms). It stores these
@@ -181,33 +222,47 @@ type (
 	// GroupLog is one group's part of a [Log]. Its methods are called by one goroutine,
 	// concurrently with those of other groups.
 	//
-	//   - Submit(w *codec.LogWrite) queues a write and returns at once. Writes become durable in
-	//     order. The log may keep the frame and the bases in w, which never change, but not w
-	//     itself.
-	//   - Frame(index Index) (codec.Frame, bool) returns the frame that contains index, if it is in
-	//     memory. Frames that are not yet durable must be in memory.
-	//   - ReadFrame(index Index, done func(codec.Frame, error)) reads the frame that contains
-	//     index, from memory or disk, and calls done on any goroutine, possibly before it returns.
-	//     An index outside the log is an error. A read may also fail if its entry is truncated
-	//     meanwhile; the node then retries.
+	//	type GroupLog interface {
+	//		Submit(w *codec.LogWrite)
+	//		Frame(index Index) (codec.Frame, bool)
+	//		ReadFrame(index Index, done func(codec.Frame, error))
+	//	}
+	//
+	// The methods must keep these rules:
+	//
+	//   - Submit queues a write and returns at once. Writes become durable in order. The log may
+	//     keep the frame and the bases in w, which never change, but not w itself.
+	//   - Frame returns the frame that contains index, if it is in memory. Frames that are not yet
+	//     durable must be in memory.
+	//   - ReadFrame reads the frame that contains index, from memory or disk, and calls done on any
+	//     goroutine, possibly before it returns. An index outside the log is an error. A read may
+	//     also fail if its entry is truncated meanwhile; the node then retries.
 	GroupLog = pipeline.GroupLog
 
 	// Transport carries packets between nodes in place of TCP; see [Config]. Its methods may be
 	// called from any goroutine. Example_ownLogAndTransport has a minimal one.
 	//
-	//   - Start(link codec.Link) error starts listening, and reports to the callbacks in link. To
-	//     peers, the transport identifies itself with the incarnation in link.
-	//   - SetPeers(peers []Node) replaces the list of nodes to keep connections to, with their
-	//     addresses, without this node.
-	//   - Send(lane codec.Lane, packets []codec.Packet) queues packets, each for the node that it
-	//     names, and never blocks. The caller may reuse the slice; frames are shared and must not
-	//     change. A lane is one of three independent streams to a peer. The packets of a stream
-	//     arrive in order, unchanged and at most once. The transport reports packets that it can't
-	//     queue, or that may be lost, by calling Link.Down, and drops all later packets on that
-	//     stream until it has done so.
-	//   - Addr() string returns the address at which peers reach this node, once Start has returned.
-	//   - Close() error ends all connections, and returns when all goroutines of the transport have
-	//     ended.
+	//	type Transport interface {
+	//		Start(link codec.Link) error
+	//		SetPeers(peers []Node)
+	//		Send(lane codec.Lane, packets []codec.Packet)
+	//		Addr() string
+	//		Close() error
+	//	}
+	//
+	// The methods must keep these rules:
+	//
+	//   - Start starts listening, and reports to the callbacks in link. To peers, the transport
+	//     identifies itself with the incarnation in link.
+	//   - SetPeers replaces the list of nodes to keep connections to, with their addresses, without
+	//     this node.
+	//   - Send queues packets, each for the node that it names, and never blocks. The caller may
+	//     reuse the slice; frames are shared and must not change. A lane is one of three
+	//     independent streams to a peer. The packets of a stream arrive in order, unchanged and at
+	//     most once. The transport reports packets that it can't queue, or that may be lost, by
+	//     calling Link.Down, and drops all later packets on that stream until it has done so.
+	//   - Addr returns the address at which peers reach this node, once Start has returned.
+	//   - Close ends all connections, and returns when all goroutines of the transport have ended.
 	//
 	// Nodes exchange control messages in addition to Raft's; docs/design.md lists them. Most have
 	// bit 63 of [codec.Message].Group set, and use the other fields for their own purposes. A
@@ -252,6 +307,9 @@ type (
 	//		Nodes     []Node        // voters and learners, sorted by ID
 	//		Level     Level         // protocol level that every member must support; 0 means 1
 	//	}
+	//
+	// Its method Node(id NodeID) (Node, bool) finds a member, IsVoter(id NodeID) bool tells whether
+	// it votes, and Clone() Membership returns a deep copy.
 	Membership = codec.Membership
 
 	// VoterConfig is a set of voters and their quorum system.
@@ -296,6 +354,8 @@ type (
 	//		Leader LeaderID
 	//		Index  Index
 	//	}
+	//
+	// Its methods are Compare(LogID) int, IsZero() bool and String() string.
 	LogID = codec.LogID
 
 	// LeaderID identifies a leadership by its term and node.
