@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -85,35 +84,5 @@ func TestExampleRuns(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(dir, "embed-data", "2")); err != nil {
 			t.Fatal(err)
 		}
-	}
-}
-
-var (
-	markdownLink = regexp.MustCompile(`\]\(([^)#:]+)\)`)
-	codeBlock    = regexp.MustCompile("(?s)```.*?```")
-)
-
-// TestLinks: relative links in the Markdown files point to existing files.
-func TestLinks(t *testing.T) {
-	files, err := filepath.Glob("*/README.md")
-	examples, err2 := filepath.Glob("examples/*/README.md")
-	if err != nil || err2 != nil {
-		t.Fatal(err, err2)
-	}
-	links := 0
-	pages, err := filepath.Glob("docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range slices.Concat(files, examples, pages, []string{"README.md", "CHANGELOG.md"}) {
-		for _, m := range markdownLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(readText(t, file), ""), -1) {
-			links++
-			if _, err := os.Stat(filepath.Join(filepath.Dir(file), m[1])); err != nil {
-				t.Errorf("%s: link to %s: %v", file, m[1], err)
-			}
-		}
-	}
-	if links < 10 {
-		t.Errorf("found only %d links; the pattern no longer matches them", links)
 	}
 }

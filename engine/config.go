@@ -25,6 +25,7 @@ import (
 
 // Config configures a node. [Open] copies and validates it. ClusterID, Dir and Listen are required,
 // and NodeID unless Join is set. Every other field has a default, which its zero value selects.
+// The fields are grouped by situation, as in docs/configuration.md, which says which few matter.
 //
 // Apart from its state machine, a node needs at most about this much memory, and usually a small
 // part of it:
@@ -44,14 +45,11 @@ import (
 // These limits never block a single large item: whatever the limit of a queue or window, it accepts
 // one proposal or batch while it is empty, and received packets may exceed theirs by one.
 type Config struct {
-	// NodeID is the ID of this node in its cluster, above 0. Each ID is bound to one data
-	// directory; never reuse it with another. Required, unless Join is set: the node then generates
-	// a random ID for an empty directory and stores it there, and [Raft.NodeID] returns it.
-	NodeID NodeID
+	// --- Every node ---
+	//
 	// ClusterID is the name of the cluster, 1 to 64 bytes. Nodes of different clusters reject each
 	// other. Required.
 	ClusterID string
-
 	// Dir is the data directory, created if it does not exist. Required unless Log is set. It must
 	// belong to the user of this process, or to root. The path may contain symbolic links; inside
 	// the directory none are followed.
@@ -60,70 +58,6 @@ type Config struct {
 	// all its addresses. Port 0 selects a free port; [Raft.Addr] returns it. Required unless
 	// Listener or Transport is set. A host other than loopback requires TLS or Insecure.
 	Listen string
-	// Listener takes the place of Listen, so that Raft can share a port with the program's other
-	// traffic. The node accepts connections of peers from it, and closes it when the node is closed;
-	// that must end a call of Accept. If Open fails, close it yourself. Unless its address is loopback
-	// or a Unix socket, it requires TLS or Insecure, even if it encrypts by itself. If its address is
-	// no host:port, it requires Advertise. Default: nil.
-	Listener net.Listener
-	// Dial makes the connections to peers, for example to send a first byte by which their
-	// programs pass them to Listener. It gets a peer's host:port as it is, without a DNS lookup. It
-	// is called from several goroutines, and must return when its context ends, after 2 s at most.
-	// If its error wraps [syscall.ECONNREFUSED], as that of a [net.Dialer] does, a leader whose
-	// process has ended is replaced without a timeout. Default: nil, plain TCP.
-	//
-	// TLS and Join work on top of both; each entry of Join must then lead to one node only. The
-	// connections must support deadlines. A [*net.TCPConn] is fastest, and is closed after 5 s of
-	// silence; any other must fail by itself when its peer is gone.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Advertise is the host:port at which other nodes reach this one, if that differs from Listen:
-	// behind a proxy or port forwarding, or if Listen covers all addresses of a machine that has
-	// several, as ":7001" does. Port 0 stands for the port on which the node listens. Peers are
-	// told this address, and [Raft.Addr] returns it for use in a membership. It must be empty if
-	// Transport is set. Default: the address in Listen; if that covers all addresses, the one from
-	// which the node is connected to its peers, or the machine's only one.
-	Advertise string
-	// TLS authenticates and encrypts connections between nodes. netio/README.md explains how to
-	// create certificates, and how to enable TLS in a running cluster. It must be nil if Transport
-	// is set, and requires EventLoops 0. Default: nil, plain connections.
-	TLS *TLS
-	// Insecure permits plain, unauthenticated connections beyond loopback. Anyone who reaches the
-	// port can then destroy the cluster. Default: false.
-	Insecure bool
-
-	// MemberData is a string of up to 255 bytes that the node publishes as its [Node].Data, such as
-	// its name or its address for clients. All nodes then find it in [Raft.Membership], [Raft.Leader]
-	// and [NotLeaderError]. The leader writes it into the membership, shortly after the node has
-	// joined or was restarted with another value. Package engine/admin uses it if it is a URL.
-	// Default: "", the membership keeps what it has.
-	//
-	// Data needs protocol level 3, so it appears only once every member has announced that; a new
-	// cluster does not wait for unreachable members. From then on, older versions are rejected.
-	MemberData string
-
-	// PeerAddress, if not nil, returns the current address of a peer, or "" if it does not know. It
-	// is needed only if all nodes move to new addresses at once, for example into a new network,
-	// and can't find each other even through Join. Nodes that move one at a time are found without
-	// it: each node remembers where it last reached its peers, and the leader corrects the
-	// membership (see [Raft.ChangeMembership]).
-	//
-	//  1. Open the nodes with a PeerAddress that knows all new addresses, or at least that of one voter.
-	//  2. Once there is a leader, wait until the membership has the new addresses, or call
-	//     [Raft.ChangeMembership] with a [SetNode] for each.
-	//  3. PeerAddress is no longer needed.
-	//
-	// The node calls it before each connection attempt, and falls back to the address in the
-	// membership if the function returns nothing, or an address at which the peer does not respond.
-	// The node also falls back, and logs a warning, if the function panics, returns something other
-	// than host:port, or has not returned when its context ends (after 2 s, or when the node
-	// closes). Calls come from several goroutines, one at a time for each peer; a call that never
-	// returns keeps its goroutine.
-	//
-	// All traffic to the peer, including forwarded proposals and snapshots, uses the address at
-	// which it was found. [Raft.Leader] and [NotLeaderError] still return the address in the
-	// membership. It must be nil if Transport is set. Default: nil.
-	PeerAddress func(ctx context.Context, peer NodeID) string
-
 	// Join lets nodes discover their cluster automatically, with the same configuration on every
 	// machine and at every start. It lists one host:port for each node. A node with an empty
 	// directory contacts those addresses and asks to join. The leader adds it, and makes it a voter
@@ -159,102 +93,85 @@ type Config struct {
 	// single node, which may have lost its disk. With such a Join, nodes find an existing cluster,
 	// but a new one is created only when you call [Raft.Initialize] on one node.
 	JoinExpect int
+	// NodeID is the ID of this node in its cluster, above 0. Each ID is bound to one data
+	// directory; never reuse it with another. Required, unless Join is set: the node then generates
+	// a random ID for an empty directory and stores it there, and [Raft.NodeID] returns it.
+	NodeID NodeID
+	// Logger receives log records for operators, which never contain the data of proposals.
+	// docs/logs.md lists the levels and attributes. Default: nil, nothing is logged, except the
+	// warning of [Open] about a state machine that nearly implements an interface.
+	Logger *slog.Logger
 
-	// Log replaces the write-ahead log in Dir. The node closes it. Package engine/storagetest tests
-	// an implementation.
-	Log Log
-	// Transport replaces TCP. The node starts and closes it. To peers it must present the
-	// incarnation of the Log, which it gets from [codec.Link] when it starts.
-	Transport Transport
-
-	// ElectionTimeoutMin and ElectionTimeoutMax bound the random time without a leader after which
-	// a node starts an election. Lower values replace a failed leader sooner, but a pause of a
-	// loaded disk or machine then causes an election. A follower also rejects other candidates for
-	// ElectionTimeoutMin after it last heard from its leader. Defaults: 1 s, and twice the minimum.
-	// A new cluster elects its first leader within the minimum. Without LeaseReads, followers don't
-	// wait if the leader's process has ended: its machine has closed the connection and refuses new
-	// ones.
-	ElectionTimeoutMin, ElectionTimeoutMax time.Duration
-	// HeartbeatInterval is the time between heartbeats of an idle leader, at most half of
-	// ElectionTimeoutMin. Default: 50 ms.
-	HeartbeatInterval time.Duration
-	// DiskStallTimeout is how long a leader may wait for its disk to flush anything, or for its
-	// state machine to apply anything, before it gives up its leadership. A disk that is slow but
-	// makes progress does not count. Default: 5 s, since a healthy disk can pause for a second or
-	// two under load while the others commit without it, and a longer wait fills the memory. Below
-	// 0: no limit.
-	DiskStallTimeout time.Duration
-	// Switches are the parts of the protocol that are off at start; [Raft.SetSwitches] changes
-	// them. Default: none.
-	Switches Switches
-	// NoTransferOnClose makes a closed leader keep its leadership, and resume it if it is reopened
-	// soon. Otherwise the others elect a leader after a full election timeout; fast failover is
-	// disabled. Set it on all nodes, for quick restarts. Default: false, [Raft.Close] first
-	// transfers the leadership if the others can elect one of them.
-	NoTransferOnClose bool
-	// NoLeaderRestore makes a leader that was closed without a transfer stand for election when it
-	// is reopened. Default: false, it resumes its leadership in the same term. That is safe, since
-	// the sealed log proves that everything it ever sent is on its disk, and a quorum must confirm
-	// that this is the newest copy of that disk.
-	NoLeaderRestore bool
-	// AllowLogReversion lets a leader resume replication to any peer whose log lost acknowledged
-	// entries; [Trigger.AllowReversion] allows it once for one peer. Committed entries may be lost
-	// that way, so set it only for data that you can afford to lose. Default: false, such a peer
-	// receives nothing more and its metrics show Lost, until it acknowledges the loss. Early
-	// versions never do.
-	AllowLogReversion bool
+	// --- Several machines ---
+	//
+	// TLS authenticates and encrypts connections between nodes. netio/README.md explains how to
+	// create certificates, and how to enable TLS in a running cluster. It must be nil if Transport
+	// is set, and requires EventLoops 0. Default: nil, plain connections.
+	TLS *TLS
+	// Insecure permits plain, unauthenticated connections beyond loopback. Anyone who reaches the
+	// port can then destroy the cluster. Default: false.
+	Insecure bool
+	// Advertise is the host:port at which other nodes reach this one, if that differs from Listen:
+	// behind a proxy or port forwarding, or if Listen covers all addresses of a machine that has
+	// several, as ":7001" does. Port 0 stands for the port on which the node listens. Peers are
+	// told this address, and [Raft.Addr] returns it for use in a membership. It must be empty if
+	// Transport is set. Default: the address in Listen; if that covers all addresses, the one from
+	// which the node is connected to its peers, or the machine's only one.
+	Advertise string
+	// MemberData is a string of up to 255 bytes that the node publishes as its [Node].Data, such as
+	// its name or its address for clients. All nodes then find it in [Raft.Membership], [Raft.Leader]
+	// and [NotLeaderError]. The leader writes it into the membership, shortly after the node has
+	// joined or was restarted with another value. Package engine/admin uses it if it is a URL.
+	// Default: "", the membership keeps what it has.
+	//
+	// Data needs protocol level 3, so it appears only once every member has announced that; a new
+	// cluster does not wait for unreachable members. From then on, versions before 0.6 are rejected.
+	MemberData string
+	// Listener takes the place of Listen, so that Raft can share a port with the program's other
+	// traffic. The node accepts connections of peers from it, and closes it when the node is closed;
+	// that must end a call of Accept. If Open fails, close it yourself. Unless its address is loopback
+	// or a Unix socket, it requires TLS or Insecure, even if it encrypts by itself. If its address is
+	// no host:port, it requires Advertise. Default: nil.
+	Listener net.Listener
+	// Dial makes the connections to peers, for example to send a first byte by which their
+	// programs pass them to Listener. It gets a peer's host:port as it is, without a DNS lookup. It
+	// is called from several goroutines, and must return when its context ends, after 2 s at most.
+	// If its error wraps [syscall.ECONNREFUSED], as that of a [net.Dialer] does, a leader whose
+	// process has ended is replaced without a timeout. Default: nil, plain TCP.
+	//
+	// TLS and Join work on top of both; each entry of Join must then lead to one node only. The
+	// connections must support deadlines. A [*net.TCPConn] is fastest, and is closed after 5 s of
+	// silence; any other must fail by itself when its peer is gone.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// PeerAddress, if not nil, returns the current address of a peer, or "" if it does not know. It
+	// is needed only if all nodes move to new addresses at once, for example into a new network,
+	// and can't find each other even through Join. Nodes that move one at a time are found without
+	// it: each node remembers where it last reached its peers, and the leader corrects the
+	// membership (see [Raft.ChangeMembership]).
+	//
+	//  1. Open the nodes with a PeerAddress that knows all new addresses, or at least that of one voter.
+	//  2. Once there is a leader, wait until the membership has the new addresses, or call
+	//     [Raft.ChangeMembership] with a [SetNode] for each.
+	//  3. PeerAddress is no longer needed.
+	//
+	// The node calls it before each connection attempt, and falls back to the address in the
+	// membership if the function returns nothing, or an address at which the peer does not respond.
+	// The node also falls back, and logs a warning, if the function panics, returns something other
+	// than host:port, or has not returned when its context ends (after 2 s, or when the node
+	// closes). Calls come from several goroutines, one at a time for each peer; a call that never
+	// returns keeps its goroutine.
+	//
+	// All traffic to the peer, including forwarded proposals and snapshots, uses the address at
+	// which it was found. [Raft.Leader] and [NotLeaderError] still return the address in the
+	// membership. It must be nil if Transport is set. Default: nil.
+	PeerAddress func(ctx context.Context, peer NodeID) string
 	// Witness opens this node as a witness: it stores frame headers instead of entries, votes and
 	// counts for commits, never leads, and has no state machine. It must agree with the node's
 	// entry in the membership; see [WitnessError]. Default: false.
 	Witness bool
 
-	// Compare makes nodes check that their state machines agree, by their results for the same
-	// entries, or by the digests of a [Digester]. A difference means that a node runs another
-	// version of the program, or that the state machine is not deterministic. The leader starts a
-	// comparison every four times ElectionTimeoutMax, by default 8 s, even without writes, and so
-	// soon after a restart, a [Raft.Restore] or an installed snapshot.
+	// --- Optional features ---
 	//
-	// A node that differs from all others stops with a [DivergedError], if more than half of the
-	// responding nodes agree with each other. In any other case, such as two nodes that differ, it
-	// is unknown which node is right: every node logs an error, emits [EventStatesDiverged] and
-	// continues.
-	//
-	// Use the same value on all nodes. A node with another value, or with a version that lacks this
-	// field, is not compared, and makes no comparisons while it leads. Before a rolling upgrade to
-	// a version that changes results or digests, set CompareOff, or the first upgraded node stops.
-	// A witness has no state and is not compared. Default: [CompareOff], since existing state
-	// machines may return different results on each node.
-	Compare Comparison
-
-	// LeaseReads lets a leader answer [Raft.LeaseRead] without asking others. That is correct only
-	// if clocks run at the same rate, within ClockDriftMax, and count the time that a machine
-	// spends suspended. Linux does; other systems may not. No system counts the time that a virtual
-	// machine spends paused or migrating, so don't resume a node after that.
-	//
-	// Nodes may differ in this setting. A lease counts only followers that have agreed to honor it:
-	// those at protocol level 2 whose ElectionTimeoutMin is at least the leader's. Without a quorum
-	// of them, LeaseRead falls back to a round trip, like EnsureLinearizable. Followers of a leader
-	// with a lease wait for their timeout, so [Raft.ForgetLeader] is not available. Default: false.
-	LeaseReads bool
-	// ClockDriftMax is the greatest difference in rate between the clocks of two members, in parts
-	// per million, 1 to 499,999. It shortens the lease by that fraction, and requires LeaseReads.
-	// Default: 200,000, since NTP clients correct a clock by changing its rate: chrony by up to 8.3
-	// %, and Linux allows 10 %, possibly in opposite directions on two nodes. Lower it only if all
-	// nodes limit that rate, for example with chrony's maxslewrate; for a limit of 500 ppm, 1100
-	// leaves room for oscillator drift.
-	ClockDriftMax int
-	// Clock, if not nil, replaces the system's clock, for example to test leases under clock drift.
-	// It returns the time since an arbitrary moment, must never decrease, and is called from any
-	// goroutine. EntryTime follows it, too. Timers still use the system's clock. Default: nil.
-	Clock func() time.Duration
-
-	// ProtocolLevel restricts the node to a protocol level, 1 to 3. Set it to 1 during an upgrade
-	// to keep a downgrade possible: the cluster stays at level 1 while any member has this setting.
-	// The node then uses neither leases nor fast failover, and a log without a time gets none.
-	// [Open] returns a [LevelError] if the cluster's level is already higher. Default: the level of
-	// this version, 3.
-	ProtocolLevel Level
-
 	// EntryTime gives each [Entry] a Time, and is the interval at which a [Ticker] receives the
 	// time. A tick costs as much as a small write. Set it on all nodes, to [time.Millisecond] or
 	// more; a second suits most programs. While clients write, it adds at most 76 bytes per
@@ -263,7 +180,7 @@ type Config struct {
 	// without EntryTime ticks once a second.
 	//
 	// Entries get a time only once every member has announced protocol level 2; a new cluster does
-	// not wait for unreachable members. From then on, older versions are rejected.
+	// not wait for unreachable members. From then on, versions before 0.5 are rejected.
 	//
 	// The time comes from the leader's clock, so after a leader change a deadline may come early or
 	// late by the difference between two clocks. Keep clocks synchronized, for example with NTP. A
@@ -283,36 +200,40 @@ type Config struct {
 	// time, with EntryTime -1, which gives entries no time yet. Then set EntryTime in a second
 	// rolling restart. Otherwise nodes with the old version would reach a different state.
 	EntryTime time.Duration
-
-	// Compression of the entries that this node proposes, on disk and in transit. Set it if entries
-	// compress well and the disk or network is the bottleneck. Default: none.
-	Compression Compression
-	// ProposalBytesMax is the size limit for a proposal that is made at this node or forwarded to
-	// it. Default: 16 MiB. Nodes accept entries of any size from the leader, so it can be changed
-	// one node at a time. Older versions reject messages beyond their own limits: raise it only
-	// after all nodes are upgraded.
-	ProposalBytesMax int
-	// IntakeBytesMax limits the bytes of proposals that wait to be appended, with 192 bytes added
-	// for each. Beyond it, callers wait or get a [BusyError]. Default: 64 MiB.
-	IntakeBytesMax int
-	// FrameBytesMax is the size, in bytes, at which a batch of proposals is complete even if more
-	// are waiting. Default: 128 KiB: a disk needs longer to write that than to sync it, and with
-	// smaller batches the next ones travel meanwhile.
-	FrameBytesMax int
-	// UnappliedBytesMax limits the bytes that a leader has accepted and not yet applied, or that
-	// its own disk has not flushed, with 192 bytes added for each entry whose caller waits. Beyond
-	// it the leader accepts no more proposals. On every node it limits what waits for the state
-	// machine. It bounds memory; see "Overload" in the package's guide for what bounds latency.
-	// Default: 256 MiB.
-	UnappliedBytesMax int
-	// ForwardBytesMax limits the bytes of forwarded proposals that are waiting for a response, with
-	// 192 bytes added for each: those that this node forwarded, and, separately, those that it
-	// received from each peer. The last one may exceed it. Further calls wait in order of arrival.
-	// Default: 16 MiB.
-	ForwardBytesMax int
-	// ForwardTimeout is how long a forwarded proposal waits for its response, even if the caller's
-	// context has no deadline. Default: 10 s.
-	ForwardTimeout time.Duration
+	// Compare makes nodes check that their state machines agree, by their results for the same
+	// entries, or by the digests of a [Digester]. A difference means that a node runs another
+	// version of the program, or that the state machine is not deterministic. The leader starts a
+	// comparison every four times ElectionTimeoutMax, by default 8 s, even without writes, and so
+	// soon after a restart, a [Raft.Restore] or an installed snapshot.
+	//
+	// A node that differs from all others stops with a [DivergedError], if more than half of the
+	// responding nodes agree with each other. In any other case, such as two nodes that differ, it
+	// is unknown which node is right: every node logs an error, emits [EventStatesDiverged] and
+	// continues.
+	//
+	// Use the same value on all nodes. A node with another value, or with a version before
+	// 0.3, is not compared, and makes no comparisons while it leads. Before a rolling upgrade to
+	// a version that changes results or digests, set CompareOff, or the first upgraded node stops.
+	// A witness has no state and is not compared. Default: [CompareOff], since existing state
+	// machines may return different results on each node.
+	Compare Comparison
+	// LeaseReads lets a leader answer [Raft.LeaseRead] without asking others. That is correct only
+	// if clocks run at the same rate, within ClockDriftMax, and count the time that a machine
+	// spends suspended. Linux does; other systems may not. No system counts the time that a virtual
+	// machine spends paused or migrating, so don't resume a node after that.
+	//
+	// Nodes may differ in this setting. A lease counts only followers that have agreed to honor it:
+	// those at protocol level 2 whose ElectionTimeoutMin is at least the leader's. Without a quorum
+	// of them, LeaseRead falls back to a round trip, like EnsureLinearizable. Followers of a leader
+	// with a lease wait for their timeout, so [Raft.ForgetLeader] is not available. Default: false.
+	LeaseReads bool
+	// ClockDriftMax is the greatest difference in rate between the clocks of two members, in parts
+	// per million, 1 to 499,999. It shortens the lease by that fraction, and requires LeaseReads.
+	// Default: 200,000, since NTP clients correct a clock by changing its rate: chrony by up to 8.3
+	// %, and Linux allows 10 %, possibly in opposite directions on two nodes. Lower it only if all
+	// nodes limit that rate, for example with chrony's maxslewrate; for a limit of 500 ppm, 1100
+	// leaves room for oscillator drift.
+	ClockDriftMax int
 	// SessionsMax is how many client sessions the cluster keeps. Opening another evicts the least
 	// recently used one. The value of the leader that opens a session applies to all nodes, through
 	// the log. Default: 4096.
@@ -321,27 +242,99 @@ type Config struct {
 	// them, in bytes. Beyond it the oldest are dropped, and a retry of their commands gets an
 	// [AppliedError]. It applies to all nodes as SessionsMax does. Default: 64 KiB.
 	SessionBytesMax int
+	// ProtocolLevel restricts the node to a protocol level, 1 to 3. Set it to 1 during an upgrade
+	// to keep a downgrade possible: the cluster stays at level 1 while any member has this setting.
+	// The node then uses neither leases nor fast failover, and a log without a time gets none.
+	// Below 3, no MemberData is published.
+	// [Open] returns a [LevelError] if the cluster's level is already higher. Default: the level of
+	// this version, 3.
+	ProtocolLevel Level
+
+	// --- Failover ---
+	//
+	// ElectionTimeoutMin and ElectionTimeoutMax bound the random time without a leader after which
+	// a node starts an election. Lower values replace a failed leader sooner, but a pause of a
+	// loaded disk or machine then causes an election. A follower also rejects other candidates for
+	// ElectionTimeoutMin after it last heard from its leader. Defaults: 1 s, and twice the minimum.
+	// A new cluster elects its first leader within the minimum. Without LeaseReads, followers don't
+	// wait if the leader's process has ended: its machine has closed the connection and refuses new
+	// ones.
+	ElectionTimeoutMin, ElectionTimeoutMax time.Duration
+	// HeartbeatInterval is the time between heartbeats of an idle leader, at most half of
+	// ElectionTimeoutMin. Default: 50 ms.
+	HeartbeatInterval time.Duration
+	// DiskStallTimeout is how long a leader may wait for its disk to flush anything, or for its
+	// state machine to apply anything, before it gives up its leadership. A disk that is slow but
+	// makes progress does not count. Default: 5 s, since a healthy disk can pause for a second or
+	// two under load while the others commit without it, and a longer wait fills the memory. Below
+	// 0: no limit.
+	DiskStallTimeout time.Duration
+	// CloseTimeout is how long [Raft.Close] waits for the next leader, for accepted proposals to
+	// complete, and for a slow state machine. Close then still waits for the disk, and for running
+	// callbacks. Default: 2 s.
+	CloseTimeout time.Duration
+	// NoTransferOnClose makes a closed leader keep its leadership, and resume it if it is reopened
+	// soon. Otherwise the others elect a leader after a full election timeout; fast failover is
+	// disabled. Set it on all nodes, for quick restarts. Default: false, [Raft.Close] first
+	// transfers the leadership if the others can elect one of them.
+	NoTransferOnClose bool
+	// NoLeaderRestore makes a leader that was closed without a transfer stand for election when it
+	// is reopened. Default: false, it resumes its leadership in the same term. That is safe, since
+	// the sealed log proves that everything it ever sent is on its disk, and a quorum must confirm
+	// that this is the newest copy of that disk.
+	NoLeaderRestore bool
+
+	// --- Throughput and memory ---
+	//
+	// Compression of the entries that this node proposes, on disk and in transit. Set it if entries
+	// compress well and the disk or network is the bottleneck. Default: none.
+	Compression Compression
+	// ProposalBytesMax is the size limit for a proposal that is made at this node or forwarded to
+	// it. Default: 16 MiB. Nodes accept entries of any size from the leader, so it can be changed
+	// one node at a time. Versions before 0.3 reject messages beyond their own limits: raise it
+	// only after all nodes are upgraded.
+	ProposalBytesMax int
+	// WindowBytesMax and WindowFramesMax limit the entries in flight to one peer, in bytes and
+	// batches. Raise them for fast links with a long round trip. Defaults: 16 MiB and 1024.
+	WindowBytesMax, WindowFramesMax int
+	// UnappliedBytesMax limits the bytes that a leader has accepted and not yet applied, or that
+	// its own disk has not flushed, with 192 bytes added for each entry whose caller waits. Beyond
+	// it the leader accepts no more proposals. On every node it limits what waits for the state
+	// machine. It bounds memory; see "Overload" in docs/guide.md for what bounds latency.
+	// Default: 256 MiB.
+	UnappliedBytesMax int
 	// ReceiveBytesMax limits the bytes of received packets that wait to be processed. Further
 	// packets are dropped, and the peer resends them, except for forwarded proposals, which time
 	// out after ForwardTimeout. Default: 256 MiB.
 	ReceiveBytesMax int
-	// WindowBytesMax and WindowFramesMax limit the entries in flight to one peer, in bytes and
-	// batches. Raise them for fast links with a long round trip. Defaults: 16 MiB and 1024.
-	WindowBytesMax, WindowFramesMax int
-	// EventLoops is the number of gnet event loops that read from peers, 0 to 64. Default: 0, each
-	// connection has its own goroutine for that, which is faster but needs more memory; see
-	// [netio.Config]. It must be 0 if Transport is set.
-	EventLoops int
+	// IntakeBytesMax limits the bytes of proposals that wait to be appended, with 192 bytes added
+	// for each. Beyond it, callers wait or get a [BusyError]. Default: 64 MiB.
+	IntakeBytesMax int
 	// RecentBytesMax limits the recent entries kept in memory, in bytes, so that followers that
 	// are a little behind cause no disk reads. Entries that are applied, and that all followers have,
 	// take a sixteenth of it. Entries that are not flushed yet are always kept. Default: 64 MiB.
 	RecentBytesMax int
-	// WALBackend selects the code that writes the log files in Dir. Both read each other's files.
-	// Default: [wal.BackendDirect].
-	WALBackend wal.Backend
-	// SegmentBytes is the size of the log's segment files, 4 KiB to 1 GiB. Default: 4 MiB; see
-	// [wal.Config].
-	SegmentBytes int
+	// ForwardBytesMax limits the bytes of forwarded proposals that are waiting for a response, with
+	// 192 bytes added for each: those that this node forwarded, and, separately, those that it
+	// received from each peer. The last one may exceed it. Further calls wait in order of arrival.
+	// Default: 16 MiB.
+	ForwardBytesMax int
+	// ForwardTimeout is how long a forwarded proposal waits for its response, even if the caller's
+	// context has no deadline. Default: 10 s.
+	ForwardTimeout time.Duration
+	// FrameBytesMax is the size, in bytes, at which a batch of proposals is complete even if more
+	// are waiting. Default: 128 KiB: a disk needs longer to write that than to sync it, and with
+	// smaller batches the next ones travel meanwhile.
+	FrameBytesMax int
+
+	// --- Disk space and snapshots ---
+	//
+	// Snapshot says when the node takes a snapshot of a [Snapshotter]. Default: by the size of the
+	// log. With any other state machine the log grows forever; the node logs a warning when it
+	// reaches the size at which a snapshot would be due, and each time it doubles.
+	Snapshot SnapshotPolicy
+	// Keep says how much of the log remains behind the newest snapshot.
+	Keep LogKeep
 	// SpareBytes is how many bytes of purged log files are kept for reuse, which is faster than
 	// creating files. Anything beyond it is removed gradually, and the rest when the node is
 	// closed. Lower it if disk space is short. Default: 256 MiB; below 0: none; see [wal.Config].
@@ -350,32 +343,20 @@ type Config struct {
 	// fast from the start as later, when purged files are reused. Default: 0. At most SpareBytes;
 	// see [wal.Config].
 	PreparedBytes int
-
-	// Snapshot says when the node takes a snapshot of a [Snapshotter]. Default: by the size of the
-	// log. With any other state machine the log grows forever; the node logs a warning when it
-	// reaches the size at which a snapshot would be due, and each time it doubles.
-	Snapshot SnapshotPolicy
-	// Keep says how much of the log remains behind the newest snapshot.
-	Keep LogKeep
+	// SegmentBytes is the size of the log's segment files, 4 KiB to 1 GiB. Default: 4 MiB; see
+	// [wal.Config].
+	SegmentBytes int
 	// SnapshotDir is the directory for snapshots, created if it does not exist. Set it to put them
 	// on another disk. Default: directory "snapshot" in Dir. If Log is set, the default is memory,
 	// which suits a log that forgets everything when it is closed: a durable log needs a durable
 	// SnapshotDir, or the node finds a purged log and no snapshot.
 	SnapshotDir string
-	// SnapshotFS is the file system that contains SnapshotDir. Default: the machine's.
-	SnapshotFS vfs.FS
+	// SnapshotCompression of snapshot files, on disk and in transit: none or zstd. Default: none.
+	SnapshotCompression Compression
 	// SnapshotsKept is how many snapshots are kept. If the newest one is damaged, the node uses an
 	// older one, provided that the log still reaches back to it: make Keep cover the log between
 	// two snapshots to be sure of that. Default: 2.
 	SnapshotsKept int
-	// SnapshotCompression of snapshot files, on disk and in transit: none or zstd. Default: none.
-	SnapshotCompression Compression
-	// SnapshotChunkBytes is how many bytes of a snapshot share a checksum, and are sent in one
-	// message, 1 KiB to 1 MiB. Default: 256 KiB.
-	SnapshotChunkBytes int
-	// SnapshotWindowBytes limits the bytes of a snapshot that are sent to a peer and not yet
-	// written there. Default: 4 MiB, which is 40 ms at 100 MB/s.
-	SnapshotWindowBytes int
 	// SnapshotBytesPerSecond limits the rate at which a node sends snapshots, to all peers
 	// together. Below 0: no limit.
 	//
@@ -398,7 +379,20 @@ type Config struct {
 	SnapshotReadBytesPerSecond int
 	// SnapshotsSentMax limits the number of snapshots that a node sends concurrently. Default: 2.
 	SnapshotsSentMax int
+	// SnapshotChunkBytes is how many bytes of a snapshot share a checksum, and are sent in one
+	// message, 1 KiB to 1 MiB. Default: 256 KiB.
+	SnapshotChunkBytes int
+	// SnapshotWindowBytes limits the bytes of a snapshot that are sent to a peer and not yet
+	// written there. Default: 4 MiB, which is 40 ms at 100 MB/s.
+	SnapshotWindowBytes int
 
+	// --- Observability ---
+	//
+	// Observers are called by [Open] and [Host.Open] with the cluster and ID of the node, and
+	// return the callbacks that receive its timings. An observer therefore sees only one node, even
+	// if a Config is copied for several. Package engine/metrics adds itself here; the program adds
+	// the observer of engine/tracing.
+	Observers []func(clusterID string, node NodeID) Observer
 	// Stages, if not nil, receives the time that a sample of writes spent in each [Stage] while
 	// this node led, including forwarded ones, for histograms. It is called from several goroutines
 	// at once, must not block, and may be called after Close for callers that return late. Default:
@@ -416,24 +410,42 @@ type Config struct {
 	// the duration of each call of the state machine's Apply. Both are for histograms, and must not
 	// block.
 	SyncTime, ApplyTime func(time.Duration)
-	// Observers are called by [Open] and [Host.Open] with the cluster and ID of the node, and
-	// return the callbacks that receive its timings. An observer therefore sees only one node, even
-	// if a Config is copied for several. Package engine/metrics adds itself here; the program adds
-	// the observer of engine/tracing.
-	Observers []func(clusterID string, node NodeID) Observer
-
-	// CloseTimeout is how long [Raft.Close] waits for the next leader, for accepted proposals to
-	// complete, and for a slow state machine. Close then still waits for the disk, and for running
-	// callbacks. Default: 2 s.
-	CloseTimeout time.Duration
-	// Seed seeds the random election timeouts. Default: random.
-	Seed uint64
-	// Logger receives log records for operators, which never contain the data of proposals.
-	// docs/logs.md lists the levels and attributes. Default: nil, nothing is logged.
-	Logger *slog.Logger
 	// LogLevels sets minimum levels for individual components, in addition to the level of Logger's
 	// handler. Use a [slog.LevelVar] to change one while the node runs. Default: none.
 	LogLevels map[Component]slog.Leveler
+
+	// --- Tests and special cases ---
+	//
+	// Log replaces the write-ahead log in Dir. The node closes it. Package engine/storagetest tests
+	// an implementation.
+	Log Log
+	// Transport replaces TCP. The node starts and closes it. To peers it must present the
+	// incarnation of the Log, which it gets from [codec.Link] when it starts.
+	Transport Transport
+	// Clock, if not nil, replaces the system's clock, for example to test leases under clock drift.
+	// It returns the time since an arbitrary moment, must never decrease, and is called from any
+	// goroutine. EntryTime follows it, too. Timers still use the system's clock. Default: nil.
+	Clock func() time.Duration
+	// Seed seeds the random election timeouts. Default: random.
+	Seed uint64
+	// SnapshotFS is the file system that contains SnapshotDir. Default: the machine's.
+	SnapshotFS vfs.FS
+	// WALBackend selects the code that writes the log files in Dir. Both read each other's files.
+	// Default: [wal.BackendDirect].
+	WALBackend wal.Backend
+	// EventLoops is the number of gnet event loops that read from peers, 0 to 64. Default: 0, each
+	// connection has its own goroutine for that, which is faster but needs more memory; see
+	// [netio.Config]. It must be 0 if Transport is set.
+	EventLoops int
+	// Switches are the parts of the protocol that are off at start; [Raft.SetSwitches] changes
+	// them. Default: none.
+	Switches Switches
+	// AllowLogReversion lets a leader resume replication to any peer whose log lost acknowledged
+	// entries; [Trigger.AllowReversion] allows it once for one peer. Committed entries may be lost
+	// that way, so set it only for data that you can afford to lose. Default: false, such a peer
+	// receives nothing more and its metrics show Lost, until it acknowledges the loss. Versions
+	// before 0.3 never do.
+	AllowLogReversion bool
 }
 
 // TLS configures the certificates by which nodes authenticate each other; see [Config]. [netio.TLS]

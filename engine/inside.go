@@ -1,6 +1,6 @@
 package engine
 
-// How a node works, for its maintainers. The guide for users is in doc.go. Paths begin in this folder. A node's member of a group is a
+// How a node works, for its maintainers. The guide for users is docs/guide.md. Paths begin in this folder. A node's member of a group is a
 // replica.Replica, and its Consensus Module is a consensus.Core.
 //
 // # Where things happen
@@ -107,7 +107,7 @@ package engine
 //
 // # Files
 //
-// What users call, in the order of the guide:
+// What users call:
 //
 //   - types.go, config.go, errors.go: what all calls share. raft.go: opening and closing a node; nearmiss.go: state machines
 //     that miss an interface. join.go: joining a cluster;

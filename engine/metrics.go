@@ -120,7 +120,7 @@ type Refusals struct {
 	Abandoned   uint64 // because their callers left while they waited for admission
 }
 
-// Admission describes how a leader keeps its backlog short; see "Overload" in the package's guide.
+// Admission describes how a leader keeps its backlog short; see "Overload" in docs/guide.md.
 type Admission struct {
 	// WindowBytes is how much the leader allows between its log and its state machine, with 192
 	// bytes for each entry. It follows the measured speed, and is 0 on other nodes.

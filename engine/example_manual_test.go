@@ -1,0 +1,116 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"net/http"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+)
+
+// The pages in docs/ quote these examples. They need other machines, so they are compiled but not run.
+
+// Every machine runs this at every start.
+func ExampleConfig_join() {
+	ctx, stateMachine := context.Background(), new(total)
+	node, err := engine.Open(engine.Config{
+		ClusterID: "orders", Dir: "data", Listen: ":7001", Insecure: true,
+		Join:       []string{"node-1:7001", "node-2:7001", "node-3:7001"}, // all nodes, this one too
+		JoinExpect: 3,                                                     // new nodes that form the first cluster
+	}, stateMachine)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close()
+	leader, err := node.WaitLeader(ctx)
+	fmt.Println(leader, err)
+}
+
+// A node with certificates; netio/README.md shows how to create them.
+func ExampleConfig_tls() {
+	cfg := engine.Config{
+		NodeID: 1, ClusterID: "prod", Dir: "data", Listen: "10.0.0.1:7001",
+		TLS: &engine.TLS{Certificate: "node-1.pem", Key: "node-1.key", Authorities: "authorities.pem"},
+	}
+	node, err := engine.Open(cfg, new(total))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer node.Close()
+}
+
+// Give each write a deadline, and pass refusals on to the client.
+func ExampleRaft_Propose_deadline() {
+	var node *engine.Raft // from engine.Open
+	http.HandleFunc("POST /add", func(w http.ResponseWriter, request *http.Request) {
+		command := []byte(request.FormValue("n"))
+		ctx, cancel := context.WithTimeout(request.Context(), time.Second)
+		defer cancel()
+		result, err := node.Propose(ctx, command)
+		if engine.ClassOf(err) == engine.ClassRetry {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable) // nothing was written
+			return
+		}
+		fmt.Fprintln(w, string(result.Data), err)
+	})
+}
+
+// Open one of several groups.
+func ExampleHost_Open() {
+	var cfg engine.Config // as for engine.Open
+	group, stateMachine := engine.GroupID(2), new(total)
+	host, err := engine.OpenHost(engine.HostConfig{Config: cfg})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer host.Close()
+	shard, err := host.Open(group, engine.GroupConfig{}, stateMachine) // a *Raft, used as above
+	fmt.Println(shard, err)
+}
+
+// The calls behind the commands in docs/operations.md.
+func Example_operations() {
+	var (
+		ctx          = context.Background()
+		node, leader *engine.Raft
+		cfg          engine.Config
+		nodes        []engine.Node
+	)
+	procedures := map[string]func() error{
+		"recover": func() error {
+			old := engine.StoppedNode{Dir: "old/node-1"}
+			data, err := old.Examine()
+			if err != nil {
+				return err
+			}
+			log.Print(data.Last, data.Lacks)                 // the end of the log; why it can't be recovered
+			return engine.Recover(cfg, old, "10.0.0.1:7001") // cfg as for Open, with the new ClusterID and an empty Dir
+		},
+		"replace": func() error {
+			_, err := leader.ChangeMembership(ctx, engine.AddVoter(engine.Node{ID: 4, Address: "10.0.0.4:7001"}), engine.Remove(3))
+			return err
+		},
+		"backup": func() error {
+			at, err := node.ExportLatest(ctx, "backup/2026-12-22") // the directory must be empty or not exist
+			log.Print(at)
+			return err
+		},
+		"restore": func() error {
+			state, err := engine.OpenExport("backup/2026-12-22")
+			if err != nil {
+				return err
+			}
+			defer state.Close()
+			at, err := leader.Restore(ctx, state)
+			log.Print(at)
+			return err
+		},
+		"import": func() error {
+			err := engine.Import(cfg, "backup/2026-12-22", engine.NewMembership(nodes...)) // cfg as for Open, with an empty Dir
+			return err
+		},
+	}
+	fmt.Println(procedures["backup"]())
+}
