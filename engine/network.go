@@ -193,7 +193,7 @@ func (r *Raft) refusedBy(peer codec.NodeID, answer codec.Handshake) {
 	case answer.Status == codec.HandshakeWrongIncarnation:
 		disowned := &IncarnationError{Node: r.cfg.NodeID, Got: r.log.Incarnation()}
 		r.box.Post(func(m *node.Mail) { m.Refused = append(m.Refused, replica.RefusedPeer{Peer: peer, Cause: disowned}) })
-	case answer.Status == codec.HandshakeWrongCluster && answer.ClusterID != r.cfg.ClusterID: // older versions may refuse a node until it is a member
+	case answer.Status == codec.HandshakeWrongCluster && answer.ClusterID != r.cfg.ClusterID: // versions before 0.4 may refuse a node until it is a member
 		r.reportRefused(replica.RefusedPeer{Peer: peer, Cause: r.cfg.wrongPeer(peer, &answer)})
 	case answer.Status == codec.HandshakeWrongNode:
 		r.reportRefused(replica.RefusedPeer{Peer: peer, Cause: r.cfg.wrongPeer(peer, &answer), Other: answer.From})

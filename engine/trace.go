@@ -90,8 +90,8 @@ type CallTrace struct {
 	// Parent is called after Forward. The leader's [Observer].Trace receives what it returns,
 	// unless that is zero, and reports the stages there.
 	Parent func() TraceParent
-	// State returns the tracestate that belongs to Parent. It is called after Parent. Older nodes
-	// that don't support it receive only Parent.
+	// State returns the tracestate that belongs to Parent. It is called after Parent. Nodes with
+	// a version before 0.4 receive only Parent.
 	State func() string
 	// End is called once, before the caller gets its result, with the log ID of the first entry or
 	// an error.

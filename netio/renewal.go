@@ -15,7 +15,7 @@ import (
 //	continues with the queue              <--  leaves its slot, ends TLS too
 //	on a new connection
 //
-// Packets sent meanwhile wait for a few round trips. A peer of an older version just closes the connection. It may
+// Packets sent meanwhile wait for a few round trips. A peer of a version before 0.3 just closes the connection. It may
 // not have read everything then, so that counts as a loss, like any other end.
 
 // recordsMax is the number of records after which a connection is replaced. Packets that the writer has already

@@ -58,7 +58,7 @@ func TestExhaustedConnectionsAreReplaced(t *testing.T) {
 	}
 }
 
-// TestExhaustedConnectionToAnOlderNode: an older version closes the connection without confirmation, and a hanging
+// TestExhaustedConnectionToAnOlderNode: a version before 0.3 closes the connection without confirmation, and a hanging
 // peer doesn't answer. Packets may be lost then, so Down is called.
 func TestExhaustedConnectionToAnOlderNode(t *testing.T) {
 	t.Parallel()

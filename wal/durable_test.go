@@ -79,7 +79,7 @@ func TestNewestSegmentIsMissedAfterAKill(t *testing.T) {
 	}
 }
 
-// Older versions append records without updating the hint. That does not mean that a file is missing.
+// Version 0.1 appends records without updating the hint. That does not mean that a file is missing.
 func TestOldHint(t *testing.T) {
 	t.Parallel()
 	p := places(t)[1]

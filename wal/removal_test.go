@@ -275,7 +275,7 @@ func TestContractGroupsComeAndGo(t *testing.T) {
 }
 
 // The space of a removed group is reclaimed, and its removal survives that. Only then does RECLAIMED have version 2, which
-// earlier versions refuse.
+// versions before 0.3 refuse.
 func TestRemovalIsReclaimed(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

@@ -30,7 +30,7 @@
 //
 // # Engines of released commits
 //
-// Tests of upgrades build this package with them, and with the tag released. Files without a build constraint therefore use only what commit 6362d8b
+// Tests of upgrades build this package with them, and with the tag released. Files without a build constraint therefore use only what version 0.1
 // exports; newest.go has the rest, and released.go what stands in for it.
 //
 // # Reading order

@@ -12,7 +12,7 @@ import "github.com/millrace/millrace/codec"
 //   - its answers tell the leader, which can transfer to a current node;
 //   - a leader whose state machine has stalled transfers its leadership to such a node.
 //
-// Votes do not depend on this, because the longest log may be on a node that is still loading, and older versions don't
+// Votes do not depend on this, because the longest log may be on a node that is still loading, and versions before 0.3 don't
 // report it. If every node is behind, the election takes a little longer.
 //
 // A follower whose state machine is slower than the writes can't purge its log. It may ask for a snapshot to skip the
@@ -24,7 +24,7 @@ type ApplyState uint8
 
 // The states, best first.
 const (
-	// ApplyCurrent: it applies committed entries in less time than an election takes. Older versions always report
+	// ApplyCurrent: it applies committed entries in less time than an election takes. Versions before 0.3 always report
 	// this.
 	ApplyCurrent ApplyState = iota
 	// ApplyBehind: it takes longer than an election.

@@ -32,7 +32,7 @@ func (c *Core) leaderIsAlive() bool {
 }
 
 // answer returns a reply to a leader's request, without a status. Commit carries the state of this node's state
-// machine; older versions ignore it.
+// machine; versions before 0.3 ignore it.
 func (c *Core) answer(m *codec.Message) codec.Message {
 	return codec.Message{Kind: m.Kind + 1, Vote: c.vote, Commit: codec.Index(c.apply), Stream: m.Stream, Stamp: m.Stamp}
 }

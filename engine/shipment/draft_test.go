@@ -165,7 +165,7 @@ func TestDraftIsCompletedDuringABreak(t *testing.T) {
 	})
 }
 
-// TestDraftGivesWayToAnOlderSender: a new leader of an older version sends its own snapshot.
+// TestDraftGivesWayToAnOlderSender: a new leader of a version before 0.6 sends its own snapshot.
 func TestDraftGivesWayToAnOlderSender(t *testing.T) {
 	whileWriting(t, func(t *testing.T, x *writing) {
 		x.s.end()
@@ -185,7 +185,7 @@ func TestReceiverOfADraftRestarts(t *testing.T) {
 	})
 }
 
-// TestIdentifiedDraftOutlastsARestart, and can be completed in the format of older versions.
+// TestIdentifiedDraftOutlastsARestart, and can be completed in the format of versions before 0.6.
 func TestIdentifiedDraftOutlastsARestart(t *testing.T) {
 	whileWriting(t, func(t *testing.T, x *writing) {
 		x.pass(func(c *codec.SnapshotChunk) bool { return len(c.Bytes) == 0 })

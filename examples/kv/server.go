@@ -42,7 +42,7 @@ type server struct {
 //	GET    /metrics             metrics for Prometheus
 //	GET    /readyz, /livez      probes: 200, or 503 with the reason
 //	/millrace/...              requests of command millrace; see package engine/admin
-//	/status, /nodes/ID          the same for earlier versions; see released.go
+//	/status, /nodes/ID          the same for versions before 0.3; see released.go
 //
 // A key is any non-empty UTF-8 text. It is a query parameter because paths are normalized on the way: "." would be
 // lost.

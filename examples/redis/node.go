@@ -93,7 +93,7 @@ func groupsIn(dir string) (groups int) {
 }
 
 // clusterID returns the name by which nodes accept each other. With a number of groups, it keeps out nodes that would look for keys elsewhere.
-// Without one, it also keeps out earlier versions of this program, which always add a number.
+// Without one, it also keeps out version 0.3 of this program, which always adds a number.
 func (s *settings) clusterID() string {
 	if s.groups == 0 {
 		return s.cluster

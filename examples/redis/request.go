@@ -20,7 +20,7 @@ type request struct {
 	calls [][]string
 
 	// complete means that every write is executed, however large the answers before it are, so that a transaction never takes effect in part.
-	// Earlier versions skip such writes, and can't read a complete request.
+	// Versions before 0.4 skip such writes, and can't read a complete request.
 	complete bool
 }
 

@@ -97,7 +97,7 @@ func (s *store) Tick(e engine.Entry) error {
 	return nil
 }
 
-// advanceBy sets the time to that of a request from an earlier version, whose entries have none. A request without commands corrects it, if another
+// advanceBy sets the time to that of a request from version 0.3, whose entries have none. A request without commands corrects it, if another
 // node's clock was over a minute ahead.
 func (s *store) advanceBy(r *request) {
 	if len(r.calls) == 0 && s.clock > r.now+60_000 {

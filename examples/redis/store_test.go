@@ -184,7 +184,7 @@ func TestCutSnapshot(t *testing.T) {
 	}
 }
 
-// TestCompleteRequest: large answers don't keep a write from being executed, except in entries of earlier versions, whose nodes skip it.
+// TestCompleteRequest: large answers don't keep a write from being executed, except in entries of version 0.3, whose nodes skip it.
 func TestCompleteRequest(t *testing.T) {
 	value := strings.Repeat("x", 8<<20)
 	for _, c := range []struct {

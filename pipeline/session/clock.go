@@ -1,7 +1,7 @@
 package session
 
 // Clock is the session that holds the group's time. Its client is the leader, which acknowledges the present time as if that were a serial,
-// in milliseconds since 1970. So the time never goes back, and snapshots contain it. Nodes of older versions keep it, too: to them it is a
+// in milliseconds since 1970. So the time never goes back, and snapshots contain it. Nodes of versions before 0.4 keep it, too: to them it is a
 // session like any other. [NewID] never returns this ID.
 const Clock ID = 1 << 63
 
@@ -9,7 +9,7 @@ const Clock ID = 1 << 63
 func Time(millis uint64, tick bool) Entry {
 	e := Entry{Op: OpCommand, Session: Clock, Answered: millis}
 	if tick {
-		e.Serial = 1 // to older versions it is acknowledged like 0, and has no effect of its own
+		e.Serial = 1 // to versions before 0.4 it is acknowledged like 0, and has no effect of its own
 	}
 	return e
 }
@@ -31,7 +31,7 @@ func (t *Table) HasClients() bool {
 	return len(t.sessions) > 1 || (len(t.sessions) == 1 && !clock)
 }
 
-// SetTime sets the time, unless that is later already. A table without a clock gets one: it may come from a node of an older version, which had
+// SetTime sets the time, unless that is later already. A table without a clock gets one: it may come from a node of a version before 0.4, which had
 // evicted it.
 func (t *Table) SetTime(millis uint64) {
 	clock := t.sessions[Clock]

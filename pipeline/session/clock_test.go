@@ -52,7 +52,7 @@ func TestClockIsNeverEvicted(t *testing.T) {
 	}
 }
 
-// TestClockReturns to a table from a node of an older version that has evicted it.
+// TestClockReturns to a table from a node of a version before 0.4 that has evicted it.
 func TestClockReturns(t *testing.T) {
 	table := NewTable()
 	for _, millis := range []uint64{1000, 2000} {

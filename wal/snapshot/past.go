@@ -11,7 +11,7 @@ import (
 )
 
 // The .past file, next to the store's directory, stores the [codec.Past] of each snapshot. It is separate from the
-// snapshots, so that older versions can still read those. It is overwritten in place, and a power failure may damage it; the
+// snapshots, so that versions before 0.3 can still read those. It is overwritten in place, and a power failure may damage it; the
 // pasts are then unknown until SetPast is called again.
 //
 // Layout, little endian: magic "MLRP", version (2), number of snapshots (2), for each snapshot: first bytes of its hash (8),

@@ -80,7 +80,7 @@ func TestVerifyKeepsNoSessions(t *testing.T) {
 	}
 }
 
-// TestManySessions writes more sessions than earlier versions accepted.
+// TestManySessions writes more sessions than versions before 0.3 accepted.
 func TestManySessions(t *testing.T) {
 	t.Parallel()
 	meta := Meta{Base: baseAt(3, 900)}

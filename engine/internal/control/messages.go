@@ -106,7 +106,7 @@ type NodeKind uint64
 
 // The kinds of nodes.
 const (
-	KindUnknown NodeKind = iota // commit 6362d8b does not tell
+	KindUnknown NodeKind = iota // version 0.1 does not tell
 	KindOrdinary
 	KindWitness
 )

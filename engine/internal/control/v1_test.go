@@ -36,7 +36,7 @@ func bytesOf(p *codec.Packet) []byte {
 	return append(codec.AppendMessage(nil, &p.Message, len(p.Body())), p.Body()...)
 }
 
-// TestGolden: each sample in testdata/v1.golden was sent by commit 60f17182. It must keep its meaning, its bytes and its stream.
+// TestGolden: each sample in testdata/v1.golden was sent by version 0.4. It must keep its meaning, its bytes and its stream.
 func TestGolden(t *testing.T) {
 	t.Parallel()
 	file, err := os.ReadFile("testdata/v1.golden")

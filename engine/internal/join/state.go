@@ -33,7 +33,7 @@ type Saved struct {
 	Ballot   Ballot   // the highest in which it takes part
 	Accepted Proposal // the newest; zero for none
 	Added    bool     // a leader has added it to its cluster
-	Cluster  uint64   // the number of that cluster, which tells apart those of one name; 0 if unknown, as in older versions
+	Cluster  uint64   // the number of that cluster, which tells apart those of one name; 0 if unknown
 }
 
 // State is what a new node tells others.
@@ -65,7 +65,7 @@ type Member struct {
 
 const (
 	messageVersion  = 1
-	messageVersion2 = 2 // written for other groups than 1, about which older versions know nothing
+	messageVersion2 = 2 // written for other groups than 1, about which versions before 0.4 know nothing
 	// ExpectMax is the greatest [State].Expect. Two memberships of that size fit into a message.
 	ExpectMax = 64
 )

@@ -128,7 +128,7 @@ func (t *Table) sameCluster(from codec.NodeID, m *codec.Message) bool {
 	if onlyPrepared && SameMembers(t.fingerprint, theirs) {
 		return true
 	}
-	// A voter in a membership that outlived the first one belongs to this cluster, whatever its log starts with. Commit 6362d8b
+	// A voter in a membership that outlived the first one belongs to this cluster, whatever its log starts with. Version 0.1
 	// accepted such nodes.
 	now := t.core.Membership()
 	return now != nil && status.Purged.Index >= 1 && now.IsVoter(from)

@@ -20,8 +20,8 @@ import (
 // A node sends a Hello when an epoch begins, and after a broken connection. A rollback of all nodes that could tell is not noticed.
 
 const (
-	// helloAttempts is how often a node sends a Hello, once each heartbeat interval, to a peer that does not answer. Commit 6362d8b
-	// never does.
+	// helloAttempts is how often a node sends a Hello, once each heartbeat interval, to a peer that does not answer. Versions before
+	// 0.3 never do.
 	helloAttempts = 10
 	// recordInterval is how often a leader stores the progress of its peers, in a few records each.
 	recordInterval = 10 * time.Second

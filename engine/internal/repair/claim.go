@@ -10,7 +10,7 @@ import (
 )
 
 // A separate directory for snapshots can outlive its log, or be used with another one. So it has a
-// claim: an empty file that is named after the incarnation of the log. Released versions neither write
+// claim: an empty file that is named after the incarnation of the log. Versions before 0.5 neither write
 // nor read claims, so a missing claim says nothing, and that of another log may be out of date.
 
 func claimName(log codec.Incarnation) string { return datadir.ClaimPrefix + hex.EncodeToString(log[:]) }

@@ -353,7 +353,7 @@ func TestFilesThatCantBeMoved(t *testing.T) {
 	}
 }
 
-// TestRestOfAnUnfinishedRepairStays: commit 60f17182 moved the identity, and then failed at a mount point.
+// TestRestOfAnUnfinishedRepairStays: version 0.4 moved the identity, and then failed at a mount point.
 func TestRestOfAnUnfinishedRepairStays(t *testing.T) {
 	s := newScene(t, layouts["mount points"])
 	moved := "/data/" + unfinishedFolder + "/IDENTITY"

@@ -14,7 +14,7 @@ import (
 const (
 	folderPrefix = "damaged-"
 	timeLayout   = "20060102T150405Z"
-	// unfinishedFolder is where commit 60f17182 collected the data before it named the folder after the
+	// unfinishedFolder is where version 0.4 collected the data before it named the folder after the
 	// time. It remains if that was interrupted.
 	unfinishedFolder = folderPrefix + "unfinished"
 
@@ -25,7 +25,7 @@ const (
 // Folder is a folder with data that a repair has set aside.
 type Folder struct {
 	Path string
-	// Time is when the repair began. It is zero for a repair that commit 60f17182 did not finish.
+	// Time is when the repair began. It is zero for a repair that version 0.4 did not finish.
 	Time time.Time
 
 	dir string // the directory in which [List] found it
@@ -168,7 +168,7 @@ func deleteFolder(fsys vfs.FS, f Folder) error {
 		files = c.inOrder()
 	}
 	for i, name := range files {
-		// A folder of commit 60f17182 is the only record of its repair. There is room for another by now.
+		// A folder of version 0.4 is the only record of its repair. There is room for another by now.
 		lastTrace := i == len(files)-1 && c.hasLog()
 		if lastTrace {
 			err = recordIfNewer(fsys, f.dir, f.Time)

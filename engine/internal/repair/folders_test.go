@@ -85,7 +85,7 @@ var others = []string{
 // tells at first, and all files of others must survive, and a second attempt must delete the rest.
 func TestDeleteIsInterrupted(t *testing.T) {
 	disk := vfs.NewMem()
-	kept := append(slices.Clone(others), oldFolder+"/20250131/report.csv") // commit 60f17182 moved it there
+	kept := append(slices.Clone(others), oldFolder+"/20250131/report.csv") // version 0.4 moved it there
 	put(t, disk, "/data", kept...)
 	put(t, disk, "/data/"+oldFolder, "IDENTITY", "JOIN", "wal/"+aSegment, "snapshot/1/"+aSnapshot, "snapshot/1.past")
 	put(t, disk, "/data", "damaged-unfinished/wal/"+aSegment, "snapshot/"+oldFolder+"/7/"+aSnapshot)

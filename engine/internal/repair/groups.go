@@ -18,7 +18,7 @@ import (
 // which groups those are. So the data directory has an empty file for each: GROUP-7, or GROUP-7.manual
 // if the group's state machine keeps files of its own, or is not known yet.
 //
-// An older version creates groups without listing them. So the list counts as complete only beside
+// A version before 0.5 creates groups without listing them. So the list counts as complete only beside
 // [datadir.GroupsListed], which each opening of the log deletes.
 const groupPrefix, manualSuffix = "GROUP-", ".manual"
 

@@ -19,7 +19,7 @@ func Last(fsys vfs.FS, dir string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	folders, err := namedFolders(fsys, dir) // commit 60f17182 writes no record
+	folders, err := namedFolders(fsys, dir) // version 0.4 writes no record
 	if err != nil {
 		return time.Time{}, err
 	}

@@ -171,7 +171,7 @@ func (n Node) BeingMade() bool {
 	return exists(n.FS, filepath.Join(n.Dir, datadir.UnfinishedIdentity))
 }
 
-// LogMovedEarlier reports whether a repair by commit 60f17182 has moved the log and left its identity
+// LogMovedEarlier reports whether a repair by version 0.4 has moved the log and left its identity
 // behind. That version synced no directory, so a power cut could have this result.
 func (n Node) LogMovedEarlier() bool {
 	c, err := readContents(n.FS, filepath.Join(n.Dir, unfinishedFolder))

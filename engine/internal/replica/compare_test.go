@@ -114,7 +114,7 @@ func TestLostMessagesAboutStates(t *testing.T) {
 	}
 }
 
-// TestOneMemberComparesNothing: a member with an older version or another setting does not keep the others from
+// TestOneMemberComparesNothing: a member with a version before 0.3 or another setting does not keep the others from
 // comparing, and reports nothing.
 func TestOneMemberComparesNothing(t *testing.T) {
 	g := newComparingGroup(t, 4, pipeline.CompareDigests)

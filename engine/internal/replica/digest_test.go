@@ -94,7 +94,7 @@ func TestDigestIsCorrected(t *testing.T) {
 	g.sameDigests(leader, follower)
 }
 
-// withoutDigests makes a log like one that was purged before an upgrade from the first released version.
+// withoutDigests makes a log like one that was purged before an upgrade from version 0.1.
 func withoutDigests(state *codec.LogState) { clear(state.Checksums) }
 
 // knowsDigest reports whether a member knows the digest of its newest entry.

@@ -209,7 +209,7 @@ func (t *entryTimes) write() {
 	}
 	count, body := uint32(1), make([]byte, codec.FrameHeaderSize, timeFrameBytesMax)
 	if r.applier.Time() == 0 {
-		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0)) // for older versions
+		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0)) // for versions before 0.4
 		count++
 	}
 	e := session.Time(t.next(), tick)

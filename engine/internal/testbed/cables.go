@@ -18,7 +18,7 @@ type Cables struct {
 	changed chan struct{}                              // closed at the next message
 	Silent  atomic.Bool                                // nobody is told that what was cut off is lost
 	Clogged atomic.Bool                                // snapshots don't get through, and nobody is told
-	Older   atomic.Bool                                // nodes answer as the first version, which does not say as what it was opened
+	Older   atomic.Bool                                // nodes answer as version 0.1, which does not say as what it was opened
 }
 
 func newCables() *Cables {

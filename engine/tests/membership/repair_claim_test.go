@@ -54,7 +54,7 @@ func TestDataVolumeIsMountedLate(t *testing.T) {
 	j.await()
 }
 
-// TestClaimIsOutOfDate: an older version leaves the claim alone when it replaces the log. The node keeps
+// TestClaimIsOutOfDate: a version before 0.5 leaves the claim alone when it replaces the log. The node keeps
 // its ID, and a directory that has only a claim counts as empty.
 func TestClaimIsOutOfDate(t *testing.T) {
 	t.Parallel()

@@ -225,7 +225,7 @@ func TestLogIsNotMounted(t *testing.T) {
 // TestInterruptedRepairsEnd: a node joins after each state in which a repair can be interrupted.
 func TestInterruptedRepairsEnd(t *testing.T) {
 	t.Parallel()
-	moved := func(names ...string) func(*testing.T, string) { // as commit 60f17182 does
+	moved := func(names ...string) func(*testing.T, string) { // as version 0.4 does
 		return func(t *testing.T, dir string) {
 			aside := filepath.Join(dir, "damaged-unfinished")
 			must(t, os.Mkdir(aside, 0o700))
