@@ -15,6 +15,8 @@ import (
 type ReceiverConfig struct {
 	// Store holds the files; nil on a witness, which only accepts bases.
 	Store *snapshot.Store
+	// AcceptsBase says whether a node with a Store accepts a base without a state. A step calls it. Nil: never.
+	AcceptsBase func(*codec.LogBase) bool
 	// QueueBytesMax bounds the chunks that wait to be written; a single one always fits. Others are dropped.
 	QueueBytesMax int
 	// Send sends packets on the snapshot stream. It must not block.
@@ -39,7 +41,7 @@ type ReceiverConfig struct {
 // Arrival is a complete snapshot, with the message that completed it.
 type Arrival struct {
 	Base    codec.LogBase
-	Info    snapshot.Info // zero on a witness
+	Info    snapshot.Info // zero for a base without a state
 	Peer    codec.NodeID
 	Message codec.Message
 }
@@ -316,7 +318,7 @@ func (r *Receiver) askAgain(p *queuedChunk) {
 func (r *Receiver) write(p *queuedChunk) (held int64, err error) {
 	id := p.chunk.ID
 	switch {
-	case p.chunk.Base != nil && r.cfg.Store != nil:
+	case p.chunk.Base != nil && r.cfg.Store != nil && (r.cfg.AcceptsBase == nil || !r.cfg.AcceptsBase(p.chunk.Base)):
 		return 0, fmt.Errorf("the snapshot has no state, which only a witness accepts: %w", codec.ErrCorrupt)
 	case p.chunk.Base != nil:
 		return 0, nil

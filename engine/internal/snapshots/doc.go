@@ -20,6 +20,7 @@
 //   - heal.go: purging entries that the log can't read
 //   - limits.go: what the groups of a host share, with package slots
 //   - send.go, receive.go: sending and receiving; draft.go: sending a snapshot while it is written
+//   - unblock.go: sending the log before the state, if no snapshot can be taken without the peer
 //   - entry.go, collect.go, restore.go: states that are restored into a running cluster through the log
 //   - state.go: progress for status and metrics
 package snapshots

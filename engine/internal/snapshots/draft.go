@@ -45,7 +45,7 @@ func (g *Group) draftFor(s *sending) *draft {
 // useDraft sets up a sender for a snapshot that is being written, or whose start the peer got at that time.
 func (g *Group) useDraft(s *sending, sc *shipment.SenderConfig) {
 	switch {
-	case s.to.MetadataOnly:
+	case s.onlyBase():
 		s.draft = nil
 	case s.info.Size == 0:
 		s.draft = g.draftFor(s)

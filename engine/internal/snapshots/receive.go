@@ -18,6 +18,9 @@ type arrival struct {
 	gone     bool   // the file no longer exists
 }
 
+// hasFile reports whether there is a state to install, and not only a base.
+func (a *arrival) hasFile() bool { return a.Info.Size > 0 && !a.gone }
+
 // Chunk implements [replica.Snapshots]. It accepts chunks from the leader that this node follows.
 func (g *Group) Chunk(p *codec.Packet) {
 	vote := g.member.Status().Vote
@@ -36,7 +39,7 @@ func (g *Group) Chunk(p *codec.Packet) {
 // round.
 func (g *Group) Complete(a shipment.Arrival) bool {
 	got := &arrival{Arrival: a, release: func() {}}
-	if g.store != nil {
+	if got.hasFile() {
 		release, err := g.store.Pin(a.Info)
 		if err == nil {
 			got.release = release
@@ -68,7 +71,7 @@ func (g *Group) install(a *arrival) {
 		g.putAside(a)
 	} else if !a.gone || a.Base.ID.Index <= g.member.Commit() {
 		g.arrived = a
-		g.member.Step(consensus.Input{Kind: consensus.InputInstall, Peer: a.Peer, Message: a.Message, Base: &a.Base, MetadataOnly: g.store == nil || a.gone})
+		g.member.Step(consensus.Input{Kind: consensus.InputInstall, Peer: a.Peer, Message: a.Message, Base: &a.Base, MetadataOnly: !a.hasFile()})
 		g.arrived = nil
 	}
 	if a.release != nil { // it was not installed
@@ -78,7 +81,7 @@ func (g *Group) install(a *arrival) {
 
 // putAside renames the file of a snapshot that another cluster's leader has sent, or the node would start from it the next time.
 func (g *Group) putAside(a *arrival) {
-	if g.store == nil || a.gone {
+	if !a.hasFile() {
 		return
 	}
 	g.env.Run(func() {

@@ -42,6 +42,9 @@ type sending struct {
 	voter   bool
 	alive   bool              // the peer has recently answered
 	told    consensus.Instant // when its progress was last logged
+	// unblocks says that the peer gets a base without a state first; see unblock.go.
+	unblocks bool
+	stall    stall
 }
 
 func (s *sending) stop() {
@@ -66,7 +69,7 @@ func (g *Group) findSend(peer codec.NodeID) (*sending, int) {
 func (g *Group) Wanted(w consensus.SnapshotSend) {
 	s, at := g.findSend(w.To)
 	if s == nil {
-		s = &sending{asked: g.member.Now()}
+		s = &sending{asked: g.member.Now(), stall: stall{since: g.member.Now()}}
 		g.sends = slices.Insert(g.sends, at, s)
 	}
 	otherKind := w.MetadataOnly != s.to.MetadataOnly
@@ -100,6 +103,7 @@ func (g *Group) sendRound() {
 			s.stop()
 		}
 		g.checkDraftLevel(s)
+		g.unblock(s, &g.peers[i])
 		s.voter = g.peers[i].Voter
 		s.alive = g.peers[i].LastAnswer.Add(g.cfg.ElectionTimeoutMax) > now
 		g.noteHeld(s)
@@ -177,7 +181,7 @@ func (g *Group) startSending() {
 			}
 			running--
 		}
-		if !s.to.MetadataOnly && !g.hasTurn(&s.turn, g.limits.Send) {
+		if !s.onlyBase() && !g.hasTurn(&s.turn, g.limits.Send) {
 			continue
 		}
 		running++
@@ -205,6 +209,9 @@ func (g *Group) takeTurn() bool {
 func (g *Group) sendable(s *sending) (snapshot.Info, bool) {
 	if s.to.MetadataOnly {
 		return snapshot.Info{Base: *s.to.Base}, true
+	}
+	if s.unblocks {
+		return snapshot.Info{Base: g.newest.Base, Past: g.newest.Past}, true
 	}
 	return g.find(s.to.AtLeast, true)
 }
@@ -242,7 +249,7 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 		Ended: func(err error) { g.env.Post(func() { ended(err) }) },
 		Drive: g.env.Drive, Now: g.env.Now,
 	}
-	if s.to.MetadataOnly {
+	if s.onlyBase() {
 		sc.ID, sc.Base, sc.Open = codec.SnapshotID{Log: info.Base.ID}, &info.Base, nil
 	}
 	g.useDraft(s, &sc)

@@ -1,0 +1,69 @@
+package snapshots
+
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+)
+
+// A leader can't capture its state while a restore through the log is open, or while it rebuilds
+// its sessions. Both end only when further entries are committed. If that needs a voter which lacks
+// purged entries, and no snapshot with a state exists, each would wait for the other for ever. That
+// is the usual situation with state machines on disk, whose snapshots have no state.
+//
+// The leader then sends that voter only the base of its newest snapshot, as it would to a witness.
+// The voter begins its log there and acknowledges entries, but applies none. It asks for the state
+// like a node whose snapshot is damaged, and gets it once the leader can capture it.
+
+// baseLevel is the protocol level that an ordinary member needs to accept a base without a state.
+const baseLevel = codec.Level3
+
+// stall measures for how long a leader has committed none of its waiting entries.
+type stall struct {
+	commit codec.Index
+	since  consensus.Instant
+}
+
+// onlyBase reports whether the peer gets no state.
+func (s *sending) onlyBase() bool { return s.to.MetadataOnly || s.unblocks }
+
+// unblock decides whether a peer gets a base first.
+func (g *Group) unblock(s *sending, peer *consensus.PeerStatus) {
+	status, now := g.member.Status(), g.member.Now()
+	if status.Commit != s.stall.commit || status.Commit == status.LastLog.Index {
+		s.stall = stall{status.Commit, now}
+	}
+	stalled := now >= s.stall.since.Add(g.cfg.ElectionTimeoutMax)
+	needed := stalled && g.needsBase(s, peer)
+	if needed == s.unblocks {
+		return
+	}
+	s.stop()
+	s.unblocks = needed
+	if needed {
+		g.log.Info("nothing is committed without a peer that needs a snapshot, and none can be taken yet; the peer gets the log first",
+			"peer", peer.Node, "after", g.newest.Base.ID)
+	}
+}
+
+// needsBase reports whether only a base lets a voter accept entries again.
+func (g *Group) needsBase(s *sending, peer *consensus.PeerStatus) bool {
+	if s.to.MetadataOnly || !peer.Voter || peer.Streaming || !g.member.Understands(peer.Node, baseLevel) {
+		return false
+	}
+	if base := g.newest.Base.ID.Index; base <= peer.Match || base < s.to.AtLeast {
+		return false
+	}
+	getsState := (s.sender != nil && !s.unblocks) || g.take.running != nil
+	if getsState || (!g.collects() && !g.rebuildsSessions()) {
+		return false
+	}
+	_, exists := g.find(s.to.AtLeast, true)
+	return !exists
+}
+
+// acceptsBase reports whether this node, which is no witness, accepts a base without a state. It does not if its leader takes it
+// for a witness, since no state would follow.
+func (g *Group) acceptsBase(base *codec.LogBase) bool {
+	self, _ := base.Membership.Membership.Node(g.cfg.Node)
+	return !self.Witness
+}
