@@ -22,14 +22,16 @@
 //
 //	go test -timeout 0 ./engine/simulation -run Seeds -seeds 20000 -first 1000 -v
 //	go test -timeout 0 ./engine/simulation -run Seeds -seeds 1000 -groups -1 -v
+//	go test -timeout 0 ./engine/simulation -run 'Seeds$' -seeds 1000 -ondisk -v
 //	go test ./engine/simulation -run Planted -planted all -v
 //
 // A failing seed prints the command that repeats it, and one for a smaller run that fails too ([Shrink]). Add -steps to
 // print every message, and -tags invariants for the core's own checks. -workers seeds run in parallel, by default one per
 // processor.
 //
-// The second command runs two to four groups on the same hosts. testdata/planted contains bugs as text replacements. The
-// third command builds each with go test -overlay and reports after how many seeds it is found.
+// The second command runs two to four groups on the same hosts. The third gives all nodes a state machine that keeps its own
+// state, and loses unsynced changes when it restarts. testdata/planted contains bugs as text replacements. The last
+// command builds each with go test -overlay and reports after how many seeds it is found.
 //
 // Package storagetest runs users' state machines here ([Tested]), in small clusters with fewer faults.
 //
@@ -56,6 +58,8 @@
 //   - State machines apply every entry once, in order, with the same time on all nodes, and only what a client proposed. Time
 //     never goes back, and does not leap to a clock that jumps or is years ahead, but follows all clocks after an outage. Every leader
 //     of a log with a time writes it before proposals, and ticks, whatever its setting.
+//   - A state machine on disk gets only entries that are durable in its own log, and never needs a purged entry. Sessions that
+//     are rebuilt from the log treat every command as the other nodes do, and a clean close saves their answers.
 //   - Reads and writes are linearizable. A node with a different state machine stops, and no other node does.
 //   - Imported states and files of an earlier cluster never mix with the cluster's own state.
 //
@@ -64,11 +68,14 @@
 // then hangs, a node that can answer must soon lead. If an entry then rots on the leader's disk, it must fill its follower all the
 // same, and heal its log. If followers are restored from copies without an acknowledged entry, no node may lead without that
 // entry. One seed in twenty adds slow state machines, slow links and more writes than they can take: most of the capacity must be
-// answered in time, also after a stall and beside an import, and no log may keep growing. A suite also fails if some class of faults occurred too rarely.
+// answered in time, also after a stall and beside an import, and no log may keep growing. With state machines
+// on disk, writes must also succeed if the quorum needs a follower that lacks purged entries, during a restore or after the leader's
+// crash. A suite also fails if some class of faults occurred too rarely.
 //
-// Not simulated: a change of compression during a run, persistent state machines, clusters created by engine.Recover, and
+// Not simulated: a change of compression during a run, clusters created by engine.Recover, and
 // the rate limits for reading and writing snapshots. With several groups also not: emptied disks, imported states, files
-// of an earlier cluster, and changes of address.
+// of an earlier cluster, and changes of address. With state machines on disk also not: files of an earlier cluster, and errors of
+// the state machine's own disk.
 //
 // # Order of reading
 //
@@ -87,7 +94,8 @@
 //	entrytime.go              wall clocks, their faults, and the checks for the time of entries
 //	levels.go                 nodes of several protocol levels, and with different settings for leases
 //	memberdata.go             data that nodes want in the membership
-//	tested.go                 a user's state machine beside that
+//	tested.go                 a user's state machine beside that; tested_disk.go: its storage, from Open to Close
+//	ondisk.go                 state machines that keep their own state
 //	workload.go, sessions.go, reads.go   clients, and the known outcome of their entries and reads
 //	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores
 //	ghost.go, quorums.go      the expected contents of a log; counting quorums by trying

@@ -33,8 +33,8 @@ func (s *run) sendsDrafts() bool { return s.trial == nil && mix(s.seed, 0xd4af7)
 // fresh returns the index that a peer's snapshot must reach. It stays the same while the core repeats its request.
 func (k *snapshotFiles) fresh(q *consensus.SnapshotSend) codec.Index {
 	n := k.n
-	// No snapshot can be taken during a restore, whose end may need this peer for its quorum.
-	if q.MetadataOnly || !n.s.sendsDrafts() || k.State().Collecting {
+	// A state machine on disk needs no help. No snapshot can be taken during a restore, whose end may need this peer for its quorum.
+	if q.MetadataOnly || n.s.opts.OnDisk || !n.s.sendsDrafts() || k.State().Collecting {
 		return q.AtLeast
 	}
 	ask, vote := k.drafts.asked[q.To], n.member.Status().Vote

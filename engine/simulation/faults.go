@@ -120,6 +120,9 @@ func (f *faults) init(s *run) {
 	if s.trial != nil {
 		f.onlyTested()
 	}
+	if s.opts.OnDisk {
+		f.on[ClassLeftover] = false // the earlier cluster keeps its state in memory
+	}
 	if s.isEarlier {
 		f.onlyGrowth()
 	}
@@ -431,7 +434,8 @@ func (f *faults) strikeNode(c Class, r *rand.Rand, n *node, until int64) bool {
 	case ClassPowerCut:
 		n.crash(r, false)
 	case ClassStop:
-		if n.core.Successors() != nil && r.IntN(2) == 0 {
+		// Only retire runs what a node does for a state machine on disk when it is closed.
+		if n.s.opts.OnDisk || (n.core.Successors() != nil && r.IntN(2) == 0) {
 			n.retire()
 			return true
 		}

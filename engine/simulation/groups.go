@@ -173,7 +173,7 @@ func (n *node) comeBack() bool {
 	n.ghost = ghost{mem: ghostLog{vote: before.vote}, disk: ghostLog{vote: before.vote}}
 	n.gone, n.removal, n.removed = false, 0, false
 	n.losses, n.voteAtStart = mayHaveLost, before.vote
-	n.snaps.durable, n.snapshotDamaged = 0, false
+	n.snaps.durable, n.snapshotDamaged, n.database = 0, false, database{}
 	n.program.other = false // another node may run that version by now
 	n.host.open(n)
 	return true
@@ -186,7 +186,7 @@ func (n *node) startAnew(st *codec.LogState) error {
 	}
 	n.registry.Forget(n.s.id)
 	n.snaps.close()
-	n.snaps.durable, n.snapshotDamaged = 0, false
+	n.snaps.durable, n.snapshotDamaged, n.database = 0, false, database{}
 	cfg := n.snapshotConfig(n.disk.fault)
 	if err := cfg.Remove(); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -55,6 +56,7 @@ func (s *cluster) heal() {
 	}
 	last := s.groups[len(s.groups)-1]
 	last.overload()
+	last.needPeerThatIsBehind()
 	last.rotUnderHealthyLeader()
 	last.reuseLogIDs()
 	last.loseAcknowledged()
@@ -160,7 +162,16 @@ func (s *run) waitsForLostNodes() bool {
 // snapshotDeadlock reports whether a node waits for a snapshot that its leader can't take: none is taken while a state is
 // restored through the log, and that can't complete without the node. The node has an obsolete import, or the leader's newest
 // snapshot is damaged.
+//
+// With state machines on disk, any node may need that snapshot, also while the leader rebuilds its sessions. Only nodes of level 3
+// get out of that.
 func (s *run) snapshotDeadlock() bool {
+	if l := s.leader(); l != nil && s.opts.OnDisk && (l.snaps.State().Collecting || l.fed < l.machine.resumed) {
+		tooOld := func(out snapshots.SendState) bool { return min(l.level, s.node(out.Peer).level) < codec.Level3 }
+		if slices.ContainsFunc(l.snaps.State().Sending, tooOld) {
+			return true
+		}
+	}
 	return s.faults.on[ClassRestore] && slices.ContainsFunc(s.nodes, func(n *node) bool {
 		return n.up && n.status.WantsSnapshot && len(n.ghost.mem.entries) == 1 && s.check.provisional(&n.ghost.mem) ||
 			n.leads() && n.snapshotDamaged && n.snaps.State().Collecting
@@ -388,5 +399,8 @@ func (n *node) sessions() (b []byte) {
 		b = c.Sessions
 	})
 	n.applier.Pump()
+	if n.s.opts.OnDisk {
+		return n.withoutAnswers(b)
+	}
 	return b
 }

@@ -30,6 +30,7 @@ type image struct {
 
 type nodeImage struct {
 	ghost           ghost
+	database        database
 	kept            codec.Index
 	snapshotDamaged bool
 	losses          losses
@@ -59,7 +60,7 @@ func (h *host) imageOf(how closing) *image {
 		if !n.gone {
 			life = n.book.Epoch(n.id).Number
 		}
-		x.nodes = append(x.nodes, nodeImage{n.ghost.clone(), n.snaps.durable, n.snapshotDamaged, n.losses, n.voteAtStart, life, n.gone, n.tombstone})
+		x.nodes = append(x.nodes, nodeImage{n.ghost.clone(), n.database.clone(), n.snaps.durable, n.snapshotDamaged, n.losses, n.voteAtStart, life, n.gone, n.tombstone})
 	}
 	return x
 }
@@ -103,7 +104,7 @@ func (h *host) restoreImage() {
 		n.s.tracef("the disk of node %d is restored from %v to %v", n.id, promised.last(), o.ghost.mem.last())
 		n.lostLog, n.leftBy, n.ghost = &promised, codec.LogID{}, o.ghost.clone()
 		n.losses, n.voteAtStart, n.snaps.durable, n.snapshotDamaged = o.losses, o.voteAtStart, o.kept, o.snapshotDamaged
-		n.wentBack, n.informed = true, false
+		n.database, n.wentBack, n.informed = o.database.clone(), true, false
 		delete(n.s.check.seen, n.id)
 	}
 }

@@ -12,10 +12,12 @@ import (
 // back. A node that is refused for its level is upgraded for good, and all are once the faults have ended. In another third,
 // each life decides for itself about lease reads.
 
+func (s *run) mixesLevels() bool { return s.trial == nil && mix(s.seed, 0x1e7e1)%3 == 0 }
+
 // drawLevel returns the protocol level of a node's next life.
 func (n *node) drawLevel() codec.Level {
 	s := n.s
-	mixed := s.trial == nil && mix(s.seed, 0x1e7e1)%3 == 0
+	mixed := s.mixesLevels()
 	if mixed && !s.healing && n.upgradedTo == 0 && n.lot(4)%3 == 0 {
 		s.oldLives++
 		return codec.Level1

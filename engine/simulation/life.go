@@ -59,6 +59,7 @@ func (n *node) begin(log *wal.Log) bool {
 		n.copyNewestSnapshot(&st)
 	}
 	var from snapshots.StartPoint
+	hadDamage := n.snapshotDamaged
 	if err == nil {
 		from, err = n.pick(st.Base, st.CleanClose)
 	}
@@ -71,6 +72,12 @@ func (n *node) begin(log *wal.Log) bool {
 		n.closing = opened
 		n.end(opened)
 		n.startLater()
+		return false
+	}
+	if hadDamage && n.isAheadOfLog(&from) {
+		n.s.tracef("node %d stays away: its state is that of a damaged snapshot, which its log does not reach", n.id)
+		n.end(opened)
+		n.leave()
 		return false
 	}
 	if !n.host.up {
@@ -229,7 +236,9 @@ func (n *node) retire() {
 
 // shutDown ends a life whose member has stopped: all callers get an answer. The last member's end closes the host.
 func (n *node) shutDown() {
-	n.answerAll()
+	saveSessions := n.answerAll()
+	n.snaps.finishAll()
+	saveSessions()
 	n.snaps.close()
 	n.member.SaveCommit()
 	if n.isAlone() {
@@ -240,12 +249,13 @@ func (n *node) shutDown() {
 }
 
 // answerAll lets a stopped member answer all callers that it knows. Requests that it has not read are answered
-// elsewhere.
-func (n *node) answerAll() {
+// elsewhere. It returns the result of [node.captureLast].
+func (n *node) answerAll() (saveSessions func()) {
 	n.work.Reset()
 	n.member.End(&n.work)
 	n.carryOut()
 	n.snaps.Stop(n.member.StopCause())
+	saveSessions = n.captureLast()
 	if err := n.applier.Close(); err != nil {
 		n.s.tracef("node %d: %v", n.id, err)
 	}
@@ -277,6 +287,7 @@ func (n *node) answerAll() {
 	if clients > 0 || readers > 0 {
 		n.s.violate("node %d ends without an answer to %d clients and %d readers", n.id, clients, readers)
 	}
+	return saveSessions
 }
 
 // leave ends a node for good.

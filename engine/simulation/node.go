@@ -72,6 +72,7 @@ type node struct {
 	intake      *pipeline.Intake
 	parts       shared.Parts // of its host's limits
 	machine     machine
+	database    database // of its state machine, if that is on disk
 	subject     *subject
 	due         bool // a round is scheduled
 	called      bool // by something other than its timer

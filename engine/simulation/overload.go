@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/wal/snapshot"
 )
 
 // Some runs end with more writes than the cluster can take. Their limits in bytes are high, as those of real nodes are,
@@ -247,6 +248,11 @@ func (s *run) writeBesideImport(l *node) (problem string) {
 
 // outpace writes faster than one peer's state machine or link can follow. The others' disks are nearly full.
 func (s *run) outpace(l, slow *node, byMachine bool) (problem string) {
+	if s.opts.OnDisk { // a node that does not know the size of its state waits longer than this before it skips entries
+		slow.snaps.Ask(true, func(snapshot.Info, error) {})
+		slow.wake()
+		s.pass(s.shape.timeout)
+	}
 	if byMachine {
 		slow.load.entry = 10 * time.Second / capacity
 	} else if s.writesWithout(l, slow) {

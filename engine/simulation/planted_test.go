@@ -25,7 +25,8 @@ const root = "../.."
 type edit struct{ file, old, new string }
 
 // planted is a planted bug. testdata/planted/NAME.txt describes it in a line that starts with "# ". Each change follows
-// as "--- file PATH", the old text, "--- becomes", and the new text. Bugs named groups_* need several groups to show.
+// as "--- file PATH", the old text, "--- becomes", and the new text. Bugs named groups_* need several groups to show, and
+// those named ondisk_* state machines on disk.
 type planted struct {
 	name, what string
 	edits      []edit
@@ -176,7 +177,7 @@ func TestPlantedAreFound(t *testing.T) {
 				groups = -1
 			}
 			out, _ := goCommand(t, "test", "-overlay", overlay(t, texts), "-vet=off", "-count=1", "-timeout", "20m", "-run", "^TestSeeds$", "-failfast", ".", "-find",
-				"-seeds", fmt.Sprint(seeds), "-groups", fmt.Sprint(groups))
+				"-seeds", fmt.Sprint(seeds), "-groups", fmt.Sprint(groups), fmt.Sprint("-ondisk=", strings.HasPrefix(p.name, "ondisk_")))
 			_, found, ok := bytes.Cut(out, []byte("FAILS "))
 			if !ok {
 				t.Fatalf("%s\nnot found in %d seeds:\n%.2000s", p.what, seeds, out)

@@ -25,6 +25,8 @@ type Options struct {
 	EventsMax int
 	// Groups is the number of Raft groups on the same hosts; 0 means one.
 	Groups int
+	// OnDisk lets all state machines keep their own state, as a [pipeline.Adopter]. It is not for use with Tested.
+	OnDisk bool
 	// Tested, unless nil, is a user's state machine that the run tests in a small cluster.
 	Tested *Tested
 	// Trace, unless nil, receives a line about every step.
@@ -89,8 +91,11 @@ type Result struct {
 	// Overloads are checked overloads, Withdrawn the calls that left the line for admission, Skips the snapshots by which a node
 	// skipped committed entries.
 	Overloads, Withdrawn, Skips int
-	Err                         error
-	trial                       *trial // for [Tested].Before
+	// Unsynced are changes that state machines on disk lost at a restart, Adopted the states of other logs that they loaded, and
+	// SavedSessions the closes after which all answers of sessions were in a snapshot.
+	Unsynced, Adopted, SavedSessions int
+	Err                              error
+	trial                            *trial // for [Tested].Before
 }
 
 // cluster is what the groups of a run share: the hosts, their network, and one heap of events.
@@ -132,6 +137,7 @@ type run struct {
 
 	transfers, meanwhile, removals, restores, rises, refusals, earlierNodes int
 	overloads, withdrawn, skips                                             int
+	unsynced, adopted, savedSessions                                        int
 	oldLives, raises                                                        int
 	outlasted, healedLogs                                                   int
 	replaced, informed, foreign, outrun                                     int
@@ -220,6 +226,7 @@ func (s *run) result() *Result {
 		Sessions: s.workload.sessions, Repeats: s.workload.repeats, Expired: s.workload.expired,
 		Reads: s.workload.reads, LeaseReads: s.workload.leaseReads, Diverged: s.diverged, Reopened: s.reopened, Forgotten: s.forgotten, Returned: s.returned, Succeeded: s.succeeded,
 		Overloads: s.overloads, Withdrawn: s.withdrawn, Skips: s.skips,
+		Unsynced: s.unsynced, Adopted: s.adopted, SavedSessions: s.savedSessions,
 	}
 }
 
@@ -274,6 +281,9 @@ func (r *Result) add(o *Result) {
 	r.Overloads += o.Overloads
 	r.Withdrawn += o.Withdrawn
 	r.Skips += o.Skips
+	r.Unsynced += o.Unsynced
+	r.Adopted += o.Adopted
+	r.SavedSessions += o.SavedSessions
 	for c := range ClassEnd {
 		r.Injected[c] += o.Injected[c]
 	}

@@ -20,6 +20,7 @@ var (
 	eventsFlag  = flag.Int("events", 0, "most events before the faults end; 0: as the seed says")
 	traceFlag   = flag.Bool("steps", false, "print every step")
 	groupsFlag  = flag.Int("groups", 0, "number of Raft groups on the same hosts; 0: one; -1: two to four, as the seed says")
+	onDiskFlag  = flag.Bool("ondisk", false, "let state machines keep their own state on disk")
 	findFlag    = flag.Bool("find", false, "print each seed that fails in one line, without shrinking it, and go on unless -failfast is given")
 	workersFlag = flag.Int("workers", 0, "seeds that run at the same time, each in one goroutine; 0: as many as there are processors")
 )
@@ -34,6 +35,12 @@ const (
 const (
 	groupSeedsDefault = 20
 	groupSeedsShort   = 8
+)
+
+// Default number of seeds with state machines on disk, and with -short.
+const (
+	diskSeedsDefault = 100
+	diskSeedsShort   = 30
 )
 
 // injectionsMin is how often each class should occur in 60 seeds. Half of that is enough for a run to pass, because
@@ -80,11 +87,12 @@ func (s *summary) occurrences() string {
 		"imported states replaced %d, nodes told of an older disk %d, leaderships resumed without their newest entries %d, refusals of another log or cluster %d; "+
 		"groups opened again on a running host %d, removed from one %d, returned to it %d; lost members replaced at their address %d; "+
 		"acknowledged entries that a quorum's disks lost %d, damaged logs healed by their leader %d; lives at protocol level 1 %d, levels raised %d; "+
-		"overloads %d, calls that left the line for admission %d, snapshots to skip entries %d",
+		"overloads %d, calls that left the line for admission %d, snapshots to skip entries %d; "+
+		"unsynced changes lost by state machines %d, states adopted %d, closes that saved sessions %d",
 		t.Changes, t.Transfers, t.Meanwhile, t.Restores, t.Rises, t.Refusals, t.Strangers, t.Retried, t.Twice, s.given,
 		t.Forwards, t.Requests, t.Removals, t.Cuts, t.Moved, t.Reclaimed, t.Snapshots, t.Shipped, t.Pieces, t.Drafted, t.Installs, t.Purges, t.Jumps, t.Reads, t.LeaseReads, t.Sessions, t.Repeats, t.Expired, t.Diverged,
 		t.Replaced, t.ToldBack, t.Outrun, t.Foreign, t.Reopened, t.Forgotten, t.Returned, t.Succeeded, t.Outlasted, t.Healed, t.OldLives, t.Raises,
-		t.Overloads, t.Withdrawn, t.Skips)
+		t.Overloads, t.Withdrawn, t.Skips, t.Unsynced, t.Adopted, t.SavedSessions)
 }
 
 func (s *summary) injections() string {
@@ -98,8 +106,8 @@ func (s *summary) injections() string {
 // severalGroups returns a seed's number of groups on the same hosts.
 func severalGroups(seed uint64) int { return 2 + int(seed%3) }
 
-func chosen(t *testing.T, seed uint64, groups int) Options {
-	o := Options{Seed: seed, ClientsMax: *clientsFlag, EventsMax: *eventsFlag, Groups: groups}
+func chosen(t *testing.T, seed uint64, kind Options) Options {
+	o := Options{Seed: seed, ClientsMax: *clientsFlag, EventsMax: *eventsFlag, Groups: kind.Groups, OnDisk: kind.OnDisk}
 	if o.Groups < 0 {
 		o.Groups = severalGroups(seed)
 	}
@@ -123,8 +131,9 @@ type outcome struct {
 	result  Result
 }
 
-// runSeeds runs consecutive seeds in parallel and passes their outcomes to take in order, until that returns true.
-func runSeeds(t *testing.T, first uint64, count, groups int, take func(*outcome) (stop bool)) {
+// runSeeds runs consecutive seeds in parallel and passes their outcomes to take in order, until that returns true. Of kind,
+// only Groups and OnDisk count.
+func runSeeds(t *testing.T, first uint64, count int, kind Options, take func(*outcome) (stop bool)) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1600)) // a run has little memory, and fills it often
 	workers := *workersFlag
 	if workers <= 0 {
@@ -135,7 +144,7 @@ func runSeeds(t *testing.T, first uint64, count, groups int, take func(*outcome)
 	}
 	options := make([]Options, count)
 	for i := range options {
-		options[i] = chosen(t, first+uint64(i), groups)
+		options[i] = chosen(t, first+uint64(i), kind)
 	}
 	// Each worker takes every workers-th seed, and waits until take has returned.
 	done := make([]chan *outcome, workers)
@@ -176,8 +185,8 @@ func TestSeeds(t *testing.T) {
 	default:
 		count = seedsDefault
 	}
-	s := testSeeds(t, count, *groupsFlag)
-	if s.failed > 0 || s.seeds < seedsShort || *withoutFlag != "" || *eventsFlag > 0 || *findFlag || *groupsFlag != 0 {
+	s := testSeeds(t, count, Options{Groups: *groupsFlag, OnDisk: *onDiskFlag})
+	if s.failed > 0 || s.seeds < seedsShort || *withoutFlag != "" || *eventsFlag > 0 || *findFlag || *groupsFlag != 0 || *onDiskFlag {
 		return
 	}
 	checkEnough(t, s)
@@ -189,14 +198,37 @@ func TestSeedsOfSeveralGroups(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		count = groupSeedsShort
 	}
-	testSeeds(t, count, -1)
+	testSeeds(t, count, Options{Groups: -1})
 }
 
-func testSeeds(t *testing.T, count, groups int) *summary {
+// TestSeedsOnDisk is [TestSeeds] with state machines that keep their own state.
+func TestSeedsOnDisk(t *testing.T) {
+	if *seedsFlag > 0 {
+		t.Skip("-ondisk lets TestSeeds run the chosen seeds this way")
+	}
+	count := diskSeedsDefault
+	if testing.Short() || raceEnabled {
+		count = diskSeedsShort
+	}
+	s := testSeeds(t, count, Options{OnDisk: true})
+	if *withoutFlag != "" || *eventsFlag > 0 || *clientsFlag > 0 {
+		return
+	}
+	for what, have := range map[string]int{
+		"unsynced changes lost": s.total.Unsynced, "states adopted": s.total.Adopted, "closes that saved sessions": s.total.SavedSessions,
+		"snapshots installed": s.total.Installs, "commands repeated in sessions": s.total.Repeats,
+	} {
+		if have < s.seeds/20 {
+			t.Errorf("%d %s in %d seeds, want at least %d: the runs exercise too little", have, what, s.seeds, s.seeds/20)
+		}
+	}
+}
+
+func testSeeds(t *testing.T, count int, kind Options) *summary {
 	s := &summary{began: time.Now()}
 	shown := s.began
 	var failed *outcome
-	runSeeds(t, *firstFlag, count, groups, func(o *outcome) bool {
+	runSeeds(t, *firstFlag, count, kind, func(o *outcome) bool {
 		s.add(&o.result)
 		switch {
 		case o.result.Err == nil:

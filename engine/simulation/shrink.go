@@ -61,6 +61,9 @@ func (o *Options) Command() string {
 	if o.Groups > 1 {
 		fmt.Fprintf(&b, " -groups %d", o.Groups)
 	}
+	if o.OnDisk {
+		b.WriteString(" -ondisk")
+	}
 	if len(o.Without) > 0 {
 		var names []string
 		for _, c := range o.Without {

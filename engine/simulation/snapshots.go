@@ -33,14 +33,15 @@ func (k *snapshotFiles) folder() string { return path.Join(snapshotFolder, fmt.S
 // what is known of the files.
 type snapshotFiles struct {
 	*snapshots.Group
-	n      *node
-	keep   codec.Index // number of entries kept in the log before the newest
-	rounds []func()    // to run in the next round
-	tasks  []*task
-	closed bool
-	failed bool // a snapshot has, in this round
-	drafts drafts
-	yield  func(time.Duration) bool // suspends the job that is running
+	n            *node
+	keep         codec.Index // number of entries kept in the log before the newest
+	rounds       []func()    // to run in the next round
+	tasks        []*task
+	closed       bool
+	failed       bool // a snapshot has, in this round
+	metDiskFault bool // its node has logged one; see [node.captureLast]
+	drafts       drafts
+	yield        func(time.Duration) bool // suspends the job that is running
 
 	durable codec.Index          // last entry of the newest complete and durable snapshot, across lives
 	rotten  map[codec.LogID]bool // damaged on purpose, here or at their source
@@ -64,6 +65,9 @@ func (n *node) stateMachine() pipeline.StateMachine {
 	}
 	if n.s.trial != nil {
 		return n.s.trial.stateMachine(n)
+	}
+	if n.s.opts.OnDisk {
+		return diskMachine{&n.machine}
 	}
 	return &n.machine
 }

@@ -154,7 +154,7 @@ func (n *node) logger() *slog.Logger { return slog.New(journal{n}) }
 
 // Enabled implements [slog.Handler].
 func (j journal) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= slog.LevelError || j.n.s.opts.Trace != nil
+	return level >= slog.LevelWarn || j.n.s.opts.Trace != nil
 }
 
 // Handle implements [slog.Handler].
@@ -164,6 +164,7 @@ func (j journal) Handle(_ context.Context, r slog.Record) error {
 		text += fmt.Sprintf(", %s %v", a.Key, a.Value)
 		switch x := a.Value.Any().(type) {
 		case error:
+			n.snaps.metDiskFault = n.snaps.metDiskFault || diskFault(x)
 			excused = excused || diskFault(x) || (errors.Is(x, codec.ErrCorrupt) && (n.disk.damaged || n.disk.flipped))
 		case codec.LogID:
 			excused = excused || n.snaps.rotten[x]
