@@ -41,7 +41,7 @@ func (g *Group) unblock(s *sending, peer *consensus.PeerStatus) {
 	s.unblocks = needed
 	if needed {
 		g.log.Info("nothing is committed without a peer that needs a snapshot, and none can be taken yet; the peer gets the log first",
-			"peer", peer.Node, "after", g.newest.Base.ID)
+			"peer", peer.Node, "snapshot", g.newest.Base.ID)
 	}
 }
 
