@@ -87,6 +87,9 @@ func (c *Core) proposeMembership(want *codec.Membership) error {
 	if err := c.checkCaughtUp(&next); err != nil {
 		return err
 	}
+	if err := c.checkStateRemains(want); err != nil {
+		return err
+	}
 	c.appendMembership(&next)
 	return nil
 }
@@ -161,6 +164,22 @@ func (c *Core) checkCaughtUp(next *codec.Membership) error {
 		}
 	}
 	return nil
+}
+
+// checkStateRemains returns an error if all ordinary voters of a membership wait for a snapshot. Only a leader sends one, so they
+// would wait for ever.
+func (c *Core) checkStateRemains(want *codec.Membership) (err error) {
+	for _, n := range want.Nodes {
+		if n.Witness || !want.IsVoter(n.ID) {
+			continue
+		}
+		p := c.peer(n.ID)
+		if n.ID == c.cfg.Node || p == nil || !p.snapshot.active {
+			return nil
+		}
+		err = &BehindError{Node: n.ID, Match: p.match, Last: c.log.last.Index, LacksState: true}
+	}
+	return err
 }
 
 // caughtUp reports whether a responding peer has the whole log except what is in its window. It must have acknowledged

@@ -88,10 +88,15 @@ type BehindError struct {
 	Node        codec.NodeID
 	Match, Last codec.Index   // highest index known to match, and the leader's last index
 	Silent      time.Duration // since the newest answered message was sent
+	// LacksState says that the node waits for a snapshot, and that the change would leave no voter that could send one.
+	LacksState bool
 }
 
 // Error implements error.
 func (e *BehindError) Error() string {
+	if e.LacksState {
+		return fmt.Sprintf("node %d is still waiting for a snapshot, and the change would leave no voter with the state", e.Node)
+	}
 	if e.Match == e.Last {
 		return fmt.Sprintf("node %d can't become a voter: it has not answered for %v", e.Node, e.Silent)
 	}

@@ -382,6 +382,24 @@ func TestPeerThatWantsASnapshot(t *testing.T) {
 	want(t, "an old answer", len(out.Snapshots), 0)
 }
 
+// A change is refused while it would leave only voters that wait for a snapshot.
+func TestChangeKeepsAVoterWithTheState(t *testing.T) {
+	l := leadPurged(t)
+	l.ack(3, codec.StatusOK, l.last())
+	l.ack(2, codec.StatusOK, l.last())
+	l.now++
+	l.beat(3, codec.Message{WantSnapshot: true, Commit: 12, Log: l.last()})
+	alone := l.c.Membership().Clone()
+	alone.Configs = []codec.VoterConfig{codec.MajorityConfig(3)}
+	var behind *BehindError
+	if out := l.step(Input{Kind: InputChange, Membership: &alone}); !errors.As(out.Reason, &behind) || !behind.LacksState || behind.Node != 3 {
+		t.Fatalf("the change: %v, want that node 3 lacks the state", out.Reason)
+	}
+	l.now++
+	l.beat(3, codec.Message{Log: l.last()})
+	want(t, "refused once it has the state", l.step(Input{Kind: InputChange, Membership: &alone}).Refused, false)
+}
+
 // A leader that waits for a snapshot itself transfers to any voter that has caught up.
 func TestLeaderWithoutSnapshotTransfersLeadership(t *testing.T) {
 	st := logFrom(won(3, 2), baseOf(at(2, 2, 10), testMembership(one, 3)), by(2, 2))

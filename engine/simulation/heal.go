@@ -164,11 +164,13 @@ func (s *run) waitsForLostNodes() bool {
 // snapshot is damaged.
 //
 // With state machines on disk, any node may need that snapshot, also while the leader rebuilds its sessions. Only nodes of level 3
-// get out of that.
+// get out of that, and only under a leader that remains a voter.
 func (s *run) snapshotDeadlock() bool {
 	if l := s.leader(); l != nil && s.opts.OnDisk && (l.snaps.State().Collecting || l.fed < l.machine.resumed) {
 		tooOld := func(out snapshots.SendState) bool { return min(l.level, s.node(out.Peer).level) < codec.Level3 }
-		if slices.ContainsFunc(l.snaps.State().Sending, tooOld) {
+		sending, configs := l.snaps.State().Sending, l.core.Membership().Configs
+		leaves := !slices.Contains(configs[len(configs)-1].Voters, l.id)
+		if slices.ContainsFunc(sending, tooOld) || (leaves && len(sending) > 0) {
 			return true
 		}
 	}

@@ -335,4 +335,7 @@ func TestSeedsThatFailedOnce(t *testing.T) {
 			t.Errorf("seed %d (once: %s): %v", seed, fault, r.Err)
 		}
 	}
+	if r := Run(Options{Seed: 1860, OnDisk: true}); r.Err != nil {
+		t.Errorf("seed 1860 on disk (once: a leader left a voter behind that had got the log without the state): %v", r.Err)
+	}
 }

@@ -1,6 +1,8 @@
 package snapshots
 
 import (
+	"slices"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 )
@@ -48,6 +50,10 @@ func (g *Group) unblock(s *sending, peer *consensus.PeerStatus) {
 // needsBase reports whether only a base lets a voter accept entries again.
 func (g *Group) needsBase(s *sending, peer *consensus.PeerStatus) bool {
 	if s.to.MetadataOnly || !peer.Voter || peer.Streaming || !g.member.Understands(peer.Node, baseLevel) {
+		return false
+	}
+	// A leader that leaves would do so as soon as the peer acknowledges, and take the state with it.
+	if m := g.member.Core().Membership(); !slices.Contains(m.Configs[len(m.Configs)-1].Voters, g.cfg.Node) {
 		return false
 	}
 	if base := g.newest.Base.ID.Index; base <= peer.Match || base < s.to.AtLeast {
