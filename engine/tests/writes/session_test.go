@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -309,7 +310,7 @@ func TestSessionStateThatCannotBe(t *testing.T) {
 	}
 }
 
-// TestOnDiskRetryIsAppliedOnce: with an on-disk state machine, answers from before a restart are lost, but the commands are
+// TestOnDiskRetryIsAppliedOnce: with an on-disk state machine, answers from before a crash are lost, but the commands are
 // still known.
 func TestOnDiskRetryIsAppliedOnce(t *testing.T) {
 	t.Parallel()
@@ -324,6 +325,11 @@ func TestOnDiskRetryIsAppliedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close(1)
+	for _, path := range c.SnapshotFiles(1) { // Close has saved the answer, which a crash would not
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+	}
 	c.Open(1)
 	again := testbed.Resume(t, c.Leader(), engine.SessionState{ID: s.ID(), Next: 2, Open: []uint64{1}})
 	var applied *engine.AppliedError
