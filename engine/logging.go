@@ -308,6 +308,8 @@ func (l *loop) describe(n *event.Notice) (level slog.Level, msg string, e Event)
 		return slog.LevelInfo, "raised the cluster's protocol level to enable entry time; older versions are now rejected", nil
 	case event.LevelAwaited:
 		return slog.LevelWarn, "entry time is off until all members support the required protocol level: upgrade, start or remove the others", nil
+	case event.LevelRaisedForData:
+		return slog.LevelInfo, "raised the cluster's protocol level to publish Config.MemberData; versions before 0.6 are now rejected", nil
 	case event.MemberDataAwaited:
 		return slog.LevelWarn, "Config.MemberData is not published until all members support the required protocol level: upgrade, start or remove the others", nil
 	case event.PeerTooOld:

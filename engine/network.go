@@ -59,9 +59,13 @@ func newTransport(c *Config, incarnation codec.Incarnation) (pipeline.Transport,
 	// This node's limits apply to its own proposals. It must accept every entry in another node's log, up to the largest
 	// possible frame.
 	const message = codec.MessageHeaderSize + codec.FrameHeaderSize + codec.FrameBodyMax
+	var dialer netio.Dialer
+	if c.Dial != nil {
+		dialer = netio.DialFunc(c.Dial)
+	}
 	t, err := netio.NewTCP(netio.Config{
 		Node: c.NodeID, ClusterID: c.ClusterID, Incarnation: incarnation, Listen: c.Listen, TLS: c.TLS, Insecure: c.Insecure,
-		Listener: c.Listener, Dial: c.Dial, MessageBytesMax: message, LaneBytesMax: 2*max(c.WindowBytesMax, c.SnapshotWindowBytes) + message,
+		Listener: c.Listener, Dialer: dialer, MessageBytesMax: message, LaneBytesMax: 2*max(c.WindowBytesMax, c.SnapshotWindowBytes) + message,
 		EventLoops: c.EventLoops, Logger: c.logger(ComponentNetwork),
 	})
 	if err != nil {

@@ -34,13 +34,11 @@ type Config struct {
 	// It needs TLS or Insecure unless its address is loopback or a Unix socket, and [TCP.Advertise] unless that is
 	// host:port. It requires EventLoops to be 0.
 	Listener net.Listener
-	// Dial, if not nil, connects to a peer's host:port, whose name is not resolved before. It is called from several
-	// goroutines, and must return when its context ends. An error that wraps [syscall.ECONNREFUSED] means that the
-	// peer's process has ended.
+	// Dialer, if not nil, makes the connections to peers.
 	//
-	// Connections from Listener and Dial must support deadlines. Only a [*net.TCPConn] gets PeerTimeout; any other
+	// Connections from Listener and Dialer must support deadlines. Only a [*net.TCPConn] gets PeerTimeout; any other
 	// must fail by itself when its peer is gone.
-	Dial func(ctx context.Context, address string) (net.Conn, error)
+	Dialer Dialer
 
 	// LaneBytesMax limits the unsent data for one peer on one stream, in bytes on the wire. Default 128 MiB: two of
 	// the largest messages. The queue only references data that exists anyway, and normally the engine's windows are
@@ -92,6 +90,19 @@ type Config struct {
 	// streams, contained panics. An ongoing condition is logged at growing intervals. Nil: nothing is logged.
 	Logger *slog.Logger
 }
+
+// Dialer connects to peers; see [Config].
+type Dialer interface {
+	// Dial connects to a peer's host:port, whose name is not resolved before. It is called from several goroutines, and
+	// must return when its context ends. An error that wraps [syscall.ECONNREFUSED] means that the peer's process has ended.
+	Dial(ctx context.Context, address string) (net.Conn, error)
+}
+
+// DialFunc is a function that is a [Dialer].
+type DialFunc func(ctx context.Context, address string) (net.Conn, error)
+
+// Dial calls the function.
+func (f DialFunc) Dial(ctx context.Context, address string) (net.Conn, error) { return f(ctx, address) }
 
 const messageBytesLimit = codec.MessageHeaderSize + codec.FrameHeaderSize + codec.FrameBodyMax
 

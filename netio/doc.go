@@ -82,7 +82,7 @@
 // for handshakes, and may send 32 KiB. README.md explains the certificates. Raft doesn't tolerate malicious nodes: an
 // accepted peer can destroy the cluster.
 //
-// Config.Listener and Config.Dial put all of this on connections that the program makes, for example on a port that it shares.
+// Config.Listener and Config.Dialer put all of this on connections that the program makes, for example on a port that it shares.
 //
 // # Reading order
 //

@@ -41,13 +41,13 @@ func (l invertedListener) Accept() (net.Conn, error) {
 func invertedConfig(t *testing.T, id codec.NodeID) Config {
 	cfg := testConfig(id)
 	cfg.Listener, cfg.Listen, cfg.EventLoops = invertedListener{must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))}, "", 0
-	cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+	cfg.Dialer = DialFunc(func(ctx context.Context, address string) (net.Conn, error) {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 		if err != nil {
 			return nil, err
 		}
 		return inverted{c.(*net.TCPConn)}, nil
-	}
+	})
 	return cfg
 }
 

@@ -19,7 +19,7 @@ const nextAddressAfter = 250 * time.Millisecond
 // [net.Dialer] can't do that: it returns the first connection, even if another node answers there, and an address that
 // drops packets uses up all of DialTimeout.
 func (t *TCP) dial(ctx context.Context, address string, use func(net.Conn) error) error {
-	if t.cfg.Dial != nil {
+	if t.cfg.Dialer != nil {
 		c, err := t.dialOwn(ctx, address)
 		if err != nil {
 			return &net.OpError{Op: "dial", Net: "Config.Dial", Err: err}
@@ -33,12 +33,12 @@ func (t *TCP) dial(ctx context.Context, address string, use func(net.Conn) error
 	return race(ctx, found, t.dialOne, func(c *net.TCPConn) error { return use(c) })
 }
 
-// dialOwn calls [Config].Dial.
+// dialOwn calls [Config].Dialer.
 func (t *TCP) dialOwn(ctx context.Context, address string) (c net.Conn, err error) {
 	defer t.contain("Dial", func() { c, err = nil, errors.New("it panicked") })
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
 	defer cancel()
-	if c, err = t.cfg.Dial(ctx, address); c == nil && err == nil {
+	if c, err = t.cfg.Dialer.Dial(ctx, address); c == nil && err == nil {
 		err = errors.New("it returned neither a connection nor an error")
 	}
 	return c, err

@@ -181,7 +181,7 @@ func (t *TCP) watchPeer(c net.Conn) {
 	if !ok {
 		return
 	}
-	if t.cfg.Listener != nil || t.cfg.Dial != nil {
+	if t.cfg.Listener != nil || t.cfg.Dialer != nil {
 		_ = tcp.SetKeepAliveConfig(t.keepAlive()) // otherwise the program's setting stays
 	}
 	if err := setUserTimeout(tcp, t.cfg.PeerTimeout); err != nil && !errors.Is(err, net.ErrClosed) {

@@ -11,7 +11,7 @@
 // example_test.go shows a whole test of a state machine.
 //
 // A state machine should pass two tests. [StateMachine] calls its methods one by one and checks what each must do. [Simulate]
-// runs it in clusters, and finds answers that differ between nodes. The guide of package engine shows that on a queue.
+// runs it in clusters, and finds answers that differ between nodes. docs/guide.md shows that on a queue.
 //
 // The optional functions of a place select further cases: Crash those of power cuts, Fail and Repair those of failing
 // storage. For a state machine its interfaces do: [pipeline.Snapshotter], [pipeline.OnDisk], [pipeline.Adopter]. A

@@ -30,25 +30,26 @@ type Kind = consensus.EventKind
 
 // Kinds of all other notices, with the fields that are set. They begin above those of the Consensus Module.
 const (
-	LeaderChanged     Kind = 128 + iota // Leader: zero for none, Role, Vote
-	Leaderless                          // Waited
-	LeaderHeard                         // Leader, Waited: since none was
-	NodeRemoved                         // Entry, Peer: who said so
-	NodePaused                          // Waited
-	NodeFailed                          // Err
-	NodeCloses                          // Peer: is to take over the leadership; 0: once accepted proposals are answered
-	NodeWentBack                        // to an older copy of its data. Peer: who said so, Last: in its log, Index: which was committed there
-	DataReplaced                        // by that of a cluster with another history. Entry: last of the old one, Snapshot: the new one
-	DiskStalled                         // Waited
-	DiskRecovered                       // Waited
-	StatesDiverged                      // First, Last, Peer: differs from all others
-	ClockBehind                         // Waited: how far this node's clock is behind the time in the log
-	ClockAhead                          // Waited: how far it is ahead of that time, which does not follow it
-	TimeFarAhead                        // as ClockBehind, but too far for the clock to catch up
-	TimeLeapt                           // Waited: by how much this leader has advanced the time at once
-	LevelRaised                         // Entry: the membership with the new protocol level
-	LevelAwaited                        // Err: names the members that keep entries from getting a time
-	MemberDataAwaited                   // Err: names the members that keep data out of the membership
+	LeaderChanged      Kind = 128 + iota // Leader: zero for none, Role, Vote
+	Leaderless                           // Waited
+	LeaderHeard                          // Leader, Waited: since none was
+	NodeRemoved                          // Entry, Peer: who said so
+	NodePaused                           // Waited
+	NodeFailed                           // Err
+	NodeCloses                           // Peer: is to take over the leadership; 0: once accepted proposals are answered
+	NodeWentBack                         // to an older copy of its data. Peer: who said so, Last: in its log, Index: which was committed there
+	DataReplaced                         // by that of a cluster with another history. Entry: last of the old one, Snapshot: the new one
+	DiskStalled                          // Waited
+	DiskRecovered                        // Waited
+	StatesDiverged                       // First, Last, Peer: differs from all others
+	ClockBehind                          // Waited: how far this node's clock is behind the time in the log
+	ClockAhead                           // Waited: how far it is ahead of that time, which does not follow it
+	TimeFarAhead                         // as ClockBehind, but too far for the clock to catch up
+	TimeLeapt                            // Waited: by how much this leader has advanced the time at once
+	LevelRaised                          // Entry: the membership with the new protocol level
+	LevelAwaited                         // Err: names the members that keep entries from getting a time
+	LevelRaisedForData                   // Entry: the first membership with data on members
+	MemberDataAwaited                    // Err: names the members that keep data out of the membership
 
 	PeerHeard        // Peer
 	PeerFailed       // Peer

@@ -107,7 +107,7 @@ func (d *memberData) write() {
 			return
 		}
 	}
-	next := now.Clone()
+	next, before := now.Clone(), now.RequiredLevel()
 	for i := range next.Nodes {
 		if q, wanted := d.wanted[next.Nodes[i].ID]; wanted {
 			next.Nodes[i].Data = q.data
@@ -118,6 +118,9 @@ func (d *memberData) write() {
 	// Without incarnations the entry would be the same in every cluster that began alike; see [peers.SharedEntries].
 	if !sameMembership(now, &next) && r.book.Complete(&next) == nil && r.changeTo(&next, nil) {
 		r.members.ownChange = r.status.MemberAt
+		if next.RequiredLevel() > before {
+			r.notice(event.Notice{Kind: event.LevelRaisedForData, Entry: r.status.MemberAt})
+		}
 	}
 }
 
