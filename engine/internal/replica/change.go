@@ -140,6 +140,9 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 		r.changeTo(now, nil)
 		return c.refuse(r)
 	}
+	if r.now < r.members.heldUntil {
+		return false, false
+	}
 	wanted, err := c.Edit(now)
 	if err != nil {
 		return c.fail(r, err)

@@ -16,6 +16,7 @@ type members struct {
 	uncommitted bool              // the current membership was not committed when it was announced
 	connected   []codec.Node      // peers, with former members until partAt
 	partAt      consensus.Instant // 0 while the membership is not committed
+	heldUntil   consensus.Instant // changes of callers wait until then
 	moves       moves
 	data        memberData
 }
@@ -108,6 +109,10 @@ func (m *members) mayChange(now *codec.Membership) bool {
 	r := m.r
 	return !now.Transient && !r.status.Blocked && !slices.ContainsFunc(r.requests.open, concernsMembers) && r.committed(r.status.MemberAt)
 }
+
+// HoldChanges lets the membership changes of callers wait for an election timeout. A peer that gets a log without a state
+// acknowledges entries before it reports that it lacks the state, and a change in between could remove all who have it.
+func (r *Replica) HoldChanges() { r.members.heldUntil = r.now.Add(r.cfg.ElectionTimeoutMax) }
 
 // concernsMembers reports whether a request may change the membership or the leader. [TrustClock] does neither, and may itself
 // wait for the protocol level.

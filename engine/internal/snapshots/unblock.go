@@ -36,6 +36,9 @@ func (g *Group) unblock(s *sending, peer *consensus.PeerStatus) {
 	}
 	stalled := now >= s.stall.since.Add(g.cfg.ElectionTimeoutMax)
 	needed := stalled && g.needsBase(s, peer)
+	if needed {
+		g.member.HoldChanges()
+	}
 	if needed == s.unblocks {
 		return
 	}

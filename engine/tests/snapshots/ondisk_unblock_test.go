@@ -66,31 +66,49 @@ func (l noCommitLog) Group(g codec.GroupID, flushed func(uint64, error)) (engine
 	return log, state, err
 }
 
+func restartWithPeerThatIsBehind(t *testing.T) (c *testbed.Cluster, leader, follower, away codec.NodeID) {
+	o, disks := testbed.OnDisks(testbed.Options{Nodes: 3, Adjust: testbed.ManualSnapshots})
+	c = testbed.Start(t, o)
+	leader, follower, away = leaveBehindBoth(c)
+	c.Propose("after the snapshot")
+	c.Agree(6)
+	if _, err := disks[leader].Machine.Sync(); err != nil { // as a database does by itself
+		t.Fatal(err)
+	}
+	c.Close(follower)
+	c.Close(leader)
+	cfg := c.Configs[leader]
+	cfg.Log = noCommitLog{testbed.OpenFileLog(t, cfg)}
+	cfg.Dir, cfg.SnapshotDir = "", filepath.Join(cfg.Dir, "snapshots")
+	c.Configs[leader] = cfg
+	c.Open(leader)
+	c.Open(away)
+	return c, leader, follower, away
+}
+
 // TestOnDiskRestartNeedsPeerThatIsBehind: the leader's state is ahead of its commit index, so it can't be captured until the peer
 // that needs it has acknowledged an entry.
 func TestOnDiskRestartNeedsPeerThatIsBehind(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
-		o, disks := testbed.OnDisks(testbed.Options{Nodes: 3, Adjust: testbed.ManualSnapshots})
-		c := testbed.Start(t, o)
-		leader, follower, away := leaveBehindBoth(c)
-		c.Propose("after the snapshot")
-		c.Agree(6)
-		if _, err := disks[leader].Machine.Sync(); err != nil { // as a database does by itself
-			t.Fatal(err)
-		}
-		c.Close(follower)
-		c.Close(leader)
-		cfg := c.Configs[leader]
-		cfg.Log = noCommitLog{testbed.OpenFileLog(t, cfg)}
-		cfg.Dir, cfg.SnapshotDir = "", filepath.Join(cfg.Dir, "snapshots")
-		c.Configs[leader] = cfg
-		c.Open(leader)
-		c.Open(away)
+		c, leader, _, away := restartWithPeerThatIsBehind(t)
 		testbed.Until(t, "the peer to get the state", func() bool { return c.Machines[away].Len() == 6 })
 		c.Propose("afterwards")
 		c.Agree(7)
 		if m := c.Nodes[leader].Metrics().Snapshots; m.Failed != 0 {
 			t.Errorf("%d snapshots have failed, the last one with %v", m.Failed, m.Failure)
 		}
+	})
+}
+
+// TestLeaderDoesNotLeaveWithTheOnlyState: the change waits for the leader's first commit, which the peer's base makes possible.
+func TestLeaderDoesNotLeaveWithTheOnlyState(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c, leader, follower, away := restartWithPeerThatIsBehind(t)
+		testbed.Until(t, "a leader", func() bool { return c.Nodes[leader].Metrics().Role == engine.RoleLeader })
+		if _, err := c.Nodes[leader].ChangeMembership(t.Context(), engine.Remove(leader), engine.Remove(follower)); err != nil {
+			t.Fatal(err)
+		}
+		c.Close(leader)
+		testbed.Until(t, "the peer to have the state", func() bool { return c.Machines[away].Len() == 6 })
 	})
 }
