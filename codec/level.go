@@ -11,8 +11,8 @@ const (
 	// Level2 adds [MessageLease], [MessageCommitted], [MessageClock], their replies, and [Membership].Level. Its
 	// nodes all handle the time in entries.
 	Level2 Level = 2
-	// Level3 adds [MessageWithdraw], [Forward].Timeout and [RefusalOverload], which change nothing in the log, and
-	// [MessageMemberData] with [Node].Data.
+	// Level3 adds [MessageWithdraw], [Forward].Timeout and [RefusalOverload], and lets an ordinary member accept a snapshot that
+	// is still being written, or only its base. It also adds [MessageMemberData] and [Node].Data, which alone changes the log.
 	Level3 Level = 3
 
 	// LevelEnd is one past the level of this version.

@@ -72,7 +72,7 @@
 // on disk, writes must also succeed if the quorum needs a follower that lacks purged entries, during a restore or after the leader's
 // crash. A suite also fails if some class of faults occurred too rarely.
 //
-// Not simulated: a change of compression during a run, clusters created by engine.Recover, and
+// Not simulated: a change of compression during a run, clusters created by engine.Recover or ImportState, and
 // the rate limits for reading and writing snapshots. With several groups also not: emptied disks, imported states, files
 // of an earlier cluster, and changes of address. With state machines on disk also not: files of an earlier cluster, and errors of
 // the state machine's own disk.
