@@ -127,6 +127,7 @@ type ChangedError = consensus.ChangedError
 //		Node        NodeID
 //		Match, Last Index         // its last index that is known to match, and the leader's last
 //		Silent      time.Duration // since the newest message that it answered was sent
+//		LacksState  bool          // it waits for a snapshot, and no voter with the state would remain
 //	}
 type BehindError = consensus.BehindError
 

@@ -10,10 +10,11 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// The pages in docs/ quote these examples. They need other machines, so they are compiled but not run.
+// The pages in docs/ quote these functions. They need other machines, so they are compiled but not run.
+var _ = []func(){openJoining, openWithTLS, proposeWithDeadline, openGroup, operate}
 
 // Every machine runs this at every start.
-func ExampleConfig_join() {
+func openJoining() {
 	ctx, stateMachine := context.Background(), new(total)
 	node, err := engine.Open(engine.Config{
 		ClusterID: "orders", Dir: "data", Listen: ":7001", Insecure: true,
@@ -29,7 +30,7 @@ func ExampleConfig_join() {
 }
 
 // A node with certificates; netio/README.md shows how to create them.
-func ExampleConfig_tls() {
+func openWithTLS() {
 	cfg := engine.Config{
 		NodeID: 1, ClusterID: "prod", Dir: "data", Listen: "10.0.0.1:7001",
 		TLS: &engine.TLS{Certificate: "node-1.pem", Key: "node-1.key", Authorities: "authorities.pem"},
@@ -42,7 +43,7 @@ func ExampleConfig_tls() {
 }
 
 // Give each write a deadline, and pass refusals on to the client.
-func ExampleRaft_Propose_deadline() {
+func proposeWithDeadline() {
 	var node *engine.Raft // from engine.Open
 	http.HandleFunc("POST /add", func(w http.ResponseWriter, request *http.Request) {
 		command := []byte(request.FormValue("n"))
@@ -58,7 +59,7 @@ func ExampleRaft_Propose_deadline() {
 }
 
 // Open one of several groups.
-func ExampleHost_Open() {
+func openGroup() {
 	var cfg engine.Config // as for engine.Open
 	group, stateMachine := engine.GroupID(2), new(total)
 	host, err := engine.OpenHost(engine.HostConfig{Config: cfg})
@@ -71,7 +72,7 @@ func ExampleHost_Open() {
 }
 
 // The calls behind the commands in docs/operations.md.
-func Example_operations() {
+func operate() {
 	var (
 		ctx          = context.Background()
 		node, leader *engine.Raft
