@@ -166,18 +166,23 @@ func (c *Core) checkCaughtUp(next *codec.Membership) error {
 	return nil
 }
 
-// checkStateRemains returns an error if all ordinary voters of a membership wait for a snapshot. Only a leader sends one, so they
-// would wait for ever.
+// checkStateRemains returns an error if all ordinary voters of a membership, this leader included, are known to wait for a
+// snapshot. Only a leader that has the state sends one, so they would wait for ever.
 func (c *Core) checkStateRemains(want *codec.Membership) (err error) {
 	for _, n := range want.Nodes {
 		if n.Witness || !want.IsVoter(n.ID) {
 			continue
 		}
-		p := c.peer(n.ID)
-		if n.ID == c.cfg.Node || p == nil || !p.snapshot.active {
+		behind := &BehindError{Node: n.ID, Last: c.log.last.Index, LacksState: true}
+		switch p := c.peer(n.ID); {
+		case n.ID == c.cfg.Node && c.wantsSnapshot():
+			behind.Match = behind.Last
+		case n.ID != c.cfg.Node && p != nil && p.snapshot.active:
+			behind.Match = p.match
+		default:
 			return nil
 		}
-		err = &BehindError{Node: n.ID, Match: p.match, Last: c.log.last.Index, LacksState: true}
+		err = behind
 	}
 	return err
 }

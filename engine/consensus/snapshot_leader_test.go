@@ -400,6 +400,22 @@ func TestChangeKeepsAVoterWithTheState(t *testing.T) {
 	want(t, "refused once it has the state", l.step(Input{Kind: InputChange, Membership: &alone}).Refused, false)
 }
 
+func TestLeaderWithoutSnapshotDoesNotRemainAlone(t *testing.T) {
+	st := logFrom(won(3, 2), baseOf(at(2, 2, 10), testMembership(one, 3)), by(2, 2))
+	st.Snapshot = codec.LogBase{}
+	l := open(t, 1, st)
+	l.now = l.now.Add(10 * testTimeouts)
+	l.lead(2)
+	l.flush()
+	l.ack(2, codec.StatusOK, l.last())
+	alone := l.c.Membership().Clone()
+	alone.Configs = []codec.VoterConfig{codec.MajorityConfig(1)}
+	var behind *BehindError
+	if out := l.step(Input{Kind: InputChange, Membership: &alone}); !errors.As(out.Reason, &behind) || !behind.LacksState || behind.Node != 1 {
+		t.Errorf("the change: %v, want that node 1 lacks the state", out.Reason)
+	}
+}
+
 // A leader that waits for a snapshot itself transfers to any voter that has caught up.
 func TestLeaderWithoutSnapshotTransfersLeadership(t *testing.T) {
 	st := logFrom(won(3, 2), baseOf(at(2, 2, 10), testMembership(one, 3)), by(2, 2))

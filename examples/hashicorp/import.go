@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/millrace/millrace/engine"
 )
@@ -22,19 +23,44 @@ import (
 // Use the directory of the last leader. The log does not say which entries were committed, so all of them take effect.
 func Import(cfg engine.Config, fsm raft.FSM, dir, address string) error {
 	path := filepath.Join(dir, "raft.db")
-	if _, err := os.Stat(path); err != nil {
-		return err
+	if err := checkSize(path); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
-	logs, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: time.Second}})
+	logs, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: readOnly})
 	if err != nil {
-		return fmt.Errorf("opening %s, whose node must be stopped: %w", path, err)
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	defer logs.Close()
-	snapshots, err := raft.NewFileSnapshotStore(dir, 1, os.Stderr)
+	var snapshots raft.SnapshotStore = raft.NewInmemSnapshotStore()
+	if _, err := os.Stat(filepath.Join(dir, "snapshots")); !errors.Is(err, os.ErrNotExist) { // the store would create it
+		if snapshots, err = raft.NewFileSnapshotStore(dir, 1, os.Stderr); err != nil {
+			return err
+		}
+	}
+	return ImportStores(cfg, fsm, logs, snapshots, address)
+}
+
+var readOnly = &bbolt.Options{ReadOnly: true, Timeout: time.Second}
+
+// checkSize refuses a file that was cut short, which would crash the process when it is read.
+func checkSize(path string) error {
+	info, err := os.Stat(path)
 	if err != nil {
 		return err
 	}
-	return ImportStores(cfg, fsm, logs, snapshots, address)
+	db, err := bbolt.Open(path, 0, readOnly)
+	if errors.Is(err, bolterrors.ErrTimeout) {
+		return errors.New("it is locked; its node must be stopped")
+	} else if err != nil {
+		return fmt.Errorf("it can't be read as a bolt database: %w", err)
+	}
+	defer db.Close()
+	return db.View(func(tx *bbolt.Tx) error {
+		if info.Size() < tx.Size() {
+			return fmt.Errorf("it has %d bytes, want at least %d; copy it again", info.Size(), tx.Size())
+		}
+		return nil
+	})
 }
 
 // ImportStores is [Import] for any stores, such as those of hashicorp/raft-wal. The state passes through a temporary file.

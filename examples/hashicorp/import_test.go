@@ -173,3 +173,15 @@ func TestMoveACluster(t *testing.T) {
 		t.Errorf("the import without the snapshots returns %v, want that entries are missing", err)
 	}
 }
+
+func TestDamagedDatabase(t *testing.T) {
+	page := int64(os.Getpagesize())
+	for size, want := range map[int64]string{4 * page: "want at least", 100: "can't be read", 0: "can't be read"} {
+		dir := t.TempDir()
+		check(t, writeOldNode(dir))
+		check(t, os.Truncate(filepath.Join(dir, "raft.db"), size))
+		if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), newStore(), dir, ""); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with %d bytes: %v, want %q", size, err, want)
+		}
+	}
+}

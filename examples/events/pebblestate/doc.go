@@ -35,7 +35,8 @@
 //     old and the new state, until pebble's compactions have removed the old one.
 //
 // If pebble can't write its tables, Update and Sync return the error, which stops the node. If it
-// can't write its manifest, it ends the process through the Fatalf of its logger.
+// can't write its manifest, or a table for which an Update already waits, the process ends through
+// the Fatalf of pebble's logger.
 //
 // # How it works
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -56,13 +57,8 @@ type Store struct {
 // Open does not change them. It always turns pebble's write-ahead log off, and orders keys by
 // their bytes. Unless the options say otherwise, memtables have 16 MiB and only errors are logged.
 func Open(dir string, options *pebble.Options) (*Store, error) {
-	broken, fail := context.WithCancelCause(context.Background())
 	options = withDefaults(options)
-	options.AddEventListener(pebble.EventListener{FlushEnd: func(info pebble.FlushInfo) {
-		if info.Err != nil && info.InputBytes > 0 { // pebble also reports an empty flush as an error
-			fail(fmt.Errorf("pebblestate: write a table in %s: %w", dir, info.Err))
-		}
-	}})
+	broken := watchFailures(dir, options)
 	db, err := pebble.Open(dir, options)
 	if err != nil {
 		return nil, fmt.Errorf("pebblestate: open %s: %w", dir, err)
@@ -79,6 +75,36 @@ func Open(dir string, options *pebble.Options) (*Store, error) {
 		return nil, errors.Join(fmt.Errorf("pebblestate: open %s: %w", dir, err), db.Close())
 	}
 	return s, nil
+}
+
+// watchFailures returns a context that ends with the first failed flush.
+//
+// Pebble retries flushes and compactions forever, and a write that waits for them can't be cancelled. If one fails while a
+// write waits, the node could neither stop nor be closed, so the process ends instead.
+func watchFailures(dir string, options *pebble.Options) context.Context {
+	broken, fail := context.WithCancelCause(context.Background())
+	var stalled atomic.Bool
+	endIfStalled := func(err error) {
+		if stalled.Load() {
+			options.Logger.Fatalf("pebblestate: writes wait for a table in %s that can't be written: %v", dir, err)
+		}
+	}
+	options.AddEventListener(pebble.EventListener{
+		WriteStallBegin: func(pebble.WriteStallBeginInfo) { stalled.Store(true) },
+		WriteStallEnd:   func() { stalled.Store(false) },
+		FlushEnd: func(info pebble.FlushInfo) {
+			if info.Err != nil && info.InputBytes > 0 { // pebble also reports an empty flush as an error
+				fail(fmt.Errorf("pebblestate: write a table in %s: %w", dir, info.Err))
+				endIfStalled(info.Err)
+			}
+		},
+		CompactionEnd: func(info pebble.CompactionInfo) {
+			if info.Err != nil && !errors.Is(info.Err, pebble.ErrCancelledCompaction) {
+				endIfStalled(info.Err)
+			}
+		},
+	})
+	return broken
 }
 
 func withDefaults(given *pebble.Options) *pebble.Options {
