@@ -131,7 +131,7 @@ func TestSimulateFinds(t *testing.T) {
 		"Restore fails":                          "Restore must not fail",
 	} {
 		t.Run(bug, func(t *testing.T) {
-			s := Simulation{New: newTickets(bug), Command: drawCustomer}
+			s := Simulation{New: newTickets(bug), Command: drawCustomer, Runs: 1000} // also with -short: some bugs are rare
 			if bug == "the new version counts differently" {
 				s.Old = newTickets("")
 			}
