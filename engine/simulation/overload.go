@@ -128,18 +128,17 @@ func (s *run) overload() {
 		}
 	}
 	vote, problem := l.status.Vote, ""
-	switch which := s.seed / overloadEvery % 5; {
+	// A follower's acknowledgements wait behind what it forwards. If the quorum needs them, less gets through.
+	spare := slices.IndexFunc(followers, func(n *node) bool { return tellsDeadlines(n, l) && s.writesWithout(l, n) })
+	switch which := s.seed / overloadEvery % 6; {
 	case which == 0:
 		problem = s.recoverFromStall(s.entrance(l, followers))
-	case which == 1 || len(followers) == 0:
-		at := s.entrance(l, followers)
-		// A follower's acknowledgements wait behind what it forwards. If the quorum needs them, less gets through.
-		if at != l && s.writesWithout(l, at) && s.workload.rng.IntN(2) == 0 {
-			s.net.link(at.id, l.id).rate = linkRate
-		} else {
-			s.slowDown(l, followers)
-		}
-		problem = s.exceedCapacity(at)
+	case which == 5 && spare >= 0:
+		s.net.link(followers[spare].id, l.id).rate = linkRate
+		problem = s.exceedCapacity(followers[spare])
+	case which == 1 || which == 5 || len(followers) == 0:
+		s.slowDown(l, followers)
+		problem = s.exceedCapacity(s.entrance(l, followers))
 	case which == 2:
 		s.slowDown(l, followers)
 		problem = s.writeBesideImport(l)
@@ -162,9 +161,12 @@ func (s *run) writesWithout(l, peer *node) bool {
 	return writes(s.check.seen[l.id].member, func(id codec.NodeID) bool { return id != peer.id && s.member(s.node(id)) })
 }
 
+// tellsDeadlines reports whether a follower forwards its callers' deadlines to the leader.
+func tellsDeadlines(n, l *node) bool { return n.member.Understands(l.id, codec.Level3) }
+
 // entrance returns the node at which clients write: the leader, or a follower that tells it their deadlines.
 func (s *run) entrance(l *node, followers []*node) *node {
-	i := slices.IndexFunc(followers, func(n *node) bool { return n.member.Understands(l.id, codec.Level3) })
+	i := slices.IndexFunc(followers, func(n *node) bool { return tellsDeadlines(n, l) })
 	if i < 0 || s.workload.rng.IntN(3) == 0 {
 		return l
 	}
