@@ -11,7 +11,7 @@ import (
 // restored nodes break their earlier promises, so the usual checks stop. Only one thing counts: every later leader has the entry
 // that was acknowledged.
 
-// loseAcknowledged runs one of three cases at the end of a run.
+// loseAcknowledged runs one of three cases at the end of a run, and then one with an entry that is not committed.
 func (s *run) loseAcknowledged() {
 	if s.lenient || s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
 		return
@@ -20,18 +20,9 @@ func (s *run) loseAcknowledged() {
 	if s.failure != nil || s.givenUp {
 		return
 	}
-	l := s.leader()
-	m := s.check.seen[l.id].member
-	var others []*node
-	for _, member := range m.Nodes {
-		n := s.node(member.ID)
-		switch {
-		case !m.IsVoter(n.id):
-		case !s.member(n) || n.isImpaired() || n.snapshotDamaged || elects(m, oneOf(n.id)) || writes(m, oneOf(n.id)):
-			return // a restored node waits for a lost voter, and one that is a quorum by itself waits for nobody
-		case n != l:
-			others = append(others, n)
-		}
+	l, others, m := s.restorable()
+	if l == nil {
+		return
 	}
 	switch s.faults.rolls[ClassSetBack].IntN(3) {
 	case 0:
@@ -41,6 +32,53 @@ func (s *run) loseAcknowledged() {
 	default:
 		s.restoreAllButOne(l, others, m)
 	}
+	if s.failure == nil && !s.givenUp && s.settled() {
+		s.restoreBeforeCommit()
+	}
+}
+
+// restorable returns the leader of a settled cluster, the other voters and the membership, or nils if the cases don't apply to them.
+func (s *run) restorable() (l *node, others []*node, m *codec.Membership) {
+	l = s.leader()
+	m = s.check.seen[l.id].member
+	for _, member := range m.Nodes {
+		n := s.node(member.ID)
+		switch {
+		case !m.IsVoter(n.id):
+		case !s.member(n) || n.isImpaired() || n.snapshotDamaged || elects(m, oneOf(n.id)) || writes(m, oneOf(n.id)):
+			return nil, nil, nil // a restored node waits for a lost voter, and one that is a quorum by itself waits for nobody
+		case n != l:
+			others = append(others, n)
+		}
+	}
+	return l, others, m
+}
+
+// restoreBeforeCommit restores a follower that has acknowledged an entry which is not committed yet. The leader stores nothing about
+// such an entry, so only the follower's denial shows the loss.
+func (s *run) restoreBeforeCommit() {
+	l, followers, m := s.restorable()
+	if l == nil || writes(m, oneOf(l.id, followers[0].id)) {
+		return
+	}
+	restored, others, r := followers[0], followers[1:], s.faults.rolls[ClassSetBack]
+	restored.image = nil
+	restored.takeImage()
+	s.cutBetween([]*node{l}, others, 1)
+	end := l.status.LastLog.Index
+	s.workload.submit(l, s.workload.add(op{}))
+	acknowledged := func() bool {
+		return l.leads() && slices.ContainsFunc(l.core.Peers(nil), func(p consensus.PeerStatus) bool { return p.Node == restored.id && p.Match > end })
+	}
+	s.within(s.shape.timeout/2, acknowledged)
+	if acknowledged() && restored.image.isOf(restored.host) && !restored.isImpaired() && l.book.Epoch(restored.id).Number > 0 {
+		s.lenient = true
+		restored.crash(r, false)
+		restored.restoreImage()
+		restored.start()
+	}
+	s.cutBetween([]*node{l}, others, -1)
+	s.await("equal logs after a follower lost an entry that it had acknowledged before the commit", s.settled)
 }
 
 // restoreAllButOne restores the leader and all followers but one from copies that were made while they ran. Nobody can prove that,
