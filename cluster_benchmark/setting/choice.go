@@ -61,7 +61,7 @@ const (
 )
 
 // gnetConnectionsMin is the number of connections from which gnet is the faster front end; see docs/performance.md.
-const gnetConnectionsMin = 1024
+const gnetConnectionsMin = 4096
 
 // Distributions of the writes of an open loop.
 const (
