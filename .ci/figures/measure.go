@@ -1,0 +1,176 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+)
+
+// measure returns the series of a set. The suite interleaves the rounds of one call; several calls take turns here.
+func (s *set) measure() (map[string]series, error) {
+	if s.name == idleGroups {
+		return measureIdleGroups(s.rounds)
+	}
+	all := map[string]series{}
+	if len(s.calls) == 1 {
+		results, err := bench(s.commands()[0], s.name == pictured)
+		if s.name == maxRate {
+			return highestRates(results), err
+		}
+		for i := range results {
+			record(all, s.label(&results[i]), results[i].Round, &results[i])
+		}
+		return all, err
+	}
+	for round := range s.rounds {
+		for i := range s.calls {
+			c := s.calls[(round+i)%len(s.calls)]
+			results, err := bench("./bench.sh "+c.arguments+" --target millrace --rounds 1", false)
+			if err != nil {
+				return nil, err
+			}
+			record(all, c.name, round+1, &results[0])
+		}
+	}
+	return all, nil
+}
+
+// bench runs a command of the suite. It may have invalid results, which are left out later, but no unsafe one. With
+// picture set, the suite also draws them.
+func bench(command string, picture bool) ([]result.Result, error) {
+	if err := os.MkdirAll("results", 0o755); err != nil { // on the disk that the suite would use
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("results", "figures-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	file := filepath.Join(dir, "all.jsonl")
+	words := append(strings.Fields(command), "--quiet", "--out", dir, "--json", file)
+	said, failure := exec.Command(words[0], words[1:]...).CombinedOutput()
+	results, err := result.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %v: %s", command, failure, said)
+	}
+	if failure != nil {
+		fmt.Printf("%s: %v: %s\n", command, failure, said)
+	}
+	for i := range results {
+		if r := &results[i]; r.Safety != nil && len(r.Safety.Reasons) > 0 {
+			return nil, fmt.Errorf("%s: the safety check failed: %s", r.Measurement(), r.Safety.Reasons[0])
+		}
+	}
+	if picture {
+		if said, err := exec.Command("./bench.sh", "report", file, "--svg", pictureFile).CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("%s: %w: %s", pictureFile, err, said)
+		}
+	}
+	result.FindDisturbed(results)
+	return results, nil
+}
+
+// record adds the figures of a result to its series.
+func record(all map[string]series, label string, round int, r *result.Result) {
+	if all[label] == nil {
+		all[label] = series{}
+	}
+	if r.Invalid != "" {
+		return
+	}
+	put := func(figure string, value float64) { all[label].put(figure, round, value) }
+	put(rate, math.Round(r.PutPerS))
+	put(p50, math.Round(r.Latency.P50))
+	put(p99, math.Round(r.Latency.P99))
+	if r.Disturbance != nil {
+		put(stolen, hundredths(r.Disturbance.Stolen))
+	}
+	if r.Reads != nil {
+		put("read_per_s", math.Round(r.Reads.PerS))
+	}
+	if r.Capacity > 0 {
+		put("of_capacity", hundredths(r.PutPerS/float64(r.Capacity)))
+		put("recovery", math.Round(1e3*r.Recovery()))
+	}
+	for _, e := range r.Events {
+		calm := r.Events[0].Before // the nodes' own snapshots may last until the learner joins
+		if e.Kind == result.Learner && e.Installed > 0 && e.During != nil && calm != nil && calm.PutPerS > 0 {
+			put("installed", math.Round(1e3*e.Installed))
+			put("kept", hundredths(e.During.PutPerS/calm.PutPerS))
+		}
+	}
+}
+
+func hundredths(v float64) float64 { return math.Round(100*v) / 100 }
+
+// highestRates returns the answer of each library's search, 0 for none.
+func highestRates(probes []result.Result) map[string]series {
+	byTarget := map[string][]result.Result{}
+	for _, r := range probes {
+		byTarget[r.Target] = append(byTarget[r.Target], r)
+	}
+	all := map[string]series{}
+	for target, own := range byTarget {
+		all[target] = series{rate: {0}}
+		for i, probe := range own {
+			if probe.Disturbance != nil {
+				all[target].put(stolen, i+1, hundredths(probe.Disturbance.Stolen))
+			}
+		}
+		if a := result.Sustained(own, *own[0].Goal); a.Best != nil {
+			all[target][rate][0] = a.Best.Rate
+			if a.Above == nil || a.Above.Outcome != result.Missed {
+				all[target]["at_least"] = []float64{1}
+			}
+		}
+	}
+	return all
+}
+
+// idleFigures has the patterns of the figures in the output of idleCommand.
+var idleFigures = map[string]string{
+	"opening": `groups each in (\S+)`, "cores": `uses (\S+) cores`, "kib": `a group (\S+) KiB`,
+	"alone": `one group: (\S+) alone`, "beside": `alone, (\S+) beside`, "leaders": `leader again (\S+) after`,
+}
+
+func measureIdleGroups(rounds int) (map[string]series, error) {
+	s := series{}
+	for round := 1; round <= rounds; round++ {
+		if err := addIdleRound(s, round); err != nil {
+			return nil, err
+		}
+	}
+	return map[string]series{millrace: s}, nil
+}
+
+func addIdleRound(s series, round int) error {
+	words := strings.Fields(idleCommand)
+	said, err := exec.Command(words[0], words[1:]...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s: %w: %s", idleCommand, err, said)
+	}
+	for figure, pattern := range idleFigures {
+		found := regexp.MustCompile(pattern).FindSubmatch(said)
+		if found == nil {
+			return fmt.Errorf("the output of %s has nothing like %s", idleCommand, pattern)
+		}
+		value, err := strconv.ParseFloat(string(found[1]), 64)
+		if took, notTime := time.ParseDuration(string(found[1])); notTime == nil {
+			value, err = float64(took.Microseconds()), nil
+		}
+		if err != nil {
+			return err
+		}
+		s.put(figure, round, value)
+	}
+	s.put("kept", round, hundredths(s["beside"][round-1]/s["alone"][round-1]))
+	return nil
+}
