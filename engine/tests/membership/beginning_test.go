@@ -519,7 +519,15 @@ func TestRunningCopyPutBack(t *testing.T) {
 	o.close(back)
 	o.putBack(back)
 	o.open(back)
-	o.everywhere("monday")
+	caughtUp := func() bool { return strings.HasSuffix(o.notes[back].text(), "monday") }
+	testbed.Until(t, "the node to catch up, or the leader to step down", func() bool {
+		return caughtUp() || o.nodes[leader.ID].Metrics().Role != engine.RoleLeader
+	})
+	if !caughtUp() { // the restore outlasted an election timeout, and without a leader the node waits for both others
+		o.open(down)
+		o.everywhere("monday")
+		o.close(down)
+	}
 	o.close(leader.ID)
 	o.open(down)
 	o.put(down, "tuesday")
