@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -513,7 +514,8 @@ func (c Config) withDefaults() (Config, error) {
 		c.Seed = randomUint64()
 	}
 	c.Logger = logging.Plain(c.Logger)
-	c.LogLevels = maps.Clone(c.LogLevels)
+	// The caller may change its slices and maps while the node runs.
+	c.Join, c.Observers, c.LogLevels = slices.Clone(c.Join), slices.Clone(c.Observers), maps.Clone(c.LogLevels)
 	return c, c.validate()
 }
 

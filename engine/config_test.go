@@ -344,3 +344,21 @@ func TestTickerNeedsEntryTime(t *testing.T) {
 		t.Errorf("Host.Open says %v, want %q", err, want)
 	}
 }
+
+func TestConfigSharesNothingWithTheCaller(t *testing.T) {
+	given := Config{
+		NodeID: 1, ClusterID: "c", Dir: "data", Listen: "127.0.0.1:7001", Join: []string{"127.0.0.1:7002"},
+		Observers: []func(string, NodeID) Observer{func(string, NodeID) Observer { return Observer{} }},
+		LogLevels: map[Component]slog.Leveler{ComponentLog: slog.LevelWarn},
+	}
+	kept, err := given.withDefaults()
+	if err != nil {
+		t.Fatal(err)
+	}
+	clear(given.Join)
+	clear(given.Observers)
+	clear(given.LogLevels)
+	if kept.Join[0] == "" || kept.Observers[0] == nil || len(kept.LogLevels) == 0 {
+		t.Errorf("the caller's changes show in Join %q, Observers %v or LogLevels %v", kept.Join, kept.Observers, kept.LogLevels)
+	}
+}
