@@ -34,6 +34,7 @@ func TestMain(m *testing.M) {
 // serveNode answers the lines that come on addresses: "say WORDS", "write NAME WORDS" into a file that is synced, "ask ADDRESS WORDS" of
 // another node.
 func serveNode(args []string) error {
+	fmt.Println("listens") // before the first answer, after which a test may kill the process
 	for _, address := range args[1:] {
 		l, err := net.Listen("tcp", address)
 		if err != nil {
@@ -54,7 +55,6 @@ func serveNode(args []string) error {
 			}
 		}()
 	}
-	fmt.Println("listens")
 	select {}
 }
 
