@@ -71,7 +71,7 @@ func (s *run) restoreBeforeCommit() {
 		return l.leads() && slices.ContainsFunc(l.core.Peers(nil), func(p consensus.PeerStatus) bool { return p.Node == restored.id && p.Match > end })
 	}
 	s.within(s.shape.timeout/2, acknowledged)
-	if acknowledged() && restored.image.isOf(restored.host) && !restored.isImpaired() && l.book.Epoch(restored.id).Number > 0 {
+	if acknowledged() && !restored.unfitForRestore(l) {
 		s.lenient = true
 		restored.crash(r, false)
 		restored.restoreImage()
@@ -190,13 +190,18 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 		})
 	}
 	s.within(s.shape.timeout, allHold)
-	unfit := func(n *node) bool { return !n.image.isOf(n.host) || n.isImpaired() || l.book.Epoch(n.id).Number == 0 }
+	unfit := func(n *node) bool { return n.unfitForRestore(l) }
 	if s.failure != nil || !allHold() || l.status.Vote != leadership || slices.ContainsFunc(nodes, unfit) {
 		return codec.LogID{}, false
 	}
 	s.lenient = true
 	s.outlasted++
 	return l.ghost.mem.entries[s.workload.ops[number].index-1].id, true
+}
+
+// unfitForRestore reports whether a node has no usable image, or its leader remembers no epoch by which to notice a restore.
+func (n *node) unfitForRestore(l *node) bool {
+	return !n.image.isOf(n.host) || n.isImpaired() || l.book.Epoch(n.id).Number == 0
 }
 
 // cutBetween cuts all links between two sets of nodes, or restores them if by is -1.
