@@ -84,7 +84,11 @@ func (d *data) rounds(set, label, figure string) []float64 {
 
 // median returns the median of the valid rounds, or absent.
 func (d *data) median(set, label, figure string) float64 {
-	values := slices.DeleteFunc(slices.Clone(d.rounds(set, label, figure)), func(v float64) bool { return v == absent })
+	return validMedian(d.rounds(set, label, figure))
+}
+
+func validMedian(rounds []float64) float64 {
+	values := slices.DeleteFunc(slices.Clone(rounds), func(v float64) bool { return v == absent })
 	if len(values) == 0 {
 		return absent
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/report"
@@ -80,7 +79,7 @@ func (d *data) spread(set, of, to, figure string) string {
 		return noValue
 	}
 	quarter := len(all) / 4
-	return fmt.Sprintf("%s (%.2f to %.2f)", d.ratio(set, of, to, figure), all[quarter], all[len(all)-1-quarter])
+	return fmt.Sprintf("%.2f (%.2f to %.2f)", result.Median(all), all[quarter], all[len(all)-1-quarter])
 }
 
 // withheld returns the median share of the processor time that the host withheld from the runs of a set.
@@ -89,8 +88,8 @@ func (d *data) withheld(set string) string {
 	for _, s := range d.Sets[set] {
 		shares = append(shares, s[stolen]...)
 	}
-	if shares = slices.DeleteFunc(shares, func(v float64) bool { return v == absent }); len(shares) == 0 {
-		return "not measured"
+	if v := validMedian(shares); v != absent {
+		return fmt.Sprintf("%.0f %%", 100*v)
 	}
-	return fmt.Sprintf("%.0f %%", 100*result.Median(shares))
+	return "not measured"
 }
