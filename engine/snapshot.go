@@ -49,6 +49,9 @@ type SnapshotPolicy struct {
 // rate adapts, the last is at most eight times the snapshot for each peer that needs it. A peer
 // that falls further behind starts again with a newer snapshot; see [PeerMetrics].Outpaced. While
 // the log's disk is nearly full, the node keeps no more than a quarter of the free space.
+//
+// A follower keeps the entries that it has not applied for as long as its disk allows; see
+// [Snapshotter]. While they are within Entries and Bytes, they may take more of the disk.
 type LogKeep struct {
 	// Entries is the number of entries. Default: 1,000,000.
 	Entries int64
@@ -106,6 +109,7 @@ func (c *Config) snapshots(group codec.GroupID) snapshots.Config {
 		Compression: c.SnapshotCompression, ChunkBytes: c.SnapshotChunkBytes, WindowBytes: c.SnapshotWindowBytes,
 		SendRate: c.SnapshotBytesPerSecond, WriteRate: c.SnapshotWriteBytesPerSecond, ReadRate: c.SnapshotReadBytesPerSecond,
 		ElectionTimeoutMax: c.ElectionTimeoutMax, FreeStepBytes: freeStepBytes, SyncsInBackground: true,
+		LogRoom: c.logRoom,
 	}
 	s.FS, s.Dir = c.snapshotPlace()
 	if c.SnapshotDir != "" {

@@ -228,11 +228,28 @@ func (c *Config) keptUrgently(logBytesMax int64) int64 {
 // keptForPeers returns how much may remain behind snapshots for peers that catch up. That yields
 // only to a nearly full disk: under a host's limit, a large group could never fill a new member.
 func (c *Config) keptForPeers() int64 {
-	nearlyFull := int64(cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault)) + nearlyFullBatches*batchSpace
-	if free := c.freeForLog(); free < nearlyFull {
+	if free := c.freeForLog(); free < c.nearlyFullBytes() {
 		return free / keptOfLog
 	}
 	return math.MaxInt64
+}
+
+// logRoom implements [snapshots.Config].LogRoom. A custom Log may be anywhere, but often shares the
+// volume of the snapshots.
+func (c *Config) logRoom() (bytes int64, known bool) {
+	free := c.freeForLog()
+	known = free != math.MaxInt64
+	if fsys, dir := c.snapshotPlace(); !known && dir != "" {
+		if beside, ok := vfs.FreeBytes(fsys, dir); ok {
+			free = beside
+		}
+	}
+	return free - c.nearlyFullBytes(), known
+}
+
+// nearlyFullBytes returns the free space below which the log's disk counts as nearly full.
+func (c *Config) nearlyFullBytes() int64 {
+	return int64(cmp.Or(c.SegmentBytes, wal.SegmentBytesDefault)) + nearlyFullBatches*batchSpace
 }
 
 // nearlyFullBatches is one more than the batches that the log wants room for before it asks for help.

@@ -40,7 +40,8 @@ type (
 	//     node that applies the same entry. Report invalid input in a result, and return an error
 	//     only if the state is no longer usable.
 	//   - A node never skips an entry, nor applies one twice. After a restart it replays the log
-	//     from the newest snapshot.
+	//     from the newest snapshot. Only a snapshot can take the place of entries; see
+	//     [Snapshotter].
 	//
 	// Implement [Snapshotter] too, unless the program is a test: without it the log is never
 	// purged, grows forever, and is replayed in full at each start.
@@ -68,6 +69,13 @@ type (
 	//
 	// Both are called on the same goroutine as Apply, never at the same time. A panic in either
 	// stops the node.
+	//
+	// A follower that applies more slowly than the cluster writes gets a snapshot instead of its
+	// backlog, but only if its disk would fill up otherwise. That is when the backlog has taken
+	// half of the room that the disk had for it, or four fifths while it is within [LogKeep]. If
+	// the free space is unknown, as for a custom Log, it is also when the backlog exceeds both
+	// LogKeep and 256 MiB. The follower never asks for a snapshot during Restore, or if applying
+	// the backlog is faster than its last Restore was.
 	Snapshotter = pipeline.Snapshotter
 
 	// SnapshotSource is the state that [Snapshotter].Snapshot captured.

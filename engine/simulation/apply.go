@@ -58,6 +58,7 @@ func (m *machine) Snapshot() (pipeline.SnapshotSource, error) { return &source{m
 
 // Restore implements [pipeline.Snapshotter].
 func (m *machine) Restore(r io.Reader) error {
+	m.n.spendRestoreTime()
 	b, err := io.ReadAll(r)
 	if err != nil {
 		return err
@@ -118,6 +119,8 @@ type load struct {
 	turn  time.Duration
 	entry time.Duration // what each entry takes, for as long as this is set
 	busy  bool          // with an item that takes such time
+	// restore is what each Restore takes. It needs entry to be set; see [node.spendRestoreTime].
+	restore time.Duration
 }
 
 // applyLater runs the applier, after a delay if the seed or a fault demands one.

@@ -68,7 +68,8 @@
 // then hangs, a node that can answer must soon lead. If an entry then rots on the leader's disk, it must fill its follower all the
 // same, and heal its log. If followers are restored from copies without an acknowledged entry, no node may lead without that
 // entry. One seed in twenty adds slow state machines, slow links and more writes than they can take: most of the capacity must be
-// answered in time, also after a stall and beside an import, and no log may keep growing. With state machines
+// answered in time, also after a stall and beside an import, and no log may keep growing. In those seeds,
+// a follower with a slow Restore must also catch up while the writes go on. With state machines
 // on disk, writes must also succeed if the quorum needs a follower that lacks purged entries, during a restore or after the leader's
 // crash. A suite also fails if some class of faults occurred too rarely.
 //
@@ -101,5 +102,6 @@
 //	ghost.go, quorums.go      the expected contents of a log; counting quorums by trying
 //	checker.go, check_*.go    the checks
 //	heal.go, hangs.go, overload.go, rotten.go, lost_entries.go   the end of a run, in a healthy cluster
+//	slow_restore.go           the same, for a follower whose Restore takes long
 //	shrink.go, errors.go
 package simulation

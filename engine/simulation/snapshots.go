@@ -87,6 +87,8 @@ func (n *node) snapshotConfig(fs vfs.FS) snapshots.Config {
 		Policy: snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
 		Kept: 2, SentMax: h.snapshotsSent, Compression: h.compression, ChunkBytes: h.pieceBytes, WindowBytes: h.piecesSent * h.pieceBytes,
 		SendRate: sendRate, WriteRate: writeRate, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout, Spares: n.host,
+		// Every disk counts as nearly full, so that followers skip entries whenever the other rules allow it.
+		LogRoom: func() (int64, bool) { return 0, true },
 	}
 }
 

@@ -16,7 +16,7 @@
 //   - policy.go, logsizes.go: when to take a snapshot and what to purge
 //   - take.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers
 //   - space.go: what the group gives up on a full disk, for package space
-//   - skip.go: skipping entries that a slow state machine would take too long for
+//   - skip.go: skipping entries before a slow state machine lets them fill the disk
 //   - heal.go: purging entries that the log can't read
 //   - limits.go: what the groups of a host share, with package slots
 //   - send.go, receive.go: sending and receiving; draft.go: sending a snapshot while it is written

@@ -45,6 +45,10 @@ type Config struct {
 	Spares                        interface{ FreeSpares() bool } // see [snapshot.Config]
 	SyncsInBackground             bool                           // the same
 
+	// LogRoom returns by how many bytes the log can grow until its disk is nearly full. Unless
+	// known is set, that is only an upper bound. It may wait for the disk.
+	LogRoom func() (bytes int64, known bool)
+
 	Limits *Limits // shared by the groups of a host; nil for a group of its own
 }
 
@@ -108,6 +112,7 @@ type Group struct {
 	restored                 atomic.Int64  // bytes that it has read
 	purged, startsFrom       atomic.Uint64 // last entry before the log, and last entry of newest; see space.go
 	interrupted              atomic.Bool   // closing the node interrupted a restore
+	restoreTimer             restoreTimer
 }
 
 // size returns the size of the state as last seen, 0 if unknown. For a state on disk that may be long ago.

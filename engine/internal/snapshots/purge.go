@@ -103,7 +103,6 @@ func (g *Group) Shrink(s Shortage) {
 	less := g.cfg.Keep
 	less.Bytes = min(less.Bytes, s.Keep)
 	since := g.sizes.total - g.marked
-	g.skipForSpace(s.Keep)
 	if g.shrinking || g.store == nil {
 		return
 	}

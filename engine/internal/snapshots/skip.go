@@ -1,62 +1,107 @@
 package snapshots
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/shipment"
 )
+
+// A follower can purge only entries that it has applied, so a state machine that is slower than
+// the writes fills the disk. The follower then asks its leader for a snapshot, and skips its
+// backlog. Apply never sees those entries, which matters to a program that passes them on, so this
+// is the last resort. A follower skips only if all of this is true:
+//
+//   - No Restore is running. Its backlog says nothing about the speed of Apply, and a snapshot
+//     that arrived during each Restore would keep the follower restoring forever.
+//   - It has been behind for ElectionTimeoutMax since the last Restore, and the backlog grows.
+//   - Skipping is the faster way: the backlog is larger than the state, and applying it would take
+//     longer than the last Restore did.
+//   - The disk needs the space; see [Group.needsSpace].
 
 const (
-	// A follower skips its unapplied entries once they would make a snapshot due, or exceed skipBytesMax, and are
-	// skipRatio times as large as its state. While it restores a state, the ratio is keptForPeersRatio: it may be about to
-	// catch up.
-	skipBytesMax = 256 << 20
-	skipRatio    = 2
-	// It must have been behind for so many times ElectionTimeoutMax, and for longer if its state could be of any size
-	// and the backlog is not yet four times skipBytesMax.
-	skipTimeouts, skipTimeoutsUnknownSize = 1, 15
+	// keptBacklogRatio is how many times larger than the remaining room a backlog within [Keep]
+	// may grow. That room must last until the snapshot has arrived.
+	keptBacklogRatio = 4
+	// blindBacklogBytesMax bounds a backlog beyond [Keep] if the log's free space is unknown.
+	blindBacklogBytesMax = 256 << 20
 )
 
-// skipping bounds the log of a follower whose state machine is slower than the writes. Only applied entries can be
-// purged, so the follower asks its leader for a snapshot instead.
+// skipping tracks the backlog of a follower whose state machine is behind.
 type skipping struct {
-	// since is when the state machine fell behind; 0 while it keeps up.
-	since consensus.Instant
-	// bytes is the size of the committed frames up to counted that the applier was not given. before is what it was at
-	// the previous check, and checkAt the time of the next.
-	counted       codec.Index
-	bytes, before int64
-	checkAt       consensus.Instant
-	warned        bool
+	// since is when the state machine fell behind, or ended its last Restore; 0 while it keeps up.
+	// appliedThen is the last entry that it had applied at that time.
+	since       consensus.Instant
+	appliedThen codec.Index
+	// bytes is the backlog: the size of the committed frames up to counted that the applier was
+	// not given.
+	counted codec.Index
+	bytes   int64
+	// checkAt is the time of the next check, and before the backlog at the previous one.
+	checkAt consensus.Instant
+	before  int64
+	// measuring is set while a job reads the free space.
+	measuring bool
+	warned    bool
 	// purges says that a snapshot was installed whose entries are still in the log.
 	purges bool
 }
 
+// restoreTimer tells the rounds about the applier's restores. One that only waits in the applier's
+// queue is not running, and a newer snapshot can still take its place at no cost.
+//
+// Owner: the applier writes it, and the rounds read it.
+type restoreTimer struct {
+	running atomic.Bool
+	took    atomic.Int64 // duration of the last one, 0 for none
+}
+
+// start is called when a restore begins, and the function that it returns when that has ended.
+func (t *restoreTimer) start(now shipment.Clock) (stop func()) {
+	began := now()
+	t.running.Store(true)
+	return func() {
+		t.took.Store(int64(now().Sub(began)))
+		t.running.Store(false)
+	}
+}
+
 func (g *Group) skipRound() {
-	k, s, now := &g.skip, g.member.Status(), g.member.Now()
+	k, now := &g.skip, g.member.Now()
 	if k.purges {
 		k.purges = false
 		g.purge()
 	}
-	if s.Apply == consensus.ApplyCurrent || s.Role == consensus.Leader || s.WantsSnapshot || g.store == nil {
+	if !g.maySkip() {
 		if k.since != 0 {
-			*k = skipping{}
+			*k = skipping{measuring: k.measuring, warned: k.warned && g.installing}
 			g.member.SkipTo(0)
 		}
 		return
 	}
 	if k.since == 0 {
-		k.since = max(1, now)
+		k.since, k.appliedThen = max(1, now), g.applier.Applied()
 	}
 	g.countBacklog()
 	if now < k.checkAt {
 		return
 	}
-	if grows := k.bytes > k.before; grows && k.checkAt != 0 && g.isFarBehind() {
-		g.skipAhead()
+	behindForLong := now >= k.since.Add(g.cfg.ElectionTimeoutMax)
+	if grows := k.bytes > k.before; grows && behindForLong && g.gainsBySkipping() {
+		g.skipIfSpaceIsNeeded()
 	}
 	k.before, k.checkAt = k.bytes, now.Add(g.cfg.ElectionTimeoutMax/4)
+}
+
+// maySkip reports whether this is a follower whose state machine is behind, and not restoring.
+func (g *Group) maySkip() bool {
+	s := g.member.Status()
+	if s.Apply == consensus.ApplyCurrent || s.Role == consensus.Leader || s.WantsSnapshot || g.store == nil {
+		return false
+	}
+	return !g.restoreTimer.running.Load()
 }
 
 // countBacklog adds the frames that were committed since the last round.
@@ -81,18 +126,49 @@ func (k *skipping) noteGiven(f *codec.FrameMeta) {
 	}
 }
 
-func (g *Group) isFarBehind() bool {
-	k := &g.skip
-	ratio, timeouts := int64(skipRatio), skipTimeouts
-	if g.installing {
-		ratio = keptForPeersRatio
+// gainsBySkipping reports whether a snapshot is a faster way than Apply. It uses the mean speed
+// since the state machine fell behind, because a single call of Apply may outlast several checks.
+func (g *Group) gainsBySkipping() bool {
+	k, applied := &g.skip, float64(g.applier.Applied())
+	perSecond := (applied - float64(k.appliedThen)) / time.Duration(g.member.Now()-k.since).Seconds()
+	restore := time.Duration(g.restoreTimer.took.Load())
+	return k.bytes > g.size() && float64(k.counted)-applied > perSecond*restore.Seconds()
+}
+
+// skipIfSpaceIsNeeded reads the free space in a job, since a round must not wait for a disk.
+func (g *Group) skipIfSpaceIsNeeded() {
+	if g.skip.measuring || g.member.Skips() {
+		return
 	}
-	if g.onDisk && g.size() == 0 && k.bytes < 4*skipBytesMax {
-		timeouts = skipTimeoutsUnknownSize
+	g.skip.measuring = true
+	g.env.Run(func() {
+		room, known := g.cfg.LogRoom()
+		g.env.Post(func() {
+			g.skip.measuring = false
+			blind := !known && g.skip.bytes >= blindBacklogBytesMax && !g.keepsBacklog()
+			if g.maySkip() && (blind || g.needsSpace(room)) {
+				g.skipAhead()
+			}
+		})
+	})
+}
+
+// needsSpace reports whether the backlog has taken half of the room that the disk had for it, or
+// four fifths while [Keep] covers it. Waiting for a full disk would be too late: the snapshot needs
+// space too, and the log grows until it has arrived.
+func (g *Group) needsSpace(room int64) bool {
+	room -= g.size()
+	if g.keepsBacklog() {
+		return g.skip.bytes/keptBacklogRatio > room
 	}
-	due := g.cfg.Policy.due(logSince{entries: uint64(k.counted - g.member.Given()), bytes: k.bytes})
-	large := (due || k.bytes >= skipBytesMax) && k.bytes >= ratio*g.size()
-	return large && g.member.Now() >= k.since.Add(time.Duration(timeouts)*g.cfg.ElectionTimeoutMax)
+	return g.skip.bytes > room
+}
+
+// keepsBacklog reports whether [Keep] allows for as much log as the backlog. Its ratio is left out,
+// since that says when a snapshot is faster, and not what the disk can hold.
+func (g *Group) keepsBacklog() bool {
+	entries := int64(g.skip.counted) - int64(g.member.Given())
+	return entries <= g.cfg.Keep.Entries && g.skip.bytes <= g.cfg.Keep.Bytes
 }
 
 // skipAhead asks for a snapshot of at least half of the backlog. The leader usually has one already.
@@ -107,13 +183,6 @@ func (g *Group) skipAhead() {
 			"entries", uint64(k.counted-given), "bytes", k.bytes)
 	}
 	g.member.SkipTo(k.counted - (k.counted-given)/2)
-}
-
-// skipForSpace skips ahead at once, if that frees more than so many bytes and more than the snapshot takes.
-func (g *Group) skipForSpace(keep int64) {
-	if k := &g.skip; k.since != 0 && k.bytes > max(keep, g.size()) {
-		g.skipAhead()
-	}
 }
 
 // measureUpTo begins the log's sizes anew after a snapshot was installed. If the log has its entries, they can be purged now.

@@ -270,7 +270,9 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 	g.queued = queued
 	g.restores++
 	var turn *slots.Turn
+	var stopTimer func()
 	g.applier.RestoreChosen(func() (codec.LogBase, []byte) {
+		stopTimer = g.restoreTimer.start(g.env.Now)
 		chosen := queued.from.Swap(nil)
 		info, release = chosen.info, chosen.release
 		return info.Base, chosen.sessions
@@ -292,6 +294,7 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 		}
 		return &restoreReader{r, g, turn}, nil
 	}, func(err error) {
+		stopTimer()
 		turn.End()
 		release()
 		g.env.Post(func() {

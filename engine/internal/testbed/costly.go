@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"io"
 	"sync/atomic"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 // Costly is a [KeptRegister] whose entries take time. It is for tests in virtual time.
 type Costly struct {
 	*KeptRegister
-	each, pause atomic.Int64
+	each, pause, restore atomic.Int64
 }
 
 // NewCostly returns one whose entries take no time yet.
@@ -41,4 +42,13 @@ func (c *Costly) Pause(d time.Duration) { c.pause.Store(int64(d)) }
 func (c *Costly) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
 	<-time.After(time.Duration(c.pause.Swap(0) + c.each.Load()*int64(len(entries))))
 	return c.KeptRegister.Apply(entries, results)
+}
+
+// RestoreCost sets the time that each Restore takes from now on.
+func (c *Costly) RestoreCost(d time.Duration) { c.restore.Store(int64(d)) }
+
+// Restore implements [pipeline.Snapshotter].
+func (c *Costly) Restore(r io.Reader) error {
+	<-time.After(time.Duration(c.restore.Load()))
+	return c.KeptRegister.Restore(r)
 }
