@@ -361,19 +361,20 @@ type Config struct {
 	// SnapshotBytesPerSecond limits the rate at which a node sends snapshots, to all peers
 	// together. Below 0: no limit.
 	//
-	// Default: the rate adapts, and so does the rate at which the node receives snapshots. There is
-	// no limit while nothing is written to the log. Otherwise the node pauses its snapshots now and
-	// then, compares the log's throughput with and without them, and chooses the rate that costs
-	// about a tenth of it. The rate is at least 1 MiB, and a sixth of the log's, so that a snapshot
-	// always ends.
+	// Default: 32 MiB while writes wait for their commit, and no limit otherwise. Each wait keeps
+	// the limit on for ten times as long, up to 500 ms, so it is permanent once writes wait for a
+	// tenth of the time. The default also limits each snapshot that the node receives. Set a lower
+	// rate if 32 MiB would take most of a link that the writes need.
 	SnapshotBytesPerSecond int
 	// SnapshotWriteBytesPerSecond limits the rate at which a node writes its own snapshots, and
 	// frees the space of old ones, so that a log on the same disk is not delayed. The log can't be
 	// purged until the snapshot is complete. If it meanwhile grows by more than Snapshot.Bytes,
 	// Keep.Bytes and the size of the newest snapshot, there is no limit until the snapshot is
-	// complete; see [SnapshotMetrics].Outgrown. Default: the rate adapts, like that of
-	// SnapshotBytesPerSecond, but stays high enough to finish before the log has grown that much.
-	// Below 0: no limit.
+	// complete; see [SnapshotMetrics].Outgrown. Default: like that of SnapshotBytesPerSecond, but
+	// high enough to finish before the log has grown that much. Below 0: no limit.
+	//
+	// The limit delays a Write of [SnapshotSource].WriteTo in proportion to its size: at 32 MiB,
+	// by about a millisecond for each 32 KiB.
 	SnapshotWriteBytesPerSecond int
 	// SnapshotReadBytesPerSecond limits the rate at which a state machine loads a snapshot. Set it
 	// if other programs share the CPU and disk. Default, and below 0: no limit.

@@ -45,8 +45,7 @@ type SnapshotPolicy struct {
 //
 // A leader also keeps the entries that a peer needs after a snapshot that it is being sent, up to
 // the largest of: 64 MiB; eight times the size of the snapshot; the entries since the snapshot
-// before; and twice what is written while one is sent at [Config].SnapshotBytesPerSecond. If that
-// rate adapts, the last is at most eight times the snapshot for each peer that needs it. A peer
+// before; and twice what is written while one is sent at [Config].SnapshotBytesPerSecond. A peer
 // that falls further behind starts again with a newer snapshot; see [PeerMetrics].Outpaced. While
 // the log's disk is nearly full, the node keeps no more than a quarter of the free space.
 //

@@ -2,7 +2,7 @@
 # early in the measured time; at half of it a learner joins, whose log begins with a snapshot that it is sent. Beside the same
 # load without. The lines below the table say how long each took and what was answered before, meanwhile and after.
 #
-# A snapshot is written beside the log, which lies on the same disk, and sent, at rates that adapt to the log: the engine's defaults.
+# A snapshot is written beside the log, which lies on the same disk, and sent, at the engine's default rates.
 # Here three nodes write theirs to one disk at the same time; on disks of their own they disturb each other less.
 # Durable over TCP, 256 clients with one put outstanding each. The safety check at the end looks at the learner too.
 #

@@ -22,7 +22,8 @@
 //
 //   - Memory does not depend on the size of the state: a sender holds one chunk, and a window bounds the bytes on their way. They count until the
 //     peer has written them, so a slow disk slows its sender down.
-//   - All senders of a node together stay within their rate limit: a fixed one, or that of a [Pace], which adapts it to the log.
+//   - All senders of a node together stay within their rate limit: a fixed one, or that of a
+//     [Pace], which applies only while writes wait.
 //   - Only lost bytes are sent again. After a broken connection the sender asks how much the peer holds and continues there, even if the peer was
 //     restarted or another leader had sent the start. A file is identified by log ID, size and hash, so chunks of two snapshots never mix.
 //   - A receiver accepts chunks only under the vote that its node follows. Its queue is bounded, and it drops what exceeds the limit; the sender

@@ -256,9 +256,7 @@ func (r *Receiver) next() (p queuedChunk, ok bool) {
 // take writes a chunk and replies. The acknowledged bytes may not be synced: a peer that loses power continues from
 // what its disk kept, and the file only counts once it is complete and durable.
 func (r *Receiver) take(p *queuedChunk) {
-	r.throttle.SetBusy(true)
 	held, err := r.write(p)
-	r.throttle.SetBusy(false)
 	r.owed += len(p.chunk.Bytes)
 	complete := held == p.chunk.ID.Size && !p.isDraft()
 	if r.cfg.Ended != nil && (err != nil || complete) {

@@ -12,6 +12,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
+// draftPollEvery is how often a sender that waits for the writer of its draft looks again.
+const draftPollEvery = 10 * time.Millisecond
+
 // SenderConfig configures a [Sender]. All fields are required unless they say otherwise.
 type SenderConfig struct {
 	Peer codec.NodeID
@@ -179,11 +182,9 @@ func (s *Sender) step() (again time.Duration, over bool) {
 	var err error
 	if !stopped {
 		if again, err = s.send(); err == nil {
-			s.throttle.SetBusy(s.sent > s.heldNow())
 			return again, false
 		}
 	}
-	s.throttle.SetBusy(false)
 	if s.file != nil {
 		err = cmp.Or(err, s.file.Close())
 	}
@@ -215,7 +216,7 @@ func (s *Sender) send() (again time.Duration, err error) {
 	case s.sent < s.readable:
 		return s.chunk()
 	case s.isDraft():
-		return min(wait, pollEvery), nil
+		return min(wait, draftPollEvery), nil
 	}
 	return wait, nil
 }

@@ -92,7 +92,7 @@ func (n *node) snapshotConfig(fs vfs.FS) snapshots.Config {
 	}
 }
 
-// snapshotRates returns the rates for sending and writing snapshots. Each adapts in a third of the runs. A tested state machine is
+// snapshotRates returns the rates for sending and writing snapshots. Each is the default in a third of the runs. A tested state machine is
 // not limited.
 func (s *run) snapshotRates() (send, write int) {
 	send = s.shape.sendRate

@@ -39,7 +39,7 @@ type Config struct {
 	Kept, SentMax                 int
 	Compression                   codec.Compression
 	ChunkBytes, WindowBytes       int
-	SendRate, WriteRate, ReadRate int // bytes per second; below 0 for no limit; the first two adapt if 0
+	SendRate, WriteRate, ReadRate int // bytes per second; below 0 for no limit; 0: see [shipment.Pace]
 	ElectionTimeoutMax            time.Duration
 	FreeStepBytes                 int                            // space of a deleted snapshot that is freed at once; 0 for all
 	Spares                        interface{ FreeSpares() bool } // see [snapshot.Config]
@@ -113,6 +113,7 @@ type Group struct {
 	purged, startsFrom       atomic.Uint64 // last entry before the log, and last entry of newest; see space.go
 	interrupted              atomic.Bool   // closing the node interrupted a restore
 	restoreTimer             restoreTimer
+	commitWait               commitWait
 }
 
 // size returns the size of the state as last seen, 0 if unknown. For a state on disk that may be long ago.
@@ -144,7 +145,6 @@ func (g *Group) Applied(meta codec.FrameMeta) {
 	g.sizes.add(meta.Last(), meta.Size)
 	g.skip.noteGiven(&meta)
 	g.queued = nil
-	g.limits.pace.Committed(int(meta.Count), meta.Size)
 }
 
 // Deliver sets the functions to run in the next round.
@@ -168,6 +168,7 @@ func (g *Group) Round() {
 	g.sendRound()
 	g.healRound()
 	g.skipRound()
+	g.noteWaiting()
 	g.noteOutgrown()
 	g.freeRound()
 	g.publishNeeded()

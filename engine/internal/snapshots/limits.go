@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/engine/shipment"
 )
@@ -24,18 +25,21 @@ type Limits struct {
 	Write, Restore, Send, Receive *slots.Slots
 	writeRate, sendRate           *rate.Limiter
 	readRate, freeRate            *rate.Limiter
-	pace                          *shipment.Pace // for the rates that adapt
+	pace                          *shipment.Pace // for the default rates
 	outgrown                      atomic.Int32   // groups whose log outgrows a snapshot, so that writing has no limit
 }
 
 // NewLimits returns the limits for one group, or for several with the same rates.
 func NewLimits(c *Config) *Limits {
 	l := &Limits{
-		writeRate: limiter(c.WriteRate, c.ChunkBytes), sendRate: limiter(c.SendRate, c.ChunkBytes), readRate: limiter(c.ReadRate, c.ChunkBytes),
-		freeRate: rate.NewLimiter(rate.Inf, c.FreeStepBytes), pace: shipment.NewPace(c.ChunkBytes),
+		writeRate: shipment.NewLimit(c.WriteRate, c.ChunkBytes),
+		sendRate:  shipment.NewLimit(c.SendRate, c.ChunkBytes),
+		readRate:  shipment.NewLimit(c.ReadRate, c.ChunkBytes),
+		freeRate:  rate.NewLimiter(rate.Inf, c.FreeStepBytes),
+		pace:      shipment.NewPace(c.ChunkBytes),
 	}
 	if c.WriteRate >= 0 {
-		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.WriteRate, shipment.RateStart), c.FreeStepBytes)))
+		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.WriteRate, shipment.RateLimited), c.FreeStepBytes)))
 	}
 	return l
 }
@@ -79,7 +83,7 @@ func (g *Group) received() {
 	g.receiving = nil
 }
 
-// transferPace returns what sets the rate of sending and receiving, nil if that does not adapt.
+// transferPace returns what sets the rate of sending and receiving, nil if that is configured.
 func (g *Group) transferPace() *shipment.Pace {
 	if g.cfg.SendRate != 0 {
 		return nil
@@ -101,24 +105,43 @@ func (g *Group) writeRate() int64 {
 	case g.limits.outgrown.Load() > 0 || g.cfg.WriteRate < 0:
 		return 0
 	case g.cfg.WriteRate == 0:
-		return g.limits.pace.Rate()
+		return g.limits.pace.Rate(g.env.Now())
 	}
 	return int64(g.cfg.WriteRate)
 }
 
-// noteWritten lets old snapshots be freed as fast as a new one was written, if that rate adapts. Otherwise they would pile up.
+// noteWritten lets old snapshots be freed as fast as a new one was written, by default. Otherwise they would pile up.
 func (g *Group) noteWritten(bytes int64, took time.Duration) {
 	if g.cfg.WriteRate == 0 && bytes > int64(g.cfg.FreeStepBytes) && took > 0 {
-		g.limits.freeRate.SetLimit(rate.Limit(max(shipment.RateStart, float64(bytes)/took.Seconds())))
+		g.limits.freeRate.SetLimit(rate.Limit(max(shipment.RateLimited, float64(bytes)/took.Seconds())))
 	}
 }
 
-// limiter returns a fixed limit in bytes per second, nil unless that is above 0.
-func limiter(bytesPerSecond int, chunk int) *rate.Limiter {
-	if bytesPerSecond <= 0 {
-		return nil
+// waitedMin is how much waiting a group collects before it tells the pace, so that most rounds of a
+// busy group need neither the clock nor the pace's lock.
+const waitedMin = time.Millisecond
+
+// commitWait measures for how long the log has uncommitted entries.
+type commitWait struct {
+	since  consensus.Instant // time of the previous round if it left such entries, otherwise 0
+	untold time.Duration     // waiting that the pace does not know of yet
+}
+
+// noteWaiting tells the pace for how long writes have waited. It counts in each round and not at
+// the commit, because a log that a snapshot starves commits nothing.
+func (g *Group) noteWaiting() {
+	w, now := &g.commitWait, g.member.Now()
+	if w.since != 0 {
+		w.untold += time.Duration(now - w.since)
 	}
-	return rate.NewLimiter(rate.Limit(bytesPerSecond), max(chunk, bytesPerSecond/20))
+	w.since = 0
+	if g.member.Status().LastLog.Index > g.member.Commit() {
+		w.since = now
+	}
+	if w.untold >= waitedMin {
+		g.limits.pace.Waited(g.env.Now(), w.untold)
+		w.untold = 0
+	}
 }
 
 // noteOutgrown lifts the limit for writing snapshots while the log has grown by more than its usual size since one was started, or got in
@@ -146,7 +169,7 @@ func (g *Group) noteOutgrown() {
 }
 
 // dueBytes returns how much of a snapshot must be written by now, so that it is complete a little before the log has grown by its
-// usual size. A rate that adapts does not delay those bytes: lifting the limit at the end would disturb the log much more.
+// usual size. The default rate does not delay those bytes: lifting the limit at the end would disturb the log much more.
 func (g *Group) dueBytes(grown, usual int64) int64 {
 	share := 1.0 // the most that a snapshot of unknown size can need
 	if size := g.size(); size > 0 {

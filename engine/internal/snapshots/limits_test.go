@@ -1,11 +1,15 @@
 package snapshots
 
 import (
+	"cmp"
+	"context"
+	"io"
 	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
@@ -49,6 +53,7 @@ func TestAdaptiveWriterKeepsAheadOfTheLog(t *testing.T) {
 			cfg: cfg, limits: NewLimits(&cfg), env: Env{Now: func() time.Time { return time.Unix(1, 0) }},
 			take: taking{running: run}, sizes: newLogSizes(), newest: snapshot.Info{Size: c.newest},
 		}
+		g.limits.pace.Waited(g.env.Now(), time.Second)
 		g.sizes.add(1, 8*mib)
 		g.noteOutgrown()
 		w := pacedWriter{endingWriter: endingWriter{written: &run.written}, g: g, run: run, throttle: g.writeThrottle(), owed: 2 * mib}
@@ -61,12 +66,46 @@ func TestAdaptiveWriterKeepsAheadOfTheLog(t *testing.T) {
 	}
 }
 
+// TestWritesOfPagesWaitBriefly: the rate holds, but no single Write waits for a whole chunk.
+func TestWritesOfPagesWaitBriefly(t *testing.T) {
+	t.Parallel()
+	const mib, page = 1 << 20, 4 << 10
+	for _, writeRate := range []int{0, 2 * mib} {
+		began := time.Unix(1, 0)
+		now, longest := began, time.Duration(0)
+		run, cfg := &take{}, Config{ChunkBytes: 256 << 10, WriteRate: writeRate}
+		g := &Group{cfg: cfg, limits: NewLimits(&cfg), env: Env{
+			Now: func() time.Time { return now },
+			Sleep: func(_ context.Context, d time.Duration) error {
+				now = now.Add(d)
+				return nil
+			},
+		}}
+		w := pacedWriter{
+			endingWriter: endingWriter{ctx: t.Context(), w: io.Discard, written: &run.written},
+			g:            g, run: run, throttle: g.writeThrottle(),
+		}
+		data := make([]byte, page)
+		for range cmp.Or(writeRate, shipment.RateLimited) / page {
+			before := now
+			g.limits.pace.Waited(now, time.Second)
+			if _, err := w.Write(data); err != nil {
+				t.Fatal(err)
+			}
+			longest = max(longest, now.Sub(before))
+		}
+		if took := now.Sub(began); longest > 3*time.Millisecond || took < 800*time.Millisecond || took > time.Second {
+			t.Errorf("at rate %d, a second's bytes took %v, and one Write %v", writeRate, took, longest)
+		}
+	}
+}
+
 // TestLogIsKeptForTheOwnRateLimit, fixed or not.
 func TestLogIsKeptForTheOwnRateLimit(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
 	for _, c := range []struct{ sendRate, logRate, peers, snapshots int }{
-		{-1, 100 * mib, 1, 0}, {10 * mib, 100 * mib, 2, 40}, {0, 100 * mib, 1, 8}, {0, 100 * mib, 2, 16}, {0, mib, 1, 2},
+		{-1, 100 * mib, 1, 0}, {10 * mib, 100 * mib, 2, 40}, {0, 64 * mib, 1, 4}, {0, 64 * mib, 2, 8},
 	} {
 		g := &Group{
 			cfg: Config{SendRate: c.sendRate}, newest: snapshot.Info{Size: 50 * mib}, sends: make([]*sending, c.peers),

@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -64,15 +65,12 @@ func (g *Group) keptForPeers() codec.Index {
 // writtenWhileLimited returns how far the log may grow during the transfers only because of this node's own rate limit, with a
 // margin. That time is not the peers' fault.
 func (g *Group) writtenWhileLimited() float64 {
-	toSend := float64(g.size()) * float64(max(1, len(g.sends)))
-	switch {
-	case g.cfg.SendRate < 0:
+	if g.cfg.SendRate < 0 {
 		return 0
-	case g.cfg.SendRate > 0:
-		return 2 * toSend / float64(g.cfg.SendRate) * g.interval.bytesPerSecond
 	}
-	// A rate that adapts has two floors. The one that follows the log is exact, so it needs less of a margin.
-	return toSend * min(2*g.interval.bytesPerSecond/shipment.RateMin, shipment.LogRatioMax+2)
+	toSend := float64(g.size()) * float64(max(1, len(g.sends)))
+	sendRate := cmp.Or(g.cfg.SendRate, shipment.RateLimited)
+	return 2 * toSend / float64(sendRate) * g.interval.bytesPerSecond
 }
 
 // noteInterval is called before a newer snapshot replaces the newest one. marked is the size of the log up to it.

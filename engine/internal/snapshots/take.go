@@ -260,7 +260,8 @@ func (e *endingWriter) Write(p []byte) (n int, err error) {
 	return n, e.err
 }
 
-// pacedWriter writes a state within the group's limits. It waits after each chunk, so that small writes cost nothing.
+// pacedWriter writes a state within the group's limits. It waits briefly after each small step,
+// because WriteTo may hold a lock that Apply needs while it calls Write.
 type pacedWriter struct {
 	endingWriter
 	g        *Group
@@ -270,15 +271,13 @@ type pacedWriter struct {
 }
 
 func (w *pacedWriter) Write(p []byte) (written int, err error) {
+	step := w.throttle.StepBytes(w.g.cfg.ChunkBytes)
 	for len(p) > 0 && w.err == nil {
 		w.run.turn.Has()
-		if w.owed == w.g.cfg.ChunkBytes {
+		if w.owed == step {
 			w.err, w.owed = w.pay(), 0
 		}
-		room := w.g.cfg.ChunkBytes - w.owed
-		w.throttle.SetBusy(len(p) >= room) // only a full chunk goes to the disk
-		n, _ := w.endingWriter.Write(p[:min(len(p), room)])
-		w.throttle.SetBusy(false)
+		n, _ := w.endingWriter.Write(p[:min(len(p), step-w.owed)])
 		written, w.owed, p = written+n, w.owed+n, p[n:]
 	}
 	return written, w.err

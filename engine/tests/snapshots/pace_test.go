@@ -3,6 +3,8 @@ package snapshots
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
@@ -31,4 +33,25 @@ func TestSnapshotsKeepUpWithTheLog(t *testing.T) {
 	if !outgrown {
 		t.Error("the metrics say nothing of it")
 	}
+}
+
+// TestDefaultRateFollowsWaitingWrites: the limit is 32 MiB/s while writes wait for a distant quorum,
+// and ends soon after them.
+func TestDefaultRateFollowsWaitingWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		o, _ := testbed.Kept(testbed.Options{Nodes: 3, Memory: true, Away: 10 * time.Millisecond})
+		c := testbed.Start(t, o)
+		limit := func() int64 { return c.Leader().Metrics().Snapshots.WriteBytesPerSecond }
+		for range 20 {
+			c.Propose("x")
+		}
+		if got := limit(); got != 32<<20 {
+			t.Errorf("the limit beside writes is %d, want 32 MiB/s", got)
+		}
+		<-time.After(time.Second)
+		if got := limit(); got != 0 {
+			t.Errorf("the limit beside an idle log is %d, want none", got)
+		}
+	})
 }
