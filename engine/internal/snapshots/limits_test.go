@@ -43,8 +43,8 @@ func TestLogOutgrowsASnapshot(t *testing.T) {
 	check("the next one", false)
 }
 
-// TestAdaptiveWriterKeepsAheadOfTheLog: the rate holds a writer back only while it is ahead of its schedule.
-func TestAdaptiveWriterKeepsAheadOfTheLog(t *testing.T) {
+// TestDefaultWriterKeepsAheadOfTheLog: the rate holds a writer back only while it is ahead of its schedule.
+func TestDefaultWriterKeepsAheadOfTheLog(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
 	for _, c := range []struct{ newest, due int64 }{{0, 10 * mib}, {4 * mib, 2.5 * mib}, {64 * mib, 10 * mib}} {
