@@ -325,7 +325,11 @@ func (r *Raft) restore(ctx context.Context, state io.Reader) (codec.LogID, error
 		result, err := r.submitTraced(ctx, &Proposal{Data: data, IfLeader: leader}, codec.EntryRestore, nil) // a state has too many parts to trace
 		return result.LogID, err
 	}
-	if _, err := propose(parts.Begin()); err != nil {
+
+	// The first part waits as bulk does, behind every earlier write. Otherwise the rest of an import
+	// would land on top of the restored state.
+	begin := Proposal{Data: parts.Begin(), IfLeader: leader, Bulk: true}
+	if _, err := r.submitTraced(ctx, &begin, codec.EntryRestore, nil); err != nil {
 		return codec.LogID{}, restoreFailed(0, err)
 	}
 	buf := make([]byte, min(restorePartBytes, r.cfg.ProposalBytesMax-snapshots.PartOverhead))

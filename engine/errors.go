@@ -34,7 +34,8 @@ var ErrBusy = pipeline.ErrBusy
 type BusyError = pipeline.BusyError
 
 // OverloadError is an [ErrBusy] for a write that can't be answered before its context's deadline,
-// because the leader has more writes than it can handle. Nothing was proposed. Pass the refusal on
+// because the leader has more writes than it can handle. [Raft.SubmitAsync] also gets it if its
+// context is likely to be canceled before then. Nothing was proposed. Pass the refusal on
 // to the client, or retry after a delay; see "Overload" in docs/guide.md.
 //
 // Its fields are the time that the write was expected to take (Needs), and the time that it had Left.

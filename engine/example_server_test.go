@@ -44,15 +44,39 @@ type lineServer struct {
 	node *engine.Raft
 }
 
+// client is the context of a connection's writes.
+type client struct {
+	ctx    context.Context
+	hangUp context.CancelFunc
+}
+
+// OnOpen is called for each new connection.
+func (s *lineServer) OnOpen(c gnet.Conn) ([]byte, gnet.Action) {
+	ctx, hangUp := context.WithCancel(context.Background())
+	c.SetContext(client{ctx, hangUp})
+	return nil, gnet.None
+}
+
+// OnClose withdraws the writes of a connection that still wait for admission.
+func (s *lineServer) OnClose(c gnet.Conn, _ error) gnet.Action {
+	c.Context().(client).hangUp()
+	return gnet.None
+}
+
 // OnTraffic is called by an event loop for each connection that has sent something.
 func (s *lineServer) OnTraffic(c gnet.Conn) gnet.Action {
+	ctx := c.Context().(client).ctx
 	received, _ := c.Peek(-1)
 	whole := bytes.LastIndexByte(received, '\n') + 1
 	for line := range bytes.Lines(received[:whole]) {
-		err := s.node.ProposeAsync(bytes.TrimSpace(line), func(r engine.Result, err error) {
+		err := s.node.SubmitAsync(ctx, engine.Proposal{Data: bytes.TrimSpace(line)}, func(r engine.Result, err error) {
+			if engine.FateOf(err) == engine.FateNotDone { // a refusal can overtake the answers to earlier lines
+				c.Close()
+				return
+			}
 			c.AsyncWrite(fmt.Appendf(nil, "%q %v\n", r.Data, err), nil)
 		})
-		if err != nil { // an answer now would overtake those to earlier lines
+		if err != nil {
 			return gnet.Close
 		}
 	}
@@ -66,7 +90,7 @@ func (s *lineServer) OnTraffic(c gnet.Conn) gnet.Action {
 }
 
 // Serve clients on an event loop. No goroutine waits for a write, and the writes of all connections share batches.
-func ExampleRaft_ProposeAsync_eventLoop() {
+func ExampleRaft_SubmitAsync_eventLoop() {
 	nodes, _, leader := openShelves(context.Background(), func(*engine.Config) {})
 	loops, err := gnet.NewClient(&lineServer{node: nodes[leader]}, gnet.WithLogger(quiet{}))
 	if err == nil {

@@ -8,8 +8,8 @@ package engine
 //   - A write gets its log ID: [Raft.Propose] in write.go puts it into the Intake, a queue of package pipeline. In a later round of the
 //     leader, proposals.take in internal/replica/proposals.go takes it from there, and Core.propose in consensus/replication_leader.go
 //     assigns the ID.
-//   - A write has to wait, or is refused: internal/admission sizes the leader's window, internal/replica/admitting.go gives out
-//     its room, and ../pipeline/line.go holds the calls that wait.
+//   - A write has to wait, or is refused: ../pipeline/admit.go describes the whole path. internal/admission sizes the leader's
+//     window, and admitting.waitReason in internal/replica/admitting.go says why writes wait.
 //   - An entry is committed: consensus/commit.go on the leader. internal/replica/apply.go gives it to the [pipeline.Applier], which calls the
 //     state machine and then answers the caller.
 //   - An entry gets its time: entryTimes in internal/replica/entrytime.go decides when a leader writes the time to the log, timekeeper in

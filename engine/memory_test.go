@@ -52,7 +52,7 @@ func TestCallersCountUntilTheyAreAnswered(t *testing.T) {
 				if !errors.Is(err, engine.ErrBusy) {
 					t.Fatal(err)
 				}
-				if m := r.Metrics(); m.Commit == m.Last.Index && m.UnappliedBytes > unapplied {
+				if m := r.Metrics(); m.Commit == m.Last.Index && m.UnappliedBytes >= unapplied {
 					break // nothing moves any more
 				}
 			}
@@ -133,7 +133,7 @@ func fillUp(t *testing.T, r *engine.Raft, data []byte, bytes int, heldUp bool) {
 			taken += len(data) + pipeline.EntryOverhead
 		case !errors.Is(err, engine.ErrBusy):
 			t.Fatal(err)
-		case heldUp && m().UnappliedBytes > m().Bounds.UnappliedBytesMax:
+		case heldUp && m().UnappliedBytes >= m().Bounds.UnappliedBytesMax:
 			return
 		}
 	}

@@ -127,7 +127,7 @@ type Admission struct {
 	WindowBytes int
 	// Overloaded means that the leader refuses writes whose deadline can't be met.
 	Overloaded bool
-	// Waiting is the number of blocking and forwarded calls that wait for admission, or on another
+	// Waiting is the number of calls with a context that wait for admission, or on another
 	// node to be forwarded. OldestWait is how long the first of them has waited on a leader.
 	Waiting    int
 	OldestWait time.Duration
@@ -135,7 +135,7 @@ type Admission struct {
 	Delayed uint64
 	Delay   time.Duration
 	// DeferredBytes is the part of [Queues].UncommittedBytes that is not in the log yet: proposals
-	// of [Raft.ProposeAsync] that wait for admission.
+	// that wait for admission.
 	DeferredBytes int
 }
 

@@ -206,6 +206,7 @@ func (r *Raft) start(sm StateMachine) error {
 	r.intake, err = pipeline.NewIntake(pipeline.IntakeConfig{
 		BytesMax: r.cfg.IntakeBytesMax, FrameBytesMax: r.cfg.FrameBytesMax, ProposalBytesMax: r.cfg.ProposalBytesMax, Wake: r.box.Call,
 		Sampling: pipeline.Sampling{Observe: r.cfg.Stages, Interval: r.cfg.StageInterval}, Part: r.parts.Intake,
+		Callbacks: func(fn func()) { r.loop.applier.Await(func(error) { fn() }) },
 	})
 	if err != nil {
 		return err

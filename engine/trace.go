@@ -171,22 +171,6 @@ func (r *Raft) proposeBatchTraced(ctx context.Context, datas [][]byte, t *CallTr
 	return results, err
 }
 
-// proposeAsyncTraced is [Raft.ProposeAsync] for a traced call. It copies the data like proposeTraced.
-func (r *Raft) proposeAsyncTraced(data []byte, fn func(Result, error), t *CallTrace) (err error) {
-	if r.standing.Load().Leads {
-		err = r.intake.SubmitAsync(&pipeline.Proposal{Data: bytes.Clone(data), Observe: t.Stage}, func(result Result, err error) {
-			t.end(result.LogID, err)
-			fn(result, err)
-		})
-	} else {
-		err = r.refuse(1)
-	}
-	if err != nil {
-		t.end(LogID{}, err)
-	}
-	return err
-}
-
 // bothTraces returns a tracer that asks both, or the one that is not nil.
 func bothTraces(one, other tracer) tracer {
 	switch {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -57,8 +58,8 @@ func (r *Raft) ProposeBatch(ctx context.Context, datas [][]byte) ([]Result, erro
 // [Raft.Propose] would have returned. The callback runs on the goroutine that completes all
 // proposals, so it must not block. It may propose again.
 //
-// Proposals from one goroutine keep their order. While the leader is at its capacity, later calls of
-// Propose may overtake them; [Raft.Barrier] never does.
+// The writes of one goroutine keep their order, whichever calls it uses. An accepted proposal can't
+// be withdrawn, and later writes wait behind it. Servers and imports therefore use [Raft.SubmitAsync].
 //
 // If ProposeAsync returns an error, fn is never called. Errors: those errors of Propose after which
 // nothing happened; a [BusyError] if there is no memory left for waiting proposals; and an
@@ -75,7 +76,7 @@ func (r *Raft) ProposeAsync(data []byte, fn func(Result, error)) error {
 
 // ProposeAsyncContext is [Raft.ProposeAsync] with a context, which [Observer].Trace receives. If
 // ctx has ended, it proposes nothing and returns the context's error. Canceling ctx later has no
-// effect.
+// effect; with [Raft.SubmitAsync] it has.
 func (r *Raft) ProposeAsyncContext(ctx context.Context, data []byte, fn func(Result, error)) error {
 	if fn == nil {
 		return fault.Argument("ProposeAsyncContext", "a nil fn", "a function")
@@ -84,12 +85,13 @@ func (r *Raft) ProposeAsyncContext(ctx context.Context, data []byte, fn func(Res
 		return pipeline.EndedWaiting(ctx, "a proposal to be taken")
 	}
 	if t := r.trace(ctx, 1, len(data)); t != nil {
-		return r.proposeAsyncTraced(data, fn, t)
+		// Without the copy, the compiler would move the data of all calls to the heap.
+		return r.submitAsync(context.Background(), &pipeline.Proposal{Data: bytes.Clone(data)}, fn, t)
 	}
 	return r.ProposeAsync(data, fn)
 }
 
-// Proposal is a proposal with options, for [Raft.Submit].
+// Proposal is a proposal with options, for [Raft.Submit] and [Raft.SubmitAsync].
 type Proposal struct {
 	// Data is the entry's data. Submit copies it.
 	Data []byte
@@ -112,6 +114,12 @@ type Proposal struct {
 	// not block. If Submit returns a result, Committed has been called. If Submit returns an error,
 	// Committed may have been called, may be called later, or may never be called.
 	Committed func(LogID)
+	// Bulk marks the proposal as part of an import. While it waits for admission, later writes
+	// overtake it, even those of the same goroutine, so that the import does not delay them. Bulk
+	// proposals keep their order among themselves, overtake no other write, and are never refused
+	// for overload. [Raft.Barrier] and [Raft.Restore] come after them. Bulk can't be combined with
+	// Forward.
+	Bulk bool
 }
 
 // Submit proposes an entry as [Raft.Propose] does, with the options in p. Errors in addition to
@@ -123,6 +131,9 @@ type Proposal struct {
 //   - With a session, those of [Session.Propose].
 //   - For a forwarded proposal, those of the leader, and a [ForwardError].
 func (r *Raft) Submit(ctx context.Context, p Proposal) (Result, error) {
+	if p.Bulk && p.Forward {
+		return Result{}, fault.Argument("Submit", "Bulk and Forward", "only one of them, since imports run on the leader")
+	}
 	if p.Session != nil {
 		return p.Session.submit(ctx, r, &p)
 	}
@@ -130,6 +141,55 @@ func (r *Raft) Submit(ctx context.Context, p Proposal) (Result, error) {
 		return Result{}, fault.Argument("Submit", fmt.Sprintf("Serial %d and no Session", p.Serial), "the Session that the serial belongs to")
 	}
 	return r.submit(ctx, &p, codec.EntryNormal)
+}
+
+// SubmitAsync is [Raft.Submit] with a callback, for servers and imports. It returns immediately,
+// and later calls fn as [Raft.ProposeAsync] does, in the same order with other writes. It must be
+// called on the leader.
+//
+// Unlike ProposeAsync, it takes part in the handling of overload. If ctx ends while the proposal
+// waits for admission, it is never appended, and fn gets a [ContextError]. A proposal that would be
+// answered too late is refused with an [OverloadError], at once or through fn. Later proposals are
+// not affected by either. Once a proposal is appended, fn gets its outcome even if ctx has ended.
+//
+// A context that can end costs a few allocations for each proposal that has to wait. An import is
+// faster with one that can't, such as from [context.WithoutCancel].
+//
+// If SubmitAsync returns an error, fn is never called, and nothing was proposed. Errors: those of
+// ProposeAsync; an OverloadError; the context's error; and an [ArgumentError] if p has a Session, a
+// Serial or Forward.
+func (r *Raft) SubmitAsync(ctx context.Context, p Proposal, fn func(Result, error)) error {
+	switch {
+	case fn == nil:
+		return fault.Argument("SubmitAsync", "a nil fn", "a function")
+	case p.Session != nil || p.Serial != 0 || p.Forward:
+		return fault.Argument("SubmitAsync", "a Session, a Serial or Forward", "none of them, since only Submit supports them")
+	case ctx.Err() != nil:
+		return pipeline.EndedWaiting(ctx, "a proposal to be taken")
+	}
+	t := r.trace(ctx, 1, len(p.Data))
+	return r.submitAsync(ctx, &pipeline.Proposal{Data: p.Data, IfLeader: p.IfLeader, Committed: p.Committed, Bulk: p.Bulk}, fn, t)
+}
+
+// submitAsync proposes p for a call that t follows, if it is not nil, up to its end.
+func (r *Raft) submitAsync(ctx context.Context, p *pipeline.Proposal, fn func(Result, error), t *CallTrace) (err error) {
+	answer := fn
+	if t != nil {
+		p.Observe = t.Stage
+		answer = func(result Result, err error) {
+			t.end(result.LogID, err)
+			fn(result, err)
+		}
+	}
+	if r.standing.Load().Leads {
+		err = r.intake.SubmitAsyncContext(ctx, p, answer)
+	} else {
+		err = r.refuse(1)
+	}
+	if err != nil {
+		t.end(LogID{}, err)
+	}
+	return err
 }
 
 // submit proposes p.Data as an entry of the given kind.
@@ -154,7 +214,7 @@ func (r *Raft) submitTraced(ctx context.Context, p *Proposal, kind codec.EntryKi
 	default:
 		return Result{}, r.refuse(1)
 	}
-	result, err := r.intake.Submit(ctx, &pipeline.Proposal{Data: p.Data, Kind: kind, IfLeader: p.IfLeader, Committed: p.Committed, Observe: t.observe()})
+	result, err := r.intake.Submit(ctx, &pipeline.Proposal{Data: p.Data, Kind: kind, IfLeader: p.IfLeader, Committed: p.Committed, Observe: t.observe(), Bulk: p.Bulk})
 	if _, left := err.(*NotLeaderError); left && p.Forward && p.Committed == nil {
 		return r.forward(ctx, p, kind, t) // this node lost its leadership while the proposal waited
 	}
@@ -191,7 +251,7 @@ func isFinal(err error) bool {
 }
 
 // Barrier appends an empty entry to the log and returns its log ID once it is committed and applied
-// on this node, and with it every entry before and every earlier call of [Raft.ProposeAsync].
+// on this node, and with it every entry before and every write that was accepted earlier.
 // It must be called on the leader, and waits during a
 // leadership transfer.
 //

@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -57,6 +58,7 @@ type Batch struct {
 	waiters []waiter
 	attrs   attrs
 	ordered bool // one of the waiters is
+	arrival Mark // of its oldest call
 	notices []notice
 	traces  Traces
 	traced  []int // the entry of each trace
@@ -64,6 +66,7 @@ type Batch struct {
 
 type notice struct {
 	entry int
+	bytes int // that the entry counts for
 	fn    func(codec.LogID)
 }
 
@@ -82,7 +85,7 @@ var batches = sync.Pool{New: func() any { return new(Batch) }}
 // newBatch returns an open batch with a buffer of the given capacity, which becomes the frame's own.
 func newBatch(t attrs, capacity int) *Batch {
 	b := batches.Get().(*Batch)
-	b.attrs = t
+	b.attrs, b.arrival = t, math.MaxUint64
 	b.buf = make([]byte, codec.FrameHeaderSize, max(capacity, codec.FrameHeaderSize))
 	return b
 }
@@ -98,6 +101,14 @@ func (b *Batch) cost() int { return len(b.buf) + b.entries*EntryOverhead }
 
 // Counted returns the bytes that the batch counts for in an [Intake]: its data, and [EntryOverhead] for each entry.
 func (b *Batch) Counted() int { return b.data + b.entries*EntryOverhead }
+
+// CountedUntilCommit returns the part of [Batch.Counted] whose callers asked to be told of the commit.
+func (b *Batch) CountedUntilCommit() (bytes int) {
+	for _, n := range b.notices {
+		bytes += n.bytes
+	}
+	return bytes
+}
 
 // Kind returns the kind of every entry.
 func (b *Batch) Kind() codec.EntryKind { return b.attrs.kind }
@@ -147,16 +158,36 @@ func (b *Batch) hasRoom(cfg *IntakeConfig, data []byte) bool {
 	return len(b.buf)+len(data) <= cfg.FrameBytesMax && b.entries < cfg.FrameEntriesMax
 }
 
-// addCaller records who waits for the entries that were just added. trace and committed may be nil.
-func (b *Batch) addCaller(w waiter, trace *Trace, committed func(codec.LogID)) {
+// addCaller records who waits for the entries of e that were just added.
+func (b *Batch) addCaller(w waiter, e *entries) {
 	b.waiters = append(b.waiters, w)
 	b.ordered = b.ordered || w.ordered
-	if committed != nil {
-		b.notices = append(b.notices, notice{b.entries - 1, committed})
+	b.arrival = min(b.arrival, e.arrival)
+	if e.committed != nil {
+		b.notices = append(b.notices, notice{entry: b.entries - 1, bytes: e.bytes, fn: e.committed})
 	}
-	if trace != nil {
-		b.traces, b.traced = append(b.traces, trace), append(b.traced, b.entries-1)
+	if e.trace != nil {
+		b.traces, b.traced = append(b.traces, e.trace), append(b.traced, b.entries-1)
 	}
+}
+
+// absorb appends the calls of another unsealed batch with the same attrs, and ends that batch.
+func (b *Batch) absorb(other *Batch) {
+	for _, n := range other.notices {
+		n.entry += b.entries
+		b.notices = append(b.notices, n)
+	}
+	for _, entry := range other.traced {
+		b.traced = append(b.traced, entry+b.entries)
+	}
+	b.traces = append(b.traces, other.traces...)
+	b.buf = append(b.buf, other.buf[codec.FrameHeaderSize:]...)
+	b.waiters = append(b.waiters, other.waiters...)
+	b.entries += other.entries
+	b.data += other.data
+	b.ordered = b.ordered || other.ordered
+	b.arrival = min(b.arrival, other.arrival)
+	other.free()
 }
 
 // Split moves the first calls of an unsealed batch to a new one, until that counts for at least so many bytes, and
@@ -174,7 +205,8 @@ func (b *Batch) Split(bytes int) *Batch {
 	}
 	head := newBatch(b.attrs, end)
 	head.buf = append(head.buf, b.buf[codec.FrameHeaderSize:end]...)
-	head.entries, head.data, head.ordered = entries, data, b.ordered
+	head.entries, head.data = entries, data
+	head.ordered, head.arrival = b.ordered, b.arrival
 	head.waiters = append(head.waiters, b.waiters[:calls]...)
 	b.buf, b.waiters = slices.Delete(b.buf, codec.FrameHeaderSize, end), slices.Delete(b.waiters, 0, calls)
 	b.entries, b.data = b.entries-entries, b.data-data

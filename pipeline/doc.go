@@ -21,9 +21,7 @@
 //     Intake collect more before it takes from it ([Intake.Await]).
 //   - [Intake.Propose] copies an entry's bytes once, into the buffer that becomes the frame. After that nothing is
 //     copied, encoded or allocated per entry.
-//   - Asynchronous calls keep their order, and others overtake them only by [Allowance].Overtake. Blocking calls are
-//     admitted in order of arrival. Those that are admitted together may be reordered, so that entries of one kind share
-//     a frame.
+//   - The writes of a goroutine keep their order, unless [Proposal].Bulk lets later ones overtake them.
 //   - A call that leaves the line for admission is never appended.
 //   - Every accepted proposal is answered exactly once: with a result, with an error that guarantees it had no
 //     effect, or with an [UnknownError].
@@ -41,7 +39,7 @@
 //
 // # Reading order
 //
-// interfaces.go, what users implement; errors.go; call.go and batch.go, a single proposal and a batch; intake.go
-// with enter.go, filling.go, allowance.go and line.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
+// interfaces.go, what users implement; errors.go; call.go and batch.go, a single proposal and a batch; admit.go,
+// how writes wait; intake.go with enter.go, line.go, memory.go and filling.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
 // entries; apply.go, applying them; capture.go with sessions.go; compare.go; cell.go.
 package pipeline

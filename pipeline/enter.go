@@ -3,7 +3,6 @@ package pipeline
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -44,23 +43,34 @@ func (in *Intake) enter(ctx context.Context, e *entries, observe func(StageTime)
 	if err := in.arrive(e, observe, datas); err != nil {
 		return nil, err
 	}
-	open := in.isOpen(e.bytes)
-	var deadline time.Time
-	if !open || in.forecast != nil {
-		deadline, _ = ctx.Deadline()
-		if err := in.overloaded(e, deadline, in.line.bytes); err != nil {
-			return nil, err
+	if in.allowance.Forecast == nil && in.isOpen(e) {
+		return nil, in.admitAtOnce(e, datas)
+	}
+	t, err := in.newTicket(ctx, e)
+	if err != nil {
+		return nil, err
+	}
+	l := in.lineUp(t)
+	if l.needsMemory == nil {
+		l.needsMemory = t
+		in.grantMemory()
+	}
+	if t.state == needsMemory {
+		t.granted = make(chan struct{})
+		in.mu.Unlock()
+		select {
+		case <-t.granted:
+		case <-ctx.Done():
 		}
+		in.mu.Lock()
 	}
-	if open {
-		return nil, in.add(&in.filling, e, datas)
+	if t.state == copying {
+		in.copyInto(t, datas)
 	}
-	t := in.lineUp(ctx, deadline, e, datas)
-	in.wakes = in.wakes || in.line.first == t
 	return t, nil
 }
 
-// enterAsync admits or defers an asynchronous proposal.
+// enterAsync accepts an asynchronous proposal that can't leave.
 func (in *Intake) enterAsync(e *entries, observe func(StageTime), data []byte) error {
 	datas := [][]byte{data}
 	in.mu.Lock()
@@ -68,21 +78,111 @@ func (in *Intake) enterAsync(e *entries, observe func(StageTime), data []byte) e
 	if err := in.arrive(e, observe, datas); err != nil {
 		return err
 	}
-	unlimited := in.Room() == math.MaxInt && in.deferredBytes.Load() == 0
-	if in.isOpen(e.bytes) || (unlimited && in.fits(e.bytes)) {
-		return in.add(&in.filling, e, datas)
+	if in.isOpen(e) {
+		return in.admitAtOnce(e, datas)
 	}
-	if unlimited || !in.hasSpace(e.bytes, int(in.deferredBytes.Load())) {
-		in.refused.Full++
-		return &BusyError{What: "intake", Bytes: in.Bytes(), Limit: in.limit()}
-	}
-	in.deferredBytes.Add(int64(e.bytes))
-	if err := in.add(&in.deferred, e, datas); err != nil {
-		in.deferredBytes.Add(-int64(e.bytes))
+	l := in.lineOf(e)
+	if err := in.reserve(l, e); err != nil {
 		return err
 	}
-	in.deferredEntries++
+	in.deferred++
+
+	// A run must end at every other arrival and at every mark, or its later proposals would count
+	// as older than those.
+	run := l.last
+	if e.bytes >= largeBytes || !run.isReady() || !run.isRun() || run.entries.arrival != in.arrivals {
+		run = &Ticket{state: ready, arrived: in.cfg.Now(), entries: entries{bulk: e.bulk}}
+		run.batches.hintMax = in.admitted.hintMax
+		in.lineUp(run)
+		in.wakes = in.wakes || l.first == run
+	}
+	e.arrival = run.entries.arrival
+	l.resize(run, e.bytes)
+	in.notifyToCover()
+	if e.bytes < largeBytes {
+		run.batches.add(&in.cfg, e, datas)
+		return nil
+	}
+	run.state = copying
+	large := in.copyLarge(e, datas)
+	if run.state == gone {
+		return in.err
+	}
+	run.state = ready
+	run.batches.join(&large)
+	in.wakes = in.wakes || l.first == run
 	return nil
+}
+
+// enterCancelable accepts an asynchronous proposal that leaves when its context ends.
+func (in *Intake) enterCancelable(ctx context.Context, e *entries, observe func(StageTime), data []byte) error {
+	datas := [][]byte{data}
+	in.mu.Lock()
+	defer in.unlock()
+	if err := in.arrive(e, observe, datas); err != nil {
+		return err
+	}
+	if in.allowance.Forecast == nil && in.isOpen(e) {
+		return in.admitAtOnce(e, datas)
+	}
+	t, err := in.newTicket(ctx, e)
+	if err == nil {
+		err = in.reserve(in.lineOf(e), e)
+	}
+	if err != nil {
+		return err
+	}
+
+	// The context stays watched after the admission, since a caller that leaves then is the
+	// evidence of overload.
+	fn := t.entries.waiter.fn
+	// Goroutine: withdraws the call once its context has ended; ends right after that.
+	stop := context.AfterFunc(ctx, func() { in.Withdraw(t, EndedWaiting(ctx, waitsForRoom)) })
+	t.entries.waiter.fn = func(result Result, err error) {
+		stop()
+		fn(result, err)
+	}
+	t.state, t.counted = copying, e.bytes
+	in.lineUp(t)
+	in.copyInto(t, datas)
+	return nil
+}
+
+// Enqueue is [Intake.Submit] for a caller that waits elsewhere, for at most timeout if that is above 0. p.Data
+// must not change until fn is called. If the call has to wait in line, Enqueue returns its ticket, else nil.
+// After an error fn is never called.
+func (in *Intake) Enqueue(p *Proposal, timeout time.Duration, fn func(Result, error)) (*Ticket, error) {
+	a, err := in.checkProposal(p)
+	if err != nil {
+		return nil, err
+	}
+	e := entries{waiter: waiter{fn: fn}, attrs: a, committed: p.Committed, bulk: p.Bulk}
+	datas := [][]byte{p.Data}
+	in.mu.Lock()
+	defer in.unlock()
+	if err := in.arrive(&e, p.Observe, datas); err != nil {
+		return nil, err
+	}
+	if in.allowance.Forecast == nil && in.isOpen(&e) {
+		return nil, in.admitAtOnce(&e, datas)
+	}
+	var deadline time.Time
+	if timeout > 0 {
+		deadline = in.cfg.Now().Add(timeout)
+	}
+	t, err := in.newTicketUntil(context.Background(), deadline, &e)
+	if err != nil {
+		return nil, err
+	}
+	answer := t.entries.waiter.fn
+	t.entries.waiter.fn = func(result Result, err error) {
+		t.served.Store(true)
+		answer(result, err)
+	}
+	t.state, t.datas, t.mayHangUp = ready, datas, !p.Forwarded
+	l := in.lineUp(t)
+	in.wakes = in.wakes || l.first == t
+	return t, nil
 }
 
 // arrive completes the description of a call's entries, or returns the error of a closed intake. The lock is held.
@@ -90,6 +190,7 @@ func (in *Intake) arrive(e *entries, observe func(StageTime), datas [][]byte) er
 	if in.err != nil {
 		return in.err
 	}
+	e.arrival = in.arrivals
 	e.count, e.bytes = len(datas), len(datas)*EntryOverhead
 	for _, data := range datas {
 		e.bytes += len(data)
@@ -104,45 +205,118 @@ func (in *Intake) arrive(e *entries, observe func(StageTime), datas [][]byte) er
 	return nil
 }
 
-func (in *Intake) limit() int { return in.cfg.Part.Max(in.cfg.BytesMax) }
-
-// isOpen reports whether a call of so many bytes is admitted at once. The lock is held.
-func (in *Intake) isOpen(bytes int) bool {
-	nobodyWaits := in.line.first == nil && in.deferredBytes.Load() == 0
-	return nobodyWaits && in.Bytes() < in.Room() && in.fits(bytes)
+// isOpen reports whether a call is admitted at once. The lock is held.
+func (in *Intake) isOpen(e *entries) bool {
+	held := in.Bytes()
+	fits := held == 0 || held+e.bytes <= in.limit()
+	return in.line.first == nil && in.bulk.first == nil && held+in.covered < in.Room() && fits
 }
 
-func (in *Intake) fits(bytes int) bool { return in.Bytes() == 0 || in.Bytes()+bytes <= in.limit() }
-
-// hasSpace reports whether a call that has to wait may hold so many bytes, if those of its kind hold others. The line and
-// the deferred proposals each leave an eighth of the limit to the other, and always get space for one call. The lock is
-// held.
-func (in *Intake) hasSpace(bytes, ofKind int) bool {
-	held, limit := in.Bytes(), in.limit()
-	admitted := held - in.line.counted - int(in.deferredBytes.Load())
-	if admitted+ofKind == 0 {
-		return true
-	}
-	return held+bytes <= limit && ofKind+bytes <= limit-limit/8
-}
-
-// add copies a call's entries into batches. It fails if the intake is closed meanwhile. The lock is held before and after.
-func (in *Intake) add(to *filling, e *entries, datas [][]byte) error {
+// admitAtOnce copies a call's entries into the admitted batches. It fails if the intake is closed
+// meanwhile. The lock is held before and after.
+func (in *Intake) admitAtOnce(e *entries, datas [][]byte) error {
 	in.count(e.bytes)
 	if e.bytes < largeBytes {
-		to.add(&in.cfg, e, datas)
+		in.admitted.add(&in.cfg, e, datas)
 	} else {
 		large := in.copyLarge(e, datas)
 		if in.err != nil {
 			in.count(-e.bytes)
 			return in.err
 		}
-		to.join(&large)
+		in.admitted.join(&large)
 	}
-	if !in.called && in.Bytes() >= in.callAt {
-		in.called, in.wakes = true, true
-	}
+	in.notify()
 	return nil
+}
+
+// notify wakes the taker, unless it has been woken or awaits more bytes. The lock is held.
+func (in *Intake) notify() {
+	if !in.notified && in.Bytes() >= in.notifyAt {
+		in.notified, in.wakes = true, true
+	}
+}
+
+// notifyToCover wakes the taker in time to cover the waiting bytes before the intake is full. It
+// needs no round for each call that lines up. The lock is held.
+func (in *Intake) notifyToCover() {
+	if in.Bytes() > in.limit()/8 {
+		in.notify()
+	}
+}
+
+func (in *Intake) newTicket(ctx context.Context, e *entries) (*Ticket, error) {
+	deadline, _ := ctx.Deadline()
+	return in.newTicketUntil(ctx, deadline, e)
+}
+
+// newTicketUntil returns a ticket for a call, or refuses one that would be late. The lock is held.
+func (in *Intake) newTicketUntil(ctx context.Context, deadline time.Time, e *entries) (*Ticket, error) {
+	// While callers hang up, most of the line is never admitted, so its length says nothing.
+	ahead := in.line.bytes
+	if in.allowance.Patience.Most > 0 {
+		ahead = 0
+	}
+	if err := in.checkDeadline(e, deadline, ahead); err != nil {
+		return nil, err
+	}
+	t := &Ticket{entries: *e, ctx: ctx, arrived: in.cfg.Now(), deadline: deadline, mayHangUp: ctx.Done() != nil}
+	if committed := e.committed; committed != nil {
+		t.entries.committed = func(id codec.LogID) {
+			t.served.Store(true)
+			committed(id)
+		}
+	}
+	return t, nil
+}
+
+func (in *Intake) lineOf(e *entries) *line {
+	if e.bulk {
+		return &in.bulk
+	}
+	return &in.line
+}
+
+// lineUp puts a ticket at the end of its line, and returns that. The lock is held.
+func (in *Intake) lineUp(t *Ticket) *line {
+	in.arrivals++
+	t.entries.arrival = in.arrivals
+	l := in.lineOf(&t.entries)
+	l.push(t)
+	return l
+}
+
+// reserve counts the bytes of a call that can't wait for memory, or returns a [BusyError]. It must
+// not take the space that an earlier call waits for, or an import could keep that call out for
+// ever. The lock is held.
+func (in *Intake) reserve(l *line, e *entries) error {
+	if l.needsMemory != nil || !in.hasSpace(l, e.bytes) {
+		in.refused.Full++
+		return &BusyError{What: "intake", Bytes: in.Bytes(), Limit: in.limit()}
+	}
+	in.count(e.bytes)
+	return nil
+}
+
+// copyInto copies a call's entries into its ticket, which is then ready. If it kept the caller's
+// slices, the compiler would move the data of all calls to the heap. The lock is held before and
+// after.
+func (in *Intake) copyInto(t *Ticket, datas [][]byte) {
+	if t.entries.bytes < largeBytes {
+		t.datas = make([][]byte, len(datas))
+		for i, data := range datas {
+			t.datas[i] = append([]byte(nil), data...)
+		}
+	} else {
+		large := in.copyLarge(&t.entries, datas)
+		if t.state == gone {
+			return
+		}
+		t.batches = large
+	}
+	t.state = ready
+	in.wakes = in.wakes || t.prev == nil
+	in.notifyToCover()
 }
 
 // copyLarge copies the entries of a large call into batches of their own, without the lock, which the caller holds
@@ -160,20 +334,14 @@ func (in *Intake) copyLarge(e *entries, datas [][]byte) filling {
 	return large
 }
 
-// count changes the number of waiting bytes. The lock is held.
-func (in *Intake) count(bytes int) {
-	in.bytes.Add(int64(bytes))
-	in.cfg.Part.Add(bytes)
-}
-
 // unlock releases the lock, and then makes the calls that must not be made under it.
 func (in *Intake) unlock() {
-	if !in.wakes && in.line.refusals == nil {
+	if !in.wakes && in.refusals == nil {
 		in.mu.Unlock()
 		return
 	}
-	wakes, refusals := in.wakes, in.line.refusals
-	in.wakes, in.line.refusals = false, nil
+	wakes, refusals := in.wakes, in.refusals
+	in.wakes, in.refusals = false, nil
 	in.mu.Unlock()
 	for _, refuse := range refusals {
 		refuse()

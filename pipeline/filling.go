@@ -14,9 +14,6 @@ type attrs struct {
 
 var plain = attrs{kind: codec.EntryNormal}
 
-// refusable reports whether overload is a reason to refuse such entries. A restore would have to start again.
-func (a attrs) refusable() bool { return a.kind != codec.EntryRestore }
-
 // entries describes the entries of one call. Their data is passed beside it, so that it can stay on the caller's stack.
 type entries struct {
 	waiter    waiter
@@ -25,7 +22,13 @@ type entries struct {
 	committed func(codec.LogID)
 	count     int
 	bytes     int // with [EntryOverhead] for each
+	arrival   Mark
+	bulk      bool
 }
+
+// refusable reports whether overload is a reason to refuse the entries. A restore or an import
+// would have to start again.
+func (e *entries) refusable() bool { return e.attrs.kind != codec.EntryRestore && !e.bulk }
 
 // overtakenMax is how many batches a call may overtake. It bounds the search, which holds the [Intake]'s lock.
 const overtakenMax = 4
@@ -48,7 +51,7 @@ func (f *filling) add(cfg *IntakeConfig, e *entries, datas [][]byte) {
 		if b := f.earlier(e.attrs); b != nil && len(datas) == 1 && f.accepts(b) && b.hasRoom(cfg, datas[0]) {
 			b.add(datas[0])
 			w.entries = 1
-			b.addCaller(w, e.trace, e.committed)
+			b.addCaller(w, e)
 			return
 		}
 		f.close()
@@ -59,9 +62,10 @@ func (f *filling) add(cfg *IntakeConfig, e *entries, datas [][]byte) {
 	for _, data := range datas {
 		if f.open != nil && !f.open.hasRoom(cfg, data) {
 			if w.entries > 0 {
-				f.open.addCaller(w, nil, nil)
+				f.open.addCaller(w, &entries{arrival: e.arrival})
 				w.entries = 0
 			}
+			f.hint = max(f.hint, min(len(f.open.buf), f.hintMax))
 			f.close()
 		}
 		if f.open == nil {
@@ -70,7 +74,7 @@ func (f *filling) add(cfg *IntakeConfig, e *entries, datas [][]byte) {
 		f.open.add(data)
 		w.entries++
 	}
-	f.open.addCaller(w, e.trace, e.committed)
+	f.open.addCaller(w, e)
 }
 
 func (f *filling) accepts(b *Batch) bool { return f.portion == 0 || b.Counted() < f.portion }
@@ -87,6 +91,48 @@ func (f *filling) join(other *filling) {
 	}
 	f.closed, f.open = append(f.closed, other.closed...), other.open
 	f.bytes += other.bytes
+}
+
+// addBatch appends the calls of a batch. It copies a small batch into the open one, since calls of
+// different lines would otherwise get a frame each.
+func (f *filling) addBatch(cfg *IntakeConfig, b *Batch) {
+	f.bytes += b.Counted()
+	if f.open != nil {
+		fits := len(f.open.buf)+len(b.buf) <= cfg.FrameBytesMax && f.open.entries+b.entries <= cfg.FrameEntriesMax
+		if fits && len(b.buf) < largeBytes && f.open.attrs == b.attrs && f.accepts(f.open) {
+			f.open.absorb(b)
+			return
+		}
+		f.close()
+	}
+	f.open = b
+}
+
+// takeFirst removes the first calls, as a batch of about so many bytes; 0 means no limit.
+func (f *filling) takeFirst(bytes int) *Batch {
+	first := f.open
+	if len(f.closed) > 0 {
+		first = f.closed[0]
+	}
+	b := first
+	if bytes > 0 && bytes < first.Counted() {
+		b = first.Split(bytes)
+	}
+	switch {
+	case b != first:
+	case first == f.open:
+		f.open = nil
+	default:
+		f.closed[0], f.closed = nil, f.closed[1:]
+	}
+	f.bytes -= b.Counted()
+	return b
+}
+
+// holdsBefore reports whether a batch has a call that arrived before the mark.
+func (f *filling) holdsBefore(m Mark) bool {
+	before := func(b *Batch) bool { return b != nil && b.arrival < m }
+	return before(f.open) || slices.ContainsFunc(f.closed, before)
 }
 
 // take appends the oldest batches to dst: as many as count for at most bytesMax bytes, and at least one. It takes the

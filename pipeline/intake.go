@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,6 +43,10 @@ type IntakeConfig struct {
 	Part *share.Part
 	// Now is the clock for deadlines and waiting times. Nil means [time.Now].
 	Now func() time.Time
+	// Callbacks, if not nil, queues a function for the goroutine that answers batches. A call of
+	// [Intake.SubmitAsyncContext] that leaves or is refused is answered there too, so that callbacks
+	// never run concurrently. It is called under the Intake's lock, and must not block.
+	Callbacks func(func())
 }
 
 func (c IntakeConfig) withDefaults() (IntakeConfig, error) {
@@ -87,16 +92,18 @@ type Proposal struct {
 	// Unordered lets later calls overtake a proposal of [Intake.SubmitAsync], like one of a blocking call. It is for
 	// proposals whose callers wait elsewhere.
 	Unordered bool
+	// Bulk lets later calls overtake the proposal while it waits for admission. Bulk proposals keep
+	// their order among themselves, and are never refused for overload.
+	Bulk bool
+	// Forwarded says that a call of [Intake.Enqueue] has waited on another node for an unknown time.
+	// Only that node can tell how patient its callers are, so [Patience] does not apply here.
+	Forwarded bool
 }
 
 // Intake collects proposals into batches. Any goroutine may propose; one goroutine takes the batches.
 //
-// A call is admitted at once if the [Allowance] has room and nothing waits before it. Otherwise a blocking call waits
-// in line, where it can still leave, and an asynchronous one is deferred.
-//
-//	          .------------------------------.
-//	calls ----+--> line ---- Allow ----------+--> admitted batches --> Take, TakeSome
-//	          '--> deferred batches ---------------------------------> Take, TakeDeferred
+// A call is admitted at once if the [Allowance] has room and nothing waits before it. Otherwise it
+// waits in line, in order of arrival; admit.go has the rules.
 type Intake struct {
 	cfg    IntakeConfig
 	calls  callPool
@@ -108,25 +115,43 @@ type Intake struct {
 	// with a megabyte each would delay the leader for half of its lease.
 	//
 	// The atomic fields are read without the lock. Only missed is changed without it.
-	mu      sync.Mutex
-	bytes   atomic.Int64 // of all entries that wait or are being copied, with overhead
-	called  bool         // the taker has got a token since it last took
-	wakes   bool         // it gets one when the lock is released
-	callAt  int          // waiting bytes at which it gets one
-	filling filling      // admitted
-	taken   uint64       // bytes of those that were taken
-	err     error
-	sample  sampler
+	mu sync.Mutex
+	// bytes and covered together are the size of all entries that wait or are being copied.
+	bytes   atomic.Int64
+	covered int
+	// notified is set once the taker has been woken for the waiting entries, so that later callers
+	// don't wake it again. That happens when notifyAt bytes wait.
+	notified bool
+	notifyAt int
+	// wakes and refusals are the calls to make once the lock is released.
+	wakes    bool
+	refusals []func()
+	admitted filling
+	err      error
+	sample   sampler
+	arrivals Mark
 
-	room          atomic.Int64
-	forecast      func(ahead int) time.Duration
-	deferredBytes atomic.Int64 // including entries that are being copied
-	missed        atomic.Uint64
-	line          line
+	// allowed is set by the first [Allowance]. room is what is left of the newest.
+	allowed   bool
+	room      atomic.Int64
+	allowance Allowance
 
-	deferred        filling
-	deferredEntries uint64
-	refused         Refused
+	line, bulk, aside line
+	// lead is how many more bytes were admitted from the other lines than from bulk, within a
+	// portion either way. Above 0 it is bulk's turn.
+	lead int
+	// departures are not yet taken, and departed is set while there are any.
+	departures []Departure
+	departed   atomic.Bool
+
+	// Counters since NewIntake.
+	refused Refused
+	taken   uint64 // bytes
+	missed  atomic.Uint64
+	// deferred counts the proposals that waited in runs, and delayed the other calls that were
+	// admitted after a wait. delay is the sum of those waits.
+	deferred, delayed uint64
+	delay             time.Duration
 }
 
 // largeBytes is the size from which a call copies its entries without the lock, into batches of its own.
@@ -148,8 +173,7 @@ func NewIntake(cfg IntakeConfig) (*Intake, error) {
 		return nil, fmt.Errorf("intake: %w", err)
 	}
 	in := &Intake{cfg: cfg, sample: newSampler(cfg.Sampling), copies: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
-	in.filling.hintMax = cfg.FrameBytesMax + codec.FrameHeaderSize
-	in.deferred.hintMax = in.filling.hintMax
+	in.admitted.hintMax = cfg.FrameBytesMax + codec.FrameHeaderSize
 	in.room.Store(math.MaxInt)
 	return in, nil
 }
@@ -170,7 +194,7 @@ func (in *Intake) Submit(ctx context.Context, p *Proposal) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return in.proposeOne(ctx, &entries{attrs: t, committed: p.Committed}, p.Observe, p.Data)
+	return in.proposeOne(ctx, &entries{attrs: t, committed: p.Committed, bulk: p.Bulk}, p.Observe, p.Data)
 }
 
 func (in *Intake) proposeOne(ctx context.Context, e *entries, observe func(StageTime), data []byte) (Result, error) {
@@ -185,11 +209,20 @@ func (in *Intake) proposeOne(ctx context.Context, e *entries, observe func(Stage
 
 // SubmitAsync is [Intake.ProposeAsync] for an entry with options.
 func (in *Intake) SubmitAsync(p *Proposal, fn func(Result, error)) error {
+	return in.SubmitAsyncContext(context.Background(), p, fn)
+}
+
+// SubmitAsyncContext is [Intake.SubmitAsync] for a proposal that leaves the line when ctx ends. fn
+// then gets a [ContextError]. Under overload, the call returns an [OverloadError] or passes one to fn.
+func (in *Intake) SubmitAsyncContext(ctx context.Context, p *Proposal, fn func(Result, error)) error {
 	t, err := in.checkProposal(p)
 	if err != nil {
 		return err
 	}
-	e := entries{waiter: waiter{fn: fn, ordered: !p.Unordered}, attrs: t, committed: p.Committed}
+	e := entries{waiter: waiter{fn: fn, ordered: !p.Unordered}, attrs: t, committed: p.Committed, bulk: p.Bulk}
+	if ctx.Done() != nil {
+		return in.enterCancelable(ctx, &e, p.Observe, p.Data)
+	}
 	return in.enterAsync(&e, p.Observe, p.Data)
 }
 
@@ -284,12 +317,6 @@ func (in *Intake) Refused() Refused {
 // return.
 func (in *Intake) Ready() <-chan struct{} { return in.cfg.Ready }
 
-// Bytes returns the size of the waiting entries, with [EntryOverhead] for each.
-func (in *Intake) Bytes() int { return int(in.bytes.Load()) }
-
-// BytesMax returns the limit for waiting entries; see [IntakeConfig].
-func (in *Intake) BytesMax() int { return in.cfg.BytesMax }
-
 // Await postpones the next token of Ready until that many bytes are waiting, or until the next Take. It reports
 // whether they already are.
 func (in *Intake) Await(bytes int) bool {
@@ -298,19 +325,13 @@ func (in *Intake) Await(bytes int) bool {
 	if in.Bytes() >= bytes {
 		return true
 	}
-	in.called, in.callAt = false, bytes
+	in.notified, in.notifyAt = false, bytes
 	return false
 }
 
-// Take appends every admitted and every deferred batch to dst, oldest first. The caller must answer each of them.
+// Take appends every admitted batch to dst, oldest first. The caller must answer each of them.
 func (in *Intake) Take(dst []*Batch) []*Batch {
-	in.mu.Lock()
-	defer in.unlock()
-	dst, _ = in.take(dst, math.MaxInt)
-	if in.deferred.bytes > 0 {
-		dst = in.takeDeferred(dst, math.MaxInt, true)
-		dst, _ = in.take(dst, math.MaxInt) // the calls that waited behind them
-	}
+	dst, _ = in.TakeSome(dst, math.MaxInt)
 	return dst
 }
 
@@ -319,23 +340,36 @@ func (in *Intake) Take(dst []*Batch) []*Batch {
 func (in *Intake) TakeSome(dst []*Batch, bytesMax int) (taken []*Batch, left bool) {
 	in.mu.Lock()
 	defer in.unlock()
-	return in.take(dst, bytesMax)
+	in.admitWaiting(min(in.Room(), max(bytesMax, 1)))
+	dst, left = in.take(dst, bytesMax, true)
+	return dst, left || (in.Room() > 0 && in.Backlog() && in.nextInTurn(in.cfg.Now()) != nil)
 }
 
-func (in *Intake) take(dst []*Batch, bytesMax int) (taken []*Batch, left bool) {
-	in.admitWaiting(false)
-	dst, bytes := in.filling.take(dst, bytesMax, true)
+func (in *Intake) take(dst []*Batch, bytesMax int, open bool) (taken []*Batch, left bool) {
+	dst, bytes := in.admitted.take(dst, bytesMax, open)
 	in.taken += uint64(bytes)
 	in.count(-bytes)
 	if room := in.Room(); room != math.MaxInt {
 		in.room.Store(int64(max(0, room-bytes)))
 	}
 	in.grantMemory()
-	if in.filling.bytes > 0 {
+	if in.admitted.bytes > 0 {
 		return dst, true
 	}
-	in.called, in.callAt = false, 0
+	in.notified, in.notifyAt = false, 0
 	return dst, false
+}
+
+// PutBack returns the batches that were taken last and can't be appended yet. They come first again.
+func (in *Intake) PutBack(batches []*Batch) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.admitted.closed = slices.Concat(batches, in.admitted.closed)
+	for _, b := range batches {
+		in.admitted.bytes += b.Counted()
+		in.taken -= uint64(b.Counted())
+		in.count(b.Counted())
+	}
 }
 
 // Err returns the error that the intake was closed with, nil while it is open.
@@ -350,15 +384,37 @@ func (in *Intake) Err() error {
 func (in *Intake) Close(err error) {
 	in.mu.Lock()
 	defer in.unlock()
-	if in.err != nil {
-		return
+	in.close(err)
+}
+
+func (in *Intake) close(err error) {
+	if in.err == nil {
+		in.err = err
+		in.refuseAll(err, func(t *Ticket) bool { return !t.isReady() })
 	}
-	in.err = err
-	for t := in.line.first; t != nil; {
-		next := t.next
-		if t.state != ready {
-			in.refuse(t, err)
+}
+
+// End closes and empties the intake. It fails the calls in line with err, whatever the allowance is,
+// and returns the batches that are left, oldest first. The caller must answer each of them.
+func (in *Intake) End(err error) []*Batch {
+	in.mu.Lock()
+	defer in.unlock()
+	in.close(err)
+	in.refuseAll(err, func(t *Ticket) bool { return !t.isRun() })
+	in.admitted.portion = 0
+	in.admitWaiting(math.MaxInt)
+	batches, _ := in.take(nil, math.MaxInt, true)
+	return batches
+}
+
+func (in *Intake) refuseAll(err error, which func(*Ticket) bool) {
+	for _, l := range in.lines() {
+		for t := l.first; t != nil; {
+			next := t.next
+			if which(t) {
+				in.refuse(t, err)
+			}
+			t = next
 		}
-		t = next
 	}
 }

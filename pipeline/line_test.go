@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -117,26 +116,149 @@ func TestForecastRefusesOnlyLateCalls(t *testing.T) {
 	})
 }
 
-func TestCallsOvertakeDeferredProposalsOnlyIfAllowed(t *testing.T) {
+// proposeEach proposes an entry of 100 bytes for each letter. Capital letters are bulk.
+func proposeEach(t *testing.T, in *Intake, letters string) {
+	t.Helper()
+	for _, letter := range strings.Split(letters, "") {
+		p := &Proposal{Data: []byte(strings.Repeat(letter, 100)), Bulk: letter < "a"}
+		if err := in.SubmitAsync(p, func(Result, error) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// takeInPortions admits and answers all that waits, two entries of [proposeEach] at a time.
+func takeInPortions(t *testing.T, in *Intake) (letters string) {
+	t.Helper()
+	for in.Allow(Allowance{Room: 1, Portion: 2 * (100 + EntryOverhead)}) {
+		letters += answerAll(t, in.Take(nil))
+	}
+	return letters
+}
+
+func TestAllCallsShareOneOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
-		in.Allow(Allowance{Room: 1})
-		for _, letter := range []string{"a", "b", "c"} {
-			if err := in.ProposeAsync([]byte(letter), func(Result, error) {}); err != nil {
-				t.Fatal(err)
-			}
-		}
+		in.Allow(Allowance{})
+		ignore := func(Result, error) {}
+		proposeEach(t, in, "abc")
 		lineUp(t.Context(), in, "d", 1)
-		take := func(a Allowance) string {
-			in.Allow(a)
-			batches, _ := in.TakeSome(nil, 1<<20)
-			return answerAll(t, batches)
+		_, enqueued := in.Enqueue(&Proposal{Data: []byte("e")}, 0, ignore)
+		large := in.ProposeAsync([]byte(strings.Repeat("f", largeBytes)), ignore)
+		if err := errors.Join(enqueued, large, in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte("g")}, ignore)); err != nil {
+			t.Fatal(err)
 		}
-		got := []string{take(Allowance{Room: 1 << 20}), take(Allowance{Room: 1 << 20, Overtake: true}), answerAll(t, in.TakeDeferred(nil, 1<<20, true))}
-		if want := []string{"a", "d", "bc"}; !slices.Equal(got, want) || in.Totals().Deferred != 2 {
-			t.Errorf("took %q after deferring %d, want %q after 2", got, in.Totals().Deferred, want)
+		proposeEach(t, in, "hi")
+		in.Allow(Allowance{Room: 1 << 20})
+		batches := in.Take(nil)
+		if frames, got := len(batches), answerAll(t, batches); got != "abcdefghi" || frames > 2 {
+			t.Errorf("appended %q in %d frames, want the order of arrival, and small calls in shared frames", got, frames)
 		}
 	})
+}
+
+func TestOnlyBulkIsOvertaken(t *testing.T) {
+	in := newTestIntake(t, IntakeConfig{})
+	in.Allow(Allowance{})
+	proposeEach(t, in, "abcABCDEFGH")
+	mark := in.Mark()
+	proposeEach(t, in, "defgIJ")
+	if in.Passed(mark) {
+		t.Error("a mark is passed while earlier calls wait")
+	}
+	if got, want := takeInPortions(t, in), "abcABdeCDfgEFGHIJ"; got != want || !in.Passed(mark) {
+		t.Errorf("appended %s, want %s", got, want)
+	}
+}
+
+func TestLargeCallLeavesNoDebtToBulk(t *testing.T) {
+	in := newTestIntake(t, IntakeConfig{})
+	in.Allow(Allowance{})
+	proposeEach(t, in, "ABCDEFGH")
+	if err := in.ProposeAsync([]byte(strings.Repeat("a", 8<<20)), func(Result, error) {}); err != nil {
+		t.Fatal(err)
+	}
+	proposeEach(t, in, "b")
+	if got, want := takeInPortions(t, in), "aABbCDEFGH"; got != want {
+		t.Errorf("appended %s, want %s", got, want)
+	}
+}
+
+// TestLikelyHangUpsWaitAside: a blocking call that turns out to be patient is served, and only an
+// asynchronous one is refused.
+func TestLikelyHangUpsWaitAside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := newTestIntake(t, IntakeConfig{})
+		in.Allow(Allowance{})
+		patient := lineUp(t.Context(), in, "a", 1)
+		var refusal error
+		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte("b")}, func(_ Result, err error) { refusal = err }); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(900 * time.Millisecond)
+		lineUp(t.Context(), in, "c", 1)
+		overload := Allowance{
+			Room: 1 << 20, Forecast: func(int) time.Duration { return 200 * time.Millisecond },
+			Patience: Patience{Least: time.Second, Most: time.Second},
+		}
+		in.Allow(overload)
+		if got := answerAll(t, in.Take(nil)); got != "c" || !errors.As(refusal, new(*OverloadError)) {
+			t.Errorf("appended %q and refused with %v, want only the young call, and an OverloadError", got, refusal)
+		}
+		time.Sleep(300 * time.Millisecond)
+		lineUp(t.Context(), in, "d", 1)
+		in.Allow(overload)
+		if got := answerAll(t, in.Take(nil)); got != "ad" || <-patient != nil {
+			t.Errorf("appended %q, want the patient call first", got)
+		}
+	})
+}
+
+func TestEndFailsEveryWaitingCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in := newTestIntake(t, IntakeConfig{BytesMax: 2000})
+		in.Allow(Allowance{})
+		proposeEach(t, in, "Aa")
+		withMemory, without := lineUp(t.Context(), in, "b", 1), lineUp(t.Context(), in, "c", 2000)
+		left := in.End(ErrStopped)
+		if one, other := <-withMemory, <-without; one != ErrStopped || other != ErrStopped {
+			t.Errorf("the calls returned %v and %v, want ErrStopped", one, other)
+		}
+		if got := answerAll(t, left); len(got) != 2 || in.Bytes() != 0 || in.Backlog() {
+			t.Errorf("End returned %q and left %d bytes, want both asynchronous proposals", got, in.Bytes())
+		}
+	})
+}
+
+func TestCoverMakesSpace(t *testing.T) {
+	const each = 100 + EntryOverhead
+	in := newTestIntake(t, IntakeConfig{BytesMax: 2 * each})
+	in.Allow(Allowance{})
+	proposeEach(t, in, "ab")
+	if err := in.ProposeAsync(nil, func(Result, error) {}); !errors.Is(err, ErrBusy) {
+		t.Errorf("a full intake returned %v", err)
+	}
+	if covered := in.Cover(1 << 20); covered != 2*each {
+		t.Errorf("covered %d bytes, want all %d", covered, 2*each)
+	}
+	proposeEach(t, in, "cd")
+	if got := takeInPortions(t, in); got != "abcd" || in.Cover(0) != 0 || in.Bytes() != 0 {
+		t.Errorf("appended %q and left %d bytes", got, in.Bytes())
+	}
+}
+
+func TestDeprecatedCallsStillTakeWaitingProposals(t *testing.T) {
+	in := newTestIntake(t, IntakeConfig{})
+	in.Allow(Allowance{Room: 1})
+	proposeEach(t, in, "abc")
+	first := answerAll(t, in.Take(nil))
+	if line, deferred := in.Waiting(); line || !deferred {
+		t.Errorf("Waiting returned %v and %v, want only deferred proposals", line, deferred)
+	}
+	rest := answerAll(t, in.TakeDeferred(nil, 1<<20, true))
+	if totals := in.Totals(); first != "a" || rest != "bc" || totals.Deferred != 2 || totals.Taken != totals.Admitted {
+		t.Errorf("took %q and %q, and counted %+v", first, rest, totals)
+	}
 }
 
 func TestSplitKeepsEachCallWithItsEntry(t *testing.T) {

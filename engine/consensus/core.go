@@ -103,6 +103,7 @@ type Core struct {
 	asked           askedReads
 	priorityBackoff transferBackoff // for transfers to voters of greater priority
 	stallBackoff    transferBackoff // for transfers away from a stalled state machine
+	transferHeld    bool            // see [Core.HoldTransfer]
 	before          stateBefore
 }
 

@@ -54,6 +54,20 @@ func (c *Core) beginTransfer(to codec.NodeID, timeout time.Duration, ready bool)
 	c.advanceTransfer()
 }
 
+// HoldTransfer says whether the caller has accepted proposals that it has not passed on yet. While
+// it has, a transfer does not block proposals, so that they can still be appended. The transfer's
+// deadline stays. HoldTransfer reports whether that has released a transfer, which continues with
+// the next step.
+func (c *Core) HoldTransfer(hold bool) (released bool) {
+	released = c.transferHeld && !hold && c.role == Leader && c.lead.transfer.to != 0
+	c.transferHeld = hold
+	return released
+}
+
+// holdsTransfer reports whether a transfer waits for accepted proposals. It doesn't on a leader
+// whose state machine has stalled, since their callers get an answer sooner from the next one.
+func (c *Core) holdsTransfer() bool { return c.transferHeld && c.apply != ApplyStalled }
+
 // setTarget changes the target of the transfer, 0 for none.
 func (c *Core) setTarget(to codec.NodeID) {
 	t := &c.lead.transfer
@@ -193,7 +207,7 @@ func (c *Core) advanceTransfer() {
 		c.abortTransfer()
 		return
 	}
-	if unready := t.ready && p.apply == ApplyStalled && c.apply != ApplyStalled; !t.stopped && !unready {
+	if unready := t.ready && p.apply == ApplyStalled && c.apply != ApplyStalled; !t.stopped && !unready && !c.holdsTransfer() {
 		c.stopWhenClose(t, p.holds())
 	}
 	switch {

@@ -120,7 +120,8 @@ type load struct {
 	entry time.Duration // what each entry takes, for as long as this is set
 	busy  bool          // with an item that takes such time
 	// restore is what each Restore takes. It needs entry to be set; see [node.spendRestoreTime].
-	restore time.Duration
+	restore   time.Duration
+	restoring bool
 }
 
 // applyLater runs the applier, after a delay if the seed or a fault demands one.
@@ -170,7 +171,7 @@ func (n *node) applySlowly() {
 	n.load.busy = true
 	life := n.life
 	n.s.after(max(0, time.Duration(n.load.hangs-n.s.now))+took, func() {
-		if n.life != life || !n.alive() {
+		if n.life != life || !n.alive() || n.load.restoring {
 			return
 		}
 		n.load.busy = false
@@ -182,7 +183,7 @@ func (n *node) applySlowly() {
 }
 
 func (n *node) applyNow() {
-	for n.alive() && !n.ending && n.applier.Pump() {
+	for n.alive() && !n.ending && !n.load.restoring && n.applier.Pump() {
 		if !n.ending { // otherwise it has stopped half-way
 			n.s.check.applied(n)
 		}

@@ -101,7 +101,7 @@
 //	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores
 //	ghost.go, quorums.go      the expected contents of a log; counting quorums by trying
 //	checker.go, check_*.go    the checks
-//	heal.go, hangs.go, overload.go, rotten.go, lost_entries.go   the end of a run, in a healthy cluster
+//	heal.go, hangs.go, overload.go, backlog.go, rotten.go, lost_entries.go   the end of a run, in a healthy cluster
 //	slow_restore.go           the same, for a follower whose Restore takes long
 //	shrink.go, errors.go
 package simulation

@@ -57,6 +57,7 @@ func (s *cluster) heal() {
 	last := s.groups[len(s.groups)-1]
 	last.overload()
 	last.catchUpAfterSlowRestore()
+	last.endUnderBacklog()
 	last.needPeerThatIsBehind()
 	last.rotUnderHealthyLeader()
 	last.reuseLogIDs()

@@ -35,7 +35,7 @@ const (
 // begin connects the parts of a life as package engine does. It returns false if the node has not started.
 func (n *node) begin(log *wal.Log) bool {
 	n.mail, n.left, n.mailBytes, n.failed, n.fed, n.applying, n.armed = replica.Mail{}, nil, 0, false, 0, false, consensus.Never
-	n.machine, n.asyncCalls, n.asyncDone = machine{n: n}, 0, 0
+	n.machine, n.order = machine{n: n}, callOrder{}
 	n.pipes, n.brokenStreams = map[codec.NodeID]*pipe{}, nil
 	n.transferred, n.reported, n.writtenSeq, n.flushedSeq = codec.LeaderID{}, 0, 0, 0
 	n.due, n.overslept, n.ending = false, false, false

@@ -92,8 +92,7 @@ type node struct {
 	calls       []*call    // pending
 	left        []*call    // whose callers no longer wait
 	outstanding []attempt  // unanswered requests of clients
-	// asyncCalls counts the asynchronous proposals of this life, and asyncDone is the number of the newest that succeeded.
-	asyncCalls, asyncDone int
+	order       callOrder
 
 	pipes                  map[codec.NodeID]*pipe // data in flight while it leads
 	brokenStreams          []brokenStream         // whose connections ended since the last round

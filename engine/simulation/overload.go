@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/wal/snapshot"
 )
 
 // Some runs end with more writes than the cluster can take. Their limits in bytes are high, as those of real nodes are,
@@ -214,19 +213,20 @@ func (s *run) recoverFromStall(at *node) (problem string) {
 func (s *run) exceedCapacity(at *node) (problem string) {
 	c := s.startCrowd(at, 3*capacity, 1)
 	defer func() { c.over = true }()
-	s.pass(4 * time.Second)
-	if c.rate(2*time.Second) < capacity*7/10 { // answers to forwarded writes take a part of a slow link
+	s.pass(3 * time.Second)
+	// This includes the first time that the leader stops shedding, to see whether it still must.
+	if c.rate(5*time.Second) < capacity*7/10 { // answers to forwarded writes take a part of a slow link
 		return "under overload, less than 0.7 of the capacity is answered in time"
 	}
 	return ""
 }
 
-// writeBesideImport proposes four seconds of work asynchronously, and then some writes with a deadline.
+// writeBesideImport proposes four seconds of work as bulk, and then some writes with a deadline.
 func (s *run) writeBesideImport(l *node) (problem string) {
 	w, imported := &s.workload, 0
 	for range 4 * capacity {
 		number := w.add(op{size: overloadBytes})
-		err := w.submitAsync(l, &pipeline.Proposal{Data: w.data(number)}, func(r pipeline.Result, err error) {
+		err := w.submitAsync(l, &pipeline.Proposal{Data: w.data(number), Bulk: true}, func(r pipeline.Result, err error) {
 			w.answered(l, number, r, err)
 			imported++
 		})
@@ -250,11 +250,6 @@ func (s *run) writeBesideImport(l *node) (problem string) {
 
 // outpace writes faster than one peer's state machine or link can follow. The others' disks are nearly full.
 func (s *run) outpace(l, slow *node, byMachine bool) (problem string) {
-	if s.opts.OnDisk { // a node that does not know the size of its state waits longer than this before it skips entries
-		slow.snaps.Ask(true, func(snapshot.Info, error) {})
-		slow.wake()
-		s.pass(s.shape.timeout)
-	}
 	if byMachine {
 		slow.load.entry = 10 * time.Second / capacity
 	} else if s.writesWithout(l, slow) {

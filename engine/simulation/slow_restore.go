@@ -9,14 +9,15 @@ import (
 const slowRestore = 3 * time.Second
 
 // spendRestoreTime runs the rest of the cluster, and the node's own rounds, while its state machine
-// is in Restore. The applier is not entered again, because [node.applySlowly] counts it as busy.
+// is in Restore. The applier must not be entered again meanwhile, not even by a timer that an
+// earlier load has left.
 func (n *node) spendRestoreTime() {
 	if n.load.restore == 0 {
 		return
 	}
-	n.load.busy = true
+	n.load.busy, n.load.restoring = true, true
 	n.s.pass(n.load.restore)
-	n.load.busy = false
+	n.load.busy, n.load.restoring = false, false
 }
 
 // catchUpAfterSlowRestore pauses a follower's state machine until it needs a snapshot. Its Restore

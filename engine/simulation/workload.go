@@ -206,7 +206,7 @@ func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(pipel
 		return
 	}
 	var err error
-	if w.rng.IntN(2) == 0 {
+	if p.Bulk = a.op%5 == 0; w.rng.IntN(2) == 0 {
 		err = w.submitAsync(n, p, answer)
 	} else {
 		err = w.submitUntil(n, p, exponential(w.rng, 4*w.s.shape.timeout)+1, answer)
@@ -219,24 +219,13 @@ func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(pipel
 	n.wake()
 }
 
-// submitAsync proposes asynchronously, and checks that no such proposal overtakes another.
 func (w *workload) submitAsync(n *node, p *pipeline.Proposal, answer func(pipeline.Result, error)) error {
-	n.asyncCalls++
-	number := n.asyncCalls
-	return n.intake.SubmitAsync(p, func(r pipeline.Result, err error) {
-		if err == nil && number < n.asyncDone {
-			w.s.violate("node %d applies its asynchronous proposal %d after number %d", n.id, number, n.asyncDone)
-		}
-		if err == nil {
-			n.asyncDone = number
-		}
-		answer(r, err)
-	})
+	return n.intake.SubmitAsync(p, w.follow(n, p, false, answer))
 }
 
 // submitUntil proposes like a blocking call whose context has a timeout.
 func (w *workload) submitUntil(n *node, p *pipeline.Proposal, timeout time.Duration, answer func(pipeline.Result, error)) error {
-	ticket, err := n.intake.Enqueue(p, timeout, answer)
+	ticket, err := n.intake.Enqueue(p, timeout, w.follow(n, p, true, answer))
 	if life := n.life; ticket != nil {
 		w.s.after(timeout, func() {
 			if n.life == life && n.intake.Withdraw(ticket, &pipeline.OverloadError{}) {

@@ -42,7 +42,7 @@ var mayImport = map[string][]string{
 	"engine/internal/join":        {"codec"},
 	"engine/internal/peers/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/identity", "internal/blocks"},
-	"engine/internal/admission/...": {"codec", "engine/consensus"},
+	"engine/internal/admission/...": {"codec", "engine/consensus", "pipeline"},
 	"engine/internal/replica/...": {"codec", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
 		"engine/internal/identity", "engine/internal/peers", "internal/blocks", "internal/share", "pipeline/...", "wal"},
 	"engine/internal/snapshots/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",

@@ -59,6 +59,9 @@ func (p *Part) Held() int {
 	return int(p.bytes.Load())
 }
 
+// Others reports whether other groups hold a step or more. It returns false for a nil Part.
+func (p *Part) Others() bool { return p != nil && p.limit.held.Load() > p.counted.Load() }
+
 // Add changes the number of bytes that the group holds. For a nil Part it does nothing.
 func (p *Part) Add(bytes int) {
 	if p != nil && bytes != 0 {

@@ -14,10 +14,11 @@
 //
 //   - The window never stops all writes: an empty one has room.
 //   - It shrinks only on evidence: a frame that takes much longer than the base latency.
-//   - It refuses nothing. [Window.Forecast] allows refusals only after a caller has missed its deadline,
-//     while frames keep waiting for each other.
+//   - It refuses nothing. [Window.Forecast] allows refusals only while frames keep waiting for each
+//     other, and a good part of that work was for callers that had left.
 //
 // # Reading order
 //
-// window.go, the size; base.go, the latency without a backlog; forecast.go, the capacity under overload.
+// window.go, the size; base.go, the latency without a backlog; meter.go, the capacity;
+// overload.go, the evidence of overload. pipeline/admit.go describes the whole path.
 package admission

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -15,6 +16,10 @@ const (
 	// portions is how many frames a full window has at least. A frame is answered as a whole, so with fewer
 	// the link would be idle while the state machine works, and the other way round.
 	portions = 4
+	// applyCallTime is how long the applier lets one call of a slow state machine take.
+	applyCallTime = 100 * time.Millisecond
+	// burstTargets is for how many target times a backlog may be a burst, which no probe interrupts.
+	burstTargets = 3
 	// growthMax is the most by which one measurement multiplies the size. A small write says little about a large burst.
 	growthMax = 32
 	// A window that knows nothing has room for a link and a disk of these speeds, and at least startBytesMin. It grows to
@@ -40,11 +45,15 @@ type Window struct {
 	StartBytes int
 	// StartLatency stands in for the base latency until that is measured.
 	StartLatency time.Duration
+	// Shared is set while other windows keep the same disk and links busy. The time spent there then
+	// includes their backlog. If it counted as distance, each window would grow by what the others hold.
+	Shared bool
 
-	// frames are appended and not applied, oldest first, from position head on. held is the sum of their bytes.
-	frames []frame
-	head   int
-	held   int
+	// frames are appended and not applied, oldest first, from position head on. Those before
+	// position uncommitted are committed. held is the sum of the bytes that still count.
+	frames            []frame
+	head, uncommitted int
+	held              int
 	// size is the limit for held, 0 before the first update.
 	size int
 	// busySince is when the window was last empty, and busyBytes is what was applied since.
@@ -58,13 +67,19 @@ type Window struct {
 	now, waitingSince consensus.Instant
 	waiting           bool
 
-	base  base
-	meter meter
+	base     base
+	meter    meter
+	overload overload
 }
 
 type frame struct {
-	last  codec.Index
-	bytes int
+	last    codec.Index
+	entries int
+	bytes   int
+	// kept is the part of bytes that still counts once the frame is committed.
+	kept int
+	// committing is how long its commit took.
+	committing time.Duration
 	// backlog is what the window held with this frame, which is all that must be done before it is applied.
 	backlog int
 	at      consensus.Instant
@@ -106,24 +121,41 @@ func (w *Window) startSize() int {
 	return int(max(bytesMin, size))
 }
 
+// Frame describes a frame for [Window.Append].
+type Frame struct {
+	Last    codec.Index
+	Entries int
+	Bytes   int
+	// UntilCommit is the part of Bytes whose callers wait for the commit. A slow state machine must
+	// not delay that, so these bytes count only until then.
+	UntilCommit int
+}
+
 // Append adds a frame that was appended to the log at the time of the newest update.
-func (w *Window) Append(last codec.Index, bytes int) {
+func (w *Window) Append(f Frame) {
 	if w.held == 0 {
 		w.base.begin(w.now, w.size)
 		w.meter.resume(w.now)
 		w.busySince, w.busyBytes = w.now, 0
 	}
-	w.held += bytes
-	w.frames = append(w.frames, frame{last: last, bytes: bytes, backlog: w.held, at: w.now})
+	w.held += f.Bytes
+	w.frames = append(w.frames, frame{
+		last: f.Last, entries: f.Entries, bytes: f.Bytes, kept: f.Bytes - f.UntilCommit, backlog: w.held, at: w.now,
+	})
 }
 
-// Update adapts the window to the last applied entry. waiting says whether proposals wait for room. While
-// they do, the caller must call Update as soon as an entry is applied.
-func (w *Window) Update(now consensus.Instant, applied codec.Index, waiting bool) {
+// Update adapts the window to the last committed and the last applied entry. waiting says whether
+// proposals wait for room. While they do, the caller must call Update as soon as it is [Window.Due].
+func (w *Window) Update(now consensus.Instant, committed, applied codec.Index, waiting bool) {
 	if w.size == 0 || (w.held == 0 && !w.waiting) {
 		w.rest(now)
 	}
-	if w.held > 0 && w.frames[w.head].last <= applied {
+	for ; w.uncommitted < len(w.frames) && w.frames[w.uncommitted].last <= committed; w.uncommitted++ {
+		f := &w.frames[w.uncommitted]
+		f.committing = time.Duration(now - f.at)
+		w.held -= f.bytes - f.kept
+	}
+	if w.oldestIsDone(applied) {
 		w.complete(now, applied)
 	}
 	if w.held > 0 {
@@ -133,13 +165,40 @@ func (w *Window) Update(now consensus.Instant, applied codec.Index, waiting bool
 		w.waitingSince = now
 	}
 	w.now, w.waiting = now, waiting
+	w.judgeDepartures()
+}
+
+// Forget removes the uncommitted frame that ends at an index. It was refused, and so shows nothing
+// of the capacity.
+func (w *Window) Forget(last codec.Index) {
+	i, found := slices.BinarySearchFunc(w.frames[w.uncommitted:], last, func(f frame, last codec.Index) int {
+		return cmp.Compare(f.last, last)
+	})
+	if i += w.uncommitted; found {
+		w.held -= w.frames[i].bytes
+		copy(w.frames[w.head+1:i+1], w.frames[w.head:i]) // refusals mostly hit the oldest frames
+		w.head++
+		w.uncommitted++
+	}
+}
+
+func (w *Window) bytesUpTo(last codec.Index) int {
+	bytes := w.frames[w.head].bytes
+	for i := w.head + 1; i < len(w.frames) && w.frames[i].last <= last; i++ {
+		bytes += w.frames[i].bytes
+	}
+	return bytes
+}
+
+func (w *Window) oldestIsDone(applied codec.Index) bool {
+	return w.head < w.uncommitted && (w.frames[w.head].kept == 0 || w.frames[w.head].last <= applied)
 }
 
 // rest is called while there is no work. A pause of the disk may have shrunk the window just before the work ended.
 func (w *Window) rest(now consensus.Instant) {
 	rested := time.Duration(now - w.meter.pausedAt)
 	if rested >= w.noise() {
-		w.meter.endOverload()
+		w.meter.rates, w.overload = [2]float64{}, overload{}
 	}
 	if rested >= forgetAfter {
 		w.size, w.meter.capacity = 0, 0
@@ -149,26 +208,35 @@ func (w *Window) rest(now consensus.Instant) {
 
 // complete removes the applied frames. Each proves that the pipeline can do its backlog in the time it took.
 func (w *Window) complete(now consensus.Instant, applied codec.Index) {
-	for w.held > 0 && w.frames[w.head].last <= applied {
+	for w.oldestIsDone(applied) {
 		f := &w.frames[w.head]
 		// The frame was applied at some time since the previous update. Only a waiting caller makes that exact.
 		atMost, atLeast := time.Duration(now-f.at), time.Duration(w.now-f.at)
 		if w.waiting {
 			atLeast = atMost
 		}
-		if own, known := w.meter.timeFor(f.bytes, atLeast); known && f.backlog == f.bytes {
-			w.base.sampleFirst(atLeast-own, w.noise())
+		sample := atLeast
+		if w.Shared {
+			sample = min(sample, max(0, sample-f.committing)+w.path())
+		}
+		if own, known := w.meter.timeFor(f.bytes, sample); known && f.backlog == f.bytes {
+			// The state machine may have applied the next frames in the same call. If their time
+			// counted as distance, the window would grow by it.
+			others, _ := w.meter.timeFor(w.bytesUpTo(applied)-f.bytes, min(sample-own, applyCallTime))
+			w.base.sampleFirst(sample-own-others, w.noise())
 		} else {
-			w.base.sample(atLeast)
+			w.base.sample(sample)
 		}
 		w.syncs[1] = min(w.syncs[1], atMost) // the disk may have become faster
 		w.meter.add(f.bytes, w.waiting || atLeast-w.latency() >= w.noise())
 		w.size = max(w.size, w.sizeFor(f.backlog, atMost))
-		w.held, w.busyBytes = w.held-f.bytes, min(w.busyBytes+f.bytes, bytesMax)
+		w.overload.waste.applied += f.entries
+		w.held, w.busyBytes = w.held-f.kept, min(w.busyBytes+f.bytes, bytesMax)
 		w.head++
 	}
 	if w.head > len(w.frames)/2 {
-		w.frames, w.head = append(w.frames[:0], w.frames[w.head:]...), 0
+		w.frames = append(w.frames[:0], w.frames[w.head:]...)
+		w.head, w.uncommitted = 0, w.uncommitted-w.head
 	}
 	w.meter.measure(now, w.target())
 	// On a long path, the first answers of a burst show that it needed little time beyond the path's.
@@ -193,7 +261,7 @@ func (w *Window) shrink(now consensus.Instant, waiting bool) {
 // NoteTrip records how long a quorum took to answer a heartbeat. Under load, heartbeats may wait behind the window's
 // own bytes in the network, so the round trip can only fall then.
 func (w *Window) NoteTrip(trip time.Duration) {
-	if idle := w.held == 0 && !w.waiting; idle || w.trip == 0 || trip < w.trip {
+	if idle := w.held == 0 && !w.waiting && !w.Shared; idle || w.trip == 0 || trip < w.trip {
 		w.trip = trip
 	}
 }
@@ -201,7 +269,7 @@ func (w *Window) NoteTrip(trip time.Duration) {
 // NoteSync records how long a sync of the log took. Under load that includes the time to write a backlog, so it does not
 // count then.
 func (w *Window) NoteSync(d time.Duration) {
-	if w.held <= bytesMin {
+	if w.held <= bytesMin && !w.Shared {
 		w.syncs = [2]time.Duration{cmp.Or(w.syncs[1], d), d}
 	}
 }
@@ -216,7 +284,7 @@ func (w *Window) Room() int {
 		return w.Portion() / portions // its latency will count as the base, so it must be small
 	case w.held == 0:
 		return w.size
-	case w.Congested() && w.probeDue():
+	case w.congested() && w.probeDue():
 		return 0 // until the window is empty
 	}
 	// The oldest frame may be nearly done. If all of a large one counted, the pipeline would run empty behind it.
@@ -226,11 +294,30 @@ func (w *Window) Room() int {
 // Portion returns the size in bytes at which a frame should be closed.
 func (w *Window) Portion() int { return w.size / portions }
 
-// Congested reports whether proposals have been waiting for room, without a break, for the target time.
-func (w *Window) Congested() bool { return w.waiting && w.now >= w.waitingSince.Add(w.target()) }
+// congested reports whether proposals have been waiting for room, without a break, for longer than
+// a burst lasts.
+func (w *Window) congested() bool {
+	return w.waiting && w.now >= w.waitingSince.Add(burstTargets*w.target())
+}
 
 // Size returns the limit in bytes.
 func (w *Window) Size() int { return w.size }
+
+// Due reports whether an update with these indexes would make room.
+func (w *Window) Due(committed, applied codec.Index) bool {
+	if w.held == 0 {
+		return false
+	}
+	for _, f := range w.frames[w.uncommitted:] {
+		if f.last > committed {
+			break
+		}
+		if f.kept < f.bytes {
+			return true
+		}
+	}
+	return w.frames[w.head].last <= applied
+}
 
 // Next returns the last entry of the oldest frame, 0 if the window is empty.
 func (w *Window) Next() codec.Index {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // path is a pipeline with one slowest stage, and callers that always have more to write.
@@ -34,7 +35,7 @@ func (p *path) run(d time.Duration) (rate float64, slowest time.Duration) {
 			bytes, slowest = bytes+p.sent[0].bytes, max(slowest, time.Duration(p.now-p.sent[0].at))
 			p.sent, p.applied = p.sent[1:], p.applied+1
 		}
-		p.Update(p.now, p.applied, true)
+		p.Update(p.now, p.applied, p.applied, true)
 		for p.Room() > 0 {
 			p.append(min(p.Room(), p.Portion()))
 		}
@@ -50,7 +51,7 @@ func (p *path) append(bytes int) {
 	p.free = max(p.free, ready).Add(time.Duration(float64(bytes) / p.bytesPerSecond * float64(time.Second)))
 	p.sent = append(p.sent, sent{bytes, p.now, p.free})
 	p.last++
-	p.Append(p.last, bytes)
+	p.Append(Frame{Last: p.last, Entries: 20, Bytes: bytes})
 }
 
 func TestWindowKeepsTheSlowestStageBusyAndTheBacklogShort(t *testing.T) {
@@ -102,14 +103,14 @@ func TestWindowFollowsChanges(t *testing.T) {
 
 // burst offers so many bytes at once after a pause, and returns how long they took.
 func (p *path) burst(pause time.Duration, bytes int) time.Duration {
-	p.Update(p.now, p.applied, false)
+	p.Update(p.now, p.applied, p.applied, false)
 	p.now = p.now.Add(pause)
 	began := p.now
 	for ; bytes > 0 || len(p.sent) > 0; p.now = p.now.Add(time.Millisecond) {
 		for len(p.sent) > 0 && p.sent[0].done <= p.now {
 			p.sent, p.applied = p.sent[1:], p.applied+1
 		}
-		p.Update(p.now, p.applied, bytes > 0 && p.now > began)
+		p.Update(p.now, p.applied, p.applied, bytes > 0 && p.now > began)
 		for bytes > 0 && p.Room() > 0 {
 			n := min(bytes, p.Room(), p.Portion())
 			p.append(n)
@@ -131,35 +132,64 @@ func TestBurstsOnALongLink(t *testing.T) {
 	}
 }
 
+// leave lets so many admitted callers leave after a second, with so much time left, and runs until that is judged.
+func (p *path) leave(calls int, left time.Duration) {
+	for range calls {
+		p.NoteDeparture(pipeline.Departure{Entries: 1, Waited: time.Second, Left: left, Admitted: true})
+	}
+	p.run(100 * time.Millisecond)
+}
+
 // TestRestEndsAnOverloadAndKeepsTheCapacity: the next burst is neither refused nor let in at once.
 func TestRestEndsAnOverloadAndKeepsTheCapacity(t *testing.T) {
 	t.Parallel()
 	p := path{bytesPerSecond: 100e3}
-	p.burst(0, 2e6)
-	p.NoteMiss()
-	if !p.Overloaded() {
-		t.Error("a miss after a long backlog is no overload")
+	p.run(20 * time.Second)
+	p.leave(50, 0)
+	if p.burst(0, 0); !p.Overloaded() {
+		t.Error("wasted work after a long backlog is no overload")
 	}
-	p.Update(p.now.Add(100*time.Millisecond), p.applied, false)
+	p.Update(p.now.Add(100*time.Millisecond), p.applied, p.applied, false)
 	if p.Overloaded() || p.Room() > 100e3 {
 		t.Errorf("after a rest, overloaded is %v, and there is room for %d bytes", p.Overloaded(), p.Room())
 	}
 }
 
-// TestForecastNeedsAMissedDeadline: a backlog alone is no reason to refuse anything.
-func TestForecastNeedsAMissedDeadline(t *testing.T) {
+// TestOnlyWastedWorkIsOverload: neither a backlog, nor one impatient caller, nor callers that left in line are.
+func TestOnlyWastedWorkIsOverload(t *testing.T) {
 	t.Parallel()
 	p := path{bytesPerSecond: 1e6}
-	p.NoteMiss()
-	if p.Forecast() != nil {
-		t.Error("there is a forecast without a backlog")
-	}
 	p.run(2 * time.Second)
-	if p.Forecast() != nil {
-		t.Error("there is a forecast long after the last miss")
+	for range 50 {
+		for range 100 {
+			p.NoteDeparture(pipeline.Departure{Entries: 1, Waited: time.Second})
+		}
+		if p.leave(1, 0); p.Forecast() != nil {
+			t.Fatal("there is a forecast although hardly any work is wasted")
+		}
 	}
-	p.NoteMiss()
-	if needs := p.Forecast()(1e6); needs < 1200*time.Millisecond || needs > 2*time.Second {
-		t.Errorf("a second of work behind the window needs %v, want 1.2 s and a margin", needs)
+	p.leave(50, 0)
+	if needs := p.Forecast()(1e6); needs < 1150*time.Millisecond || needs > 1300*time.Millisecond {
+		t.Errorf("a second of work behind the window needs %v, want 1.2 s", needs)
+	}
+	if p.Patience() != (pipeline.Patience{}) {
+		t.Errorf("callers that met their deadline taught a patience of %+v", p.Patience())
+	}
+	p.leave(50, time.Minute)
+	if want := (pipeline.Patience{Least: time.Second, Most: time.Second}); p.Patience() != want {
+		t.Errorf("callers that hung up taught a patience of %+v, want %+v", p.Patience(), want)
+	}
+	if p.run(4 * time.Second); p.Forecast() != nil {
+		t.Error("there is a forecast long after the last waste, although the backlog is all that is left")
+	}
+}
+
+// TestSharedWindowDoesNotTakeOthersForDistance: the 300 ms are the backlog of other groups on the same link.
+func TestSharedWindowDoesNotTakeOthersForDistance(t *testing.T) {
+	t.Parallel()
+	p := path{Window: Window{Shared: true}, delay: 300 * time.Millisecond, bytesPerSecond: 10e6}
+	p.run(time.Minute)
+	if _, slowest := p.run(time.Minute); slowest > 350*time.Millisecond {
+		t.Errorf("frames take up to %v, want hardly more than the others cause", slowest)
 	}
 }

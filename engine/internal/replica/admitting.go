@@ -1,8 +1,8 @@
 package replica
 
 import (
+	"cmp"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -11,188 +11,240 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// admitting gives the room in a leader's [admission.Window] to the proposals that wait for it: the intake's line of
-// blocking calls, and the deferred asynchronous proposals.
-//
-// The deferred ones go first, since a blocking call may come from the goroutine that made them. Once the window is
-// congested the two kinds take turns instead, so that an import does not hold up other callers.
+// admitting decides when writes may leave the intake, which owns them until then.
+// pipeline/admit.go describes how they wait.
 type admitting struct {
 	r      *Replica
 	window admission.Window
-	// deferred are taken from the intake, oldest first. Their bytes count as unapplied, so that a burst has as much
-	// memory as if it were in the log.
-	deferred      []*pipeline.Batch
-	deferredBytes int
-	// passed counts the deferred proposals that were appended or refused.
-	passed uint64
-	// closing says that the member is being closed, so that all accepted proposals ignore the window.
+	// covered is the part of the intake's bytes that counts as unapplied; see [pipeline.Intake.Cover].
+	covered int
+	// flushTo is the mark before which writes ignore the window, 0 for none. closing does that for
+	// all writes.
+	flushTo pipeline.Mark
 	closing bool
-	// lead is how many more bytes of deferred proposals than of calls in line were appended while both waited.
-	lead int
-	// missed is the intake's count of missed deadlines, and answered the core's QuorumAnswered, as last seen.
-	missed   uint64
+	// answered is the core's QuorumAnswered, as last seen.
 	answered consensus.Instant
-	// refuses says that the intake has a forecast.
-	refuses bool
+	// sheds is set while the intake has a forecast.
+	sheds bool
+
+	// Scratch space, reused by each round.
+	departures []pipeline.Departure
 }
 
-// round appends the proposals that have room, or refuses them if this member does not lead.
-func (a *admitting) round() {
+// waitReason says why writes stay in the intake.
+type waitReason uint8
+
+const (
+	noWait waitReason = iota
+	// waitTransfer: the next leader is about to be known, and callers can then be told its name.
+	waitTransfer
+	// waitTime: the leader can't give entries their time yet.
+	waitTime
+	// waitLevel: the entry that raises the protocol level is about to be appended, and comes first.
+	waitLevel
+	// waitDisk: too many bytes wait for this node's disk.
+	waitDisk
+	// waitApplier: too many bytes wait for a quorum or for the state machine.
+	waitApplier
+	// waitWindow: the log has enough work for now. Unlike the others, this reason does not hold back
+	// batches that are admitted already.
+	waitWindow
+)
+
+// waitReason returns why writes must wait now. The end of each reason brings another round. A node
+// that does not lead has none but a transfer, since it refuses writes at once.
+func (a *admitting) waitReason() waitReason {
 	r := a.r
-	line, deferred := r.intake.Waiting()
-	waiting := line || deferred || len(a.deferred) > 0
-	if r.status.Role == consensus.Leader {
-		a.window.Update(r.now, r.applier.Applied(), waiting)
-		if missed := r.intake.Missed(); missed != a.missed {
-			a.missed = missed
-			a.window.NoteMiss()
-		}
-	}
-	if !waiting {
-		a.refresh()
-		r.proposals.take(false)
-		return
-	}
-	a.allow(0, false)
-	for r.proposals.take(true) && a.step() {
-	}
-	a.fetch()
-	if len(a.deferred) == 0 && a.allow(a.room(), false) && !r.proposals.gated() {
-		r.again = true
-	}
-	if next := a.window.Next(); next != 0 {
-		r.applier.AwaitRoom()
-		r.again = r.again || r.applier.Applied() >= next
-	}
-}
-
-// room returns how many bytes may be admitted now.
-func (a *admitting) room() int {
 	switch {
-	case a.r.proposals.gated():
-		return 0
-	case a.r.status.Role != consensus.Leader || a.closing:
-		return math.MaxInt - 1 // it still defers, and so keeps the order
+	case r.proposals.paused():
+		return waitTransfer
+	case r.status.Role != consensus.Leader:
+		return noWait
+	case r.times.waits():
+		return waitTime
+	case r.levels.imminent():
+		return waitLevel
+	case r.commits.UnflushedBytes() > cmp.Or(r.cfg.Shared.UnflushedBytesMax, r.cfg.UnappliedBytesMax):
+		return waitDisk
+	case a.covered == 0 && a.spareBytes() < 0: // covered bytes take no more memory in the log
+		return waitApplier
+	case a.window.Room() == 0 && !a.ignoresWindow():
+		return waitWindow
 	}
-	return a.window.Room()
+	return noWait
 }
 
-// refresh gives the intake a new allowance if its old one is far off. Most rounds need not take the intake's lock.
-func (a *admitting) refresh() {
-	room := a.room()
-	if known := a.r.intake.Room(); a.refuses || a.window.Overloaded() || known < room-room/8 || known-room > room/8 {
-		a.allow(room, false)
-	}
-}
+// holdsAdmitted reports whether the reason holds back admitted batches too.
+func (w waitReason) holdsAdmitted() bool { return w != noWait && w != waitWindow }
 
-func (a *admitting) allow(room int, overtake bool) (admitted bool) {
-	allowance := pipeline.Allowance{Room: room, Overtake: overtake}
-	if a.r.status.Role == consensus.Leader {
-		allowance.Portion, allowance.Forecast = a.window.Portion(), a.window.Forecast()
-	}
-	if alone := allowance.Forecast; alone != nil && len(a.deferred) > 0 {
-		allowance.Forecast = func(ahead int) time.Duration { return alone(2 * ahead) } // the kinds take turns
-	}
-	a.refuses = allowance.Forecast != nil
-	return a.r.intake.Allow(allowance)
-}
-
-// step admits the next waiting proposals, and reports whether there were any with room.
-func (a *admitting) step() bool {
-	had := len(a.deferred)
-	a.fetch()
-	if had == 0 && len(a.deferred) > 0 {
-		return true // older proposals may have been admitted since the last take
-	}
-	line, _ := a.r.intake.Waiting()
-	if len(a.deferred) == 0 {
-		a.lead = 0
-		return line && a.allow(a.room(), false)
-	}
-	competes := line && a.window.Congested()
-	if competes && a.lead >= 0 && !a.closing && a.overtake() {
+// ignoresWindow reports whether this leader is about to give up its leadership. It appends the
+// writes that it has accepted first: afterwards it could only refuse them.
+func (a *admitting) ignoresWindow() bool {
+	r := a.r
+	if a.closing || a.flushTo != 0 {
 		return true
 	}
-	bytes := a.passDeferred()
-	if competes {
-		a.lead = min(a.lead+bytes, a.window.Size())
-	}
-	return bytes > 0
+	m := r.core.Membership()
+	return m.Transient && !m.Stays(r.cfg.Node)
 }
 
-// overtake appends calls from the line before the deferred proposals, and reports whether any had room.
-func (a *admitting) overtake() bool {
-	p := &a.r.proposals
-	if !a.allow(min(a.room(), a.window.Portion()), true) {
+// flush lets all writes that wait now ignore the window, and returns the mark after them.
+func (a *admitting) flush() pipeline.Mark {
+	a.flushTo = a.r.intake.Mark()
+	a.r.again = true
+	return a.flushTo
+}
+
+// flushed reports whether the writes before a mark are in the log, or have no memory there.
+func (a *admitting) flushed(m pipeline.Mark) bool {
+	reason := a.waitReason()
+	return a.r.intake.Passed(m) || reason == waitDisk || reason == waitApplier
+}
+
+// round appends the writes that have room, or refuses them if this member does not lead.
+func (a *admitting) round() {
+	r := a.r
+	backlog := r.intake.Backlog()
+	a.updateWindow(backlog)
+	for more := r.failure == nil; more; {
+		reason := a.waitReason()
+		admitted := a.allow(reason, backlog)
+		switch {
+		case reason.holdsAdmitted() || (!admitted && r.intake.Bytes()+a.covered == 0):
+			r.proposals.delay.reset()
+			more = false
+		case backlog:
+			// An empty window admits only a small frame, to measure it, and has more room after that.
+			r.proposals.delay.reset()
+			more = r.proposals.take() && r.failure == nil
+			a.cover(0)
+		default:
+			if !r.proposals.delay.holds(r.intake.Bytes()) {
+				r.proposals.take()
+			}
+			more = false
+		}
+	}
+	if backlog || a.covered > 0 {
+		a.cover(a.coverableBytes())
+	}
+	a.holdTransfer(backlog)
+}
+
+func (a *admitting) updateWindow(backlog bool) {
+	r := a.r
+	a.departures = r.intake.TakeDepartures(a.departures[:0])
+	if r.status.Role != consensus.Leader {
+		return
+	}
+	for _, d := range a.departures {
+		a.window.NoteDeparture(d)
+	}
+	a.window.Shared = r.intake.BulkWaits() && r.cfg.Shared.Unapplied.Others()
+	a.window.Update(r.now, r.out.Commit, r.applier.Applied(), backlog)
+}
+
+// allow gives the intake its allowance, and reports whether that has admitted anything.
+func (a *admitting) allow(reason waitReason, backlog bool) (admitted bool) {
+	r := a.r
+	var next pipeline.Allowance
+	leads := r.status.Role == consensus.Leader
+	if leads {
+		next = pipeline.Allowance{
+			Portion: a.window.Portion(), Forecast: a.window.Forecast(), Margin: a.window.Margin(), Patience: a.window.Patience(),
+		}
+	}
+	switch {
+	case reason != noWait:
+	case !leads || a.ignoresWindow():
+		next = pipeline.Allowance{Room: math.MaxInt}
+		if backlog {
+			next.Room = max(1, a.takeableBytes())
+		}
+	default:
+		next.Room = a.window.Room()
+		if backlog {
+			next.Room = max(1, min(next.Room, a.takeableBytes()))
+		}
+		if a.window.Next() == 0 {
+			next.Portion = min(next.Portion, next.Room)
+		}
+	}
+
+	// Most rounds need not take the intake's lock, since its old allowance is close enough.
+	known := r.intake.Room()
+	near := known >= next.Room-next.Room/8 && known-next.Room <= next.Room/8
+	if near && !backlog && !a.sheds && next.Forecast == nil {
 		return false
 	}
-	before := p.bytes
-	p.take(true)
-	a.lead -= p.bytes - before
-	return true
+	a.sheds = next.Forecast != nil
+	return r.intake.Allow(next)
 }
 
-// fetch moves deferred proposals out of the intake while the limit for unapplied bytes allows.
-func (a *admitting) fetch() {
-	r, p := a.r, &a.r.proposals
-	for {
-		leads := r.status.Role == consensus.Leader
-		if _, deferred := r.intake.Waiting(); !deferred || (leads && !a.hasMemory()) {
-			return
-		}
-		space, had := r.unappliedMax()-p.bytes-r.applier.QueuedBytes(), len(a.deferred)
-		a.deferred = r.intake.TakeDeferred(a.deferred, space, had == 0)
-		if len(a.deferred) == had {
-			return
-		}
-		for _, b := range a.deferred[had:] {
-			a.count(b.Counted())
-		}
+// holdTransfer keeps a transfer of the leadership from blocking proposals before the accepted ones
+// are in the log. The core may begin a transfer in any step, so it must know of a backlog before.
+func (a *admitting) holdTransfer(backlog bool) {
+	r := a.r
+	if a.flushTo != 0 && a.flushed(a.flushTo) {
+		a.flushTo = 0
+	}
+	transfers := r.status.Transferee != 0
+	if released := r.core.HoldTransfer(a.flushTo != 0 || (backlog && !transfers)); released {
+		r.Step(consensus.Input{Kind: consensus.InputTick})
 	}
 }
 
-// hasMemory reports whether a leader may hold more deferred proposals. Entries that its own disk has not flushed stay in
-// memory even once they are applied.
-func (a *admitting) hasMemory() bool {
+// watch asks for a round as soon as waiting writes have room. It is called at the end of a round.
+func (a *admitting) watch() {
 	r := a.r
-	return !r.crowded(r.proposals.bytes) && r.commits.UnflushedBytes()+a.deferredBytes <= r.cfg.UnappliedBytesMax
+	if r.status.Role != consensus.Leader || (!r.intake.Backlog() && r.intake.Bytes()+a.covered == 0) {
+		return
+	}
+	full := a.waitReason() == waitApplier
+	if !full && !r.intake.Backlog() {
+		return
+	}
+	r.applier.AwaitRoom()
+	if a.window.Due(r.out.Commit, r.applier.Applied()) || (full && a.waitReason() != waitApplier) {
+		r.again = true
+	}
 }
 
-func (a *admitting) count(bytes int) {
-	a.deferredBytes += bytes
-	a.r.proposals.count(bytes)
+// spareBytes returns what is left of the limit for unapplied bytes. It is negative beyond the limit.
+func (a *admitting) spareBytes() int {
+	r := a.r
+	return r.unappliedMax() - r.proposals.bytes - r.applier.QueuedBytes()
 }
 
-// passDeferred lines up the oldest deferred proposals for the log, and returns their bytes, 0 if there is no room.
-func (a *admitting) passDeferred() int {
+// takeableBytes returns how many bytes may leave the intake within the limits for memory.
+func (a *admitting) takeableBytes() int {
 	r := a.r
-	room := math.MaxInt
-	switch {
-	case r.proposals.heldUp():
+	if r.status.Role != consensus.Leader {
+		return math.MaxInt
+	}
+	bytes := a.covered + max(0, a.spareBytes())
+	if r.cfg.Shared.Unapplied != nil {
+		bytes = min(bytes, r.cfg.Shared.UnflushedBytesMax-r.commits.UnflushedBytes())
+	}
+	return bytes
+}
+
+// coverableBytes returns how many more waiting bytes may count as unapplied. Entries that this
+// node's disk has not flushed stay in memory even once they are applied.
+func (a *admitting) coverableBytes() int {
+	r := a.r
+	if r.status.Role != consensus.Leader {
 		return 0
-	case r.status.Role == consensus.Leader && !a.closing:
-		if a.window.Room() == 0 {
-			return 0
-		}
-		room = min(a.window.Room(), a.window.Portion())
-		if a.window.Next() != 0 { // small frames would only cost syncs
-			room = a.window.Portion()
-		}
 	}
-	b := a.deferred[0].Split(room)
-	if b == a.deferred[0] {
-		a.deferred[0] = nil
-		a.deferred = a.deferred[1:]
-	}
-	a.count(-b.Counted())
-	a.passed += uint64(b.Entries())
-	r.proposals.waiting = append(r.proposals.waiting, b)
-	return b.Counted()
+	return min(a.spareBytes(), r.cfg.UnappliedBytesMax-r.commits.UnflushedBytes()-a.covered)
 }
 
-// appended reports whether the proposals that the intake had accepted at some time are in the log, apart from calls in line.
-func (a *admitting) appended(then pipeline.Totals) bool {
-	return a.passed >= then.Deferred && len(a.r.proposals.waiting) == 0 && a.r.intake.Totals().Taken >= then.Admitted
+// cover counts up to so many more waiting bytes as unapplied, and stops counting those that have
+// left the intake.
+func (a *admitting) cover(more int) {
+	covered := a.r.intake.Cover(more)
+	a.r.proposals.count(covered - a.covered)
+	a.covered = covered
 }
 
 // noteHeartbeatReply measures the round trip to a quorum, if this reply completes one.
@@ -204,14 +256,10 @@ func (a *admitting) noteHeartbeatReply(m *codec.Message) {
 	}
 }
 
-// end returns all batches that still wait, oldest first, and closes the intake.
-func (a *admitting) end(cause error) []*pipeline.Batch {
-	r := a.r
-	r.intake.Close(cause)
-	r.intake.Allow(pipeline.Allowance{Room: math.MaxInt})
-	admitted, _ := r.intake.TakeSome(r.proposals.waiting, math.MaxInt)
-	batches := r.intake.Take(slices.Concat(admitted, a.deferred))
-	a.count(-a.deferredBytes)
-	r.proposals.waiting, a.deferred = nil, nil
-	return batches
+// end fails all writes that still wait, and closes the intake.
+func (a *admitting) end(cause error) {
+	for _, b := range a.r.intake.End(cause) {
+		a.r.applier.Refuse(b, cause)
+	}
+	a.cover(0)
 }

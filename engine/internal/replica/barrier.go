@@ -9,12 +9,12 @@ import (
 // barrier is a [Barrier] in progress.
 type barrier struct {
 	Barrier
-	after  pipeline.Totals // the proposals that come first
-	leader codec.Vote      // leadership that appended the entry
-	id     codec.LogID     // zero until then
+	after  pipeline.Mark // the proposals before it come first
+	leader codec.Vote    // leadership that appended the entry
+	id     codec.LogID   // zero until then
 }
 
-func (b Barrier) begin(r *Replica) { r.requests.add(&barrier{Barrier: b, after: r.intake.Totals()}) }
+func (b Barrier) begin(r *Replica) { r.requests.add(&barrier{Barrier: b, after: r.intake.Mark()}) }
 
 func (b *barrier) caller() Caller { return b.Caller }
 
@@ -22,7 +22,7 @@ func (b *barrier) advance(r *Replica) (done, stepped bool) {
 	switch s := &r.status; {
 	case b.id.IsZero() && (s.Blocked && s.Transferee != 0 || s.Role != consensus.Leader && r.proposals.paused()):
 		return false, false // it can be answered with the next leader's name
-	case b.id.IsZero() && s.Role == consensus.Leader && !r.admitting.appended(b.after):
+	case b.id.IsZero() && s.Role == consensus.Leader && !r.intake.Passed(b.after):
 		return false, false
 	case b.id.IsZero():
 		r.Step(consensus.Input{Kind: consensus.InputBarrier})

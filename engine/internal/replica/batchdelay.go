@@ -92,7 +92,7 @@ func (d *batchDelay) reset() { d.until, d.expired = 0, false }
 func (d *batchDelay) waitUntil(waits int) consensus.Instant {
 	r := d.r
 	most := min(r.cfg.FrameBytesMax, r.intake.BytesMax()/2, batchDelayBytesMax) // callers must not wait for room in the intake either
-	if !d.logSyncs || waits == 0 || waits >= most || len(r.proposals.waiting) > 0 || r.status.Role != consensus.Leader || r.shutdown.draining || r.SingleProposer() {
+	if !d.logSyncs || waits == 0 || waits >= most || r.status.Role != consensus.Leader || r.shutdown.draining || r.SingleProposer() {
 		return 0
 	}
 	if d.inFlight() {

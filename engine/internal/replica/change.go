@@ -34,6 +34,7 @@ type change struct {
 	appended codec.LogID            // entry of the wanted membership, or of the joint one before it
 	final    codec.LogID            // entry of the wanted membership
 	failure  error                  // why a change with staged voters can't succeed
+	after    pipeline.Mark          // the writes before it precede a change that removes this leader
 	removal  codec.LogID            // entry that removed those voters again
 }
 
@@ -172,6 +173,9 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 	if sameMembership(now, want) {
 		return c.finishUnchanged(r)
 	}
+	if !want.IsVoter(r.cfg.Node) && !c.followsAcceptedWrites(r) {
+		return false, false
+	}
 	if r.changeTo(want, c.expected) {
 		c.appended = r.status.MemberAt
 		if !r.out.Write.Membership.Transient {
@@ -183,6 +187,15 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 		return c.stage(r, now, learners)
 	}
 	return c.refuse(r)
+}
+
+// followsAcceptedWrites reports whether the writes that this leader had accepted are in the log, and
+// hurries them if not. A leader that has committed its own removal could only refuse them.
+func (c *change) followsAcceptedWrites(r *Replica) bool {
+	if c.after == 0 {
+		c.after = r.admitting.flush()
+	}
+	return r.admitting.flushed(c.after)
 }
 
 // otherDisk returns an error if a node that is already a member as wanted came with a different data directory. That

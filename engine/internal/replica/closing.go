@@ -83,9 +83,7 @@ func (r *Replica) End(work *Work) {
 	}
 	r.Standing()
 	cause := r.StopCause()
-	for _, b := range r.admitting.end(cause) {
-		r.applier.Refuse(b, cause)
-	}
+	r.admitting.end(cause)
 	r.proposals.lose(cause, func(*codec.FrameMeta) bool { return true })
 	r.forwarding.endAll(cause)
 	r.cfg.Shared.Taken.Add(-r.serving.bytes) // whose answers come too late

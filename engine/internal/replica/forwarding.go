@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -27,10 +28,13 @@ type forwarding struct {
 	// line has the proposals that wait for room among the sent ones, oldest first. Those that the leader refused for a lack
 	// of room come before them. Nothing is sent before pausedUntil; 0 for no pause.
 	line, refused []*Forward
-	lineBytes     int // of both
-	pausedUntil   consensus.Instant
-	// window limits the sent proposals by time: the leader can't see those that wait for a slow link to it. An answer shows
-	// that all earlier ones have arrived. answered is the position of the newest one with an answer, which came at movedAt.
+	// aside has those from the line whose callers are likely to hang up; see pipeline/admit.go.
+	aside       []*Forward
+	lineBytes   int // of line and refused
+	pausedUntil consensus.Instant
+	// window limits the sent proposals by time: the leader can't see those that wait for a slow link to it. A result shows
+	// that all earlier ones are done. answered is the position of the newest one with a result. movedAt is when the leader
+	// last answered a newer one.
 	window   admission.Window
 	answered codec.Index
 	movedAt  consensus.Instant
@@ -96,18 +100,25 @@ func (w *forwarding) hasRoom() bool {
 
 // refusesLate refuses a proposal that can't be answered in time behind so many bytes, and reports whether it did.
 func (w *forwarding) refusesLate(f *Forward, ahead int) bool {
-	r, forecast := w.r, w.window.Forecast()
-	if forecast == nil || f.deadline == 0 || f.abandoned != nil || forecast(ahead) <= f.left(r.now) {
+	r, needs := w.r, w.needs(ahead)
+	if f.deadline == 0 || f.abandoned != nil || needs <= f.left(r.now) {
 		return false
 	}
 	r.refusals.Overload++
-	w.window.NoteMiss()
-	r.answerFailed(f.Caller, &pipeline.OverloadError{Needs: forecast(ahead), Left: f.left(r.now)})
+	r.answerFailed(f.Caller, &pipeline.OverloadError{Needs: needs, Left: f.left(r.now)})
 	return true
 }
 
+// needs returns how long a proposal will take behind so many bytes in line, 0 if there is no overload.
+func (w *forwarding) needs(ahead int) time.Duration {
+	a := pipeline.Allowance{Forecast: w.window.Forecast(), Margin: w.window.Margin()}
+	return a.Needs(0, ahead)
+}
+
 // idle reports whether no local caller waits.
-func (w *forwarding) idle() bool { return len(w.sent) == 0 && len(w.line) == 0 && len(w.refused) == 0 }
+func (w *forwarding) idle() bool {
+	return len(w.sent) == 0 && len(w.line) == 0 && len(w.refused) == 0 && len(w.aside) == 0
+}
 
 func (w *forwarding) countSent(bytes int) {
 	w.sentBytes += bytes
@@ -118,7 +129,7 @@ func (w *forwarding) countSent(bytes int) {
 func ForwardCost(data []byte) int { return len(data) + pipeline.EntryOverhead }
 
 func (f *Forward) begin(r *Replica) {
-	f.cost = ForwardCost(f.Proposal.Data)
+	f.cost, f.arrived = ForwardCost(f.Proposal.Data), r.now
 	if f.Timeout > 0 {
 		f.deadline = r.now.Add(min(f.Timeout, time.Duration(consensus.Never-r.now)))
 	}
@@ -136,8 +147,11 @@ func (f *Forward) left(now consensus.Instant) time.Duration {
 func (l abandonForward) begin(r *Replica) {
 	f, w := l.forward, &r.forwarding
 	f.abandoned = &pipeline.UnknownError{Cause: l.cause}
-	if f.deadline != 0 && f.left(r.now) < f.Timeout/2 { // the caller's clock started before the proposal was seen here
-		w.window.NoteMiss()
+	if f.ticket == nil {
+		w.window.NoteDeparture(pipeline.Departure{
+			Entries: 1, Waited: time.Duration(r.now - f.arrived), Left: cmp.Or(f.left(r.now), math.MaxInt64),
+			Admitted: w.sent[f.number] == f && f.to != 0,
+		})
 	}
 	if f.ticket != nil {
 		r.intake.Withdraw(f.ticket, f.abandoned)
@@ -153,10 +167,14 @@ func (l abandonForward) begin(r *Replica) {
 
 func (w *forwarding) lineUp(f *Forward) {
 	w.advance()
+	ahead := w.lineBytes
+	if w.window.Patience().Most > 0 { // most of the line will hang up
+		ahead = 0
+	}
 	switch {
-	case w.refusesLate(f, w.lineBytes):
+	case w.refusesLate(f, ahead):
 	case w.lineBytes == 0 && w.hasRoom():
-		w.send(f)
+		w.sendOrSetAside(f)
 	default:
 		w.line, w.lineBytes = append(w.line, f), w.lineBytes+f.cost
 	}
@@ -168,21 +186,50 @@ func (w *forwarding) advance() {
 	if at := w.deadline(); at != 0 && r.now >= at {
 		w.window = newForwardWindow()
 	}
-	w.window.Update(r.now, w.answered, w.lineBytes > 0)
+	w.updateWindow()
 	if r.now < w.pausedUntil {
 		return
 	}
 	w.pausedUntil = 0
+	for len(w.aside) > 0 && (w.aside[0].abandoned != nil || (w.hasRoom() && w.endsWaitAside(w.aside[0]))) {
+		f := w.aside[0]
+		w.aside[0], w.aside = nil, w.aside[1:]
+		if !w.refusesLate(f, 0) {
+			w.send(f)
+		}
+	}
 	for _, line := range [...]*[]*Forward{&w.refused, &w.line} {
 		for len(*line) > 0 && w.hasRoom() {
 			f := (*line)[0]
 			(*line)[0], *line = nil, (*line)[1:]
 			w.lineBytes -= f.cost
 			if !w.refusesLate(f, 0) {
-				w.send(f)
+				w.sendOrSetAside(f)
 			}
 		}
 	}
+}
+
+func (w *forwarding) updateWindow() {
+	w.window.Update(w.r.now, w.answered, w.answered, w.lineBytes > 0)
+}
+
+// sendOrSetAside sends a proposal unless its caller is likely to hang up before the answer.
+func (w *forwarding) sendOrSetAside(f *Forward) {
+	patience := w.window.Patience()
+	if patience.Most > 0 && f.abandoned == nil && patience.RunsOut(time.Duration(w.r.now-f.arrived), w.needs(0)) {
+		w.aside = append(w.aside, f)
+		return
+	}
+	w.send(f)
+}
+
+// endsWaitAside reports whether a caller has proved patient, or there is nothing else to send.
+func (w *forwarding) endsWaitAside(f *Forward) bool {
+	if w.window.Patience().Outlasted(time.Duration(w.r.now - f.arrived)) {
+		return true
+	}
+	return w.lineBytes == 0 && w.needs(0) == 0
 }
 
 // receiver returns the node that a proposal goes to now: this one, or the leader. If there is none, wait says whether that may change soon.
@@ -235,11 +282,11 @@ func (w *forwarding) send(f *Forward) {
 		return
 	}
 	f.under, f.stamp = r.status.Vote, int64(r.now)
-	w.window.Update(r.now, w.answered, w.lineBytes > 0)
+	w.updateWindow()
 	if w.window.Next() == 0 {
 		w.movedAt = r.now
 	}
-	w.window.Append(w.position(f.number), f.cost)
+	w.window.Append(admission.Frame{Last: w.position(f.number), Entries: 1, Bytes: f.cost})
 	w.sendTrace(f)
 	p := &f.Proposal
 	forward := codec.Forward{Kind: p.Kind, IfLeader: p.IfLeader, Data: p.Data}
@@ -293,7 +340,7 @@ func (w *forwarding) round() {
 	if w.until != 0 {
 		w.followLeader()
 	}
-	if w.pausedUntil != 0 || w.lineBytes > 0 || w.window.Next() != 0 {
+	if w.pausedUntil != 0 || w.lineBytes > 0 || len(w.aside) > 0 || w.window.Next() != 0 {
 		w.advance()
 	}
 }
@@ -336,10 +383,11 @@ func (w *forwarding) sendAgain(f *Forward) {
 // endAll answers all callers when the member ends.
 func (w *forwarding) endAll(cause error) {
 	w.lose(cause, func(*Forward) bool { return true })
-	for _, f := range slices.Concat(w.refused, w.line) {
+	for _, f := range slices.Concat(w.refused, w.aside, w.line) {
 		w.r.answerFailed(f.Caller, cause)
 	}
-	w.refused, w.line, w.lineBytes = nil, nil, 0
+	w.refused, w.aside, w.line = nil, nil, nil
+	w.lineBytes = 0
 }
 
 func (w *forwarding) lose(cause error, which func(*Forward) bool) {
@@ -362,7 +410,11 @@ func (w *forwarding) replied(p *codec.Packet) {
 		return
 	}
 	if at := w.position(p.Message.Stream); at > w.answered && at <= w.position(w.number) { // even if its caller has left
-		w.answered, w.movedAt = at, r.now
+		if w.movedAt = r.now; p.Message.Status == codec.StatusOK {
+			w.answered = at
+		} else {
+			w.window.Forget(at)
+		}
 	}
 	f := w.sent[p.Message.Stream]
 	if f == nil || f.to != p.Node || f.stamp != p.Message.Stamp {

@@ -23,7 +23,7 @@ func (r *Replica) idle() consensus.Idle {
 		return consensus.Idle{}
 	}
 	idle := r.core.Idle()
-	idle.Flush = idle.Flush && !r.disk.wantsTime() && r.commits.HoldsNothing() && !r.proposals.heldUp()
+	idle.Flush = idle.Flush && !r.disk.wantsTime() && r.commits.HoldsNothing() && r.admitting.waitReason() != waitDisk
 	r.disk.unwatched = idle.Flush
 	return idle
 }

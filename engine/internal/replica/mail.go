@@ -162,6 +162,7 @@ type Forward struct {
 	Timeout time.Duration
 
 	cost      int
+	arrived   consensus.Instant
 	deadline  consensus.Instant // 0 for none
 	ticket    *pipeline.Ticket  // while it may wait in this node's own intake
 	number    uint64            // while another node's answer is pending

@@ -1,25 +1,24 @@
 package replica
 
 import (
-	"cmp"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/pipeline"
 )
 
 // proposals takes writes through a leader until they are given to the state machine:
 //
-//	Intake --> admitting --> waiting --> sealed, in the log: open --> committed, applied, answered
-//	                            '------> refused                '---> lost: outcome unknown
+//	Intake --> sealed, in the log: open --> committed, applied, answered
+//	   '-----> refused                '---> lost: outcome unknown
 type proposals struct {
 	r         *Replica
-	waiting   []*pipeline.Batch // admitted but not in the log, oldest first
+	taken     []*pipeline.Batch // scratch space for [proposals.take]
 	open      []proposal        // in the log but not given to the state machine, oldest first
-	bytes     int               // of open, and of [admitting].deferred
+	bytes     int               // of open, and of [admitting].covered
 	watched   []watchedFrame    // open frames whose commit is reported, oldest first
 	lostCause error             // why the newest leadership ended
 	delay     batchDelay
@@ -44,92 +43,44 @@ type watchedFrame struct {
 	notices pipeline.Notices
 }
 
-// take appends the admitted batches to the log, and reports whether none are left. Unless others wait for admission, it
-// may let them wait for more; see [batchDelay].
-func (p *proposals) take(othersWait bool) (all bool) {
+// take appends the admitted batches to the log, and reports whether there were any.
+func (p *proposals) take() bool {
 	r := p.r
 	bytes := r.intake.Bytes()
-	switch {
-	case r.failure != nil || (bytes == 0 && len(p.waiting) == 0 && !othersWait):
-		p.delay.reset()
-		return false
-	case othersWait: // what is admitted is within the limits, or older than the deferred proposals that fill them
-		p.delay.reset()
-		if p.heldUp() {
-			return false
-		}
-	case p.gated():
-		p.delay.reset()
-		return false
-	case p.delay.holds(bytes):
-		return false
-	}
 	var left bool
-	p.waiting, left = r.intake.TakeSome(p.waiting, p.room())
-	r.again = r.again || left
-	done := 0
-	if len(p.waiting) > 0 {
-		r.times.beforeProposals()
+	p.taken, left = r.intake.TakeSome(p.taken[:0], r.admitting.takeableBytes())
+	if len(p.taken) == 0 {
+		return false
 	}
-	for done < len(p.waiting) && !p.paused() {
-		b := p.waiting[done]
-		if r.failure != nil {
+	r.again = r.again || left
+	r.times.beforeProposals()
+	done := 0
+	for ; done < len(p.taken) && !p.paused(); done++ {
+		if b := p.taken[done]; r.failure != nil {
 			r.applier.Refuse(b, r.StopCause())
 		} else if !p.propose(b) {
 			break
 		}
-		done++
 	}
-	p.waiting = slices.Delete(p.waiting, 0, done)
+	if done < len(p.taken) { // a step has begun a transfer
+		r.intake.PutBack(p.taken[done:])
+	}
+	clear(p.taken)
 	if done > 0 {
 		p.delay.noteTaken(bytes)
 	}
-	return !left && len(p.waiting) == 0
+	return done > 0
 }
 
 func (p *proposals) idle() bool {
-	return len(p.open) == 0 && len(p.waiting) == 0 && len(p.r.admitting.deferred) == 0 && p.r.intake.Bytes() == 0
+	in := p.r.intake
+	return len(p.open) == 0 && p.bytes == 0 && in.Bytes() == 0 && !in.Backlog()
 }
 
 // paused reports whether proposals wait because the leadership is being transferred. They can then be answered with the
 // next leader.
 func (p *proposals) paused() bool {
-	return p.r.status.Blocked || p.r.now < p.transferEnd && p.r.status.Leader == 0
-}
-
-// heldUp reports whether proposals must wait for a transfer, the time, the level or the disk. Each of them brings another
-// round. A node that does not lead refuses them at once.
-func (p *proposals) heldUp() bool {
-	r := p.r
-	switch {
-	case p.paused():
-		return true
-	case r.status.Role != consensus.Leader:
-		return false
-	case r.times.waits(), r.levels.imminent():
-		return true
-	}
-	return r.commits.UnflushedBytes() > cmp.Or(r.cfg.Shared.UnflushedBytesMax, r.cfg.UnappliedBytesMax)
-}
-
-// gated reports whether proposals are held up, or must wait for the applier.
-func (p *proposals) gated() bool {
-	return p.heldUp() || (p.r.status.Role == consensus.Leader && p.r.crowded(p.competing()))
-}
-
-// competing returns the bytes that count against the limit for new proposals. Deferred ones can fill that limit, so
-// others may exceed it by as much as the intake holds.
-func (p *proposals) competing() int {
-	return p.bytes - min(p.r.admitting.deferredBytes, p.r.intake.BytesMax())
-}
-
-// room returns how many bytes of proposals may leave the intake: all, unless other groups need room too.
-func (p *proposals) room() int {
-	r, part := p.r, p.r.cfg.Shared.Unapplied
-	if part == nil || r.status.Role != consensus.Leader {
-		return math.MaxInt
-	}
-	return min(part.Max(0)-p.competing()-r.applier.QueuedBytes(), r.cfg.Shared.UnflushedBytesMax-r.commits.UnflushedBytes())
+	return p.r.status.Blocked || (p.r.now < p.transferEnd && p.r.status.Leader == 0)
 }
 
 // count changes the number of bytes.
@@ -180,10 +131,10 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 	if err != nil {
 		panic("BUG: the intake accepted a batch that makes no frame: " + err.Error())
 	}
+	r.admitting.window.Append(admission.Frame{Last: meta.Last(), Entries: b.Entries(), Bytes: b.Counted(), UntilCommit: b.CountedUntilCommit()})
 	if n, any := b.TakeNotices(); any {
 		p.watched = append(p.watched, watchedFrame{meta, n})
 	}
-	r.admitting.window.Append(meta.Last(), b.Counted())
 	p.frames++
 	p.delay.noteFrame(&meta)
 	p.entries += uint64(meta.Count)

@@ -157,6 +157,7 @@ func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.compare.round()
 	r.unreadable.round()
 	r.reportLost()
+	r.admitting.watch()
 	r.Standing() // time alone may have changed it
 	if r.failure == nil {
 		r.commits.Release(func(lane codec.Lane, p codec.Packet) { r.streams.Send(lane, p, codec.FrameMeta{}) })

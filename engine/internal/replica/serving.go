@@ -174,7 +174,7 @@ func (w *serving) readProposal(p *codec.Packet) (pipeline.Proposal, time.Duratio
 	if err != nil {
 		return pipeline.Proposal{}, 0, err
 	}
-	out := pipeline.Proposal{Data: f.Data, Kind: f.Kind, IfLeader: f.IfLeader}
+	out := pipeline.Proposal{Data: f.Data, Kind: f.Kind, IfLeader: f.IfLeader, Forwarded: true}
 	if f.Kind == codec.EntrySession {
 		e, err := session.ReadEntry(f.Data)
 		if err != nil {
@@ -211,9 +211,6 @@ func (w *serving) answer(x *Submitted) {
 			w.late = append(w.late, *x)
 			return
 		}
-	}
-	if x.deadline != 0 && x.until == 0 && r.now > x.deadline {
-		r.admitting.window.NoteMiss()
 	}
 	w.count(p.Node, -x.cost)
 	held := r.streams.HeldData(p.Node)

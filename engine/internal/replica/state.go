@@ -25,7 +25,7 @@ type Gauges struct {
 	Callers, Questions int
 	// ApplyWaits is how long, at least, the oldest committed entry has been waiting for the state machine.
 	ApplyWaits time.Duration
-	// DeferredBytes are the part of OpenBytes that waits for admission.
+	// DeferredBytes are the part of OpenBytes that still waits in the intake.
 	DeferredBytes int
 	// ForwardsWaiting counts the calls that wait to be forwarded.
 	ForwardsWaiting int
@@ -43,9 +43,9 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
 		Questions: len(r.reads.waiting[0]) + len(r.reads.waiting[1]) + len(r.reads.asked),
 	}
-	g.ForwardsWaiting = len(r.forwarding.line) + len(r.forwarding.refused)
+	g.ForwardsWaiting = len(r.forwarding.line) + len(r.forwarding.refused) + len(r.forwarding.aside)
 	a := &r.admitting
-	g.DeferredBytes, g.WindowBytes, g.Overloaded = a.deferredBytes, a.window.Size(), a.window.Overloaded()
+	g.DeferredBytes, g.WindowBytes, g.Overloaded = a.covered, a.window.Size(), a.window.Overloaded()
 	if r.applier.Applied() < r.applyWatch.mark {
 		g.ApplyWaits = time.Duration(now - r.applyWatch.markedAt)
 	}

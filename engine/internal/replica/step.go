@@ -126,6 +126,10 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		n.Peer, n.Leader.ID, n.Ended, n.Entry = 0, e.Peer, e.Ended, r.status.LastLog
 	case consensus.RoleChanged:
 		n.Vote, n.Err = r.status.Vote, r.noteRole(e)
+	case consensus.TransferStarted:
+		if !r.status.Blocked {
+			r.admitting.flush()
+		}
 	case consensus.TransferEnded:
 		r.again = true // to take the proposals that waited
 	case consensus.MembershipChanged:

@@ -105,9 +105,33 @@ func submitTo(r *engine.Raft) func(context.Context, []byte) error {
 	}
 }
 
+// submitAsyncTo waits for the callback, even if that comes after the context has ended.
+func submitAsyncTo(r *engine.Raft) func(context.Context, []byte) error {
+	return func(ctx context.Context, data []byte) error {
+		answer := make(chan error, 1)
+		if err := r.SubmitAsync(ctx, engine.Proposal{Data: data}, func(_ engine.Result, err error) { answer <- err }); err != nil {
+			return err
+		}
+		if err := <-answer; err != nil || ctx.Err() == nil {
+			return err
+		}
+		return &engine.UnknownError{Cause: ctx.Err()} // too late for its client
+	}
+}
+
+// hangingUp turns the deadline of each write into a cancellation, under the server's own deadline of 5 s.
+func hangingUp(write func(context.Context, []byte) error) func(context.Context, []byte) error {
+	return func(client context.Context, data []byte) error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(client), 5*time.Second)
+		defer cancel()
+		defer context.AfterFunc(client, cancel)()
+		return write(ctx, data)
+	}
+}
+
 // eachPath runs a test in virtual time for each way in which a write reaches the log.
 func eachPath(t *testing.T, test func(*testing.T, *testbed.Cluster, map[codec.NodeID]*testbed.Costly, func(context.Context, []byte) error)) {
-	for _, path := range []string{"leader", "forwarded", "far", "session"} {
+	for _, path := range []string{"leader", "forwarded", "far", "session", "async"} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -121,6 +145,8 @@ func eachPath(t *testing.T, test func(*testing.T, *testbed.Cluster, map[codec.No
 				switch path {
 				case "forwarded":
 					write = submitTo(follower)
+				case "async":
+					write = submitAsyncTo(leader)
 				case "session":
 					write = sessionWriter(t, leader)
 				}
@@ -214,6 +240,58 @@ func TestBurstsBelowTheCapacityAreNotRefused(t *testing.T) {
 	})
 }
 
+// TestOverloadEndsForClientsThatHangUp: their deadlines say nothing. A caller that stays gets its answer all the same.
+func TestOverloadEndsForClientsThatHangUp(t *testing.T) {
+	t.Parallel()
+	for _, tenths := range []int{12, 100} {
+		t.Run(fmt.Sprint(tenths), func(t *testing.T) {
+			t.Parallel()
+			eachPath(t, func(t *testing.T, c *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+				const warmup, seconds = 3, 12
+				rate := capacity * tenths / 10
+				before, patient := make(chan *offered), make(chan error, 1)
+				go func() { before <- offer(t, hangingUp(write), rate, 1, warmup*time.Second) }()
+				time.Sleep(warmup * time.Second)
+				time.AfterFunc(seconds*time.Second/2, func() { patient <- submitTo(c.Leader())(t.Context(), nil) })
+				o := offer(t, hangingUp(write), rate, 1, seconds*time.Second)
+				if err := <-patient; o.answered < seconds*capacity*9/10 || err != nil {
+					t.Errorf("%d answered in time, want 0.9 of %d; the patient call got %v", o.answered, seconds*capacity, err)
+				}
+				(<-before).checkNotDone(t, c)
+				o.checkNotDone(t, c)
+			})
+		})
+	}
+}
+
+// TestWorkersWithEnoughTimeRecoverFromAPause: they need 0.7 s of their second, so their backlog never ends.
+func TestWorkersWithEnoughTimeRecoverFromAPause(t *testing.T) {
+	t.Parallel()
+	eachPath(t, func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+		began, workers := time.Now(), sync.WaitGroup{}
+		var early, late offered
+		for i := range capacity * 7 / 10 {
+			workers.Go(func() {
+				time.Sleep(time.Duration(i) * time.Second / capacity)
+				for o := &early; time.Since(began) < 14*time.Second; {
+					if time.Since(began) > 9*time.Second {
+						o = &late
+					}
+					if !o.attempt(t, write) {
+						time.Sleep(20 * time.Millisecond)
+					}
+				}
+			})
+		}
+		time.Sleep(4 * time.Second)
+		machines[c.Leader().NodeID()].Pause(time.Second / 2)
+		workers.Wait()
+		if early.failed == 0 || late.failed > 0 {
+			t.Errorf("%d writes failed around the pause, and %d from 5 s after it; want some, and none", early.failed, late.failed)
+		}
+	})
+}
+
 func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -222,7 +300,8 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 		const imported = 10 * capacity
 		began := time.Now()
 		for i := range imported {
-			err := leader.ProposeAsync(fmt.Appendf(nil, "%-1000d", i), func(_ engine.Result, err error) {
+			row := engine.Proposal{Data: fmt.Appendf(nil, "%-1000d", i), Bulk: true}
+			err := leader.SubmitAsync(context.Background(), row, func(_ engine.Result, err error) {
 				if err != nil {
 					t.Error(err)
 				}
@@ -250,23 +329,6 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 		}
 		if took := time.Since(began); next != imported || took > 11*time.Second {
 			t.Errorf("after %v a barrier follows %d entries of the import in order, want %d within 11 s", took, next, imported)
-		}
-	})
-}
-
-// TestCallFollowsAShortBurst: unless the leader is congested, a blocking call comes after earlier asynchronous ones.
-func TestCallFollowsAShortBurst(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Away: time.Millisecond})
-		leader := c.Leader()
-		for range 4000 {
-			if err := leader.ProposeAsync(make([]byte, 1000), func(engine.Result, error) {}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if result, err := leader.Propose(t.Context(), nil); err != nil || string(result.Data) != "4001" {
-			t.Errorf("the call became entry %s, %v; want 4001", result.Data, err)
 		}
 	})
 }

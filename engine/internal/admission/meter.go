@@ -6,15 +6,6 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-const (
-	// overloadTargets is for how many target times the leader counts as overloaded after a caller has missed
-	// its deadline, or was refused.
-	overloadTargets = 5
-	// margin lengthens a forecast. A write that is admitted and then late wastes capacity, while under overload
-	// another one can take the place of one that is refused.
-	margin = 1.5
-)
-
 // meter measures the capacity: the bytes that are applied per second of work, in intervals with a backlog.
 type meter struct {
 	// The current interval began at since, not counting the time without work. pausedAt is the newest completion.
@@ -25,8 +16,6 @@ type meter struct {
 	rates [2]float64
 	// capacity is the newest rate that two such intervals have shown, 0 for none. It outlasts the backlog.
 	capacity float64
-	// overloadedUntil is 0 if no caller has missed a deadline.
-	overloadedUntil consensus.Instant
 }
 
 // resume is called when work begins after a pause.
@@ -64,33 +53,4 @@ func (m *meter) timeFor(bytes int, latency time.Duration) (time.Duration, bool) 
 		return 0, bytes <= startBytesMin/portions/portions
 	}
 	return time.Duration(min(float64(bytes)/m.capacity, latency.Seconds()) * float64(time.Second)), true
-}
-
-// endOverload is called when the pipeline has been idle. Otherwise refusals could prolong an overload that has ended.
-func (m *meter) endOverload() { m.rates, m.overloadedUntil = [2]float64{}, 0 }
-
-// NoteMiss records that a caller has missed its deadline, or was refused because it would.
-func (w *Window) NoteMiss() { w.meter.overloadedUntil = w.now.Add(overloadTargets * w.target()) }
-
-// Overloaded reports whether there is a standing overload: a backlog that has lasted, and that makes callers late.
-func (w *Window) Overloaded() bool {
-	m := &w.meter
-	return w.now < m.overloadedUntil && m.rates[0] > 0 && m.rates[1] > 0
-}
-
-// Forecast returns a function that tells how long a write will take if so many bytes are admitted before it,
-// or 0 if it would meet no backlog. The function may be called from any goroutine. It is nil unless there is
-// a standing overload.
-func (w *Window) Forecast() func(ahead int) time.Duration {
-	if !w.Overloaded() {
-		return nil
-	}
-	rate, held, unhindered := w.meter.capacity, w.held, w.latency()+w.noise()
-	return func(ahead int) time.Duration {
-		seconds := min(float64(held+ahead)/rate, time.Hour.Seconds())
-		if seconds < unhindered.Seconds() {
-			return 0
-		}
-		return time.Duration(margin * seconds * float64(time.Second))
-	}
 }

@@ -1,0 +1,133 @@
+package admission
+
+import (
+	"time"
+
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
+)
+
+const (
+	// A backlog is an overload once one in wasteShare of the applied entries is for a caller that
+	// has left, in at least wasteCallsMin calls. One impatient caller is therefore none.
+	wasteShare    = 8
+	wasteCallsMin = 4
+	// Shedding stops the waste, and so removes its own evidence. It therefore ends after a time, to
+	// find out whether it is still needed. That time is twice as long as the overload has lasted, from
+	// shedTimeMin or shedTargetsMin target times up to ten times that. Each trial costs about one
+	// target time of wasted work.
+	shedTimeMin    = 3 * time.Second
+	shedTargetsMin = 10
+)
+
+// overload is the state of a standing overload. The zero value means none.
+type overload struct {
+	// since is when the first evidence came, and until is when shedding ends without more of it.
+	since, until consensus.Instant
+	patience     pipeline.Patience
+	waste        waste
+}
+
+// waste sums up the callers that left after their admission, from the first of them on.
+type waste struct {
+	since consensus.Instant
+	// applied counts all entries that were applied meanwhile.
+	applied      int
+	left, hungUp departures
+}
+
+type departures struct {
+	calls, entries int
+	waited         time.Duration // the sum of all calls
+}
+
+func (s *departures) add(d pipeline.Departure) {
+	s.calls++
+	s.entries += d.Entries
+	s.waited += d.Waited
+}
+
+func (s *departures) isShareOf(applied int) bool { return s.entries*wasteShare >= applied }
+
+// NoteDeparture records a caller that left without an answer.
+func (w *Window) NoteDeparture(d pipeline.Departure) {
+	o := &w.overload
+	if d.Admitted {
+		if o.waste.left.calls == 0 {
+			o.waste = waste{since: w.now}
+		}
+		o.waste.left.add(d)
+		if d.HungUp() {
+			o.waste.hungUp.add(d)
+		}
+	}
+	if d.HungUp() && o.patience.Most > 0 {
+		o.patience.Most = max(o.patience.Most, d.Waited)
+	}
+}
+
+// judgeDepartures starts or prolongs an overload if enough work was wasted.
+func (w *Window) judgeDepartures() {
+	o, waste := &w.overload, &w.overload.waste
+	if waste.left.calls == 0 || w.now < waste.since.Add(w.target()/portions) {
+		return // too soon for a frame to be applied, to compare the departures with
+	}
+	if !waste.left.isShareOf(waste.applied) {
+		waste.left = departures{}
+		return
+	}
+	if waste.left.calls < wasteCallsMin {
+		return
+	}
+	shortest := max(shedTimeMin, shedTargetsMin*w.target())
+	if o.until == 0 || w.now > o.until.Add(shortest) {
+		o.since = w.now
+	}
+	if w.now > o.until {
+		o.patience = pipeline.Patience{}
+	}
+	o.until = w.now.Add(max(shortest, min(2*time.Duration(w.now-o.since), 10*shortest)))
+	if h := &waste.hungUp; h.calls >= wasteCallsMin && h.isShareOf(waste.applied) {
+		mean := h.waited / time.Duration(h.calls)
+		if o.patience.Most == 0 || mean < o.patience.Least {
+			o.patience.Least = mean
+		}
+		o.patience.Most = max(o.patience.Most, mean)
+	}
+	waste.left = departures{}
+}
+
+// Overloaded reports whether there is a standing overload: a backlog that has lasted, and that makes callers late.
+func (w *Window) Overloaded() bool {
+	return w.now < w.overload.until && w.meter.rates[0] > 0 && w.meter.rates[1] > 0
+}
+
+// Patience returns when callers hang up. It is zero unless they do, in a standing overload.
+func (w *Window) Patience() pipeline.Patience {
+	if !w.Overloaded() {
+		return pipeline.Patience{}
+	}
+	return w.overload.patience
+}
+
+// Forecast returns a function that tells how long a write will take if so many bytes are admitted before it,
+// or 0 if it would meet no backlog. The function may be called from any goroutine. It is nil unless there is
+// a standing overload.
+func (w *Window) Forecast() func(ahead int) time.Duration {
+	if !w.Overloaded() {
+		return nil
+	}
+	rate, held := w.meter.capacity, w.held
+	unhindered := w.latency() + w.noise()
+	return func(ahead int) time.Duration {
+		needs := time.Duration(min(float64(held+ahead)/rate, time.Hour.Seconds()) * float64(time.Second))
+		if needs < unhindered {
+			return 0
+		}
+		return needs
+	}
+}
+
+// Margin returns the error that a forecast may have: a frame is answered as a whole, and together
+// with the others of one call of the state machine.
+func (w *Window) Margin() time.Duration { return w.target()/portions + applyCallTime }

@@ -1,0 +1,331 @@
+package pipeline
+
+// How writes wait before the log
+//
+// An entry in the log must be applied even if its caller has left. A long backlog there makes every
+// write late, and retries keep it long. So a leader keeps only about 200 ms of work in its log, and
+// the rest waits in the Intake, where a caller that leaves costs nothing. The Intake owns every
+// write from its call until the leader's loop takes it:
+//
+//	        .----- nothing waits, and there is room -----.
+//	        |                                            v
+//	calls --+--> line ------------------------------> admitted --> the loop appends them
+//	        |      '--> aside (under overload only) -----^
+//	        '--> bulk -----------------------------------'
+//
+// The loop decides only how much may be admitted, and passes that as an [Allowance]. Its reasons
+// are in admitting.waitReason of engine/internal/replica, and the size of its window comes from
+// engine/internal/admission.
+//
+// Order. All calls share one line, in order of arrival, whether they block, take a callback or come
+// from a peer. A goroutine's writes therefore reach the log in the order of its calls. There are
+// two exceptions:
+//
+//   - A proposal that asks for it, by [Proposal].Bulk, waits in a line of its own. It passes no
+//     earlier call, but later calls pass it: the two lines take turns, a portion at a time. A turn
+//     leaves no debt, so one large call does not delay the next small one.
+//   - A blocking call may be passed while it blocks: by a call of another kind, so that entries of
+//     one kind share a frame, and while it waits aside. Its goroutine makes no later call
+//     meanwhile, so no program can depend on that order.
+//
+// A request that must follow all earlier writes, bulk or not, takes a [Mark] and waits until
+// [Intake.Passed] reports it.
+//
+// Leaving. A call with a context may leave while it waits in a line, and is then never appended.
+// Once admitted it stays. [Intake.ProposeAsync] has no context: its proposals never leave, and are
+// never refused once accepted. [Intake.End] fails whatever still waits.
+//
+// Memory. Waiting calls are bounded by BytesMax, plus the bytes that the loop counts against its
+// own limit instead ([Intake.Cover]), so a burst has as much memory as if it were in the log. Bulk
+// leaves an eighth of BytesMax to other calls. Beyond that, a blocking call waits in its place
+// without copying its data, and an asynchronous one gets a [BusyError].
+//
+// Overload. A backlog alone is no overload: its callers may have the time. The only evidence is
+// wasted work, that is, callers that leave after their admission. The Intake reports each as a
+// [Departure]. A refusal is never evidence, or refusals would keep themselves going. While the loop
+// sees enough waste, its allowance has a forecast, and two rules apply:
+//
+//   - A call whose deadline comes before its forecast answer is refused.
+//   - A caller may also hang up long before its deadline, as when a server's client disconnects.
+//     A call that would reach the age at which others have hung up ([Patience]) waits aside, and
+//     younger calls pass it. If it outlasts that age, it goes first. That age is only a guess, so
+//     it refuses no blocking call. An asynchronous call must keep its order, and is refused.
+//
+// A follower applies the same two rules to the proposals that wait to be forwarded, with a window
+// of its own. The second is left to it, since the leader does not know how old those calls are.
+//
+// Rejected alternatives:
+//
+//   - Letting blocking calls pass all asynchronous ones. A goroutine's last write then lands before
+//     its earlier ones, and old writes land on top of a restored state.
+//   - Serving the newest call first under overload. Old calls starve even if they have the time.
+//   - Refusing every call that has waited for a fixed time, as CoDel does. After one pause, that
+//     refuses workers whose normal wait is longer than that time and shorter than their deadline.
+//   - A fixed window in bytes. The same bytes are a millisecond of work for one state machine and
+//     a minute for another.
+
+import (
+	"time"
+)
+
+// Allowance says how much an [Intake] may admit. Without one it admits all that fits into its
+// BytesMax.
+type Allowance struct {
+	// Room is how many bytes may be admitted and taken, with [EntryOverhead] for each entry. The
+	// last call, or the last portion of asynchronous ones, may exceed it.
+	Room int
+	// Portion is the size at which a batch is closed, counted in the same way; 0 for no limit.
+	Portion int
+	// Overtake admits the calls that wait now, and no later ones.
+	//
+	// Deprecated: only [Proposal].Bulk lets calls overtake others.
+	Overtake bool
+	// Forecast, if not nil, returns how long a call will take if so many bytes are admitted before
+	// it, or 0 if it would meet no backlog. Calls with an earlier deadline get an [OverloadError].
+	Forecast func(ahead int) time.Duration
+	// Margin lengthens the forecast for a call that is about to be admitted, to at most twice. If
+	// that call is late, its work is wasted, while another one could have taken its place.
+	Margin time.Duration
+	// Patience is when callers hang up. It counts only beside a Forecast.
+	Patience Patience
+}
+
+// Needs returns how long a call will take behind so many admitted bytes and so many in line, or 0
+// if there is no Forecast. A call behind a line gets half the margin, since it is checked again
+// when its turn comes.
+func (a *Allowance) Needs(admitted, inLine int) time.Duration {
+	if a.Forecast == nil {
+		return 0
+	}
+	needs := a.Forecast(admitted + inLine)
+	margin := min(needs, a.Margin)
+	if inLine > 0 {
+		margin /= 2
+	}
+	return needs + margin
+}
+
+// Patience is the range of waiting times after which callers have hung up before their deadline.
+// The zero value means that they don't.
+type Patience struct{ Least, Most time.Duration }
+
+// Outlasted reports whether a call has waited for longer than any that hung up.
+func (p Patience) Outlasted(waited time.Duration) bool { return waited >= p.Most+p.Most/8 }
+
+// RunsOut reports whether a call that has waited for so long, and needs so much longer, is likely
+// to hang up before its answer.
+func (p Patience) RunsOut(waited, needs time.Duration) bool {
+	return waited+needs > p.Least && !p.Outlasted(waited)
+}
+
+// Departure is a caller that had to wait, and left without an answer.
+type Departure struct {
+	Entries int
+	// Waited is the time since its call, and Left the time until its deadline, 0 if that has passed.
+	// A caller without a deadline has the longest Duration left.
+	Waited, Left time.Duration
+	// Admitted is set if its entries are applied all the same.
+	Admitted bool
+}
+
+// HungUp reports whether the caller left well before its deadline.
+func (d Departure) HungUp() bool { return d.Left > d.Waited/8 }
+
+// TakeDepartures appends the departures since the last call to dst. An Intake records them only
+// once it has an [Allowance].
+func (in *Intake) TakeDepartures(dst []Departure) []Departure {
+	if !in.departed.Load() {
+		return dst
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.departed.Store(false)
+	dst, in.departures = append(dst, in.departures...), nil
+	return dst
+}
+
+// Allow replaces the allowance, and admits the waiting calls that have room. It reports whether
+// there are admitted batches to take. Only the goroutine that takes batches may call it.
+func (in *Intake) Allow(a Allowance) bool {
+	in.mu.Lock()
+	defer in.unlock()
+	in.allowed = true
+	in.room.Store(int64(a.Room))
+	in.admitted.portion = a.Portion
+	in.allowance = a
+	if a.Forecast == nil {
+		in.allowance.Patience = Patience{}
+	}
+	in.admitWaiting(a.Room)
+	if a.Overtake {
+		in.room.Store(0)
+	}
+	return in.admitted.bytes > 0
+}
+
+// Room returns what is left of [Allowance].Room after the batches that were taken.
+func (in *Intake) Room() int { return int(in.room.Load()) }
+
+// Backlog reports whether any call waits for admission.
+func (in *Intake) Backlog() bool {
+	return in.line.length.Load() > 0 || in.aside.length.Load() > 0 || in.BulkWaits()
+}
+
+// BulkWaits reports whether bulk proposals wait for admission.
+func (in *Intake) BulkWaits() bool { return in.bulk.length.Load() > 0 }
+
+// Mark is a point in the order in which calls arrive at an [Intake].
+type Mark uint64
+
+// Mark returns the point after all calls that have arrived so far.
+func (in *Intake) Mark() Mark {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.arrivals++
+	return in.arrivals
+}
+
+// Passed reports whether all calls before a mark have been taken, or have left.
+func (in *Intake) Passed(m Mark) bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for _, l := range in.lines() {
+		if l.first != nil && l.first.entries.arrival < m {
+			return false
+		}
+	}
+	return !in.admitted.holdsBefore(m)
+}
+
+// admitWaiting admits calls until the admitted batches have so many bytes. The lock is held.
+func (in *Intake) admitWaiting(room int) {
+	if !in.Backlog() {
+		return
+	}
+	now := in.cfg.Now()
+	for in.admitted.bytes < room {
+		t := in.nextInTurn(now)
+		if t == nil {
+			break
+		}
+		if t.isRun() || in.isWorthAdmitting(t, now) {
+			in.admit(t, now)
+		}
+	}
+	in.grantMemory()
+}
+
+// nextInTurn returns the ticket to admit next, or nil if none is ready. The lock is held.
+func (in *Intake) nextInTurn(now time.Time) *Ticket {
+	call, bulk := in.line.first, in.bulk.first
+	if t := in.aside.first; t != nil {
+		// With nothing else to do, a call that may hang up is better than an idle pipeline.
+		idle := call == nil && in.needs(0) == 0
+		if idle || in.allowance.Patience.Outlasted(now.Sub(t.arrived)) {
+			call = t
+		}
+	}
+	bulkMayGo := bulk.isReady() && (call == nil || bulk.entries.arrival < call.entries.arrival)
+	switch {
+	case bulkMayGo && (in.lead > 0 || !call.isReady()):
+		return bulk
+	case call.isReady():
+		return call
+	}
+	return nil
+}
+
+// isWorthAdmitting reports whether a call's answer is likely to reach its caller. If not, it
+// refuses the call or sets it aside. The lock is held.
+func (in *Intake) isWorthAdmitting(t *Ticket, now time.Time) bool {
+	if err := t.ended(now); err != nil {
+		in.withdraw(t, err)
+		return false
+	}
+	err := in.checkDeadline(&t.entries, t.deadline, 0)
+	if err == nil && t.line == &in.line && t.mayHangUp {
+		waited := now.Sub(t.arrived)
+		if !t.entries.waiter.ordered && in.losesPatience(&t.entries, waited) {
+			in.line.moveTo(&in.aside, t)
+			return false
+		}
+		err = in.checkPatience(&t.entries, waited)
+	}
+	if err != nil {
+		in.refuse(t, err)
+	}
+	return err == nil
+}
+
+// admit moves a call, or the next portion of a run, into the admitted batches. The lock is held.
+func (in *Intake) admit(t *Ticket, now time.Time) {
+	l, before := t.line, in.admitted.bytes
+	if t.isRun() {
+		b := t.batches.takeFirst(in.admitted.portion)
+		l.resize(t, -b.Counted())
+		in.admitted.addBatch(&in.cfg, b)
+		if t.entries.bytes == 0 {
+			l.remove(t)
+		}
+	} else {
+		in.count(t.entries.bytes - t.counted)
+		l.remove(t)
+		in.delayed++
+		in.delay += now.Sub(t.arrived)
+		if t.datas != nil {
+			in.admitted.add(&in.cfg, &t.entries, t.datas)
+		} else {
+			in.admitted.join(&t.batches)
+		}
+		t.state, t.datas, t.batches = admitted, nil, filling{}
+	}
+
+	// Neither line is owed more than a portion. Otherwise the import would get 8 MiB after one
+	// call of 8 MiB, while small calls wait.
+	bytes, portion := in.admitted.bytes-before, in.admitted.portion
+	if l == &in.bulk {
+		bytes = -bytes
+	}
+	in.lead = max(-portion, min(in.lead+bytes, portion))
+}
+
+// needs returns how long a call will take behind the admitted batches and so many other bytes, or 0
+// if there is no forecast. The lock is held.
+func (in *Intake) needs(ahead int) time.Duration {
+	if in.bulk.first != nil {
+		ahead *= 2 // the two lines take turns
+	}
+	return in.allowance.Needs(in.admitted.bytes, ahead)
+}
+
+// checkDeadline refuses a call that can't meet its deadline behind so many bytes. The lock is held.
+func (in *Intake) checkDeadline(e *entries, deadline time.Time, ahead int) error {
+	if in.allowance.Forecast == nil || deadline.IsZero() || !e.refusable() {
+		return nil
+	}
+	needs, left := in.needs(ahead), deadline.Sub(in.cfg.Now())
+	if needs == 0 || needs <= left {
+		return nil
+	}
+	return in.overloaded(e, needs, left)
+}
+
+// losesPatience reports whether a call that has waited for so long is likely to hang up if it is
+// admitted now. The lock is held.
+func (in *Intake) losesPatience(e *entries, waited time.Duration) bool {
+	return in.allowance.Patience.Most > 0 && e.refusable() && in.allowance.Patience.RunsOut(waited, in.needs(0))
+}
+
+// checkPatience refuses such a call. The lock is held.
+func (in *Intake) checkPatience(e *entries, waited time.Duration) error {
+	if !in.losesPatience(e, waited) {
+		return nil
+	}
+	return in.overloaded(e, in.needs(0), in.allowance.Patience.Least-waited)
+}
+
+func (in *Intake) overloaded(e *entries, needs, left time.Duration) error {
+	in.refused.Overload += uint64(e.count)
+	in.missed.Add(1)
+	return &OverloadError{Needs: needs, Left: max(left, 0)}
+}
