@@ -76,6 +76,8 @@ type Allowance struct {
 	Room int
 	// Portion is the size at which a batch is closed, counted in the same way; 0 for no limit.
 	Portion int
+	// HoldBulk keeps bulk proposals in their line, so that only other calls use the room.
+	HoldBulk bool
 	// Overtake admits the calls that wait now, and no later ones.
 	//
 	// Deprecated: only [Proposal].Bulk lets calls overtake others.
@@ -218,6 +220,9 @@ func (in *Intake) admitWaiting(room int) {
 // nextInTurn returns the ticket to admit next, or nil if none is ready. The lock is held.
 func (in *Intake) nextInTurn(now time.Time) *Ticket {
 	call, bulk := in.line.first, in.bulk.first
+	if in.allowance.HoldBulk {
+		bulk = nil
+	}
 	if t := in.aside.first; t != nil {
 		// With nothing else to do, a call that may hang up is better than an idle pipeline.
 		idle := call == nil && in.needs(0) == 0

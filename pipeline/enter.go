@@ -207,6 +207,9 @@ func (in *Intake) arrive(e *entries, observe func(StageTime), datas [][]byte) er
 
 // isOpen reports whether a call is admitted at once. The lock is held.
 func (in *Intake) isOpen(e *entries) bool {
+	if e.bulk && in.allowance.HoldBulk {
+		return false
+	}
 	held := in.Bytes()
 	fits := held == 0 || held+e.bytes <= in.limit()
 	return in.line.first == nil && in.bulk.first == nil && held+in.covered < in.Room() && fits

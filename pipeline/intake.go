@@ -401,7 +401,7 @@ func (in *Intake) End(err error) []*Batch {
 	defer in.unlock()
 	in.close(err)
 	in.refuseAll(err, func(t *Ticket) bool { return !t.isRun() })
-	in.admitted.portion = 0
+	in.admitted.portion, in.allowance.HoldBulk = 0, false
 	in.admitWaiting(math.MaxInt)
 	batches, _ := in.take(nil, math.MaxInt, true)
 	return batches

@@ -19,17 +19,24 @@ type admitting struct {
 	// covered is the part of the intake's bytes that counts as unapplied; see [pipeline.Intake.Cover].
 	covered int
 	// flushTo is the mark before which writes ignore the window, 0 for none. closing does that for
-	// all writes.
-	flushTo pipeline.Mark
-	closing bool
+	// all writes. removing is set if the flush is for this node's removal, and not for a transfer.
+	flushTo  pipeline.Mark
+	removing bool
+	closing  bool
 	// answered is the core's QuorumAnswered, as last seen.
 	answered consensus.Instant
 	// sheds is set while the intake has a forecast.
 	sheds bool
+	// holdsBulk is set while [admitting.paceBulk] has no room.
+	holdsBulk bool
 
 	// Scratch space, reused by each round.
 	departures []pipeline.Departure
 }
+
+// transferBulkBytesMin is the least that a transfer lets an import keep uncommitted. The window may
+// be much smaller because of a slow state machine, which a transfer does not wait for.
+const transferBulkBytesMin = 1 << 20
 
 // waitReason says why writes stay in the intake.
 type waitReason uint8
@@ -79,20 +86,47 @@ func (w waitReason) holdsAdmitted() bool { return w != noWait && w != waitWindow
 
 // ignoresWindow reports whether this leader is about to give up its leadership. It appends the
 // writes that it has accepted first: afterwards it could only refuse them.
-func (a *admitting) ignoresWindow() bool {
+func (a *admitting) ignoresWindow() bool { return a.flushTo != 0 || a.leaves() }
+
+// leaves reports whether this leader closes or removes itself. Unlike a transfer, that does not
+// time out and leave it with the backlog in its log.
+func (a *admitting) leaves() bool {
 	r := a.r
-	if a.closing || a.flushTo != 0 {
+	if a.closing || a.removing {
 		return true
 	}
 	m := r.core.Membership()
 	return m.Transient && !m.Stays(r.cfg.Node)
 }
 
-// flush lets all writes that wait now ignore the window, and returns the mark after them.
-func (a *admitting) flush() pipeline.Mark {
+// flushForTransfer lets all writes that wait now ignore the window.
+func (a *admitting) flushForTransfer() {
 	a.flushTo = a.r.intake.Mark()
 	a.r.again = true
+}
+
+// flushForRemoval does the same before this node's removal, and returns the mark after them.
+func (a *admitting) flushForRemoval() pipeline.Mark {
+	a.flushForTransfer()
+	a.removing = true
 	return a.flushTo
+}
+
+// paceBulk limits an allowance during a transfer, so that an import is appended only as fast as it
+// is committed. If its backlog is too long for the link, the transfer times out, and later writes
+// would otherwise wait behind all of that backlog.
+func (a *admitting) paceBulk(next *pipeline.Allowance) {
+	if room := a.bulkRoom(); room > 0 {
+		next.Room = min(next.Room, room)
+	} else {
+		next.HoldBulk = true
+	}
+}
+
+// bulkRoom returns how many more bytes of an import may be appended during a transfer.
+func (a *admitting) bulkRoom() int {
+	uncommitted := a.r.proposals.bytes - a.covered
+	return max(a.window.Size(), transferBulkBytesMin) - uncommitted
 }
 
 // flushed reports whether the writes before a mark are in the log, or have no memory there.
@@ -161,6 +195,9 @@ func (a *admitting) allow(reason waitReason, backlog bool) (admitted bool) {
 		if backlog {
 			next.Room = max(1, a.takeableBytes())
 		}
+		if leads && !a.leaves() {
+			a.paceBulk(&next)
+		}
 	default:
 		next.Room = a.window.Room()
 		if backlog {
@@ -170,6 +207,8 @@ func (a *admitting) allow(reason waitReason, backlog bool) (admitted bool) {
 			next.Portion = min(next.Portion, next.Room)
 		}
 	}
+
+	a.holdsBulk = next.HoldBulk
 
 	// Most rounds need not take the intake's lock, since its old allowance is close enough.
 	known := r.intake.Room()
@@ -185,10 +224,12 @@ func (a *admitting) allow(reason waitReason, backlog bool) (admitted bool) {
 // are in the log. The core may begin a transfer in any step, so it must know of a backlog before.
 func (a *admitting) holdTransfer(backlog bool) {
 	r := a.r
-	if a.flushTo != 0 && a.flushed(a.flushTo) {
-		a.flushTo = 0
-	}
 	transfers := r.status.Transferee != 0
+	needed := transfers || a.removing
+	if a.flushTo != 0 && (!needed || a.flushed(a.flushTo)) {
+		a.flushTo, a.removing = 0, false
+		r.again = true // the intake needs its usual allowance again
+	}
 	if released := r.core.HoldTransfer(a.flushTo != 0 || (backlog && !transfers)); released {
 		r.Step(consensus.Input{Kind: consensus.InputTick})
 	}
@@ -206,6 +247,9 @@ func (a *admitting) watch() {
 	}
 	r.applier.AwaitRoom()
 	if a.window.Due(r.out.Commit, r.applier.Applied()) || (full && a.waitReason() != waitApplier) {
+		r.again = true
+	}
+	if a.holdsBulk && a.bulkRoom() > 0 {
 		r.again = true
 	}
 }

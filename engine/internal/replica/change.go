@@ -193,7 +193,7 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 // hurries them if not. A leader that has committed its own removal could only refuse them.
 func (c *change) followsAcceptedWrites(r *Replica) bool {
 	if c.after == 0 {
-		c.after = r.admitting.flush()
+		c.after = r.admitting.flushForRemoval()
 	}
 	return r.admitting.flushed(c.after)
 }

@@ -128,7 +128,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		n.Vote, n.Err = r.status.Vote, r.noteRole(e)
 	case consensus.TransferStarted:
 		if !r.status.Blocked {
-			r.admitting.flush()
+			r.admitting.flushForTransfer()
 		}
 	case consensus.TransferEnded:
 		r.again = true // to take the proposals that waited

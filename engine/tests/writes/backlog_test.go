@@ -119,6 +119,37 @@ func TestAcceptedWritesPrecedeTheEndOfALeadership(t *testing.T) {
 	}
 }
 
+func TestFailedTransferKeepsAnImportOutOfTheLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		o, _, _ := testbed.OnSlowDisks(t, testbed.Options{Nodes: 3, Blind: true}, time.Sleep)
+		leader := testbed.Start(t, o).Leader()
+		var imported sync.WaitGroup
+		p := engine.Proposal{Data: make([]byte, 16<<10), Bulk: true}
+		for range 2000 { // ten seconds of work for the disks
+			imported.Add(1)
+			err := leader.SubmitAsync(context.Background(), p, func(_ engine.Result, err error) {
+				if err != nil {
+					t.Error(err)
+				}
+				imported.Done()
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		defer imported.Wait()
+		time.Sleep(time.Second)
+		if err := leader.TransferLeadership(t.Context(), 2); err == nil {
+			t.Fatal("the transfer did not wait for the import")
+		}
+		began := time.Now()
+		if _, err := leader.Propose(t.Context(), nil); err != nil || time.Since(began) > time.Second {
+			t.Errorf("the next write returned %v after %v, want success within a second", err, time.Since(began))
+		}
+	})
+}
+
 func TestCommittedDoesNotWaitForTheStateMachine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
