@@ -5,12 +5,15 @@
 # Alerts on rare events use the time of the last one, because increase() misses an event before the first scrape. Where they also have a
 # counter, it covers nodes whose version of the engine doesn't export that time.
 #
+# Clusters of the same name are told apart by the label namespace, if their targets have it. An alert that is only pending
+# silences no other.
+#
 # To test this file: promtool test rules testdata/alerts_test.yml
 groups:
   - name: millrace
     rules:
       - alert: MillraceNoLeader
-        expr: max by (cluster_id) (millrace_node_leader_heard) == 0
+        expr: max by (namespace, cluster_id) (millrace_node_leader_heard) == 0
         for: 15s
         labels: {severity: page}
         annotations:
@@ -29,8 +32,8 @@ groups:
       - alert: MillraceVoterMissing
         # A pod that is pending, or fails at a new address, is no target that ever had a node. The leader still misses it.
         expr: |
-          group by (cluster_id, peer_id) (millrace_peer_silent_seconds > 10 and millrace_peer_voter == 1)
-          unless on (cluster_id) ALERTS{alertname="MillraceNodeDown"}
+          group by (namespace, cluster_id, peer_id) (millrace_peer_silent_seconds > 10 and millrace_peer_voter == 1)
+          unless on (namespace, cluster_id) ALERTS{alertstate="firing", alertname="MillraceNodeDown"}
         for: 5m
         labels: {severity: page}
         annotations:
@@ -40,10 +43,10 @@ groups:
         # No target of the last day still has a node or host. A target may have it under a new cluster name, after a recovery, and a pod
         # at a new address.
         expr: |
-          group by (cluster_id) (last_over_time({__name__=~"millrace_(node|host)_running"}[1d]))
-          unless on (cluster_id) (
+          group by (namespace, cluster_id) (last_over_time({__name__=~"millrace_(node|host)_running"}[1d]))
+          unless on (namespace, cluster_id) (
             last_over_time({__name__=~"millrace_(node|host)_running", pod=""}[1d])
-              and on (job, instance) {__name__=~"millrace_(node|host)_running"}
+              and on (namespace, job, instance) {__name__=~"millrace_(node|host)_running"}
             or last_over_time({__name__=~"millrace_(node|host)_running", pod!=""}[1d])
               and on (namespace, pod) {__name__=~"millrace_(node|host)_running"}
           )
@@ -94,12 +97,12 @@ groups:
         # This counts the minutes with a change of leader, since one restart of a host changes the leaders of many groups at once. Each
         # node or host that has started recently excuses two such minutes.
         expr: |
-          max by (cluster_id) (count_over_time(
+          max by (namespace, cluster_id) (count_over_time(
             (millrace_events_total{event="leader-changed"} > millrace_events_total{event="leader-changed"} offset 1m)[15m:1m]
           ))
           > 4 + 2 * (
-            count by (cluster_id) (time() - millrace_start_timestamp_seconds < 20 * 60)
-            or 0 * group by (cluster_id) (millrace_events_total{event="leader-changed"})
+            count by (namespace, cluster_id) (time() - millrace_start_timestamp_seconds < 20 * 60)
+            or 0 * group by (namespace, cluster_id) (millrace_events_total{event="leader-changed"})
           )
         for: 2m
         labels: {severity: ticket}
@@ -113,7 +116,7 @@ groups:
           summary: "The disk has made nothing durable for 2 s. After 5 s a leader steps down."
           action: "Check the disk and what else uses it."
       - alert: MillraceDiskSlow
-        expr: histogram_quantile(0.99, sum by (cluster_id, node_id, le) (rate(millrace_disk_sync_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (namespace, cluster_id, node_id, le) (rate(millrace_disk_sync_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -134,7 +137,7 @@ groups:
           summary: "The entries that wait for the state machine are near their limit. Then writes wait."
           action: "Look for slow commands, and reduce the load."
       - alert: MillraceWritesRefused
-        expr: sum by (cluster_id, node_id) (rate(millrace_refused_proposals_total{reason=~".+-full"}[5m])) > 0
+        expr: sum by (namespace, cluster_id, node_id) (rate(millrace_refused_proposals_total{reason=~".+-full"}[5m])) > 0
         for: 1m
         labels: {severity: ticket}
         annotations:
@@ -142,10 +145,10 @@ groups:
           action: "Reduce the load; look at disk and state machine."
       - alert: MillraceOverloaded
         expr: |
-          sum by (cluster_id, node_id) (rate(millrace_refused_proposals_total{reason=~"overload|abandoned"}[5m])) > 0
-          or max by (cluster_id, node_id) (millrace_admission_waiting_seconds) > 0.5
-          or sum by (cluster_id, node_id) (rate(millrace_host_shed_proposals_total[5m])) > 0
-          or max by (cluster_id, node_id) (millrace_host_admission_waiting_seconds) > 0.5
+          sum by (namespace, cluster_id, node_id) (rate(millrace_refused_proposals_total{reason=~"overload|abandoned"}[5m])) > 0
+          or max by (namespace, cluster_id, node_id) (millrace_admission_waiting_seconds) > 0.5
+          or sum by (namespace, cluster_id, node_id) (rate(millrace_host_shed_proposals_total[5m])) > 0
+          or max by (namespace, cluster_id, node_id) (millrace_host_admission_waiting_seconds) > 0.5
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -224,8 +227,8 @@ groups:
           action: "Read the end of its log, then start it, or see #lost-disk."
       - alert: MillraceHostMissing
         expr: |
-          count by (cluster_id) (millrace_host_running) < max_over_time(count by (cluster_id) (millrace_host_running)[6h:1m])
-          unless on (cluster_id) ALERTS{alertname="MillraceHostDown"}
+          count by (namespace, cluster_id) (millrace_host_running) < max_over_time(count by (namespace, cluster_id) (millrace_host_running)[6h:1m])
+          unless on (namespace, cluster_id) ALERTS{alertstate="firing", alertname="MillraceHostDown"}
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -241,7 +244,7 @@ groups:
           summary: "A group on host {{ $labels.node_id }} had the event {{ $labels.event }} in the last hour."
           action: "The host's log names the group; see #log-lines-at-level-error."
       - alert: MillraceGroupsWithoutLeader
-        expr: min by (cluster_id) (millrace_host_leaderless_groups) > 0
+        expr: min by (namespace, cluster_id) (millrace_host_leaderless_groups) > 0
         for: 15s
         labels: {severity: page}
         annotations:
@@ -255,7 +258,7 @@ groups:
           summary: "Host {{ $labels.node_id }} has no leader for some groups. If other hosts have, it is cut off from them."
           action: "\"millrace status\" shows each group and what it lacks."
       - alert: MillraceLeadersUneven
-        expr: max by (cluster_id) (millrace_host_led_groups) > 2 * avg by (cluster_id) (millrace_host_led_groups) + 10
+        expr: max by (namespace, cluster_id) (millrace_host_led_groups) > 2 * avg by (namespace, cluster_id) (millrace_host_led_groups) + 10
         for: 10m
         labels: {severity: ticket}
         annotations:

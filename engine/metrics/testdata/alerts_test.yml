@@ -474,3 +474,34 @@ tests:
       - expr: *fired
         eval_time: 20m
         exp_samples: []
+
+  - name: healthy clusters of the same name hide nothing in other namespaces
+    interval: 1m
+    input_series:
+      - {series: 'millrace_node_running{namespace="well", pod="kv-0", cluster_id="c"}', values: 1x20}
+      - {series: 'millrace_node_leader_heard{namespace="well", pod="kv-0", cluster_id="c"}', values: 1x20}
+      - {series: 'millrace_host_leaderless_groups{namespace="well", pod="kv-0", cluster_id="c"}', values: 0x20}
+      - {series: 'millrace_node_leader_heard{namespace="stuck", pod="kv-0", cluster_id="c"}', values: 1x5 0x15}
+      - {series: 'millrace_host_leaderless_groups{namespace="stuck", pod="kv-0", cluster_id="c"}', values: 0x5 1x15}
+      - {series: 'millrace_node_running{namespace="gone", pod="kv-0", cluster_id="c"}', values: 1x5 stale}
+    promql_expr_test:
+      - expr: group by (alertname, namespace) (ALERTS{alertstate="firing", severity="page"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MillraceNoLeader", namespace="stuck"}', value: 1}
+          - {labels: '{alertname="MillraceGroupsWithoutLeader", namespace="stuck"}', value: 1}
+          - {labels: '{alertname="MillraceClusterGone", namespace="gone"}', value: 1}
+
+  - name: a voter is missing while single scrapes of another node fail
+    interval: 1m
+    input_series:
+      - {series: 'up{job="j", instance="a"}', values: 1x2 0 1x2 0 1x2 0 1x2 0 1x2 0 1x2}
+      - {series: 'millrace_node_running{job="j", instance="a", cluster_id="c"}', values: 1x22}
+      - {series: 'millrace_peer_silent_seconds{job="j", instance="b", cluster_id="c", peer_id="1"}', values: 0x5 60+60x15}
+      - {series: 'millrace_peer_voter{job="j", instance="b", cluster_id="c", peer_id="1"}', values: 1x21}
+    promql_expr_test:
+      - expr: *fired
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MillraceVoterMissing"}', value: 1}
+          - {labels: '{alertname="MillracePeerSilent"}', value: 1}
