@@ -8,7 +8,7 @@ replace (
 )
 
 require (
-	github.com/millrace/millrace v0.0.0-20261226023722-f2e63b2a4451
+	github.com/millrace/millrace v0.0.0-20261226151245-7310e123d975
 	github.com/millrace/millrace/examples/events v0.0.0
 	go.uber.org/goleak v1.3.0
 )

@@ -34,6 +34,8 @@
 //   - Snapshots are written and loaded one key at a time. A Restore needs disk space for both the
 //     old and the new state, until pebble's compactions have removed the old one.
 //
+// A read of a damaged block makes Read, Update or the snapshot return an error.
+//
 // If pebble can't write its tables, Update and Sync return the error, which stops the node. If it
 // can't write its manifest, or a table for which an Update already waits, the process ends through
 // the Fatalf of pebble's logger.

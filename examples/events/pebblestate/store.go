@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -23,6 +24,9 @@ const (
 const (
 	memTableBytesDefault = 16 << 20 // pebble's 4 MiB make many small tables; Sync waits longer for more
 	tableBytesDefault    = 32 << 20
+	// flushDelayDefault is how soon a deleted range is flushed. Pebble frees its space only then, and
+	// an idle store has no other reason to flush.
+	flushDelayDefault = 10 * time.Second
 )
 
 // Store is an ordered map of keys to values on disk, with the log ID of its last update.
@@ -55,7 +59,8 @@ type Store struct {
 //
 // Options may be nil. Set them to tune pebble, for example its CacheSize, or to use another FS.
 // Open does not change them. It always turns pebble's write-ahead log off, and orders keys by
-// their bytes. Unless the options say otherwise, memtables have 16 MiB and only errors are logged.
+// their bytes. Unless the options say otherwise, memtables have 16 MiB, the space of a deleted range
+// is freed after about 10 s, and only errors are logged.
 func Open(dir string, options *pebble.Options) (*Store, error) {
 	options = withDefaults(options)
 	broken := watchFailures(dir, options)
@@ -116,16 +121,24 @@ func withDefaults(given *pebble.Options) *pebble.Options {
 	if o.MemTableSize == 0 {
 		o.MemTableSize = memTableBytesDefault
 	}
+	if o.FlushDelayDeleteRange == 0 {
+		o.FlushDelayDeleteRange = flushDelayDefault
+	}
 	if o.FormatMajorVersion == pebble.FormatDefault {
 		o.FormatMajorVersion = pebble.FormatColumnarBlocks // fixed, so that a newer pebble changes no files
 	}
 	if o.Logger == nil {
 		o.Logger = errorsOnly{pebble.DefaultLogger}
 	}
+	var listener pebble.EventListener // a copy, since pebble fills in the missing functions
 	if o.EventListener != nil {
-		listener := *o.EventListener // pebble fills in the missing functions
-		o.EventListener = &listener
+		listener = *o.EventListener
 	}
+	if listener.DataCorruption == nil {
+		// Pebble's default ends the process, before the read can return its error.
+		listener.DataCorruption = func(info pebble.DataCorruptionInfo) { o.Logger.Errorf("%s", info) }
+	}
+	o.EventListener = &listener
 	o.EnsureDefaults()
 	return o
 }
