@@ -169,6 +169,9 @@ type Config struct {
 	// Witness opens this node as a witness: it stores frame headers instead of entries, votes and
 	// counts for commits, never leads, and has no state machine. It must agree with the node's
 	// entry in the membership; see [WitnessError]. Default: false.
+	//
+	// An entry that only the leader and a witness have acknowledged is committed, but has one copy.
+	// If that leader fails before another voter has the entry, no leader is elected until it returns.
 	Witness bool
 
 	// --- Optional features ---

@@ -45,6 +45,10 @@ type election struct {
 	// unanswered counts, by position in the membership, the last requests for a vote that a voter has left unanswered, up to
 	// unansweredMax. It starts anew when this node leads or hears a leader.
 	unanswered []uint8
+	// witness is the last witness that refused a candidate with a shorter log, and witnessLog is the
+	// end of its log. They only explain why there is no leader; see [Core.WitnessAhead].
+	witness    codec.NodeID
+	witnessLog codec.LogID
 }
 
 // unansweredMax is how many requests for a vote a silent voter leaves unanswered. The last one may just have been sent; it had a
@@ -131,6 +135,7 @@ func (e *election) follows(c *Core) {
 		clear(e.unanswered)
 		e.reset(c)
 	}
+	e.witness = 0
 	e.leaseEnd = c.now.Add(c.cfg.ElectionTimeoutMin)
 	e.deadline = c.now.Add(e.timeout)
 	e.asking, e.forgot = codec.Vote{}, false
@@ -300,6 +305,32 @@ func (c *Core) noteAlive(id codec.NodeID) {
 	}
 }
 
+// noteVoteReply notes any answer to a request for a vote. A voter that refuses is not silent.
+func (c *Core) noteVoteReply(in *Input) {
+	c.noteAlive(in.Peer)
+	if in.Message.Status != codec.StatusOK {
+		c.noteRefusal(in.Peer, in.Message.Log, c.log.last)
+	}
+}
+
+// noteRefusal remembers a voter that is a witness and has a longer log than the candidate it refused.
+func (c *Core) noteRefusal(voter codec.NodeID, voterLog, candidateLog codec.LogID) {
+	if i := c.members.position(voter); i >= 0 && c.members.witness[i] && voterLog.Compare(candidateLog) > 0 {
+		c.election.witness, c.election.witnessLog = voter, voterLog
+	}
+}
+
+// WitnessAhead returns a witness that has refused a candidate for its shorter log since a leader
+// was last heard, and the end of the witness's log. It returns 0 if there is none. Such a witness
+// can neither lead nor send the entries, so the election needs another voter that has them.
+func (c *Core) WitnessAhead() (witness codec.NodeID, last codec.LogID) {
+	e := &c.election
+	if e.witness == 0 || (e.witness != c.cfg.Node && e.witnessLog.Compare(c.log.last) <= 0) {
+		return 0, codec.LogID{}
+	}
+	return e.witness, e.witnessLog
+}
+
 // IgnoresVotes reports whether a voter has left this node's requests for a vote unanswered for at least an election timeout. While a leader is
 // heard it reports false.
 func (c *Core) IgnoresVotes(id codec.NodeID) bool {
@@ -324,6 +355,7 @@ func (c *Core) voteRequest(in *Input) {
 				c.election.termSeen = max(c.election.termSeen, m.Vote.Leader.Term)
 			}
 			c.letLearnerCampaign(m)
+			c.noteRefusal(c.cfg.Node, c.log.last, m.Log)
 		}
 		reply.Status, reply.Vote = codec.StatusRefused, c.vote
 		c.sendNow(in.Peer, codec.LaneControl, reply, codec.FrameMeta{})
@@ -359,12 +391,12 @@ func (c *Core) grants(candidate codec.NodeID, m *codec.Message) bool {
 }
 
 func (c *Core) voteReply(in *Input) {
-	c.noteAlive(in.Peer)
 	m, e := &in.Message, &c.election
 	if m.PreVote {
 		c.preVoteReply(in)
 		return
 	}
+	c.noteVoteReply(in)
 	position := c.members.position(in.Peer)
 	if position < 0 || !c.members.voter[position] {
 		return

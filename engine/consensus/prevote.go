@@ -29,6 +29,7 @@ func (c *Core) preVote() {
 // preVoteReply counts a voter that would grant this campaign, or remembers the refusing node's term for the next
 // pre-vote. Otherwise a node with a longer log and one with a higher term would refuse each other forever.
 func (c *Core) preVoteReply(in *Input) {
+	c.noteVoteReply(in)
 	m, e := &in.Message, &c.election
 	position := c.members.position(in.Peer)
 	if !m.PreVote || e.asking.IsZero() || position < 0 || !c.members.voter[position] {

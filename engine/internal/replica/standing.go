@@ -17,7 +17,7 @@ type Standing struct {
 	Membership *codec.Membership // the effective one; nil if the member knows none
 	Excluded   error             // why no other node can be its leader; nil if one may
 
-	noQuorum  string  // names the silent voters without which there is no quorum; "" if a leader is heard
+	noQuorum  string  // names the voters that prevent a quorum; "" if a leader is heard
 	wrongNode string  // names a node that answers at another one's address; "" if there is a leader
 	cfg       *Config // of the member
 }
@@ -140,6 +140,9 @@ func (r *Replica) Standing() *Standing {
 			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.book.OtherDisk(id) != nil }); i >= 0 {
 				now.noQuorum += ": " + r.book.OtherDisk(absent[i]).Error()
 			}
+		} else if witness, last := r.core.WitnessAhead(); witness != 0 {
+			now.noQuorum = fmt.Sprintf("witness %d votes only for a node with the entries up to %v, and has no data to send; "+
+				"start a voter that has them, such as node %d, which wrote them", witness, last, last.Leader.Node)
 		}
 	}
 	if before := r.standing; now != *before {
