@@ -33,6 +33,8 @@ type (
 	//     clock, use the Time of an [Entry].
 	//   - Apply runs on a goroutine of the node, one call at a time. The program reads its state on
 	//     other goroutines, so the state needs a lock.
+	//   - Apply must not call its node. Writes, reads and Close wait for Apply, and so would wait
+	//     forever. Hand such work to another goroutine, and don't wait for it.
 	//   - Both slices and the entries' data belong to the node. Apply must not modify the data, and
 	//     must copy what it keeps after it returns. A result's data belongs to the node from then
 	//     on and must not change.

@@ -267,7 +267,8 @@ func (a *Applier) run() {
 	defer func() {
 		if !returned && !rests {
 			a.exited()
-			a.run() // a deferred function may block while the goroutine ends
+			// Goroutine: takes the place of the one that is ending; ends at the latest by Close.
+			go a.run()
 		} else if returned {
 			close(a.done)
 		}
@@ -288,17 +289,20 @@ func (a *Applier) run() {
 	}
 }
 
-// exited fails the taken items after the state machine called [runtime.Goexit]. Their callers would otherwise wait
-// for ever.
+// exited stops the state machine after it or a callback has called [runtime.Goexit]. It puts the
+// taken items back, since their callers would otherwise wait for ever.
 func (a *Applier) exited() {
-	failure := &StateMachineError{Call: "Apply", Cause: errExited, Stack: string(debug.Stack())}
-	if asked := a.batch.entries[a.batch.ran:]; len(asked) > 0 {
-		failure.First, failure.Last = asked[0].ID.Index, asked[len(asked)-1].ID.Index
+	if a.failure == nil {
+		failure := &StateMachineError{Call: "Apply", Cause: errExited, Stack: string(debug.Stack())}
+		if asked := a.batch.entries[a.batch.ran:]; len(asked) > 0 {
+			failure.First, failure.Last = asked[0].ID.Index, asked[len(asked)-1].ID.Index
+		}
+		a.failure = failure
+		a.events.Failed(a.failure)
 	}
-	a.failure = failure
-	a.events.Failed(a.failure)
-	a.failItems(a.taken, a.failure)
-	clear(a.taken)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.queue, a.taken = append(a.taken, a.queue...), nil
 }
 
 // Pump does the work of the goroutine that a [ApplierStart.Manual] applier doesn't have. It reports whether there was
@@ -349,7 +353,9 @@ func (a *Applier) turn() (worked, closed bool) {
 // batch.
 func (a *Applier) failItems(items []applyItem, failure error) {
 	for i := range items {
-		switch item := &items[i]; {
+		item := items[i]
+		items[i] = applyItem{} // so that it is not ended twice if a callback ends the goroutine
+		switch {
 		case item.frame.IsZero():
 			_ = item.end(a, failure) // it receives the failure and has no other error
 		case item.batch != nil:

@@ -232,11 +232,11 @@ func (b *Batch) Answer(results []Result) {
 	if len(results) != b.entries {
 		panic("BUG: a batch needs one result per entry")
 	}
-	for _, w := range b.waiters {
-		w.answer(results[:w.entries])
+	b.end(b.waiters, func(w *waiter) {
+		own := results[:w.entries]
 		results = results[w.entries:]
-	}
-	b.free()
+		w.answer(own)
+	})
 }
 
 // answerEach gives every caller the outcomes of its entries, one per entry in order, and ends the batch.
@@ -244,34 +244,46 @@ func (b *Batch) answerEach(outcomes []outcome) {
 	if len(outcomes) != b.entries {
 		panic("BUG: a batch needs one outcome per entry")
 	}
-	for _, w := range b.waiters {
-		for range w.entries {
-			if o := &outcomes[0]; o.err != nil {
+	b.end(b.waiters, func(w *waiter) {
+		own := outcomes[:w.entries]
+		outcomes = outcomes[w.entries:]
+		for i := range own {
+			if o := &own[i]; o.err != nil {
 				w.fail(1, o.err)
 			} else {
 				w.answer([]Result{o.result})
 			}
-			outcomes = outcomes[1:]
 		}
-	}
-	b.free()
+	})
 }
 
 // Lose gives every caller an [UnknownError] with the log id of its first entry, and ends the batch, whose first entry
 // has the log id first. Callers of a deposed leader are answered at once, although a successor may still commit the
 // entries, so that none hangs during a partition.
 func (b *Batch) Lose(first codec.LogID, cause error) {
-	for _, w := range b.waiters {
-		w.fail(int(w.entries), &UnknownError{LogID: first, Cause: cause})
+	b.end(b.waiters, func(w *waiter) {
+		err := &UnknownError{LogID: first, Cause: cause}
 		first.Index += codec.Index(w.entries)
-	}
-	b.free()
+		w.fail(int(w.entries), err)
+	})
 }
 
 // Fail gives every caller the error and ends the batch.
 func (b *Batch) Fail(err error) {
-	for _, w := range b.waiters {
-		w.fail(int(w.entries), err)
+	b.end(b.waiters, func(w *waiter) { w.fail(int(w.entries), err) })
+}
+
+// end answers the waiters in order, and frees the batch. A callback may end its goroutine, as
+// t.Fatal does. The others are then answered while that goroutine unwinds.
+func (b *Batch) end(waiters []waiter, answer func(*waiter)) {
+	next := 0
+	defer func() {
+		if next < len(waiters) {
+			b.end(waiters[next+1:], answer)
+		}
+	}()
+	for ; next < len(waiters); next++ {
+		answer(&waiters[next])
 	}
 	b.free()
 }

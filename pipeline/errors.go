@@ -132,8 +132,8 @@ var ErrNotAdopter = errors.New("no Adopter")
 // closed.
 var errCut = fmt.Errorf("the entry is committed, but the node closed before the state machine applied it: node %w", ErrStopped)
 
-// errExited is the cause in a [StateMachineError] for an Apply that called runtime.Goexit.
-var errExited = errors.New("it ended its goroutine, as t.FailNow and t.Fatal do; return an error or panic instead")
+// errExited is the cause in a [StateMachineError] for an Apply or a callback that called runtime.Goexit.
+var errExited = errors.New("it or a callback ended its goroutine, as t.FailNow and t.Fatal do; return an error or panic instead")
 
 // StateMachineError stops the node: the state machine returned an error or panicked. For Apply, First to Last are the
 // entries that it was given; no entry may be skipped, so the node can't continue. For other methods they are the last

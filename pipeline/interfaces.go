@@ -26,6 +26,8 @@ type StateMachine interface {
 	// Both slices and the entries' data belong to the node: Apply must not change the data, and must copy whatever it
 	// keeps.
 	//
+	// Apply must not call its node: writes, reads and Close wait for Apply.
+	//
 	// An error or a panic stops the node with a [StateMachineError]. The node never skips an entry, and never applies
 	// one twice in the same run. A command that the application rejects is therefore an answer in results, not an
 	// error.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -225,6 +226,31 @@ func TestSubmitAsyncLeavesWithItsContext(t *testing.T) {
 			if err := leader.SubmitAsync(t.Context(), p, func(engine.Result, error) {}); !errors.As(err, new(*engine.ArgumentError)) {
 				t.Errorf("SubmitAsync(%+v) returned %v, want an ArgumentError", p, err)
 			}
+		}
+	})
+}
+
+// TestCallbacksThatEndTheirGoroutine: each does so, as t.Fatal would, both with a result and with an error.
+func TestCallbacksThatEndTheirGoroutine(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCostly(t, testbed.Options{})
+		leader := c.Leader()
+		var answers sync.WaitGroup
+		for range backlogEntries {
+			answers.Add(1)
+			err := leader.ProposeAsync(make([]byte, 1000), func(engine.Result, error) {
+				answers.Done()
+				runtime.Goexit()
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		answers.Wait()
+		delete(c.Nodes, leader.NodeID())
+		if err := leader.Close(); !errors.As(err, new(*engine.StateMachineError)) {
+			t.Errorf("the node ended with %v, want a StateMachineError", err)
 		}
 	})
 }
