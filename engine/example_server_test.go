@@ -1,11 +1,14 @@
 package engine_test
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"os"
+	"sync"
+	"time"
 
 	"github.com/panjf2000/gnet/v2"
 
@@ -44,49 +47,96 @@ type lineServer struct {
 	node *engine.Raft
 }
 
-// client is the context of a connection's writes.
-type client struct {
-	ctx    context.Context
-	hangUp context.CancelFunc
-}
-
 // OnOpen is called for each new connection.
 func (s *lineServer) OnOpen(c gnet.Conn) ([]byte, gnet.Action) {
-	ctx, hangUp := context.WithCancel(context.Background())
-	c.SetContext(client{ctx, hangUp})
+	// gnet closes a connection as soon as the client has finished sending. A second descriptor keeps it open for the answers.
+	fd, err := c.Dup()
+	if err != nil {
+		return nil, gnet.Close
+	}
+	c.SetContext(&answers{socket: os.NewFile(uintptr(fd), "client")})
 	return nil, gnet.None
-}
-
-// OnClose withdraws the writes of a connection that still wait for admission.
-func (s *lineServer) OnClose(c gnet.Conn, _ error) gnet.Action {
-	c.Context().(client).hangUp()
-	return gnet.None
 }
 
 // OnTraffic is called by an event loop for each connection that has sent something.
 func (s *lineServer) OnTraffic(c gnet.Conn) gnet.Action {
-	ctx := c.Context().(client).ctx
+	out := c.Context().(*answers)
 	received, _ := c.Peek(-1)
 	whole := bytes.LastIndexByte(received, '\n') + 1
 	for line := range bytes.Lines(received[:whole]) {
-		err := s.node.SubmitAsync(ctx, engine.Proposal{Data: bytes.TrimSpace(line)}, func(r engine.Result, err error) {
-			if engine.FateOf(err) == engine.FateNotDone { // a refusal can overtake the answers to earlier lines
-				c.Close()
-				return
-			}
-			c.AsyncWrite(fmt.Appendf(nil, "%q %v\n", r.Data, err), nil)
-		})
-		if err != nil {
-			return gnet.Close
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		send := out.reserve() // a refusal may come before the answers to earlier lines
+		answer := func(r engine.Result, err error) {
+			cancel()
+			send(fmt.Appendf(nil, "%q %v\n", r.Data, err))
+		}
+		if err := s.node.SubmitAsync(ctx, engine.Proposal{Data: bytes.TrimSpace(line)}, answer); err != nil {
+			answer(engine.Result{}, err)
 		}
 	}
 	if whole > 0 {
 		c.Discard(whole)
 	}
-	if c.InboundBuffered()+c.OutboundBuffered() > 1<<20 { // gnet sets no limit
+	if c.InboundBuffered() > 1<<20 || out.waiting() > 100_000 { // gnet sets no limit
+		out.socket.Close()
 		return gnet.Close
 	}
 	return gnet.None
+}
+
+// OnClose is called when a client has finished sending. It still gets the answers to all its lines.
+func (s *lineServer) OnClose(c gnet.Conn, _ error) gnet.Action {
+	if out, ok := c.Context().(*answers); ok {
+		out.change(func() { out.ended = true })
+	}
+	return gnet.None
+}
+
+// answers writes a connection's answers in the order of its lines. It has a goroutine only while it writes.
+type answers struct {
+	socket *os.File
+
+	mu      sync.Mutex
+	queue   []*[]byte // the text of each is nil until it is known
+	writing bool
+	ended   bool
+}
+
+// reserve returns the function that sends the next answer. That function does not block.
+func (a *answers) reserve() (send func([]byte)) {
+	place := new([]byte)
+	a.change(func() { a.queue = append(a.queue, place) })
+	return func(text []byte) { a.change(func() { *place = text }) }
+}
+
+func (a *answers) waiting() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.queue)
+}
+
+// change calls f under the lock, and then writes the answers that are due.
+func (a *answers) change(f func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if f(); a.writing {
+		return
+	}
+	var due []byte
+	for len(a.queue) > 0 && *a.queue[0] != nil {
+		due, a.queue = append(due, *a.queue[0]...), a.queue[1:]
+	}
+	if a.writing = due != nil; a.writing {
+		go func() {
+			a.socket.SetWriteDeadline(time.Now().Add(time.Minute))
+			if _, err := a.socket.Write(due); err != nil {
+				a.socket.Close()
+			}
+			a.change(func() { a.writing = false })
+		}()
+	} else if a.ended && len(a.queue) == 0 {
+		a.socket.Close()
+	}
 }
 
 // Serve clients on an event loop. No goroutine waits for a write, and the writes of all connections share batches.
@@ -123,11 +173,8 @@ func ExampleRaft_SubmitAsync_eventLoop() {
 	}
 	defer client.Close()
 	fmt.Fprint(client, "cup\nbook\n")
-	answers := bufio.NewScanner(client)
-	for range 2 {
-		answers.Scan()
-		fmt.Println(answers.Text())
-	}
+	client.(*net.TCPConn).CloseWrite()
+	io.Copy(os.Stdout, client)
 	// Output:
 	// "" <nil>
 	// "cup" <nil>
