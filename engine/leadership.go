@@ -194,9 +194,11 @@ func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.
 }
 
 // OnLeaderChange calls fn with the leader that [Raft.WaitLeader] would return, or the zero Node for
-// none, and again after each change, sequentially on a dedicated goroutine. Changes that occur
-// while fn runs are coalesced into one call with the newest state. When the node ends, the last
-// call reports no leader. The returned function ends the registration and waits for a running call;
+// none, and again after each change, sequentially on a dedicated goroutine. A new Address or Data
+// of the leader is a change too, with the same vote. Changes that occur while fn runs are coalesced
+// into one call with the newest state. When the node ends, the last call reports no leader.
+//
+// The returned function ends the registration and waits for a running call;
 // fn must call neither it nor [Raft.Close]. Errors: an [ArgumentError]; one that wraps
 // [ErrStopped].
 func (r *Raft) OnLeaderChange(fn func(leader Node, vote Vote)) (end func(), err error) {
@@ -208,7 +210,9 @@ func (r *Raft) OnLeaderChange(fn func(leader Node, vote Vote)) (end func(), err 
 		var vote Vote
 		for first := true; ; first = false {
 			now := r.standing.Load()
-			if leader := now.Reachable(); first || leader.ID != told.ID || leader.ID != 0 && now.Vote != vote {
+			leader := now.Reachable()
+			same := leader.ID == told.ID && leader.Address == told.Address && leader.Data == told.Data
+			if first || !same || (leader.ID != 0 && now.Vote != vote) {
 				told, vote = leader, now.Vote
 				fn(leader, vote)
 			}

@@ -172,3 +172,21 @@ func TestWithdrawnDataKeepsTheWayBack(t *testing.T) {
 		}
 	})
 }
+
+// TestOnLeaderChangeReportsNewData: the leader stays the same.
+func TestOnLeaderChangeReportsNewData(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
+		leader, follower := c.Follower()
+		told := make(chan string, 10)
+		if _, err := follower.OnLeaderChange(func(n engine.Node, _ engine.Vote) { told <- n.Data }); err != nil {
+			t.Fatal(err)
+		}
+		before := <-told
+		c.Change(engine.SetNode(engine.Node{ID: leader.NodeID(), Data: "new"}))
+		if after := <-told; before != "" || after != "new" {
+			t.Errorf("the callback got %q and then %q, want the new data", before, after)
+		}
+	})
+}
