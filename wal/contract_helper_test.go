@@ -25,6 +25,7 @@ type groupLog interface {
 type nodeLog interface {
 	Groups() []codec.GroupID
 	GroupsRemoved() []codec.GroupID
+	HasGroup(codec.GroupID) (has, removed bool)
 	Incarnation() codec.Incarnation
 	Peers() map[codec.NodeID]codec.Incarnation
 	RememberPeer(codec.NodeID, codec.Incarnation, func(error))

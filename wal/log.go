@@ -389,6 +389,19 @@ func (l *Log) GroupsRemoved() []codec.GroupID {
 	return l.catalog.groupsWhere(func(g *groupInfo) bool { return g.removed.Lives > 0 && !g.written() })
 }
 
+// HasGroup reports whether [Log.Groups] and [Log.GroupsRemoved] return a group, without visiting
+// the others.
+func (l *Log) HasGroup(id codec.GroupID) (has, removed bool) {
+	l.catalog.mu.Lock()
+	defer l.catalog.mu.Unlock()
+	g := l.catalog.groups[id]
+	if g == nil {
+		return false, false
+	}
+	removed = g.removed.Lives > 0 && !g.written()
+	return removed || g.written(), removed
+}
+
 // Stats returns the counters and sizes of the log.
 func (l *Log) Stats() Stats {
 	l.catalog.mu.Lock()

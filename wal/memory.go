@@ -122,6 +122,19 @@ func (m *Memory) GroupsRemoved() []codec.GroupID {
 	return m.groupsWhere(func(s *memoryState) bool { return s.removed.Load() && !s.written.Load() })
 }
 
+// HasGroup is like [Log.HasGroup].
+func (m *Memory) HasGroup(id codec.GroupID) (has, removed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.groups[id]
+	if s == nil {
+		return false, false
+	}
+	written := s.written.Load()
+	removed = s.removed.Load() && !written
+	return removed || written, removed
+}
+
 func (m *Memory) groupsWhere(is func(*memoryState) bool) (ids []codec.GroupID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -216,6 +216,11 @@ func TestContractGroupsComeAndGo(t *testing.T) {
 		}
 		groups := func(all, removed []codec.GroupID) {
 			t.Helper()
+			for id := range codec.GroupID(10) {
+				if has, gone := l.HasGroup(id); has != slices.Contains(all, id) || gone != slices.Contains(removed, id) {
+					t.Errorf("HasGroup(%d) = %t, %t with groups %v, of which %v are removed", id, has, gone, all, removed)
+				}
+			}
 			if got, gone := l.Groups(), l.GroupsRemoved(); !slices.Equal(got, all) || !slices.Equal(gone, removed) {
 				t.Fatalf("groups %v, %v of them removed, want %v and %v", got, gone, all, removed)
 			}
