@@ -40,6 +40,8 @@ type GroupID = codec.GroupID
 // [GroupConfig].
 //
 // HeartbeatInterval is a fifth of ElectionTimeoutMin by default, so that many idle groups cost little.
+// Idle groups still send heartbeats, so beyond 1,000 groups, set ElectionTimeoutMin to a millisecond
+// for each: 10 s for 10,000.
 //
 // IntakeBytesMax, UnappliedBytesMax, ForwardBytesMax, ReceiveBytesMax and RecentBytesMax are shared
 // by all groups, so memory doesn't grow with their number. A group may hold as much of each as is
@@ -131,6 +133,7 @@ type Host struct {
 	network  *host.Network
 	registry *identity.Registry
 	finder   *search.Finder // nil without [Config].Join
+	joiners  *search.Shared
 	time     *clock.Clock
 	workers  *host.Workers
 	limits   *host.Limits
@@ -203,7 +206,7 @@ func openHost(hc HostConfig, done *repaired) (*Host, error) {
 		return nil, err
 	}
 	h := &Host{cfg: c, log: log, network: host.NewNetwork(transport), registry: newRegistry(c.NodeID, log, transport),
-		groups: map[GroupID]*Raft{}, repaired: done, done: make(chan struct{})}
+		groups: map[GroupID]*Raft{}, repaired: done, joiners: search.NewShared(), done: make(chan struct{})}
 	h.listed = full.listGroups(log)
 	h.running, h.stop = context.WithCancel(context.Background())
 	h.bounds = full.bounds()
@@ -257,15 +260,8 @@ func (h *Host) link() codec.Link {
 			}
 		},
 		Untrusted: func(id codec.NodeID, err error) { h.events.emit(PeerRefused{Peer: id, Cause: err}) },
-		Answer:    h.cfg.answerer(h.memberOf, h.sought),
-		Sought:    h.sought,
-	}
-}
-
-// sought tells all groups that join of a member of the cluster.
-func (h *Host) sought(member string) {
-	for _, r := range h.open() {
-		r.joiner.Sought(member)
+		Answer:    h.cfg.answerer(h.memberOf, h.joiners.Sought),
+		Sought:    h.joiners.Sought,
 	}
 }
 
@@ -276,7 +272,7 @@ func (h *Host) answerStray(p *codec.Packet) {
 	if !asked {
 		return
 	}
-	if _, removed := host.Groups(h.log); slices.Contains(removed, p.Message.Group) {
+	if _, removed := host.Has(h.log, p.Message.Group); removed {
 		h.network.Shared().Send(codec.LaneAppend, []codec.Packet{answer})
 	}
 }
@@ -289,7 +285,6 @@ func (h *Host) open() []*Raft {
 }
 
 func (h *Host) openLocked() []*Raft {
-	h.forgetEnded()
 	return slices.DeleteFunc(slices.Collect(maps.Values(h.groups)), func(r *Raft) bool { return r == nil })
 }
 
@@ -305,8 +300,7 @@ func (h *Host) Open(group GroupID, g GroupConfig, sm StateMachine) (*Raft, error
 	cfg.Logger = logging.Plain(cfg.Logger).With("group", group)
 	var again *Rejoined
 	if h.repaired != nil {
-		logged, _ := host.Groups(h.log)
-		if !slices.Contains(logged, group) { // otherwise it has joined, and is opened once more
+		if logged, _ := host.Has(h.log, group); !logged { // otherwise it has joined, and is opened once more
 			again = h.repaired.eventFor(group)
 		}
 	}
@@ -333,6 +327,8 @@ func (h *Host) release(group GroupID, r *Raft) {
 	defer h.mu.Unlock()
 	if h.groups[group] = r; r == nil {
 		delete(h.groups, group)
+	} else {
+		h.forgetEnded(r) // it may have stopped itself already
 	}
 	h.opening.Done()
 }
@@ -341,9 +337,6 @@ func (h *Host) release(group GroupID, r *Raft) {
 func (h *Host) reserve(group GroupID) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.groups[group] != nil { // it may have ended
-		h.forgetEnded()
-	}
 	_, taken := h.groups[group]
 	switch {
 	case group == 0 || group > groupMax:
@@ -361,20 +354,29 @@ func (h *Host) reserve(group GroupID) error {
 // groupMax is the greatest group. The highest bit of a group in a message has another meaning.
 const groupMax GroupID = 1<<63 - 1
 
-// forgetEnded forgets the groups whose members have ended, which can be opened again. mu must be held.
-func (h *Host) forgetEnded() {
-	maps.DeleteFunc(h.groups, func(_ GroupID, r *Raft) bool {
-		if r == nil {
-			return false
-		}
-		select {
-		case <-r.done:
+// end closes r.done, and makes the host forget the member, so that its group can be opened again.
+func (on *hosted) end(r *Raft) {
+	if on == nil {
+		close(r.done)
+		return
+	}
+	h := on.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	close(r.done) // under the lock, so that a caller that sees it finds the group closed
+	h.forgetEnded(r)
+}
+
+// forgetEnded forgets a member if it has ended. mu must be held.
+func (h *Host) forgetEnded(r *Raft) {
+	select {
+	case <-r.done:
+		if h.groups[r.group] == r {
 			h.past = h.past.add(r.work())
-			return true
-		default:
-			return false
+			delete(h.groups, r.group)
 		}
-	})
+	default:
+	}
 }
 
 // Group returns the group of this member.
@@ -454,6 +456,7 @@ func (h *Host) Close() error {
 		}
 		closing.Wait()
 		h.workers.Close()
+		h.listed.Wait()
 		h.closeErr = errors.Join(append(errs, h.network.Close(), h.log.Close(), h.unlock())...)
 		if failure := h.Err(); failure != nil {
 			h.closeErr = failure // which the groups have repeated
@@ -465,12 +468,12 @@ func (h *Host) Close() error {
 	return h.closeErr
 }
 
-// groups returns how many groups are open on the host.
-func (on *hosted) groups() int {
+// joiners returns what the groups of the host share while they join, nil for a single node.
+func (on *hosted) joiners() *search.Shared {
 	if on == nil {
-		return 0
+		return nil
 	}
-	return len(on.host.open())
+	return on.host.joiners
 }
 
 // nextLeader returns how a member that is closed chooses the next leader: while the whole host is,

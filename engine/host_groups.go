@@ -27,13 +27,16 @@ type GroupStatus struct {
 // Groups returns the groups that are open or have data in the log, in ascending order. With a
 // custom log, it may return only the open ones.
 func (h *Host) Groups() (all []GroupStatus) {
+	open := map[GroupID]bool{}
 	for _, r := range h.open() {
+		open[r.group] = true
 		all = append(all, GroupStatus{Group: r.group, Open: true})
 	}
-	logged, removed := host.Groups(h.log)
+	logged, _ := host.Groups(h.log)
 	for _, id := range logged {
-		if !slices.ContainsFunc(all, func(g GroupStatus) bool { return g.Group == id }) {
-			all = append(all, GroupStatus{Group: id, Removed: slices.Contains(removed, id)})
+		if !open[id] {
+			_, removed := host.Has(h.log, id)
+			all = append(all, GroupStatus{Group: id, Removed: removed})
 		}
 	}
 	slices.SortFunc(all, func(a, b GroupStatus) int { return cmp.Compare(a.Group, b.Group) })
@@ -45,15 +48,13 @@ func (h *Host) Groups() (all []GroupStatus) {
 func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.forgetEnded()
 	member = h.groups[group]
 	return member, member != nil
 }
 
 // otherGroups returns the groups in a log that [Open] would not open.
 func otherGroups(log pipeline.Log) []GroupID {
-	all, removed := host.Groups(log)
-	return slices.DeleteFunc(all, func(id GroupID) bool { return id == theGroup || slices.Contains(removed, id) })
+	return slices.DeleteFunc(host.Held(log), func(id GroupID) bool { return id == theGroup })
 }
 
 // Remove closes this host's member of a group, and deletes its log and snapshots. First remove the
@@ -90,11 +91,8 @@ func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remov
 func (h *Host) Abandon(group GroupID) error { return h.remove(context.Background(), group, true) }
 
 func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
-	h.mu.Lock()
-	h.forgetEnded()
-	r := h.groups[group]
-	h.mu.Unlock()
-	if logged, removed := host.Groups(h.log); r == nil && (!slices.Contains(logged, group) || slices.Contains(removed, group)) {
+	r, _ := h.Group(group)
+	if logged, removed := host.Has(h.log, group); r == nil && (!logged || removed) {
 		return fault.Argument("Host.Remove", fmt.Sprintf("group %d, which this host does not have", group), "one of Host.Groups that is not removed")
 	}
 	if ctx.Err() != nil {

@@ -103,7 +103,7 @@ func (r *Raft) newJoiner(l *loop) (*search.Joiner, error) {
 		Ask: r.wholeTransport().(located).Ask, Log: r.cfg.logger(ComponentConsensus),
 		Belongs: func() bool { return r.standing.Load().Membership != nil },
 		Create:  r.askInitialize,
-		Groups:  r.hosted.groups,
+		Shared:  r.hosted.joiners(),
 	})
 }
 
@@ -171,9 +171,9 @@ func (h *Host) memberOf(group codec.GroupID) (r *Raft, data bool) {
 	if len(h.cfg.Join) == 0 {
 		return nil, true // for all that others need to know
 	}
-	logged, _ := host.Groups(h.log)
+	logged, _ := host.Has(h.log, group)
 	_, err := os.Stat(h.cfg.joinFile(group))
-	return nil, slices.Contains(logged, group) || !errors.Is(err, fs.ErrNotExist)
+	return nil, logged || !errors.Is(err, fs.ErrNotExist)
 }
 
 // answerQuestion answers a new node. It returns false if it can't.

@@ -121,7 +121,7 @@ func open(cfg Config, sm StateMachine, on *hosted, again *Rejoined) (*Raft, erro
 		err = r.openOwn(sm)
 	} else {
 		if !on.idle {
-			on.host.listed.Opened(on.group, keepsOwnState(sm))
+			on.host.listed.Opening(on.group, keepsOwnState(sm))
 		}
 		r.group, r.log, r.transport, r.registry = on.group, host.NewLog(on.host.log), on.host.network.Group(on.group), on.host.registry
 		r.events.group, r.events.host = on.group, &on.host.events
@@ -259,7 +259,8 @@ func (r *Raft) newLoop() (l *loop, start func()) {
 	if r.hosted != nil {
 		l.time = r.hosted.host.time
 		turn := r.hosted.host.workers.Join(l)
-		call, start = turn.Call, turn.Start
+		// A member writes to the log only in its rounds, and a repair must know every group there.
+		call, start = turn.Call, func() { r.hosted.host.listed.WhenListed(r.group, turn.Start) }
 	} else {
 		l.time = clock.New(r.cfg.Clock)
 		own := node.NewRunner(l, func() time.Duration { return time.Duration(l.clock()) })
@@ -518,5 +519,5 @@ func (l *loop) shutdown() {
 	r.setCloseWait("OnLeader or OnLeaderChange callbacks to return")
 	r.callbacks.Wait()
 	l.logClosed()
-	close(r.done)
+	r.hosted.end(r)
 }

@@ -32,12 +32,15 @@ type repairer struct {
 // repaired is a repair that was finished at this start.
 type repaired struct {
 	event  Rejoined
-	groups []GroupID
+	groups []GroupID // in ascending order
 }
 
 // eventFor returns what a group reports once it is a member again, nil for nothing.
 func (done *repaired) eventFor(group GroupID) *Rejoined {
-	if done == nil || !slices.Contains(done.groups, group) {
+	if done == nil {
+		return nil
+	}
+	if _, found := slices.BinarySearch(done.groups, group); !found {
 		return nil
 	}
 	return &done.event
@@ -271,9 +274,7 @@ func (c *Config) listGroups(log pipeline.Log) *repair.GroupList {
 	if !c.hasLogFiles() {
 		return nil
 	}
-	logged, removed := host.Groups(log)
-	held := slices.DeleteFunc(logged, func(group GroupID) bool { return slices.Contains(removed, group) })
-	return repair.OpenGroupList(c.dataFS(), c.Dir, held, func(err error) {
+	return repair.OpenGroupList(c.dataFS(), c.Dir, host.Held(log), func(err error) {
 		c.logger(ComponentLog).Warn("the groups of this host could not be listed in its data directory; "+
 			"if its log is damaged at the next start, it will not repair itself", "dir", c.Dir, "error", err)
 	})
@@ -282,6 +283,8 @@ func (c *Config) listGroups(log pipeline.Log) *repair.GroupList {
 // keepGroupList updates the list in a directory that a host has used, and a single node opens now.
 func (c *Config) keepGroupList(log pipeline.Log, sm StateMachine) {
 	if c.hasLogFiles() && repair.HasGroupList(c.dataFS(), c.Dir) {
-		c.listGroups(log).Opened(theGroup, keepsOwnState(sm))
+		list := c.listGroups(log)
+		list.Opening(theGroup, keepsOwnState(sm))
+		list.Wait()
 	}
 }

@@ -2,6 +2,7 @@ package host
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/identity"
@@ -17,6 +18,26 @@ func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
 		return l.Groups(), l.GroupsRemoved()
 	}
 	return nil, nil
+}
+
+// Has is [Groups] for one group. With the engine's own logs, it does not visit the others.
+func Has(log pipeline.Log, group codec.GroupID) (has, removed bool) {
+	if l, ok := log.(interface {
+		HasGroup(codec.GroupID) (has, removed bool)
+	}); ok {
+		return l.HasGroup(group)
+	}
+	all, gone := Groups(log)
+	return slices.Contains(all, group), slices.Contains(gone, group)
+}
+
+// Held returns the groups in a log that were not removed.
+func Held(log pipeline.Log) []codec.GroupID {
+	all, _ := Groups(log)
+	return slices.DeleteFunc(all, func(group codec.GroupID) bool {
+		_, removed := Has(log, group)
+		return removed
+	})
 }
 
 // Remove removes a group that is not open from the log, and returns once that is durable. It also tells failed if the log failed.

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"container/list"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,22 +17,22 @@ import (
 // Network is a transport that several groups share. [Network.Group] returns the transport of one of them.
 type Network struct {
 	shared  pipeline.Transport
-	members atomic.Pointer[map[codec.GroupID]*Transport] // replaced, never modified
+	members sync.Map // from codec.GroupID to *Transport
 	strays  atomic.Uint64
 	// Stray receives a packet for a group that is not open here. It may be nil. Set it before Start.
 	Stray func(*codec.Packet)
 
-	// mu guards members against lost updates, and told. There is no owner: groups are opened, closed and given new peers
-	// independently of each other.
-	mu   sync.Mutex
-	told []*Transport // groups that were told their peers, the latest last
+	// mu guards told. There is no owner: groups are given new peers independently of each other.
+	mu sync.Mutex
+	// told has a list for each peer, with the [codec.Node] of each group that has it, the latest last.
+	//
+	// Invariant: no list is empty.
+	told map[codec.NodeID]*list.List
 }
 
 // NewNetwork returns a network on a transport that has not been started.
 func NewNetwork(shared pipeline.Transport) *Network {
-	n := &Network{shared: shared}
-	n.members.Store(&map[codec.GroupID]*Transport{})
-	return n
+	return &Network{shared: shared, told: map[codec.NodeID]*list.List{}}
 }
 
 // Start starts the shared transport. link decides which peers are accepted. The network sets Deliver, Down, GroupDown and Ended, and passes
@@ -63,20 +64,26 @@ func (n *Network) Start(link codec.Link) error {
 }
 
 func (n *Network) each(call func(*codec.Link)) {
-	for _, t := range *n.members.Load() {
-		t.tell(call)
+	for _, t := range n.members.Range {
+		t.(*Transport).tell(call)
 	}
+}
+
+// member returns the transport of a group, nil if the group is not open.
+func (n *Network) member(group codec.GroupID) *Transport {
+	found, _ := n.members.Load(group)
+	t, _ := found.(*Transport)
+	return t
 }
 
 // deliver passes packets on to their groups. Those of one group keep their order.
 func (n *Network) deliver(packets []codec.Packet) {
-	members := *n.members.Load()
 	for len(packets) > 0 {
 		group, same := control.GroupOf(&packets[0].Message), 1
 		for same < len(packets) && control.GroupOf(&packets[same].Message) == group {
 			same++
 		}
-		if t := members[group]; t != nil {
+		if t := n.member(group); t != nil {
 			t.tell(func(l *codec.Link) { l.Deliver(packets[:same]) })
 		} else {
 			n.strays.Add(uint64(same))
@@ -105,7 +112,7 @@ func (n *Network) ended(peer codec.NodeID) {
 
 // groupDown reports lost packets to the only group that lost any.
 func (n *Network) groupDown(peer codec.NodeID, lane codec.Lane, group codec.GroupID) {
-	if t := (*n.members.Load())[control.GroupOf(&codec.Message{Group: group})]; t != nil {
+	if t := n.member(control.GroupOf(&codec.Message{Group: group})); t != nil {
 		t.tell(func(l *codec.Link) { l.Down(peer, lane) })
 	}
 }
@@ -124,8 +131,8 @@ type Transport struct {
 	pipeline.Transport // the shared one
 	network            *Network
 	group              codec.GroupID
-	link               codec.Link   // set before the group is among the network's members
-	peers              []codec.Node // guarded by the network's lock
+	link               codec.Link      // set before the group is among the network's members
+	told               []*list.Element // its peers in the network's lists; guarded by the network's lock
 
 	// gate is held for reading while a function of link runs, so that none does after Close. A lock, because connections call
 	// them on goroutines of their own.
@@ -154,33 +161,18 @@ func (t *Transport) Start(link codec.Link) error {
 		panic("BUG: a link needs Deliver and Down")
 	}
 	t.link = link
-	return t.network.change(func(members map[codec.GroupID]*Transport) error {
-		if members[t.group] != nil {
-			return fmt.Errorf("group %d: %w", t.group, ErrOpen)
-		}
-		members[t.group] = t
-		return nil
-	})
+	if _, open := t.network.members.LoadOrStore(t.group, t); open {
+		return fmt.Errorf("group %d: %w", t.group, ErrOpen)
+	}
+	return nil
 }
 
 // ErrOpen is returned for a group that is already open.
 var ErrOpen = errors.New("already open")
 
-// change replaces the members.
-func (n *Network) change(edit func(map[codec.GroupID]*Transport) error) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	members := maps.Clone(*n.members.Load())
-	if err := edit(members); err != nil {
-		return err
-	}
-	n.members.Store(&members)
-	return nil
-}
-
 // SetPeers implements [pipeline.Transport]. The shared transport is connected to the peers of all groups.
 func (t *Transport) SetPeers(peers []codec.Node) {
-	t.network.connect(t, slices.Clone(peers))
+	t.network.connect(t, peers)
 }
 
 // connect tells the shared transport the peers of all groups, after those of t have changed. If the groups have different addresses for a
@@ -188,34 +180,33 @@ func (t *Transport) SetPeers(peers []codec.Node) {
 func (n *Network) connect(t *Transport, peers []codec.Node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.told = slices.DeleteFunc(n.told, func(o *Transport) bool { return o == t })
-	if t.peers = peers; peers != nil {
-		n.told = append(n.told, t)
-	}
-	all := map[codec.NodeID]codec.Node{}
-	for _, t := range n.told {
-		for _, p := range t.peers {
-			all[p.ID] = p
+	for _, e := range t.told {
+		id := e.Value.(codec.Node).ID
+		n.told[id].Remove(e)
+		if n.told[id].Len() == 0 {
+			delete(n.told, id)
 		}
 	}
-	nodes := make([]codec.Node, 0, len(all))
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		nodes = append(nodes, all[id])
+	t.told = nil
+	for _, p := range peers {
+		if n.told[p.ID] == nil {
+			n.told[p.ID] = list.New()
+		}
+		t.told = append(t.told, n.told[p.ID].PushBack(p))
+	}
+	nodes := make([]codec.Node, 0, len(n.told))
+	for _, id := range slices.Sorted(maps.Keys(n.told)) {
+		nodes = append(nodes, n.told[id].Back().Value.(codec.Node))
 	}
 	n.shared.SetPeers(nodes)
 }
 
 // Close implements [pipeline.Transport]. The connections stay, except to peers that no other group has.
 func (t *Transport) Close() error {
-	err := t.network.change(func(members map[codec.GroupID]*Transport) error {
-		if members[t.group] == t {
-			delete(members, t.group)
-		}
-		return nil
-	})
+	t.network.members.CompareAndDelete(t.group, t)
 	t.gate.Lock()
 	t.closed = true
 	t.gate.Unlock()
 	t.network.connect(t, nil)
-	return err
+	return nil
 }

@@ -85,16 +85,18 @@ func (f *Formation) SetAddress(address string) { f.self.Address = address }
 // Decided returns the nodes with which the cluster begins, nil until they are decided.
 func (f *Formation) Decided() []codec.Node { return f.decided }
 
-// Hear takes over what another new node has told. Late messages do no harm.
-func (f *Formation) Hear(now time.Duration, from codec.Node, s *State) {
+// Hear takes over what another new node has told. Late messages do no harm. It reports whether that
+// node is a founder that this one did not know as such.
+func (f *Formation) Hear(now time.Duration, from codec.Node, s *State) (newFounder bool) {
 	if from.Incarnation == f.self.Incarnation {
-		return
+		return false
 	}
 	i, known := slices.BinarySearchFunc(f.peers, from, func(p peer, n codec.Node) int { return compare(p.node, n) })
 	if !known {
 		f.peers = slices.Insert(f.peers, i, peer{node: from, state: *s})
 	}
 	p := &f.peers[i]
+	newFounder = f.expect > 0 && s.Expect > 0 && (!known || p.state.Expect == 0)
 	p.heard, p.node.Address = now, from.Address
 	if s.Ballot.Compare(p.state.Ballot) >= 0 && s.Accepted.Ballot.Compare(p.state.Accepted.Ballot) >= 0 {
 		p.state = *s
@@ -102,6 +104,7 @@ func (f *Formation) Hear(now time.Duration, from codec.Node, s *State) {
 	if f.expect > 0 && s.Expect > 0 {
 		f.follow(now, &s.Saved)
 	}
+	return newFounder
 }
 
 func compare(a, b codec.Node) int {

@@ -3,6 +3,7 @@ package repair
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -79,43 +80,73 @@ func (d Data) CheckManual() error {
 
 // GroupList keeps the files that name the groups of an open host. A nil list does nothing.
 //
+// A goroutine writes the changes, all that wait at a time, so that many groups share a sync of the
+// directory.
+//
 // A host must open on a full disk. So if a change fails, the list marks itself as incomplete and ignores
 // further changes. The host then can't repair a damaged log until it has been opened again.
 type GroupList struct {
 	fs     vfs.FS
 	dir    string
 	failed func(error)
+	// files has the names that exist, and is nil after a failure. It belongs to the goroutine.
+	files map[string]bool
 
-	// mu guards the field below and the files. There is no single owner: groups are opened independently.
-	mu    sync.Mutex
-	files map[string]bool // nil after a failure
+	// mu guards the fields below. There is no single owner: groups are opened independently.
+	mu sync.Mutex
+	// kinds has the files of each group as they are once all changes are written.
+	kinds map[codec.GroupID]kind
+	// next has the changes that wait, and writing those that the goroutine has taken. Each may be nil.
+	next, writing *batch
+	writer        chan struct{} // closed when the goroutine ends; nil while there is none
+}
+
+// kind says which files a group has. After a crash, it may have both.
+type kind uint8
+
+const (
+	plainFile kind = 1 << iota
+	manualFile
+)
+
+// batch is changes that are written together.
+type batch struct {
+	kinds map[codec.GroupID]kind
+	then  []func() // called once they are durable, or the list is marked as incomplete
+}
+
+func (b *batch) has(group codec.GroupID) bool {
+	if b == nil {
+		return false
+	}
+	_, has := b.kinds[group]
+	return has
 }
 
 // OpenGroupList makes the list agree with the groups in the log. failed is called at most once.
 func OpenGroupList(fsys vfs.FS, dir string, logged []codec.GroupID, failed func(error)) *GroupList {
-	l := &GroupList{fs: fsys, dir: dir, failed: failed, files: map[string]bool{}}
+	l := &GroupList{fs: fsys, dir: dir, failed: failed, files: map[string]bool{}, kinds: map[codec.GroupID]kind{}}
 	names, err := filesIn(fsys, dir, isGroupFile)
 	if err != nil {
 		l.giveUp(err)
 		return l
 	}
-	inLog := map[codec.GroupID]bool{}
-	for _, group := range logged {
-		inLog[group] = true
-	}
-	var added, stale []string
 	for _, name := range names {
 		l.files[name] = true
-		if group, _, _ := parseGroupFile(name); !inLog[group] {
-			stale = append(stale, name)
-		}
+		group, _, _ := parseGroupFile(name)
+		l.kinds[group] = 0 // unless it is in the log
 	}
 	for _, group := range logged {
-		if !l.files[groupFile(group, false)] {
-			added = append(added, groupFile(group, true))
+		switch {
+		case !l.files[groupFile(group, false)]:
+			l.kinds[group] = manualFile
+		case l.files[groupFile(group, true)]:
+			l.kinds[group] = plainFile | manualFile
+		default:
+			l.kinds[group] = plainFile
 		}
 	}
-	l.change(added, stale)
+	l.write(l.kinds)
 	if l.files == nil {
 		return l
 	}
@@ -139,24 +170,129 @@ func (l *GroupList) markComplete() error {
 	return l.fs.SyncDir(l.logDir())
 }
 
-// Opened notes a group before it is opened. onDisk says that its state machine keeps files of its own.
-func (l *GroupList) Opened(group codec.GroupID, onDisk bool) {
-	l.change([]string{groupFile(group, onDisk)}, []string{groupFile(group, !onDisk)})
+// Opening notes a group before it is opened. onDisk says that its state machine keeps files of its own.
+// The group must not write to the log before [GroupList.WhenListed] says so.
+func (l *GroupList) Opening(group codec.GroupID, onDisk bool) {
+	if !onDisk {
+		l.change(group, plainFile)
+		return
+	}
+	// The group may have data, which opening it passes to the state machine at once. From then on,
+	// the list must rule out a repair.
+	if was := l.change(group, manualFile); was != 0 {
+		l.await(group)
+	}
 }
 
-// Removed notes that a group was removed from the log.
+// Removed notes that a group was removed from the log, and returns once that is durable.
 func (l *GroupList) Removed(group codec.GroupID) {
-	l.change(nil, []string{groupFile(group, false), groupFile(group, true)})
+	l.change(group, 0)
+	l.await(group)
 }
 
-func (l *GroupList) change(added, removed []string) {
+// WhenListed calls then once the changes of a group are durable, or the list is marked as
+// incomplete. then must not block.
+func (l *GroupList) WhenListed(group codec.GroupID, then func()) {
+	if l == nil || !l.postpone(group, then) {
+		then()
+	}
+}
+
+// postpone adds then to the last batch that changes a group, and reports whether there is one.
+func (l *GroupList) postpone(group codec.GroupID, then func()) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, b := range []*batch{l.next, l.writing} {
+		if b.has(group) {
+			b.then = append(b.then, then)
+			return true
+		}
+	}
+	return false
+}
+
+func (l *GroupList) await(group codec.GroupID) {
+	listed := make(chan struct{})
+	l.WhenListed(group, func() { close(listed) })
+	<-listed
+}
+
+// Wait returns once all changes are written. No other call may run at the same time.
+func (l *GroupList) Wait() {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
+	writer := l.writer
+	l.mu.Unlock()
+	if writer != nil {
+		<-writer
+	}
+}
+
+// change queues a change of a group's files, unless they stay the same.
+func (l *GroupList) change(group codec.GroupID, to kind) (was kind) {
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
 	defer l.mu.Unlock()
+	was = l.kinds[group]
+	if was == to {
+		return was
+	}
+	l.kinds[group] = to
+	if l.next == nil {
+		l.next = &batch{kinds: map[codec.GroupID]kind{}}
+	}
+	l.next.kinds[group] = to
+	if l.writer == nil {
+		l.writer = make(chan struct{})
+		// Goroutine: writes the changes; ends when none waits, which Wait awaits.
+		go l.run()
+	}
+	return was
+}
+
+func (l *GroupList) run() {
+	for b := l.take(); b != nil; b = l.take() {
+		l.write(b.kinds)
+		l.mu.Lock()
+		l.writing = nil // so that nothing is added to b.then
+		l.mu.Unlock()
+		for _, then := range b.then {
+			then()
+		}
+	}
+}
+
+// take returns the changes that wait. If there are none, the goroutine must end.
+func (l *GroupList) take() *batch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.writing, l.next = l.next, nil
+	if l.writing == nil {
+		close(l.writer)
+		l.writer = nil
+	}
+	return l.writing
+}
+
+// write durably gives groups their files.
+func (l *GroupList) write(kinds map[codec.GroupID]kind) {
 	if l.files == nil {
 		return
+	}
+	var added, removed []string
+	for _, group := range slices.Sorted(maps.Keys(kinds)) {
+		for _, k := range []kind{plainFile, manualFile} {
+			name := groupFile(group, k == manualFile)
+			if kinds[group]&k != 0 {
+				added = append(added, name)
+			} else {
+				removed = append(removed, name)
+			}
+		}
 	}
 	err := l.set(added, true, touch) // first, so that a crash leaves no group out
 	if err == nil {

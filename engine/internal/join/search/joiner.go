@@ -36,7 +36,7 @@ type Config struct {
 
 	Belongs func() bool                                   // whether the node belongs to a cluster now
 	Create  func(context.Context, codec.Membership) error // creates one; [consensus.ErrInitialized] if another member was faster
-	Groups  func() int                                    // how many groups look at the same time, at most
+	Shared  *Shared                                       // with the other groups of a host; nil for a single node
 }
 
 // Joiner brings a node that belongs to no cluster into one. Package join forms the first one; the leader adds later nodes.
@@ -46,7 +46,8 @@ type Joiner struct {
 
 	began  time.Time
 	waits  atomic.Pointer[string] // what it waits for
-	member atomic.Pointer[string] // address of a member that looked for another one here, nil for none
+	stale  *string                // the member that [Shared] had before this joiner began
+	wake   chan struct{}          // capacity 1; ends a pause
 	cancel context.CancelFunc     // nil until it runs
 	done   chan struct{}
 
@@ -59,6 +60,10 @@ type Joiner struct {
 // New returns a joiner that goes on with what the node has promised before. A nil one can be started, stopped and told.
 func New(cfg Config) (*Joiner, error) {
 	j := &Joiner{cfg: cfg, fs: vfs.NewOwned(filepath.Dir(cfg.File), cfg.Log), began: time.Now(), done: make(chan struct{})}
+	if cfg.Shared == nil {
+		j.cfg.Shared = NewShared()
+	}
+	j.stale, j.wake = j.cfg.Shared.member.Load(), make(chan struct{}, 1)
 	waits := "an answer at an address in Config.Join"
 	j.waits.Store(&waits)
 	var saved join.Saved
@@ -105,8 +110,8 @@ func (j *Joiner) save() error {
 
 // Sought notes that a member of a cluster looked for another one here, as for the one that lost this machine's disk. So it is asked, too.
 func (j *Joiner) Sought(member string) {
-	if j != nil && member != "" {
-		j.member.Store(&member)
+	if j != nil {
+		j.cfg.Shared.Sought(member)
 	}
 }
 
@@ -136,43 +141,46 @@ const (
 // run asks all addresses until the node belongs to a cluster.
 func (j *Joiner) run(ctx context.Context) {
 	defer close(j.done)
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	told := waitLog{log: j.cfg.Log, began: j.began}
-	for {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
+	for j.cfg.Shared.enter(ctx) {
+		pause, again := j.rounds(ctx, &told)
+		j.cfg.Shared.leave()
+		if !again {
 			return
 		}
-		if j.cfg.Belongs() {
-			return
-		}
+		j.pause(ctx, pause)
+	}
+}
+
+// rounds runs one round, and more for as long as they bring news: other nodes would disturb a ballot
+// that waited for other groups. It returns the pause before the next round, if one is needed.
+func (j *Joiner) rounds(ctx context.Context, told *waitLog) (pause time.Duration, again bool) {
+	for ctx.Err() == nil && !j.cfg.Belongs() {
 		r := &round{Joiner: j}
 		r.run(ctx)
-		next := joinEvery * time.Duration(1+j.cfg.Groups()/8) // so that many groups don't ask too often
+		pause = joinEvery
 		switch {
 		case ctx.Err() != nil:
-			return
+			return 0, false
 		case r.removed:
 			text := "an operator: it was removed from its cluster before it had received anything; open it with an empty directory to add it again"
 			j.waits.Store(&text)
 			j.cfg.Log.Warn("node was removed from its cluster, and will not rejoin automatically", "leader", r.leader)
-			return
+			return 0, false
 		case r.added:
-			next, r.waits = addedEvery, r.answer
+			pause, r.waits = addedEvery, r.answer
 		default:
 			r.advance(ctx)
-		}
-		if r.news {
-			next = 0
 		}
 		j.waits.Store(&r.waits)
 		if !j.cfg.Belongs() {
 			told.note(r.waits, r.conflict)
 		}
-		timer.Reset(next)
+		if !r.news {
+			return pause, true
+		}
 	}
+	return 0, false
 }
 
 // waitLog logs what a node waits for: changes at once, and the same at growing intervals.
@@ -221,7 +229,7 @@ func (r *round) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx) // ends the questions to silent addresses once the leader has answered
 	defer cancel()
 	entries := slices.Clone(r.cfg.Entries)
-	if member := r.member.Load(); member != nil {
+	if member := r.cfg.Shared.member.Load(); member != r.stale {
 		entries = append(entries, *member)
 	}
 	all := lookUp(ctx, entries, r.cfg.Literal)
@@ -287,7 +295,7 @@ func (j *Joiner) exchange(ctx context.Context, address string) (codec.Handshake,
 		j.part.SetAddress(m.You)
 	}
 	if m.State != nil {
-		err = j.hear(&from, m.State)
+		_, err = j.hear(&from, m.State)
 	} else if m.Member.Added && j.part.SetAdded(m.Member.Cluster) {
 		err = j.save()
 	}
@@ -295,9 +303,9 @@ func (j *Joiner) exchange(ctx context.Context, address string) (codec.Handshake,
 }
 
 // hear takes over what another new node tells. mu must be held.
-func (j *Joiner) hear(from *codec.Handshake, s *join.State) error {
-	j.part.Hear(time.Since(j.began), codec.Node{ID: from.From, Address: from.Address, Incarnation: from.Incarnation}, s)
-	return j.save()
+func (j *Joiner) hear(from *codec.Handshake, s *join.State) (newFounder bool, err error) {
+	newFounder = j.part.Hear(time.Since(j.began), codec.Node{ID: from.From, Address: from.Address, Incarnation: from.Incarnation}, s)
+	return newFounder, j.save()
 }
 
 // Answer takes over what another new node tells, and returns what to tell it. An error is one of the disk.
@@ -305,8 +313,15 @@ func (j *Joiner) Answer(from *codec.Handshake, s *join.State) (*join.State, erro
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.part.SetNamed()
-	if err := j.hear(from, s); err != nil {
+	newFounder, err := j.hear(from, s)
+	if err != nil {
 		return nil, err
+	}
+	if newFounder { // it may be the last one that this node has waited for
+		select {
+		case j.wake <- struct{}{}:
+		default:
+		}
 	}
 	state := j.part.State()
 	return &state, nil
