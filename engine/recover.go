@@ -61,10 +61,14 @@ type NodeData struct {
 	Group  GroupID
 	// Membership is the newest one in its log, zero if the node was never part of a cluster.
 	Membership EffectiveMembership
-	// Missing names the file that held the durable end of the log, if that file is gone. Otherwise
-	// it is nil. [Open] rejects such a node. The other fields describe the rest of the data, which
-	// [Recover] uses.
+	// Missing says why the directories are no complete backup, nil if they are one. The other fields
+	// describe the rest of the data, which [Recover] uses. If the error wraps [codec.ErrCorrupt], it
+	// names the lost file that held the durable end of the log, and [Open] rejects the node.
+	// Otherwise it reports NeedsStateFiles, which is no damage.
 	Missing error
+	// NeedsStateFiles is set if the state machine is [OnDisk], and the log and snapshots are not
+	// enough to rebuild its state. Copy, move and recover its files together with the directories.
+	NeedsStateFiles bool
 	// Lacks says why [Recover] can't create a cluster from the data, nil if it can.
 	Lacks error
 }
@@ -123,6 +127,10 @@ func describe(s *offline.Member) NodeData {
 		First: now.Purged.Index + 1, Last: now.LastLog, Commit: now.Commit, Vote: now.Vote,
 		Missing: s.Files.Missing, Lacks: s.Lacks(), Group: s.ID,
 	}
+	d.NeedsStateFiles = s.NeedsStateFiles()
+	if d.NeedsStateFiles && d.Missing == nil {
+		d.Missing = fmt.Errorf("the state up to entry %d is only in the state machine's own files, which are needed too", now.Purged.Index)
+	}
 	if len(s.Snapshots) > 0 {
 		d.Snapshot, d.SnapshotInfo = s.Snapshots[0].Base.ID, s.Snapshots[0]
 	}
@@ -178,7 +186,8 @@ func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 //     log with an older leader may lack entries that a newer leader committed.
 //  4. Recover it under a different ClusterID, into an empty directory. To keep the path of the old
 //     directory, rename that first.
-//  5. Open the node, and add the others as new nodes, with empty directories. They may keep their IDs.
+//  5. Open the node, and add the others as new nodes, with empty directories and empty state
+//     machines. They may keep their IDs.
 //  6. Remove the old data once the new cluster has its members and its state was checked.
 //
 // # An entry that stops every node
@@ -222,7 +231,13 @@ func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 // did not return nil, [Open] rejects the directory, or treats it as empty. Remove it and the
 // SnapshotDir of cfg, and start again, unless the error wraps [fs.ErrExist] or [vfs.ErrLocked]: the
 // files then belong to another call or node. Recover needs as much disk space as the old log and
-// snapshot. An [OnDisk] state machine keeps its own state, and is opened with it.
+// snapshot.
+//
+// # State on disk
+//
+// Recover does not copy the files of an [OnDisk] state machine. Open the new node with a copy of
+// those of the same old node. If [NodeData].NeedsStateFiles is set, it can't start without them,
+// and Recover logs a warning.
 //
 // Errors: a [ConfigError]; an [ArgumentError] if a new directory is inside an old one or contains
 // it; one that wraps [ErrMembership] for an address that can't be dialed, or a node that was never
@@ -297,6 +312,7 @@ func recoverFiles(cfg *Config, fsys vfs.FS, from *offline.Files, address string,
 		err = cfg.target().Recover(fsys, member, members)
 	}
 	if err == nil {
+		warnOfStateFiles(cfg, members)
 		warnOfCertificates(cfg)
 	}
 	return err
@@ -322,6 +338,16 @@ func (c *Config) target() *offline.Target {
 			Logger: c.logger(ComponentSnapshots),
 		},
 		Apart: c.SnapshotDir != "",
+	}
+}
+
+// warnOfStateFiles names the groups that can't start from the recovered directories alone.
+func warnOfStateFiles(cfg *Config, members []*offline.Member) {
+	for _, s := range members {
+		if s.NeedsStateFiles() {
+			cfg.logger(ComponentAPI).Warn("the recovered data has no state: open the node with a copy of the old state machine's own files",
+				"group", uint64(s.ID), "index", uint64(s.Core.Status().Purged.Index))
+		}
 	}
 }
 

@@ -230,8 +230,14 @@ func (l *loop) checkSnapshotNeeded(base codec.LogID) error {
 	if m := core.Membership(); m == nil || !core.Status().WantsSnapshot || !m.IsOnlyVoter(l.cfg.NodeID) {
 		return nil
 	}
+	needed := "a good snapshot file"
+	if store := l.snapshots.Store(); store != nil {
+		if newest, _ := store.Newest(); newest.Stateless {
+			needed = "the state machine's own files"
+		}
+	}
 	return fmt.Errorf("node %d: its log begins after %v, no intact snapshot covers the entries before, and there is no other voter to send one; "+
-		"put a good snapshot file back, or import an export into an empty directory: %w", l.cfg.NodeID, base, codec.ErrCorrupt)
+		"put %s back, or import an export into an empty directory: %w", l.cfg.NodeID, base, needed, codec.ErrCorrupt)
 }
 
 func holdsFrames(state *codec.LogState) bool {

@@ -16,6 +16,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 )
 
@@ -40,6 +41,9 @@ type description struct {
 	Missing   string           `json:"missing,omitempty"`
 	Lacks     string           `json:"unrecoverable,omitempty"`
 	Inside    []string         `json:"directories_inside,omitempty"`
+
+	// NeedsFiles lists the groups whose state is in the files of their state machines.
+	NeedsFiles []engine.GroupID `json:"needs_state_files,omitempty"`
 
 	last engine.LogID
 }
@@ -131,7 +135,10 @@ func describe(n engine.StoppedNode) (description, error) {
 	if d.Group = n.Group; d.Group == 0 {
 		switch {
 		case len(d.Groups) > 1:
-			return d, nil
+			// A copy is judged by its warnings, so those of every group must show.
+			all, err := n.ExamineGroups()
+			d.noteWarnings(all...)
+			return d, err
 		case len(d.Groups) == 1 && d.Groups[0] != 1:
 			n.Group = d.Groups[0]
 			return describe(n)
@@ -145,13 +152,47 @@ func describe(n engine.StoppedNode) (description, error) {
 		d.Snapshot = &snapshotInfo{at(data.Snapshot), info.Size, info.StateBytes, info.SessionsBytes, info.Stateless, info.Hash.String()}
 	}
 	d.Members, d.Quorum = membersOf(&data.Membership.Membership)
-	if data.Missing != nil {
-		d.Missing = data.Missing.Error()
-	}
-	if data.Lacks != nil {
-		d.Lacks = data.Lacks.Error()
-	}
+	d.noteWarnings(data)
 	return d, nil
+}
+
+// noteWarnings records why the data of some groups is no complete backup.
+func (d *description) noteWarnings(groups ...engine.NodeData) {
+	d.NeedsFiles = needStateFiles(groups)
+	for i := range groups {
+		g := &groups[i]
+		if lacksLogEnd(g) {
+			d.Missing = g.Missing.Error()
+		}
+		switch {
+		case g.Lacks == nil || d.Lacks != "":
+		case len(groups) > 1:
+			d.Lacks = fmt.Sprintf("group %d: %v", g.Group, g.Lacks)
+		default:
+			d.Lacks = g.Lacks.Error()
+		}
+	}
+}
+
+func lacksLogEnd(data *engine.NodeData) bool { return errors.Is(data.Missing, codec.ErrCorrupt) }
+
+// needStateFiles returns the groups that can't start without the files of their state machines.
+func needStateFiles(all []engine.NodeData) (groups []engine.GroupID) {
+	for i := range all {
+		if all[i].NeedsStateFiles {
+			groups = append(groups, all[i].Group)
+		}
+	}
+	return groups
+}
+
+// stateFilesWarning is what every command says about such groups.
+func stateFilesWarning(groups []engine.GroupID) string {
+	const text = "the state is not in this directory: the state machine's own files are needed too"
+	if slices.Equal(groups, []engine.GroupID{1}) {
+		return text
+	}
+	return fmt.Sprintf("%s, for the groups %d", text, groups)
 }
 
 func describeExport(dir string) (description, error) {
@@ -258,6 +299,9 @@ func (d *description) write(w io.Writer) {
 	}
 	if d.Lacks != "" {
 		line("WARNING", "it can't be recovered from: %s", d.Lacks)
+	}
+	if len(d.NeedsFiles) > 0 {
+		line("WARNING", "%s", stateFilesWarning(d.NeedsFiles))
 	}
 	for _, dir := range d.Inside {
 		line("WARNING", "it contains another data directory, which is not part of it: %s", dir)

@@ -62,11 +62,14 @@ codes escaped; other data as hex digits after "hex:". With --json, data is in th
 			if d.Last != nil && from > d.Last.Index {
 				return usagef("--from %d, but the log ends with entry %d", from, d.Last.Index)
 			}
-			if d.Missing != "" || isTerminal(c.OutOrStdout()) {
+			if d.Missing != "" || len(d.NeedsFiles) > 0 || isTerminal(c.OutOrStdout()) {
 				end()
 			}
 			if d.Missing != "" {
 				fmt.Fprintf(c.ErrOrStderr(), "millrace: warning: the end of the log is missing: %s\n", oneLine(d.Missing))
+			}
+			if len(d.NeedsFiles) > 0 {
+				fmt.Fprintln(c.ErrOrStderr(), "millrace: warning:", stateFilesWarning(d.NeedsFiles))
 			}
 			out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
 			p := &dumper{out, asJSON, form}

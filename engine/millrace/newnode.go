@@ -39,6 +39,9 @@ type ready struct {
 	LeftOut   engine.Index  `json:"left_out,omitempty"` // number of entries after it
 
 	Groups []engine.GroupID `json:"groups,omitempty"` // of a host with several, which have different last entries
+
+	// NeedsFiles lists the groups whose state is in the files of their state machines.
+	NeedsFiles []engine.GroupID `json:"needs_state_files,omitempty"`
 }
 
 func (n *newNode) print(w io.Writer, r ready) error {
@@ -47,8 +50,13 @@ func (n *newNode) print(w io.Writer, r ready) error {
 		return printJSON(w, &r)
 	}
 	fmt.Fprintf(w, "node %d of cluster %s is ready in %s", r.Node, oneLine(r.Cluster), oneLine(r.Directory))
+	held := "all data"
+	if len(r.NeedsFiles) > 0 {
+		held = "the log"
+		fmt.Fprint(w, " once it has the state machine's files")
+	}
 	if r.Last > 0 {
-		fmt.Fprintf(w, ", with all data up to entry %d", r.Last)
+		fmt.Fprintf(w, ", with %s up to entry %d", held, r.Last)
 	}
 	if len(r.Groups) > 0 {
 		fmt.Fprintf(w, ", with the groups %d", r.Groups)

@@ -32,7 +32,8 @@ func recoverCommand() *cobra.Command {
 		Long: `Make the first node of a new cluster from the data directory OLD of a stopped node, after a cluster has lost its quorum for good, or from a copy of such a
 directory. OLD isn't changed. NEW must be empty or not exist; what an interrupted call has left there is replaced. The new node leads at once when its program
 opens it; then add further nodes.
-If OLD belongs to a host with several groups, the new one has all of them.
+If OLD belongs to a host with several groups, the new one has all of them. If the state machine keeps its state on disk, copy its files
+from the same node yourself.
 
 Writes that only lost nodes had are lost. Make sure that these nodes stay down: if enough of them came back, they would serve clients beside the
 new cluster. Certificates name the cluster, so nodes that use TLS need new ones.
@@ -83,8 +84,8 @@ func (r *recovery) run(stdout, stderr io.Writer) error {
 	if !r.older {
 		err = mostComplete(&warnings, kept, reading, len(r.groups) == 0)
 	}
-	if missing := whole[0].Missing; missing != nil {
-		fmt.Fprintf(&warnings, "millrace: warning: the end of the log is missing, and the rest is used: %s\n", oneLine(missing.Error()))
+	if lacksLogEnd(&whole[0]) {
+		fmt.Fprintf(&warnings, "millrace: warning: the end of the log is missing, and the rest is used: %s\n", oneLine(whole[0].Missing.Error()))
 	}
 	end()
 	fmt.Fprint(stderr, &warnings)
@@ -101,13 +102,16 @@ func (r *recovery) run(stdout, stderr io.Writer) error {
 	if err != nil {
 		return r.failed(err)
 	}
-	made := ready{}
+	made := ready{NeedsFiles: needStateFiles(kept)}
 	for i := range kept {
 		made.LeftOut += whole[i].Last.Index - kept[i].Last.Index
 		made.Groups = append(made.Groups, kept[i].Group)
 	}
 	if len(kept) == 1 {
 		made.Last, made.Groups = kept[0].Last.Index, nil
+	}
+	if len(made.NeedsFiles) > 0 {
+		fmt.Fprintf(stderr, "millrace: warning: %s; give the new node a copy of the old node's before you start it\n", stateFilesWarning(made.NeedsFiles))
 	}
 	return r.print(stdout, made)
 }

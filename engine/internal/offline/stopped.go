@@ -224,6 +224,13 @@ func (s *Member) Lacks() error {
 	return nil
 }
 
+// NeedsStateFiles reports whether some of the state is only in the files of a state machine on disk:
+// the log was purged, and no snapshot that reaches it has a state.
+func (s *Member) NeedsStateFiles() bool {
+	n := len(s.Snapshots)
+	return n > 0 && s.Snapshots[n-1].Stateless && s.Core.Status().Purged.Index > 0
+}
+
 // checkGroup returns an error for a group that was asked for and is not in the log.
 func (f *Files) checkGroup() error {
 	if f.node.Group == 0 || slices.Contains(f.Held(), f.node.Group) {
