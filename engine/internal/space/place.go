@@ -20,10 +20,15 @@ func (p Place) FreeBytes() (free int64, known bool) {
 		return 0, false
 	}
 	free, known = vfs.FreeBytes(p.FS, p.Dir)
-	if !known { // only the first snapshot creates the directory
-		return vfs.FreeBytes(p.FS, filepath.Dir(p.Dir))
+	if known {
+		return free, true
 	}
-	return free, true
+	// Only the first snapshot creates the directory. One that exists may be a volume without a size,
+	// about which its parent says nothing.
+	if _, err := p.FS.Stat(p.Dir); err == nil {
+		return 0, false
+	}
+	return vfs.FreeBytes(p.FS, filepath.Dir(p.Dir))
 }
 
 // lacks reports whether the volume is known to have less than some free space.
