@@ -269,7 +269,10 @@ func (s *saved) write() error {
 	s.written = s.by.steps
 	b := bytes.NewBuffer(s.bytes)
 	err := s.by.call("WriteTo", 0, func() error {
-		_, err := s.state.WriteTo(b)
+		n, err := s.state.WriteTo(b)
+		if written := int64(b.Len() - len(s.bytes)); err == nil && n > written {
+			return fmt.Errorf("it returned %d, but wrote %d bytes; it must flush its buffers, and count what the writer got", n, written)
+		}
 		return err
 	})
 	s.bytes = b.Bytes()

@@ -2,7 +2,10 @@ package storagetest
 
 import (
 	"errors"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/pipeline"
 )
@@ -81,7 +84,7 @@ func (n machineNeed) kind() toyKind {
 
 func tryMachine(t *testing.T, bug string, kind toyKind, g machineGroup, one machineCase) (problems, skipped string) {
 	c := toyMachineConfig(bug, kind)
-	return attempt(t, func(t testing.TB) string { return c.runMachine(t, g.needs, one) })
+	return attempt(t, func(t testing.TB) string { return c.runMachine(t, g.needs, one, new(string)) })
 }
 
 // TestBrokenMachines: a correct state machine passes every case that applies to it, each broken one fails the
@@ -136,7 +139,7 @@ func TestErrorsOfWhatIsTested(t *testing.T) {
 		c := toyMachineConfig("", toyOnDisk)
 		whole := c.New
 		c.New = func(t testing.TB) MachinePlace { p := whole(t); change(&p); return p }
-		problems, _ := attempt(t, func(t testing.TB) string { return c.runMachine(t, 0, applyCases[0]) })
+		problems, _ := attempt(t, func(t testing.TB) string { return c.runMachine(t, 0, applyCases[0], new(string)) })
 		if problems == "" {
 			t.Errorf("%s fails, and the case does not", name)
 		}
@@ -151,4 +154,42 @@ func TestErrorsOfWhatIsTested(t *testing.T) {
 			t.Errorf("%s fails, and the case does not", name)
 		}
 	}
+}
+
+// lockingMachine can't apply entries while a captured state is open.
+type lockingMachine struct {
+	*toyMachine
+	open sync.WaitGroup
+}
+
+func (m *lockingMachine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+	m.open.Wait()
+	return m.toyMachine.Apply(entries, results)
+}
+
+func (m *lockingMachine) Snapshot() (pipeline.SnapshotSource, error) {
+	m.open.Add(1)
+	return m.toyMachine.Snapshot()
+}
+
+func TestBlockedMethodIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &lockingMachine{toyMachine: new(toyMachine)}
+		c := toyMachineConfig("", toyPlain)
+		c.New = func(testing.TB) MachinePlace {
+			return MachinePlace{Open: func() (pipeline.StateMachine, error) { return m, nil }}
+		}
+		var blocked string
+		problems, _ := attempt(t, func(t testing.TB) string {
+			return c.runMachine(t, 0, machineCase{run: func(s *machineRun) {
+				l := s.instance()
+				l.capture()
+				l.apply(1)
+			}}, &blocked)
+		})
+		if blocked != "Apply" || !strings.Contains(problems, "Apply did not return within 10s") {
+			t.Errorf("%q blocks, and the case reports %q", blocked, problems)
+		}
+		m.open.Done()
+	})
 }

@@ -69,6 +69,7 @@
 //     nor results, and doesn't change answers later.
 //   - snapshot: a snapshot contains the state as captured, whatever is applied or restored before it is written.
 //     Capturing changes nothing. A capture may be closed without being written. Errors of the writer are returned.
+//     WriteTo flushes, and returns the number of bytes that the writer got. No method waits for an open capture.
 //   - restore: it replaces the whole state, reads its source in pieces of any size, and returns its errors. A state
 //     machine on disk reads to the end before it stores the state. The result behaves like the original.
 //   - disk: Sync returns the last entry given to Apply. After reopening, the state is exactly that of Applied, and

@@ -2,10 +2,12 @@ package storagetest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
@@ -38,6 +40,9 @@ type MachineConfig struct {
 	// State returns a description of the state: equal for equal states, and different for different ones. It is
 	// called on the goroutine that calls Apply. Required.
 	State func(m pipeline.StateMachine) (string, error)
+	// Patience is how long a method may take before the test fails with its name, and skips the
+	// remaining cases. Default [PatienceDefault].
+	Patience time.Duration
 }
 
 // StateMachine tests a state machine. Every case is a subtest of t; the package comment lists the requirements. The
@@ -48,11 +53,16 @@ func StateMachine(t *testing.T, c MachineConfig) {
 	if c.New == nil || c.Command == nil || c.State == nil {
 		t.Fatal("storagetest: MachineConfig needs New, Command and State")
 	}
+	// Each later case might wait as long again, and the blocked call still holds its locks.
+	var blocked string
 	for _, group := range machineGroups() {
 		t.Run(group.name, func(t *testing.T) {
 			for _, one := range group.cases {
 				t.Run(one.name, func(t *testing.T) {
-					if why := c.runMachine(t, group.needs, one); why != "" {
+					if blocked != "" {
+						t.Skipf("%s blocks", blocked)
+					}
+					if why := c.runMachine(t, group.needs, one, &blocked); why != "" {
 						t.Skip(why)
 					}
 				})
@@ -89,9 +99,12 @@ func machineGroups() []machineGroup {
 	}
 }
 
-// runMachine runs a case, or returns why it doesn't apply.
-func (c MachineConfig) runMachine(t testing.TB, needs machineNeed, one machineCase) (why string) {
-	s := &machineRun{TB: t, config: c}
+// runMachine runs a case, or returns why it doesn't apply. It sets blocked to the name of a method
+// that did not return.
+func (c MachineConfig) runMachine(t testing.TB, needs machineNeed, one machineCase, blocked *string) (why string) {
+	c.Patience = cmp.Or(c.Patience, PatienceDefault)
+	s := &machineRun{TB: t, config: c, blocked: blocked}
+	defer s.caller.end()
 	l := s.instance()
 	_, snapshots := l.m.(pipeline.Snapshotter)
 	_, onDisk := l.m.(pipeline.OnDisk)
@@ -123,6 +136,8 @@ type machineRun struct {
 	instances []*instance
 	states    []string // states of the reference after 0, 1, 2 ... commands
 	reference pipeline.StateMachine
+	caller    caller
+	blocked   *string // see [MachineConfig.runMachine]
 }
 
 // idOf returns the log id of command i. There are gaps, as between the entries of a real log, and leaders change.
@@ -171,7 +186,7 @@ func (s *machineRun) want(n int) string {
 	}
 	for i := len(s.states) - 1; i < n; i++ {
 		e := s.entries(i, i+1)
-		if err := s.reference.Apply(e, resultsFor(e)); err != nil {
+		if err := s.call("Apply", func() error { return s.reference.Apply(e, resultsFor(e)) }); err != nil {
 			s.Fatalf("Apply of command %d: %v", i, err)
 		}
 		s.states = append(s.states, s.stateOf(s.reference))
@@ -181,7 +196,7 @@ func (s *machineRun) want(n int) string {
 
 func (s *machineRun) stateOf(m pipeline.StateMachine) string {
 	s.Helper()
-	state, err := s.config.State(m)
+	state, err := ask(s, "MachineConfig.State", func() (string, error) { return s.config.State(m) })
 	if err != nil {
 		s.Fatalf("State: %v", err)
 	}
@@ -229,7 +244,7 @@ func (l *instance) close() {
 	if l.place.Close == nil {
 		return
 	}
-	if err := l.place.Close(m); err != nil {
+	if err := l.s.call("MachinePlace.Close", func() error { return l.place.Close(m) }); err != nil {
 		l.s.Fatalf("Close: %v", err)
 	}
 }
@@ -244,7 +259,7 @@ func (l *instance) apply(n int) {
 		entries[i].ID = l.id(l.n + i)
 	}
 	results := resultsFor(entries)
-	if err := l.m.Apply(entries, results); err != nil {
+	if err := l.s.call("Apply", func() error { return l.m.Apply(entries, results) }); err != nil {
 		l.s.Fatalf("Apply of commands %d to %d: %v", l.n, l.n+n-1, err)
 	}
 	for i, e := range entries {
@@ -290,7 +305,7 @@ func (l *instance) check() {
 
 func (l *instance) capture() pipeline.SnapshotSource {
 	l.s.Helper()
-	source, err := l.m.(pipeline.Snapshotter).Snapshot()
+	source, err := ask(l.s, "Snapshot", l.m.(pipeline.Snapshotter).Snapshot)
 	if err != nil || source == nil {
 		l.s.Fatalf("Snapshot returned %v, %v", source, err)
 	}
@@ -300,10 +315,11 @@ func (l *instance) capture() pipeline.SnapshotSource {
 func (s *machineRun) written(source pipeline.SnapshotSource) []byte {
 	s.Helper()
 	var buf bytes.Buffer
-	n, err := source.WriteTo(&buf)
-	if err = errors.Join(err, source.Close()); err != nil || n != int64(buf.Len()) {
-		s.Fatalf("WriteTo returned %d, %v, but wrote %d bytes", n, err, buf.Len())
+	n, err := s.writeTo(source, &buf)
+	if err = errors.Join(err, s.closeSource(source)); err != nil {
+		s.Fatalf("WriteTo and Close: %v", err)
 	}
+	s.checkCount(n, buf.Len())
 	return buf.Bytes()
 }
 
@@ -315,7 +331,7 @@ func (l *instance) restore(state []byte, n int) {
 
 func (l *instance) restoreFrom(r io.Reader, n int) {
 	l.s.Helper()
-	if err := l.m.(pipeline.Snapshotter).Restore(r); err != nil {
+	if err := l.tryRestore(r); err != nil {
 		l.s.Fatalf("Restore: %v", err)
 	}
 	l.n, l.adopted = n, adopted{}

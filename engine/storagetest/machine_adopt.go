@@ -6,7 +6,6 @@ import (
 	"testing/iotest"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // adopted describes a state taken from another log: it has n commands, all of which count as one entry of this log,
@@ -58,7 +57,7 @@ func (l *instance) adopt(state []byte, n int, at codec.LogID) {
 
 func (l *instance) adoptFrom(r io.Reader, n int, at codec.LogID) {
 	l.s.Helper()
-	if err := l.m.(pipeline.Adopter).Adopt(r, at); err != nil {
+	if err := l.tryAdopt(r, at); err != nil {
 		l.s.Fatalf("Adopt at %v: %v", at, err)
 	}
 	before := l.n
@@ -156,7 +155,7 @@ var adoptCases = []machineCase{
 		state := s.another(commands)
 		for _, n := range []int{0, len(state) / 2, len(state)} {
 			r := io.MultiReader(bytes.NewReader(state[:n]), iotest.ErrReader(errOfTest{}))
-			if err := s.instance().m.(pipeline.Adopter).Adopt(r, places[0]); err == nil {
+			if err := s.instance().tryAdopt(r, places[0]); err == nil {
 				s.Fatalf("Adopt accepted a state that failed after %d of %d bytes", n, len(state))
 			}
 		}

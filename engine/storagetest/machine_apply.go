@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"sync"
 	"testing/iotest"
 
 	"github.com/millrace/millrace/pipeline"
@@ -94,22 +93,24 @@ func (w *brokenWriter) Write(p []byte) (int, error) {
 // end.
 func (s *machineRun) writing(source pipeline.SnapshotSource) (written func() []byte) {
 	s.Helper()
-	var writing sync.WaitGroup
 	var state bytes.Buffer
-	var err error
-	begun := make(chan struct{})
-	// Goroutine: writes the captured state while more entries are applied; awaited by the case.
-	writing.Go(func() {
+	var n int64
+	begun, done := make(chan struct{}), make(chan outcome, 1)
+	const methods = "WriteTo or Close of a snapshot"
+	write := func() (err error) {
 		close(begun)
-		_, err = source.WriteTo(&state)
-		err = errors.Join(err, source.Close())
-	})
+		n, err = source.WriteTo(&state)
+		return errors.Join(err, source.Close())
+	}
+	// Goroutine: writes the captured state while more entries are applied; awaited by the case.
+	go runCall(methods, write, done)
 	<-begun
 	return func() []byte {
 		s.Helper()
-		if writing.Wait(); err != nil {
+		if err := s.await(methods, done); err != nil {
 			s.Fatalf("WriteTo and Close: %v", err)
 		}
+		s.checkCount(n, state.Len())
 		return state.Bytes()
 	}
 }
@@ -197,7 +198,7 @@ var snapshotCases = []machineCase{
 		l := s.instance()
 		l.applyTo(5)
 		for range 3 {
-			if err := l.capture().Close(); err != nil {
+			if err := s.closeSource(l.capture()); err != nil {
 				s.Fatalf("Close of a captured state that was not written: %v", err)
 			}
 			l.apply(1)
@@ -216,11 +217,11 @@ var snapshotCases = []machineCase{
 				continue
 			}
 			source := l.capture()
-			n, err := source.WriteTo(&brokenWriter{room})
+			n, err := s.writeTo(source, &brokenWriter{room})
 			if !errors.Is(err, errOfTest{}) || n > int64(room) {
 				s.Fatalf("WriteTo of %d bytes into room for %d returned %d, %v; want the writer's error", size, room, n, err)
 			}
-			if err := source.Close(); err != nil {
+			if err := s.closeSource(source); err != nil {
 				s.Fatalf("Close after that: %v", err)
 			}
 		}
@@ -330,7 +331,7 @@ var restoreCases = []machineCase{
 				continue
 			}
 			r := io.MultiReader(bytes.NewReader(state[:n]), iotest.ErrReader(errOfTest{}))
-			if err := s.instance().m.(pipeline.Snapshotter).Restore(r); err == nil {
+			if err := s.instance().tryRestore(r); err == nil {
 				s.Fatalf("Restore accepted a state that failed after %d of %d bytes", n, len(state))
 			}
 		}

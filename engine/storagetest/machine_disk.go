@@ -18,7 +18,7 @@ func (l *instance) sync() {
 	if l.n > 0 {
 		want = l.id(l.n - 1)
 	}
-	if got, err := l.disk().Sync(); err != nil || got != want {
+	if got, err := ask(l.s, "Sync", l.disk().Sync); err != nil || got != want {
 		l.s.Fatalf("Sync returned %v, %v, want %v, the last entry given to Apply", got, err, want)
 	}
 }
@@ -27,7 +27,7 @@ func (l *instance) sync() {
 func (l *instance) openAgain() {
 	l.s.Helper()
 	l.open()
-	id, err := l.disk().Applied()
+	id, err := ask(l.s, "Applied", l.disk().Applied)
 	if err != nil {
 		l.s.Fatalf("Applied: %v", err)
 	}
@@ -80,7 +80,7 @@ func (l *instance) replay(n int) {
 var diskCases = []machineCase{
 	{"a new state machine is empty", func(s *machineRun) {
 		l := s.instance()
-		if id, err := l.disk().Applied(); err != nil || !id.IsZero() {
+		if id, err := ask(l.s, "Applied", l.disk().Applied); err != nil || !id.IsZero() {
 			s.Fatalf("Applied returned %v, %v, want zero", id, err)
 		}
 		l.sync()
