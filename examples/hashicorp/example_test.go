@@ -28,7 +28,7 @@ func Example() {
 		err = writeOldNode(dir)
 	}
 	if err == nil {
-		err = move(dir, filepath.Join(dir, "new"), address)
+		err = move([]string{dir}, filepath.Join(dir, "new"), address)
 	}
 	if err == nil {
 		err = serve(context.Background(), filepath.Join(dir, "new"), address)
@@ -39,9 +39,12 @@ func Example() {
 	// <nil>
 }
 
-func move(oldDir, dir, address string) error {
-	cfg, fsm := engine.Config{ClusterID: "store", Dir: dir, Listen: address, Join: []string{address}}, newStore()
-	return Import(cfg, fsm, oldDir, cfg.Listen)
+func move(oldDirs []string, dir, address string) error {
+	cfg := engine.Config{ClusterID: "store", Dir: dir, Listen: address, Join: []string{address}}
+	return Import(cfg, Program{
+		NewFSM: func() (raft.FSM, error) { return newStore(), nil },
+		Digest: func(fsm raft.FSM) (string, error) { return fmt.Sprint(fsm.(*store).all()), nil },
+	}, oldDirs...)
 }
 
 func serve(ctx context.Context, dir, address string) error {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +24,13 @@ func check(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+var stores = Program{
+	NewFSM: func() (raft.FSM, error) { return newStore(), nil },
+	Digest: func(fsm raft.FSM) (string, error) {
+		return fmt.Sprint(fsm.(interface{ all() map[string]versioned }).all()), nil
+	},
 }
 
 // oldNode is a node of hashicorp/raft, with its files and a TCP transport.
@@ -82,8 +90,9 @@ func atLeader[N any](t *testing.T, nodes []N, call func(N) error) (leader N) {
 	return leader
 }
 
-// fillOldCluster returns the last leader of a stopped cluster, whose state is partly in a snapshot and partly in the log.
-func fillOldCluster(t *testing.T) *oldNode {
+// fillOldCluster returns the last leader of a stopped cluster, whose state is partly in a snapshot and partly in the log,
+// and the directories of all nodes.
+func fillOldCluster(t *testing.T) (_ *oldNode, dirs []string) {
 	nodes := startOldCluster(t)
 	write := func(from, to int) {
 		for i := from; i < to; i++ {
@@ -101,13 +110,14 @@ func fillOldCluster(t *testing.T) *oldNode {
 	}
 	write(60, 80)
 	leader := atLeader(t, nodes, func(n *oldNode) error { return n.Barrier(0).Error() })
-	if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), newStore(), leader.dir, ""); err == nil || !strings.Contains(err.Error(), "must be stopped") {
+	if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), stores, leader.dir); err == nil || !strings.Contains(err.Error(), "must be stopped") {
 		t.Errorf("the import of a running node returns %v", err)
 	}
 	for _, n := range nodes {
 		n.stop()
+		dirs = append(dirs, n.dir)
 	}
-	return leader
+	return leader, dirs
 }
 
 func newConfig(t *testing.T, addresses []string, i int) engine.Config {
@@ -121,7 +131,7 @@ type newNode struct {
 }
 
 func TestMoveACluster(t *testing.T) {
-	old := fillOldCluster(t)
+	old, dirs := fillOldCluster(t)
 	want := old.store.all()
 
 	addresses := loopback.Addresses(t, 3)
@@ -129,7 +139,7 @@ func TestMoveACluster(t *testing.T) {
 	for i := range addresses {
 		cfg := newConfig(t, addresses, i)
 		if i == 0 {
-			check(t, Import(cfg, newStore(), old.dir, cfg.Listen))
+			check(t, Import(cfg, stores, dirs...))
 		}
 		n := newNode{store: newStore()}
 		n.machine = NewMachine(n.store)
@@ -169,7 +179,7 @@ func TestMoveACluster(t *testing.T) {
 	}
 
 	check(t, os.RemoveAll(filepath.Join(old.dir, "snapshots")))
-	if err := Import(newConfig(t, addresses, 0), newStore(), old.dir, ""); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := Import(newConfig(t, addresses, 0), stores, old.dir); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("the import without the snapshots returns %v, want that entries are missing", err)
 	}
 }
@@ -180,8 +190,73 @@ func TestDamagedDatabase(t *testing.T) {
 		dir := t.TempDir()
 		check(t, writeOldNode(dir))
 		check(t, os.Truncate(filepath.Join(dir, "raft.db"), size))
-		if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), newStore(), dir, ""); err == nil || !strings.Contains(err.Error(), want) {
+		if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), stores, dir); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("with %d bytes: %v, want %q", size, err, want)
 		}
+	}
+}
+
+// forgetful is an FSM that relies on files of its own, so its snapshots have no state.
+type forgetful struct{ *store }
+
+func (forgetful) Snapshot() (raft.FSMSnapshot, error) { return frozen{}, nil }
+
+func TestImportProvesTheRoundTrip(t *testing.T) {
+	old, shared := t.TempDir(), newStore()
+	check(t, writeOldNode(old))
+	for want, newFSM := range map[string]func() (raft.FSM, error){
+		"Persist must write": func() (raft.FSM, error) { return forgetful{newStore()}, nil },
+		"must not share":     func() (raft.FSM, error) { return forgetful{shared}, nil },
+	} {
+		cfg := newConfig(t, loopback.Addresses(t, 1), 0)
+		err := Import(cfg, Program{newFSM, stores.Digest}, old)
+		if left, _ := os.ReadDir(cfg.Dir); err == nil || !strings.Contains(err.Error(), want) || len(left) > 0 {
+			t.Errorf("Import returns %v and leaves %d files, want %q and none", err, len(left), want)
+		}
+	}
+}
+
+func TestNewestLogIsChosen(t *testing.T) {
+	node := func(name string, term, index uint64) Stores {
+		logs := raft.NewInmemStore()
+		check(t, logs.StoreLog(&raft.Log{Term: term, Index: index}))
+		return Stores{name, logs, raft.NewInmemSnapshotStore()}
+	}
+	installed := node("installed a snapshot", 1, 2)
+	_, transport := raft.NewInmemTransport("")
+	_, err := installed.Snapshots.(raft.SnapshotStore).Create(raft.SnapshotVersionMax, 8, 2, raft.Configuration{}, 1, transport)
+	check(t, err)
+	ascending := []Stores{node("deposed", 1, 99), node("behind", 2, 7), installed, node("leader", 2, 9)}
+	for n := 1; n <= len(ascending); n++ {
+		nodes := slices.Clone(ascending[:n])
+		for range 2 {
+			if best, err := newest(nodes); err != nil || best.Name != ascending[n-1].Name {
+				t.Errorf("it chooses %q, %v, want %q", best.Name, err, ascending[n-1].Name)
+			}
+			slices.Reverse(nodes)
+		}
+	}
+	if _, err := newest(nil); err == nil {
+		t.Error("no nodes are accepted")
+	}
+}
+
+// TestOldDirectoryIsOnlyRead compares a time, because permissions don't stop root.
+func TestOldDirectoryIsOnlyRead(t *testing.T) {
+	old, past := t.TempDir(), time.Unix(1e9, 0)
+	check(t, writeOldNode(old))
+	folder := filepath.Join(old, "snapshots")
+	check(t, os.Chtimes(folder, past, past))
+	check(t, Import(newConfig(t, loopback.Addresses(t, 1), 0), stores, old))
+	info, err := os.Stat(folder)
+	check(t, err)
+	if !info.ModTime().Equal(past) {
+		t.Errorf("%s was written to", folder)
+	}
+
+	states, _ := filepath.Glob(filepath.Join(folder, "*", "state.bin"))
+	check(t, os.WriteFile(states[0], []byte("null"), 0o600))
+	if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), stores, old); err == nil || !strings.Contains(err.Error(), "checksum") {
+		t.Errorf("with a damaged snapshot, Import returns %v", err)
 	}
 }

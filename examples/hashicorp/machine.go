@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -64,11 +65,19 @@ func (m *Machine) Apply(entries []engine.Entry, _ []engine.Result) error {
 	return nil
 }
 
+// batchMax is the most commands that ApplyBatch gets at once: the default of MaxAppendEntries in
+// hashicorp/raft. If your program has set another value, use that.
+const batchMax = 64
+
 // apply returns the FSM's response to each command.
 func apply(fsm raft.FSM, logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	if batching, ok := fsm.(raft.BatchingFSM); ok {
-		copy(responses, batching.ApplyBatch(logs))
+		done := 0
+		for batch := range slices.Chunk(logs, batchMax) {
+			copy(responses[done:done+len(batch)], batching.ApplyBatch(batch))
+			done += len(batch)
+		}
 		return responses
 	}
 	for i, log := range logs {

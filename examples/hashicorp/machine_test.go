@@ -28,3 +28,33 @@ func TestMachine(t *testing.T) {
 		})
 	}
 }
+
+// sizing is a [raft.BatchingFSM] that responds with the index of each command.
+type sizing struct {
+	raft.FSM
+	largest int
+}
+
+func (s *sizing) ApplyBatch(logs []*raft.Log) (responses []any) {
+	s.largest = max(s.largest, len(logs))
+	for _, log := range logs {
+		responses = append(responses, log.Index)
+	}
+	return responses
+}
+
+func TestBatchesAreBounded(t *testing.T) {
+	var logs []*raft.Log
+	for i := range uint64(200) {
+		logs = append(logs, &raft.Log{Index: i})
+	}
+	fsm := new(sizing)
+	for i, response := range apply(fsm, logs) {
+		if response != uint64(i) {
+			t.Fatalf("command %d got the response %v", i, response)
+		}
+	}
+	if want := raft.DefaultConfig().MaxAppendEntries; fsm.largest != want {
+		t.Errorf("the largest batch has %d commands, want %d", fsm.largest, want)
+	}
+}
