@@ -94,13 +94,19 @@ type Config struct {
 	// single node, which may have lost its disk. With such a Join, nodes find an existing cluster,
 	// but a new one is created only when you call [Raft.Initialize] on one node.
 	JoinExpect int
+	// JoinAsLearner makes a node that joins stay a learner: it gets all data, but does not vote or
+	// lead until [Promote] says so. It has no effect on a node that is a member already. It
+	// requires Join and a JoinExpect of 0. Members before version 0.7 don't answer such a node, so
+	// it waits until they are upgraded. Default: false, the node becomes a voter.
+	JoinAsLearner bool
 	// NodeID is the ID of this node in its cluster, above 0. Each ID is bound to one data
 	// directory; never reuse it with another. Required, unless Join is set: the node then generates
 	// a random ID for an empty directory and stores it there, and [Raft.NodeID] returns it.
 	NodeID NodeID
 	// Logger receives log records for operators, which never contain the data of proposals.
 	// docs/logs.md lists the levels and attributes. Default: nil, nothing is logged, except the
-	// warning of [Open] about a state machine that nearly implements an interface.
+	// warnings about a state machine that nearly implements an interface or may not flush its
+	// snapshots, which go to [slog.Default].
 	Logger *slog.Logger
 
 	// --- Several machines ---

@@ -87,7 +87,7 @@ type GroupConfig struct {
 // apply replaces the host's settings by those of the group.
 func (g *GroupConfig) apply(c *Config) {
 	if g.Witness {
-		c.Witness, c.JoinExpect = true, 0
+		c.Witness, c.JoinExpect, c.JoinAsLearner = true, 0, false
 	}
 	if g.Snapshot != (SnapshotPolicy{}) {
 		c.Snapshot = g.Snapshot

@@ -178,6 +178,7 @@ func (r *Raft) awaitLeft(ctx context.Context) error {
 func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 	cfg := h.cfg
 	cfg.Witness, cfg.NoLeaderRestore, cfg.Switches.NoElections, cfg.Join, cfg.JoinExpect = witness, true, true, nil, 0
+	cfg.JoinAsLearner = false
 	cfg.Logger, cfg.Observers, cfg.Stages, cfg.StageInterval, cfg.SyncTime, cfg.ApplyTime, cfg.Compare = nil, nil, nil, 0, nil, nil, 0
 	var sm StateMachine
 	if !witness {

@@ -21,7 +21,8 @@ const importIndexMax Index = 1 << 61
 //
 // ImportState loads the state into sm, by Restore, or by Adopt if sm is [OnDisk]. It then writes a
 // snapshot of sm into the data directory of cfg, which must be empty. The address is where peers
-// reach the node, as in the membership for [Raft.Initialize].
+// reach the node, as in the membership for [Raft.Initialize]. If it is "", the node takes
+// [Raft.Addr] when it adds the second member.
 //
 // Call it for one node only, and then open that with cfg. It is the only member, and elects itself.
 // An OnDisk state machine must keep what it has adopted; any other loads the snapshot. Add the other

@@ -23,15 +23,21 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// checkJoin validates [Config].Join and JoinExpect.
+// checkJoin validates [Config].Join, JoinExpect and JoinAsLearner.
 func (c *Config) checkJoin() error {
 	switch {
 	case c.JoinExpect < 0 || c.JoinExpect > join.ExpectMax:
 		return fault.Config("JoinExpect", c.JoinExpect, fmt.Sprintf("0 to %d", join.ExpectMax))
 	case c.JoinExpect > 0 && len(c.Join) == 0:
 		return fault.Config("JoinExpect", c.JoinExpect, "0 without Join, or the addresses of the nodes in Join")
+	case c.JoinAsLearner && len(c.Join) == 0:
+		return fault.Config("JoinAsLearner", true, "false without Join, or the addresses of the nodes in Join")
 	case len(c.Join) == 0:
 		return nil
+	case c.JoinAsLearner && c.JoinExpect > 0:
+		return fault.Config("JoinExpect", c.JoinExpect, "0 with JoinAsLearner, since the nodes that form a cluster are its voters")
+	case c.JoinAsLearner && c.Witness:
+		return fault.Config("JoinAsLearner", true, "false for a witness, which is only there to vote")
 	case c.JoinExpect > 0 && c.Witness:
 		return fault.Config("JoinExpect", c.JoinExpect, "0 for a witness, which joins an existing cluster")
 	case c.Transport != nil:
@@ -103,6 +109,7 @@ func (r *Raft) newJoiner(l *loop) (*search.Joiner, error) {
 		Ask: r.wholeTransport().(located).Ask, Log: r.cfg.logger(ComponentConsensus),
 		Belongs: func() bool { return r.standing.Load().Membership != nil },
 		Create:  r.askInitialize,
+		Learner: r.cfg.JoinAsLearner,
 		Shared:  r.hosted.joiners(),
 	})
 }
@@ -222,7 +229,7 @@ func (r *Raft) admit(ctx context.Context, from *codec.Handshake, q *join.Message
 		if answering != 0 {
 			return &join.Member{Leader: leader, Awaits: fmt.Sprintf("learner %d, which had the same address, to be silent; if both run, give them different ones", answering)}
 		}
-		change = admission(codec.Node{ID: from.From, Address: from.Address, Witness: q.Witness, Incarnation: from.Incarnation}, lost)
+		change = admission(codec.Node{ID: from.From, Address: from.Address, Witness: q.Witness, Promote: !q.Learner, Incarnation: from.Incarnation}, lost)
 	}
 	c := newCaller("a node to be added")
 	err := r.askDurable(ctx, c, r.change(c, []Change{change}))
@@ -274,12 +281,12 @@ func (r *Raft) learnersAt(ctx context.Context, address string) (lost []NodeID, a
 	return lost, answering
 }
 
-// admission adds a node as a learner that becomes a voter, where the quorum system allows that. It takes the place of learners that
-// were lost at its address, and stays a learner if they were to. The leader replaces lost voters when it promotes the new one.
+// admission adds a node as a learner that becomes a voter, if its Promote and the quorum system allow that. It takes the place of
+// learners that were lost at its address, and stays a learner if they were to. The leader replaces lost voters when it promotes the new one.
 func admission(n codec.Node, lost []NodeID) Change {
 	return func(e *edit) error {
 		m := &e.membership
-		n.Promote = m.Configs[len(m.Configs)-1].Quorum.Kind == codec.QuorumMajority
+		n.Promote = n.Promote && m.Configs[len(m.Configs)-1].Quorum.Kind == codec.QuorumMajority
 		m.Nodes = slices.DeleteFunc(m.Nodes, func(old codec.Node) bool {
 			if !slices.Contains(lost, old.ID) || m.IsVoter(old.ID) {
 				return false

@@ -145,8 +145,19 @@ func (r *Raft) change(c *caller, changes []Change) replica.Change {
 		if err != nil {
 			return replica.Wanted{}, err
 		}
+		r.fillOwnAddress(&e.membership)
 		return replica.Wanted{Membership: e.membership, Expected: e.expected, Added: e.added}, checkAddresses(r.wholeTransport(), now, &e.membership)
 	}}
+}
+
+// fillOwnAddress gives this node its address if it began alone without one, and now gets peers
+// that must dial it.
+func (r *Raft) fillOwnAddress(m *codec.Membership) {
+	_, dialed := r.wholeTransport().(interface{ CheckAddress(address string) error })
+	if n, member := m.Node(r.cfg.NodeID); dialed && member && n.Address == "" && len(m.Nodes) > 1 {
+		n.Address = r.Addr()
+		replica.SetNode(m, n)
+	}
 }
 
 // WaitCaughtUp returns once each of the members has caught up with this leader: every entry was

@@ -50,6 +50,7 @@ type Message struct {
 	State   *State
 	Member  *Member
 	Witness bool   // the new node is a witness
+	Learner bool   `json:",omitempty"` // the new node stays a learner
 	You     string // answer: the address at which the asking node seems to be reachable
 }
 
@@ -66,6 +67,7 @@ type Member struct {
 const (
 	messageVersion  = 1
 	messageVersion2 = 2 // written for other groups than 1, about which versions before 0.4 know nothing
+	messageVersion3 = 3 // written for a learner, which versions before 0.7 would make a voter
 	// ExpectMax is the greatest [State].Expect. Two memberships of that size fit into a message.
 	ExpectMax = 64
 )
@@ -75,6 +77,9 @@ func (m *Message) Encode() []byte {
 	m.Version = messageVersion
 	if m.Group != 0 {
 		m.Version = messageVersion2
+	}
+	if m.Learner {
+		m.Version = messageVersion3
 	}
 	return encode(m)
 }
@@ -93,8 +98,8 @@ func ReadMessage(b []byte) (*Message, error) {
 	if err := json.Unmarshal(b, m); err != nil {
 		return nil, fmt.Errorf("message about joining: %w: %w", err, codec.ErrCorrupt)
 	}
-	if m.Version != messageVersion && m.Version != messageVersion2 {
-		return nil, fmt.Errorf("message about joining has version %d, want %d or %d: %w", m.Version, messageVersion, messageVersion2, codec.ErrVersion)
+	if m.Version < messageVersion || m.Version > messageVersion3 {
+		return nil, fmt.Errorf("message about joining has version %d, want %d to %d: %w", m.Version, messageVersion, messageVersion3, codec.ErrVersion)
 	}
 	if (m.State == nil) == (m.Member == nil) {
 		return nil, fmt.Errorf("message about joining, want one with either a state or a member's answer: %w", codec.ErrCorrupt)

@@ -67,7 +67,7 @@ func TestDamagedStateIsRefused(t *testing.T) {
 			t.Errorf("%v, want %q in it", err, says)
 		}
 	}
-	if _, err := ReadMessage([]byte(`{"Version":3}`)); !errors.Is(err, codec.ErrVersion) {
+	if _, err := ReadMessage([]byte(`{"Version":4}`)); !errors.Is(err, codec.ErrVersion) {
 		t.Errorf("a later version: %v", err)
 	}
 }
@@ -92,4 +92,14 @@ func FuzzReadMessage(f *testing.F) {
 			part.State()
 		}
 	})
+}
+
+// TestLearnerAsksInANewVersion: released versions accept 1 and 2, and would ignore the field.
+func TestLearnerAsksInANewVersion(t *testing.T) {
+	for _, learner := range []bool{false, true} {
+		m, err := ReadMessage((&Message{Group: 2, State: new(State), Learner: learner}).Encode())
+		if err != nil || m.Learner != learner || (m.Version > 2) != learner {
+			t.Errorf("with Learner %t, the question is %+v, %v", learner, m, err)
+		}
+	}
 }

@@ -568,3 +568,70 @@ func (j *joining) write() (written *atomic.Int64, end func()) {
 		<-done
 	}
 }
+
+// TestJoinAsLearner: a learner stays one, also at the address of a lost voter and when its program
+// no longer has the setting.
+func TestJoinAsLearner(t *testing.T) {
+	t.Parallel()
+	j := newJoining(t, 4, 0)
+	j.found(0)
+	j.start(1)
+	j.start(2)
+	j.await()
+	j.lose(2)
+	j.adjust = func(_ int, cfg *engine.Config) { cfg.JoinAsLearner = true }
+	if _, err := j.start(2).WaitLeader(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	j.stop(2)
+	j.adjust = nil
+	learner, voter := j.start(2), j.start(3)
+	testbed.Until(t, "a later node to become a voter", func() bool {
+		m := learner.Membership()
+		return m.IsVoter(voter.NodeID())
+	})
+	m := learner.Membership()
+	if n, member := m.Node(learner.NodeID()); !member || n.Promote || m.IsVoter(n.ID) || len(m.Nodes) != 5 {
+		t.Errorf("the membership is %+v, want node %d as a learner beside four voters", m, learner.NodeID())
+	}
+
+	for want, change := range map[string]func(*engine.Config){
+		"without Join":         func(cfg *engine.Config) { cfg.NodeID, cfg.Join = 9, nil },
+		"0 with JoinAsLearner": func(cfg *engine.Config) { cfg.JoinExpect = 3 },
+		"for a witness":        func(cfg *engine.Config) { cfg.Witness = true },
+	} {
+		cfg := j.config(0)
+		cfg.Dir, cfg.JoinAsLearner = t.TempDir(), true
+		change(&cfg)
+		if _, err := engine.Open(cfg, testbed.NewRegister()); !errors.As(err, new(*engine.ConfigError)) || !strings.Contains(err.Error(), want) {
+			t.Errorf("Open returns %v, want %q", err, want)
+		}
+	}
+}
+
+// TestNodeWithoutAnAddressTakesItsOwn, whether its first peer joins or is added.
+func TestNodeWithoutAnAddressTakesItsOwn(t *testing.T) {
+	t.Parallel()
+	for _, joins := range []bool{true, false} {
+		j := newJoining(t, 2, 0)
+		if !joins {
+			j.adjust = func(i int, cfg *engine.Config) { cfg.NodeID, cfg.Join = engine.NodeID(i+1), nil }
+		}
+		first := j.start(0)
+		if err := first.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: first.NodeID()})); err != nil {
+			t.Fatal(err)
+		}
+		j.await()
+		second := j.start(1)
+		if !joins {
+			if _, err := first.ChangeMembership(t.Context(), engine.AddVoter(engine.Node{ID: 2, Address: second.Addr()})); err != nil {
+				t.Fatal(err)
+			}
+		}
+		j.await()
+		m := second.Membership()
+		if n, _ := m.Node(first.NodeID()); n.Address != first.Addr() {
+			t.Errorf("the first node has the address %q, want %q", n.Address, first.Addr())
+		}
+	}
+}

@@ -26,6 +26,7 @@ import (
 type Config struct {
 	Self    codec.Node    // with the incarnation of its log
 	Witness bool          // it joins as one
+	Learner bool          // Config.JoinAsLearner
 	Entries []string      // Config.Join
 	Literal bool          // names in Entries are not looked up
 	Expect  int           // Config.JoinExpect
@@ -272,7 +273,7 @@ func (r *round) question(ctx context.Context, answered func(), at string) answer
 func (j *Joiner) exchange(ctx context.Context, address string) (codec.Handshake, *join.Message, error) {
 	j.mu.Lock()
 	err := j.save()
-	question := join.Message{Group: j.cfg.Group, Witness: j.cfg.Witness}
+	question := join.Message{Group: j.cfg.Group, Witness: j.cfg.Witness, Learner: j.cfg.Learner}
 	if err == nil {
 		state := j.part.State()
 		question.State = &state
@@ -282,10 +283,13 @@ func (j *Joiner) exchange(ctx context.Context, address string) (codec.Handshake,
 		return codec.Handshake{}, nil, err
 	}
 	from, answer, err := j.cfg.Ask(ctx, address, question.Encode())
-	if err != nil {
-		return from, nil, err
+	var m *join.Message
+	if err == nil {
+		m, err = join.ReadMessage(answer)
 	}
-	m, err := join.ReadMessage(answer)
+	if err != nil && j.cfg.Learner && from.From != 0 {
+		err = fmt.Errorf("%w; versions before 0.7 don't answer a node with JoinAsLearner", err)
+	}
 	if err != nil {
 		return from, nil, err
 	}
