@@ -104,10 +104,13 @@ func (r *Raft) export(ctx context.Context, dir string) (codec.LogID, error) {
 	})
 }
 
-// exportTo takes a snapshot and writes it. If that is damaged, it is set aside and, unless a part
+// exportTriesMax keeps an export from filling a disk that can read none of its snapshots.
+const exportTriesMax = 4
+
+// exportTo takes a snapshot and writes it. If that is unreadable, it is set aside and, unless a part
 // was written, another one is taken.
 func (r *Raft) exportTo(ctx context.Context, write func(*snapshot.Store, snapshot.Info) (begun bool, err error)) (codec.LogID, error) {
-	for {
+	for damaged := 0; ; {
 		info, err := r.takeSnapshot(ctx, true)
 		if err != nil {
 			return codec.LogID{}, asNotDone(err)
@@ -115,13 +118,14 @@ func (r *Raft) exportTo(ctx context.Context, write func(*snapshot.Store, snapsho
 		store := r.loop.snapshots.Store()
 		begun, err := write(store, info)
 		switch {
-		case begun && !errors.Is(err, codec.ErrCorrupt):
+		case begun && !snapshots.Unreadable(err):
 		case errors.Is(err, snapshot.ErrNotHeld):
 			continue // newer ones replaced it before it was opened
-		case errors.Is(err, codec.ErrCorrupt):
+		case snapshots.Unreadable(err):
+			damaged++
 			r.loop.logs.snapshots.Error("snapshot is damaged and will not be exported", "snapshot", info.Base.ID, "error", err)
-			aside := store.SetAside(info, err)
-			if done := aside == nil || errors.Is(aside, snapshot.ErrNotHeld); done && !begun {
+			aside := r.loop.snapshots.SetAside(info, err)
+			if done := aside == nil || errors.Is(aside, snapshot.ErrNotHeld); done && !begun && damaged < exportTriesMax {
 				continue // the state itself is intact: take another snapshot
 			} else if !done {
 				err = aside

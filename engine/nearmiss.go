@@ -123,13 +123,17 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 		}
 	}
 	if len(misses) > 0 && warns {
-		log := c.logger(ComponentStateMachine)
-		if !c.Logger.Enabled(context.Background(), slog.LevelError) { // the program has no logger
-			log = slog.Default()
-		}
-		log.Warn("the state machine nearly implements an interface of package engine", "state_machine", t.String(), "error", strings.Join(misses, ". It is "))
+		c.urgentLogger().Warn("the state machine nearly implements an interface of package engine", "state_machine", t.String(), "error", strings.Join(misses, ". It is "))
 	}
 	return nil
+}
+
+// urgentLogger returns the logger for mistakes in a state machine that could lose its state.
+func (c *Config) urgentLogger() *slog.Logger {
+	if !c.Logger.Enabled(context.Background(), slog.LevelError) { // the program has no logger
+		return slog.Default()
+	}
+	return c.logger(ComponentStateMachine)
 }
 
 // suspicious reports whether the methods are probably meant for the interface. A single Applied or Tick is common in

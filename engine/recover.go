@@ -174,7 +174,8 @@ func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 // be empty, for the only member of the new cluster. When the node is then opened with cfg, it
 // becomes the leader immediately, has everything in the old node's log and snapshots, and accepts
 // further members through [Raft.ChangeMembership]. The address is where peers reach it, as in the
-// membership for [Raft.Initialize]. If root calls Recover, the directory gets the owner of its
+// membership for [Raft.Initialize]; with "", it takes [Raft.Addr] when it adds the second member.
+// If root calls Recover, the directory gets the owner of its
 // parent, or of the old directory.
 //
 // # Steps
@@ -337,7 +338,7 @@ func (c *Config) target() *offline.Target {
 			FS: fsys, Dir: dir, Cluster: c.ClusterID, Keep: c.SnapshotsKept, Compression: c.SnapshotCompression, ChunkBytes: c.SnapshotChunkBytes,
 			Logger: c.logger(ComponentSnapshots),
 		},
-		Apart: c.SnapshotDir != "",
+		Apart: c.SnapshotDir != "", Urgent: c.urgentLogger(),
 	}
 }
 

@@ -91,7 +91,8 @@ type (
 	//
 	//   - WriteTo writes the state as it was captured, whatever has been applied or restored since,
 	//     and returns the number of bytes. It runs on its own goroutine, at the same time as Apply
-	//     and as other sources. It must return errors from w unchanged.
+	//     and as other sources. It must return errors from w unchanged, and flush any buffer
+	//     or compressor before it returns. The node warns if the count exceeds what w received.
 	//   - Close releases the captured state. It is called once, on any goroutine, after WriteTo or
 	//     without it.
 	SnapshotSource = pipeline.SnapshotSource

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/wal/snapshot"
 )
 
 // draftPollEvery is how often a sender that waits for the writer of its draft looks again.
@@ -316,7 +317,7 @@ func (s *Sender) chunk() (again time.Duration, err error) {
 	head := len(buf)
 	buf = buf[:head+n]
 	if read, err := s.file.ReadAt(buf[head:], s.sent); read < n {
-		return 0, s.fileError(fmt.Errorf("reading %d bytes at %d of snapshot %v: %w", n, s.sent, s.id.Log, err))
+		return 0, s.fileError(fmt.Errorf("%w: reading %d bytes at %d of snapshot %v: %w", snapshot.ErrUnreadable, n, s.sent, s.id.Log, err))
 	}
 	s.now = s.cfg.Now()
 	s.put(buf)

@@ -12,6 +12,10 @@ var ErrClosed = errors.New("closed")
 // ErrNotHeld is wrapped if the store does not have the snapshot, or no longer. Use a newer one.
 var ErrNotHeld = errors.New("snapshot not found")
 
+// ErrUnreadable is wrapped, together with the error of the file system, if the file of a snapshot
+// can't be opened or read. Use another snapshot, and see [Store.SetAside].
+var ErrUnreadable = errors.New("snapshot file can't be read")
+
 // ErrForeign is wrapped by [Open] for a file of another cluster or group, and by [Receiver.Write] for a snapshot of one.
 // Nothing was changed. Correct the configuration, or reject the sender.
 var ErrForeign = errors.New("snapshot belongs to another cluster or group")

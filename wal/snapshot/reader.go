@@ -29,8 +29,10 @@ func readFull(f vfs.File, p []byte, offset int64) error {
 	case err == nil || errors.Is(err, io.EOF):
 		return fmt.Errorf("file has only %d bytes after offset %d, want %d: %w", n, offset, len(p), codec.ErrCorrupt)
 	}
-	return err
+	return unreadable(err)
 }
+
+func unreadable(cause error) error { return fmt.Errorf("%w: %w", ErrUnreadable, cause) }
 
 // damagedVersion reports whether a header would be valid if its version number were the current one. Then the number is
 // damaged, and the file is not from another version.
@@ -54,7 +56,7 @@ func damagedVersion(f vfs.File, b []byte) bool {
 func readEnds(f vfs.File) (ends, error) {
 	size, err := f.Size()
 	if err != nil {
-		return ends{}, err
+		return ends{}, unreadable(err)
 	}
 	b := make([]byte, headerFixedSize)
 	if err := readFull(f, b, 0); err != nil {
@@ -157,7 +159,7 @@ func (s *Store) openPinned(info Info) (vfs.File, func(), error) {
 	f, err := s.fs.OpenFile(s.path(snapshotName(info.ID())), readOnly, 0)
 	if err != nil {
 		release()
-		return nil, nil, err
+		return nil, nil, unreadable(err)
 	}
 	return f, release, nil
 }

@@ -357,8 +357,8 @@ func (s *Store) install(temp string, info Info) error {
 	return nil
 }
 
-// SetAside removes a damaged snapshot from the store and renames its file. Current readers and senders can continue. Errors:
-// [ErrNotHeld], and errors of the file system.
+// SetAside removes a damaged snapshot from the store and renames its file, unless that is gone. Current readers
+// and senders can continue. Errors: [ErrNotHeld], and errors of the file system.
 func (s *Store) SetAside(info Info, reason error) error {
 	s.names.Lock()
 	defer s.names.Unlock()
@@ -373,13 +373,18 @@ func (s *Store) SetAside(info Info, reason error) error {
 	if err == nil {
 		err = s.renameDamaged(name, taken, reason)
 	}
-	if err == nil {
+	gone := errors.Is(err, fs.ErrNotExist)
+	if err == nil || gone {
 		s.mu.Lock()
 		s.files = slices.DeleteFunc(s.files, func(o *file) bool { return o == f })
+		// The directory may have been deleted with the file. The next snapshot then creates it.
+		s.made = s.made && !gone
 		s.mu.Unlock()
+	}
+	if err == nil {
 		err = s.fs.SyncDir(s.cfg.Dir)
 	}
-	if err != nil {
+	if err != nil && !gone {
 		return fmt.Errorf("snapshot: rename %s: %w", name, err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
@@ -41,7 +42,7 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, sm pipeline.Snapshotter, 
 	err = t.make(fsys, func(log *wal.Log) error {
 		member.Incarnation = log.Incarnation()
 		base := codec.LogBase{ID: id, Membership: codec.MembershipRecord{ID: id, Membership: codec.NewMembership(codec.SeveralLeadersPerTerm, member)}}
-		if err := writeFirstSnapshot(t.snapshots(firstGroup), base, source); err != nil {
+		if err := t.writeFirstSnapshot(base, source); err != nil {
 			return err
 		}
 		identity.NewBook(member.ID, log, func(codec.NodeID) {}).SaveFingerprint(rand.Uint64() | 1) // durable once the log is closed
@@ -74,17 +75,14 @@ func (t *Target) mustBeEmpty(fsys vfs.FS) error {
 	return MustBeEmpty(t.Snapshots.FS, t.Snapshots.Dir)
 }
 
-func writeFirstSnapshot(cfg snapshot.Config, base codec.LogBase, source pipeline.SnapshotSource) error {
-	store, err := snapshot.Open(cfg)
+func (t *Target) writeFirstSnapshot(base codec.LogBase, source pipeline.SnapshotSource) error {
+	store, err := snapshot.Open(t.snapshots(firstGroup))
 	if err != nil {
 		return err
 	}
 	w, err := store.Create(snapshot.Meta{Base: base, Sessions: pipeline.NoSessions(base.ID), Past: peers.RandomDigest(rand.Uint64())})
 	if err == nil {
-		err = pipeline.Guard("WriteTo", base.ID.Index, base.ID.Index, func() error {
-			_, err := source.WriteTo(w)
-			return err
-		})
+		err = snapshots.WriteState(source, base.ID.Index, w, snapshots.WarnOfCount(t.Urgent))
 		if err == nil {
 			_, err = w.Commit()
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,7 @@ type Target struct {
 	Snapshots snapshot.Config // its Dir has a directory for each group
 	Apart     bool            // snapshots are not stored in the data directory
 	ResetTime bool            // [Target.Import] leaves out the time of the export
+	Urgent    *slog.Logger    // gets the warnings of [Target.Begin] about the state machine
 }
 
 // snapshots returns the configuration of a group's snapshots.

@@ -15,9 +15,10 @@
 //   - start.go: opening the files and choosing the snapshot to start from
 //   - policy.go, logsizes.go: when to take a snapshot and what to purge
 //   - take.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers
+//   - count.go: noticing a state machine that does not flush
 //   - space.go: what the group gives up on a full disk, for package space
 //   - skip.go: skipping entries before a slow state machine lets them fill the disk
-//   - heal.go: purging entries that the log can't read
+//   - heal.go: purging entries that the log can't read, and replacing unreadable snapshots
 //   - limits.go: what the groups of a host share, with package slots
 //   - send.go, receive.go: sending and receiving; draft.go: sending a snapshot while it is written
 //   - unblock.go: sending the log before the state, if no snapshot can be taken without the peer

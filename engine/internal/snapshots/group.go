@@ -112,6 +112,7 @@ type Group struct {
 	restored                 atomic.Int64  // bytes that it has read
 	purged, startsFrom       atomic.Uint64 // last entry before the log, and last entry of newest; see space.go
 	interrupted              atomic.Bool   // closing the node interrupted a restore
+	miscounted               atomic.Bool   // a wrong count of WriteTo was logged
 	restoreTimer             restoreTimer
 	commitWait               commitWait
 }

@@ -1,8 +1,11 @@
 package snapshots
 
 import (
+	"errors"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/wal/snapshot"
 )
 
 // Heal implements [replica.Snapshots]. A log with a damaged record can't be opened again, so the group purges the entries up to
@@ -46,4 +49,33 @@ func (g *Group) healRound() {
 	if g.damaged <= g.member.Status().Purged.Index {
 		g.damaged = 0
 	}
+}
+
+// Unreadable reports whether an error means that a snapshot can't be read to its end: its file is
+// damaged, cut short or gone, or the disk fails to read it.
+func Unreadable(err error) bool {
+	return errors.Is(err, codec.ErrCorrupt) || errors.Is(err, snapshot.ErrUnreadable)
+}
+
+// SetAside gives up an unreadable snapshot. If the node would start from it, another one is taken
+// whatever the policy says, since the log before it may be purged. SetAside waits for the disk, so
+// it must not run in a round.
+func (g *Group) SetAside(info snapshot.Info, reason error) error {
+	if g.ending.Err() != nil && !errors.Is(reason, codec.ErrCorrupt) {
+		// The failure may pass, and a node that is closing can't take a replacement.
+		return reason
+	}
+	err := g.store.SetAside(info, reason)
+	g.env.Post(func() { g.take.replaces = true })
+	return err
+}
+
+// lacksNewest reports whether the snapshot from which the node would start was set aside, and has
+// no replacement yet.
+func (g *Group) lacksNewest() bool {
+	if g.take.replaces {
+		_, held := g.find(g.newest.Base.ID.Index, false)
+		g.take.replaces = !held && g.newest.Size > 0
+	}
+	return g.take.replaces
 }

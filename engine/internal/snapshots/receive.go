@@ -49,9 +49,9 @@ func (g *Group) Complete(a shipment.Arrival) bool {
 		case got.gone: // newer ones have replaced it, and its sender does not know
 		case err != nil:
 			got.release()
-			damaged := errors.Is(err, codec.ErrCorrupt)
+			damaged := Unreadable(err)
 			if damaged {
-				err = errors.Join(err, g.store.SetAside(a.Info, err))
+				err = errors.Join(err, g.SetAside(a.Info, err))
 			}
 			g.env.Post(func() {
 				g.log.Error("received snapshot can't be read", "snapshot", a.Base.ID, "error", err)

@@ -95,10 +95,7 @@ func (g *Group) keepOwn(source pipeline.SnapshotSource) (own func() (io.ReadClos
 	at := g.applier.Applied()
 	var written atomic.Int64
 	out := &endingWriter{ctx: g.ending, w: io.NewOffsetWriter(f, 0), written: &written}
-	err = pipeline.Guard("WriteTo", at, at, func() error {
-		_, err := source.WriteTo(out)
-		return err
-	})
+	err = WriteState(source, at, out, g.warnOfCount)
 	if err = errors.Join(cmp.Or(out.err, err), pipeline.Guard("Close", at, at, source.Close)); err == nil {
 		err = f.Complete()
 	}

@@ -275,13 +275,13 @@ func (g *Group) sendFailed(s *sending, err error) {
 	if errors.Is(err, shipment.ErrAbandoned) {
 		return // the core would count it against the peer, and in the end stop keeping the log for it
 	}
-	if errors.Is(err, shipment.ErrDamaged) || errors.Is(err, codec.ErrCorrupt) {
+	if errors.Is(err, shipment.ErrDamaged) || Unreadable(err) {
 		g.suspect(info)
 	}
 	g.member.Step(consensus.Input{Kind: consensus.InputSnapshotLost, Peer: to})
 }
 
-// suspect checks a snapshot that a peer could not verify. If the local copy is damaged, another one is sent.
+// suspect checks a snapshot that could not be read, or that a peer could not verify. If the local copy is damaged, another one is sent.
 func (g *Group) suspect(info snapshot.Info) {
 	g.env.Run(func() {
 		err := g.store.Verify(info)
@@ -289,9 +289,9 @@ func (g *Group) suspect(info snapshot.Info) {
 			return // a newer one is sent
 		}
 		what := "snapshot could not be verified"
-		if errors.Is(err, codec.ErrCorrupt) {
+		if Unreadable(err) {
 			what = "snapshot is damaged and will not be sent again"
-			err = errors.Join(err, g.store.SetAside(info, err))
+			err = errors.Join(err, g.SetAside(info, err))
 		}
 		if err != nil {
 			g.env.Post(func() { g.log.Error(what, "snapshot", info.Base.ID, "error", err) })

@@ -41,6 +41,9 @@ type taking struct {
 	drafts  uint64            // number of the newest draft
 	retry   consensus.Instant // earliest retry after a failure
 	backoff consensus.Instant // wait after the next failure, as a duration
+
+	// replaces is set when a snapshot was set aside; see [Group.lacksNewest].
+	replaces bool
 }
 
 // take is a snapshot that is being taken.
@@ -108,7 +111,7 @@ func (g *Group) takeRound() {
 		}
 		// A snapshot lets the log drop the parts of a restored state.
 		replaced := codec.Index(g.collector.completed.Load()) > g.newest.Base.ID.Index
-		wanted = wanted || replaced || g.healWants() || g.due()
+		wanted = wanted || replaced || g.healWants() || g.lacksNewest() || g.due()
 	}
 	if !wanted {
 		t.leaveLine()
@@ -218,11 +221,7 @@ func (g *Group) write(run *take, c *pipeline.CapturedShare) (snapshot.Info, erro
 		g:            g, run: run, throttle: g.writeThrottle(),
 	}
 	// A panic only fails this snapshot; the state itself is not affected.
-	at := c.Base.ID.Index
-	err = pipeline.Guard("WriteTo", at, at, func() error {
-		_, err := c.Source.WriteTo(out)
-		return err
-	})
+	err = WriteState(c.Source, c.Base.ID.Index, out, g.warnOfCount)
 	err = closeSource(err, c)
 	out.end()
 	if out.err != nil {

@@ -1,0 +1,93 @@
+package snapshots
+
+import (
+	"bufio"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+func TestUnreadableSnapshotIsReplaced(t *testing.T) {
+	t.Parallel()
+	for name, harm := range map[string]func(path string) error{
+		"cut short":      func(path string) error { return os.Truncate(path, 100) },
+		"empty":          func(path string) error { return os.Truncate(path, 0) },
+		"deleted":        os.Remove,
+		"folder deleted": func(path string) error { return os.RemoveAll(filepath.Dir(path)) },
+		"reads fail": func(path string) error {
+			if err := os.Remove(path); err != nil {
+				return err
+			}
+			return os.Mkdir(path, 0o700)
+		},
+	} {
+		for _, reader := range []string{"peer", "export"} {
+			t.Run(name+"/"+reader, func(t *testing.T) {
+				t.Parallel()
+				c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
+				c.Propose("a")
+				c.Purge(1)
+				files := c.SnapshotFiles(1)
+				if len(files) != 1 {
+					t.Fatalf("the snapshots are %q, want one", files)
+				}
+				if err := harm(files[0]); err != nil {
+					t.Fatal(err)
+				}
+				if reader == "peer" {
+					c.Change(engine.AddVoter(c.Add(2)))
+				} else if _, err := c.Leader().Export(t.Context(), t.TempDir()); err != nil {
+					t.Fatal(err)
+				}
+				c.Close(1)
+				c.Open(1)
+				c.ProposeOnce("b")
+				c.WantStates("a", "b")
+			})
+		}
+	}
+}
+
+// buffering is a state machine that writes its snapshots through a buffer.
+type buffering struct {
+	*testbed.Blob
+	flushes bool
+}
+
+func (b buffering) Snapshot() (engine.SnapshotSource, error) { return b, nil }
+
+func (b buffering) Close() error { return nil }
+
+func (b buffering) WriteTo(w io.Writer) (int64, error) {
+	out := bufio.NewWriter(w)
+	n, err := out.WriteString("state")
+	if b.flushes {
+		err = out.Flush()
+	}
+	return int64(n), err
+}
+
+// TestMissingFlushIsReported once, and without a logger. It can't be parallel, since it replaces
+// the default logger.
+func TestMissingFlushIsReported(t *testing.T) {
+	defer slog.SetDefault(slog.Default())
+	for flushes, want := range map[bool]int{true: 0, false: 1} {
+		var lines testbed.LogLines
+		slog.SetDefault(slog.New(slog.NewTextHandler(&lines, nil)))
+		node := testbed.OpenAlone(t, buffering{new(testbed.Blob), flushes}, func(cfg *engine.Config) { cfg.Logger = nil })
+		for range 2 {
+			testbed.Put(t, node, []byte("a"))
+			if _, err := node.Trigger().Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := lines.Count("reported more bytes than it wrote"); got != want {
+			t.Errorf("with a flush %t: %d warnings, want %d", flushes, got, want)
+		}
+	}
+}
