@@ -135,8 +135,8 @@ type Config struct {
 	// cluster does not wait for unreachable members. From then on, versions before 0.6 are rejected.
 	MemberData string
 	// Listener takes the place of Listen, so that Raft can share a port with the program's other
-	// traffic. The node accepts connections of peers from it, and closes it when the node is closed;
-	// that must end a call of Accept. If Open fails, close it yourself. Unless its address is loopback
+	// traffic. The node accepts connections of peers from it, and closes it when the node is closed,
+	// without waiting for Accept. If Open fails, close it yourself. Unless its address is loopback
 	// or a Unix socket, it requires TLS or Insecure, even if it encrypts by itself. If its address is
 	// no host:port, it requires Advertise. Default: nil.
 	Listener net.Listener

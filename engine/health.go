@@ -12,13 +12,16 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/netio"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // Alive returns nil while the node runs and responds. Use it for a process manager that restarts
 // the process: it also returns nil if a restart wouldn't help, such as without a leader, a
 // snapshot, a working disk or a cluster. ctx limits how long the node may take to respond. Errors:
 // one that wraps [ErrStopped], with the reason if the node stopped itself; the context's error if
-// the node did not respond.
+// the node did not respond; one that wraps the error of [Config].Listener if that was closed, or
+// has done nothing but fail for 5 s, since peers can't connect any more.
 func (r *Raft) Alive(ctx context.Context) error {
 	_, err := r.askObstacle(ctx)
 	return err
@@ -81,14 +84,28 @@ func withAbsent(err error, absent []NodeID) error {
 }
 
 // askObstacle returns what keeps the node from being ready, as the loop knows it. err says why the
-// loop did not respond.
+// node is not alive.
 func (r *Raft) askObstacle(ctx context.Context) (obstacle, err error) {
 	reply := make(chan error, 1)
 	obstacle, err = await(ctx, r, "", reply, func() bool { return r.afterRound(func(l *loop) { reply <- l.obstacle() }) })
 	if err = asNotDone(err); err != nil && !errors.Is(err, ErrStopped) {
 		err = fmt.Errorf("%s does not answer: %w", r.name(), err)
 	}
+	if err == nil {
+		err = transportAlive(r.wholeTransport())
+	}
 	return obstacle, err
+}
+
+// transportAlive returns the transport's error if peers can't reach it until a restart.
+func transportAlive(transport pipeline.Transport) error {
+	switch t := transport.(type) {
+	case located:
+		return t.Alive()
+	case *netio.TCP:
+		return t.Alive()
+	}
+	return nil
 }
 
 // obstacle returns what keeps this node from being ready, as far as it knows without asking others.
@@ -122,12 +139,15 @@ func (l *loop) obstacle() error {
 // Alive returns nil while the host runs and a group, chosen at random, responds; see [Raft.Alive].
 // So it always fails if the whole host hangs, and rarely if one group does. Errors: one that wraps
 // [ErrStopped], with the reason if the host stopped itself; the context's error if the group did
-// not respond.
+// not respond; that of a closed listener.
 func (h *Host) Alive(ctx context.Context) error {
 	select {
 	case <-h.done:
 		return h.stopped()
 	default:
+	}
+	if err := transportAlive(h.network.Shared()); err != nil {
+		return err
 	}
 	groups := h.open()
 	if len(groups) == 0 {

@@ -30,14 +30,14 @@ type Config struct {
 	// localhost, the node listens on all its addresses and announces the first. A host other than loopback needs TLS or
 	// Insecure.
 	Listen string
-	// Listener, if not nil, takes the place of Listen. A transport that was started closes it, which must end Accept.
+	// Listener, if not nil, takes the place of Listen. A transport that was started closes it.
+	// If that doesn't end Accept, the connection that the call returns later is closed.
 	// It needs TLS or Insecure unless its address is loopback or a Unix socket, and [TCP.Advertise] unless that is
 	// host:port. It requires EventLoops to be 0.
 	Listener net.Listener
 	// Dialer, if not nil, makes the connections to peers.
 	//
-	// Connections from Listener and Dialer must support deadlines. Only a [*net.TCPConn] gets PeerTimeout; any other
-	// must fail by itself when its peer is gone.
+	// Connections from Listener and Dialer must support deadlines.
 	Dialer Dialer
 
 	// LaneBytesMax limits the unsent data for one peer on one stream, in bytes on the wire. Default 128 MiB: two of
@@ -63,9 +63,12 @@ type Config struct {
 	// half of it is random so that peers don't reconnect in step. Defaults 20 ms and 1 s: a dead peer costs three
 	// dials a second, one per stream.
 	BackoffMin, BackoffMax time.Duration
-	// PeerTimeout is how long sent bytes may stay unacknowledged, or an idle peer may ignore keep-alive probes,
-	// before the connection is closed. Default 5 s, at least 1 s. Without it, connections to a peer that lost power
-	// would stay open for minutes. The engine notices a silent leader earlier, by itself.
+	// PeerTimeout is how long a peer may confirm no byte of a connection before that is replaced.
+	// Default 5 s, at least 1 s. Without it, connections to a peer that lost power would stay open
+	// for minutes, or for ever behind a proxy. A message may take any time while its bytes keep
+	// arriving; with TLS, a record of 16 KiB must arrive in this time. Peers before 0.7 confirm
+	// nothing, so the limit applies to their replies to heartbeats, and to TCP's acknowledgements.
+	// The engine notices a silent leader earlier, by itself.
 	PeerTimeout time.Duration
 
 	// ConnectionsMax limits the accepted connections of nodes that SetPeers didn't name; members aren't counted. At

@@ -223,6 +223,9 @@ func (s *stream) greet(ctx context.Context, c net.Conn, address string, secure b
 		return nil, err
 	}
 	connected := reachable(answer.Address, hostOf(c.RemoteAddr()))
+	if s.id == codec.LaneControl {
+		s.where.forgetHeartbeats()
+	}
 	o := s.open(conn, address)
 	if s.id == codec.LaneControl {
 		s.where.connected.Store(&connected)
@@ -246,22 +249,28 @@ func closeOnEnd(ctx context.Context, c net.Conn) (release func()) {
 	}
 }
 
-// serve waits until a connection has ended. Meanwhile it calls Down for refused packets once the queue has room.
+// serve waits until a connection has ended. Meanwhile it watches for silence, and calls Down for
+// refused packets once the queue has room.
 func (s *stream) serve(ctx context.Context, o *outConn) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+	check := time.NewTicker(s.t.checkInterval())
+	defer check.Stop()
 	done := ctx.Done()
 	var reported, toldGroups time.Time
 	for {
 		select {
 		case <-o.ended:
 			if done != nil {
+				o.reportSilence()
 				s.t.cfg.Logger.Debug("connection to peer ended, reconnecting", "peer", s.peer, "lane", s.id, "address", o.remote, "error", o.err)
 			}
 			return
 		case <-done:
 			done = nil // ended arrives soon
 			_ = o.to.raw.Close()
+		case <-check.C:
+			o.checkSilence()
 		case <-s.kick:
 		case <-timer.C:
 		}

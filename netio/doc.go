@@ -30,6 +30,9 @@
 //
 // Link.Ended is called when a peer's process has ended: its connections are closed, and a new one is refused where it listened.
 //
+// A connection of which the peer has confirmed no byte for Config.PeerTimeout is replaced and
+// logged, whether it is busy or idle, and whatever carries it. silence.go has the rule.
+//
 // Streams don't wait for each other. A full queue, or a peer that doesn't read one stream, holds up only that stream.
 //
 // Send never waits for the network. It takes one lock per run of packets for the same node, and then either makes one
@@ -92,6 +95,7 @@
 //   - addresses.go: where a peer may be; reach.go: names with several addresses
 //   - dial.go, listen.go, admission.go, handshake.go: how connections are made; tls.go: TLS; renewal.go: replacing
 //     a connection before its key is used up
+//   - silence.go, silence_older.go: how dead connections are noticed
 //   - ask.go: questions of nodes that are no peers
 //   - unknown.go, slots.go: limits for unknown peers, and two processes with the same node id
 //   - events.go, parser.go: from the socket to Link.Deliver, and gnet's callbacks

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"sync/atomic"
+	"time"
 
 	"github.com/panjf2000/gnet/v2"
 
@@ -32,6 +33,12 @@ type inConn struct {
 	ending       atomic.Bool   // closed by this node
 	heard        atomic.Uint64 // the transport's arrivals when the peer last sent something
 	pendingBytes atomic.Int64  // allocated for an incomplete message
+
+	// probed is set once the peer has asked for receipts; see silence.go.
+	probed atomic.Bool
+	// receipted is the time of the last receipt, and silent the nanoseconds counted since then.
+	receipted time.Time
+	silent    atomic.Int64
 }
 
 // events implements gnet's callbacks. gnet has no recover, so each callback contains its panics.
@@ -84,6 +91,10 @@ func (in *inConn) read(c gnet.Conn) gnet.Action {
 	}
 	action := in.receive(chunk)
 	in.notePending()
+	// gnet would buffer receipts without limit for a peer that doesn't read them.
+	if action == gnet.None && in.noteRead() && c.OutboundBuffered() == 0 {
+		_, _ = c.Write([]byte{receipt}) // gnet closes the connection after an error
+	}
 	return action
 }
 
@@ -115,6 +126,9 @@ func (in *inConn) serve() {
 			readAll = in.from.finished(err) && len(in.parser.pending) == 0
 			return
 		}
+		if n > 0 && in.noteRead() {
+			_, _ = in.from.Write([]byte{receipt}) // after an error, there may still be bytes to read
+		}
 		if n == len(buf) && n < readBytesMax {
 			buf = make([]byte, min(8*n, readBytesMax))
 		}
@@ -137,7 +151,8 @@ func (in *inConn) receive(chunk []byte) gnet.Action {
 	in.heard.Store(in.t.arrivals.Load())
 	err := in.parser.feed(chunk, in.t.link.Deliver)
 	in.t.counters.messagesIn.Add(uint64(in.parser.messages))
-	in.t.counters.bytesIn.Add(uint64(len(chunk)))
+	// Probes count on neither side. For one that arrived in pieces, the difference is negative.
+	in.t.counters.bytesIn.Add(uint64(len(chunk) - in.parser.probes*codec.MessageHeaderSize))
 	if hook := in.t.afterTraffic; hook != nil {
 		hook(chunk)
 	}

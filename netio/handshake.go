@@ -13,8 +13,9 @@ import (
 // The handshake runs on the plain connection, before gnet gets it: it needs a deadline, which gnet doesn't have, and
 // a refused connection never reaches an event loop.
 
-// dialHandshake starts TLS if secure is set, sends the hello and returns the checked answer. Errors: [ErrRefused],
-// [ErrUntrusted], codec's errors for bad bytes, and those of the connection.
+// dialHandshake starts TLS if secure is set, sends the hello and the first probe, and returns the
+// checked answer. Errors: [ErrRefused], [ErrUntrusted],
+// codec's errors for bad bytes, and those of the connection.
 func (t *TCP) dialHandshake(c net.Conn, peer codec.NodeID, id codec.Lane, secure bool) (*peerConn, codec.Handshake, error) {
 	if err := c.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		return nil, codec.Handshake{}, err
@@ -30,6 +31,9 @@ func (t *TCP) dialHandshake(c net.Conn, peer codec.NodeID, id codec.Lane, secure
 	answer, err := t.exchange(s, peer, id)
 	if err != nil {
 		t.reportUntrusted(peer, err)
+		return nil, answer, err
+	}
+	if _, err := s.Write(encodeProbe(id)); err != nil {
 		return nil, answer, err
 	}
 	return s, answer, c.SetDeadline(time.Time{})

@@ -3,6 +3,7 @@ package netio
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"time"
@@ -15,11 +16,14 @@ import (
 
 const acceptPauseMax = time.Second
 
+// listenerPatience is how long [TCP.Close] waits for Close of the program's listener.
+const listenerPatience = time.Second
+
 // openListeners listens on every address of the name in Config.Listen: peers may use any. It is enough if one works, since
 // /etc/hosts often has an IPv6 address for localhost on machines without IPv6.
 func (t *TCP) openListeners() (all []net.Listener, failed error) {
 	if t.cfg.Listener != nil {
-		return []net.Listener{t.cfg.Listener}, nil
+		return []net.Listener{&foreignListener{Listener: t.cfg.Listener, closed: make(chan struct{})}}, nil
 	}
 	config := net.ListenConfig{KeepAliveConfig: t.keepAlive()}
 	for _, at := range t.listen {
@@ -51,10 +55,81 @@ func (t *TCP) closeListeners() (failed error) {
 	return failed
 }
 
+// foreignListener is [Config].Listener with a Close that ends Accept and returns. The branch of a
+// multiplexer may ignore Close, and Close of a socket in blocking mode waits for Accept.
+type foreignListener struct {
+	net.Listener
+	closed chan struct{}
+}
+
+// Accept returns the next connection, or [net.ErrClosed] as soon as Close was called.
+func (l *foreignListener) Accept() (net.Conn, error) {
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	accepted := make(chan result)
+	// Goroutine: one call of the program's Accept; ends with that, which may be after Close.
+	go func() {
+		c, err := l.Listener.Accept()
+		select {
+		case accepted <- result{c, err}:
+		case <-l.closed:
+			if err == nil {
+				_ = c.Close() // the peer dials again
+			}
+		}
+	}()
+	select {
+	case r := <-accepted:
+		return r.conn, r.err
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// Close closes the program's listener. It must be called only once.
+func (l *foreignListener) Close() error {
+	close(l.closed)
+	closed := make(chan error, 1)
+	// Goroutine: the program's Close; ends with that, and is awaited for listenerPatience.
+	go func() { closed <- l.Listener.Close() }()
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(listenerPatience):
+		return nil
+	}
+}
+
+// acceptFailure is the reason why a listener is useless.
+type acceptFailure struct {
+	err   error
+	until time.Time // when it is outdated unless Accept fails again; zero for never
+}
+
+// Alive returns an error if peers can't reach this node until it is restarted: its listener was
+// closed, or has returned nothing but errors for Config.PeerTimeout, or its event loops have
+// stopped. A shortage of file descriptors or memory doesn't count.
+func (t *TCP) Alive() error {
+	if t.stopped.Load() {
+		return fmt.Errorf("node %d receives nothing from its peers: %w", t.cfg.Node, errEngineStopped)
+	}
+	if f := t.acceptFailure.Load(); f != nil && (f.until.IsZero() || time.Now().Before(f.until)) {
+		return fmt.Errorf("peers can't connect to node %d, because its listener is closed or broken: %w", t.cfg.Node, f.err)
+	}
+	return nil
+}
+
 func (t *TCP) acceptLoop(ctx context.Context, listener net.Listener) {
 	wait := 5 * time.Millisecond
+	worked := time.Now() // when the listener last showed that it is open
 	for {
+		began := time.Now()
 		c, err := listener.Accept()
+		if err == nil || isShortage(err) || isTimeout(err) || time.Since(began) >= acceptPauseMax {
+			worked = time.Now()
+		}
 		switch {
 		case err == nil:
 			wait = 5 * time.Millisecond
@@ -64,9 +139,14 @@ func (t *TCP) acceptLoop(ctx context.Context, listener net.Listener) {
 		case ctx.Err() != nil || t.closing.Load():
 			return
 		case errors.Is(err, net.ErrClosed):
+			t.acceptFailure.Store(&acceptFailure{err: err})
 			t.cfg.Logger.Error("the listener was closed before the node; peers can't connect any more", "listen", listener.Addr())
 			return
 		default:
+			// Multiplexers have errors of their own for a closed port. Only their persistence shows it.
+			if time.Since(worked) >= t.cfg.PeerTimeout {
+				t.acceptFailure.Store(&acceptFailure{err: err, until: time.Now().Add(3 * acceptPauseMax)})
+			}
 			t.counters.count(AcceptFailed, 1)
 			if !t.reportShortage(err) {
 				t.report.report(slog.LevelError, "accept "+causeOf(err), "can't accept connections from peers; trying again",
@@ -204,6 +284,8 @@ func (t *TCP) handshake(ctx context.Context, g *newConn) (*inConn, Cause, error)
 	}
 	t.learn(in)
 	if p := t.peer(hello.From); p != nil {
+		// The peer may have gone back to an older version. If not, its probe follows at once.
+		p.where.confirms.Store(false)
 		p.redialNow()
 	}
 	return in, 0, nil

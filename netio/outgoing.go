@@ -1,11 +1,13 @@
 package netio
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -40,6 +42,15 @@ type outConn struct {
 	w      writer
 	rest   net.Buffers // the part of a write that the socket didn't take
 	before time.Time   // when a sender last wrote
+
+	// receipted is set by the reader for each receipt, and cleared by each check; see silence.go.
+	receipted atomic.Bool
+	// confirmed is set once a check has found a receipt, and silent is the time since the last one
+	// that did. Both belong to the stream's goroutine.
+	confirmed bool
+	silent    time.Duration
+	// probeDue is set together with a turn that is for a probe.
+	probeDue bool
 
 	retired bool // to be replaced, see renewal.go; guarded by the stream's lock
 	ended   chan struct{}
@@ -85,12 +96,20 @@ func (o *outConn) run(ended <-chan error) {
 	}
 }
 
-// listen returns when the connection has ended. The peer never sends messages on it.
-func (o *outConn) listen() error {
-	var one [1]byte
-	n, err := o.to.Read(one[:])
-	if n > 0 {
-		o.unexpected(n)
+// listen returns when the connection has ended. The peer sends only receipts on it.
+func (o *outConn) listen() (err error) {
+	var buf [16]byte
+	for err == nil {
+		var n int
+		n, err = o.to.Read(buf[:])
+		if bytes.Count(buf[:n], []byte{receipt}) < n {
+			o.unexpected(n)
+			break
+		}
+		if n > 0 {
+			o.receipted.Store(true)
+			o.stream.where.confirms.Store(true)
+		}
 	}
 	if o.to.finished(err) {
 		err = errReadAll
@@ -145,6 +164,10 @@ func (o *outConn) drain() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	defer o.contain()
+	if o.probeDue {
+		o.probeDue = false
+		o.fillProbe()
+	}
 	for len(o.rest) > 0 || o.w.left > 0 || !o.retire() && o.take() {
 		if len(o.rest) == 0 {
 			o.fill()

@@ -29,6 +29,8 @@ type parser struct {
 
 	batch    []codec.Packet
 	messages int
+	probes   int  // in the last chunk; they are not delivered
+	replied  bool // the last chunk completed the reply to a heartbeat
 }
 
 // feed takes the next bytes and delivers all messages that they complete. Delivered packets and the pending rest
@@ -36,7 +38,8 @@ type parser struct {
 // [codec.ErrCorrupt], [codec.ErrTooLarge] or [codec.ErrVersion], or is errWrongStream. The messages before the bad
 // one were delivered, and the parser must not be used again.
 func (p *parser) feed(chunk []byte, deliver func([]codec.Packet)) error {
-	p.messages = 0
+	p.messages, p.probes = 0, 0
+	p.replied = false
 	var err error
 	if len(p.pending) > 0 {
 		if chunk, err = p.finish(chunk); err != nil {
@@ -53,6 +56,19 @@ func (p *parser) feed(chunk []byte, deliver func([]codec.Packet)) error {
 		p.batch = p.batch[:0]
 	}
 	return err
+}
+
+// add puts a packet into the batch, unless it is a probe.
+func (p *parser) add(packet *codec.Packet) {
+	if packet.Message.Group == probeGroup && packet.Message == probes[p.stream] {
+		p.probes++
+		return
+	}
+	if packet.Message.Kind == codec.MessageHeartbeatReply {
+		p.replied = true
+	}
+	packet.Node = p.from
+	p.batch = append(p.batch, *packet)
 }
 
 // next returns the size of the message at the start of src, or codec.ErrShort.
@@ -104,8 +120,7 @@ func (p *parser) finish(chunk []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	packet.Node = p.from
-	p.batch = append(p.batch, packet)
+	p.add(&packet)
 	p.before, p.size, p.checked = p.size, 0, false
 	if packet.Body() == nil {
 		p.pending = p.pending[:0]
@@ -162,8 +177,7 @@ func (p *parser) take(chunk []byte) error {
 		if err != nil {
 			return err
 		}
-		packet.Node = p.from
-		p.batch = append(p.batch, packet)
+		p.add(&packet)
 		block = block[n:]
 	}
 	switch {

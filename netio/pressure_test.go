@@ -358,6 +358,7 @@ func TestSendersShareAConnection(t *testing.T) {
 	address := fakePeer(t, accepts(2), func(c net.Conn) {
 		p := &parser{from: 2, stream: codec.LaneAppend, limit: messageBytesLimit}
 		buf := make([]byte, 9000)
+		_, _ = io.ReadFull(c, buf[:codec.MessageHeaderSize]) // the probe, which the other streams send too
 		for n, err := c.Read(buf); err == nil; n, err = c.Read(buf) {
 			if err := p.feed(buf[:n], got.link().Deliver); err != nil {
 				got.change(func() { wrong = err.Error() })

@@ -7,24 +7,32 @@ import (
 	"os"
 	"syscall"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
-// Sockets of package net never block, so these calls bypass the scheduler. It would wake its monitor thread for them,
-// which costs more than a small read or write. Builds with the race detector don't use this file: the detector learns
-// from package syscall that a write comes before its read.
+// These calls bypass the scheduler. It would wake its monitor thread for them, which costs more
+// than a small read or write. Such a call must never block, or the next garbage collection stops
+// the whole process. A program can make its socket blocking at any time, by File and Fd, so each
+// call passes MSG_DONTWAIT.
+//
+// Builds with the race detector don't use this file: the detector learns from package syscall that
+// a write comes before its read.
 
 // eagerWriter writes to a socket without waiting for it.
 type eagerWriter struct {
 	conn    syscall.RawConn
 	try     func(fd uintptr) bool
-	vectors []syscall.Iovec
+	vectors []unix.Iovec
 	written int
 }
 
 func newEagerWriter(conn syscall.RawConn) *eagerWriter {
 	w := &eagerWriter{conn: conn}
 	w.try = func(fd uintptr) bool {
-		n, _, errno := syscall.RawSyscall(syscall.SYS_WRITEV, fd, uintptr(unsafe.Pointer(unsafe.SliceData(w.vectors))), uintptr(len(w.vectors)))
+		message := unix.Msghdr{Iov: unsafe.SliceData(w.vectors)}
+		message.SetIovlen(len(w.vectors))
+		n, _, errno := syscall.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&message)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 		if errno == 0 {
 			w.written = int(n)
 		}
@@ -37,7 +45,7 @@ func newEagerWriter(conn syscall.RawConn) *eagerWriter {
 func (w *eagerWriter) write(slices [][]byte) int {
 	w.vectors, w.written = w.vectors[:0], 0
 	for _, b := range slices {
-		v := syscall.Iovec{Base: unsafe.SliceData(b)}
+		v := unix.Iovec{Base: unsafe.SliceData(b)}
 		v.SetLen(len(b))
 		w.vectors = append(w.vectors, v)
 	}
@@ -59,7 +67,7 @@ func (s *peerConn) reader() func([]byte) (int, error) {
 	)
 	try := func(fd uintptr) bool {
 		for errno = syscall.EINTR; errno == syscall.EINTR; {
-			n, _, errno = syscall.RawSyscall(syscall.SYS_READ, fd, uintptr(unsafe.Pointer(&buf[0])), uintptr(len(buf)))
+			n, _, errno = syscall.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&buf[0])), uintptr(len(buf)), unix.MSG_DONTWAIT, 0, 0)
 		}
 		return errno != syscall.EAGAIN
 	}

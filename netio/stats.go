@@ -58,7 +58,7 @@ const (
 	StreamVersion
 	// StreamWrongLane: a message belonged to another stream.
 	StreamWrongLane
-	// StreamUnexpected: the peer sent bytes on a connection that this node dialed, which is only for sending to it.
+	// StreamUnexpected: the peer sent other bytes than receipts on a connection that this node dialed.
 	StreamUnexpected
 	// StreamReplaced: a newer connection of the same peer and stream replaced this one.
 	StreamReplaced
@@ -72,6 +72,8 @@ const (
 
 	// RefusedTLS: the connection wasn't secured as this node requires; see [ErrUntrusted].
 	RefusedTLS
+	// StreamSilent: nothing got through a connection for too long; see Config.PeerTimeout.
+	StreamSilent
 
 	// CauseEnd is one past the last cause.
 	CauseEnd
@@ -83,7 +85,7 @@ var causeNames = [...]string{
 	"accept-too-many-from-address", "accept-too-many-handshakes", "handshake-timed-out", "handshake-corrupt",
 	"refused-wrong-cluster", "refused-wrong-node", "refused-wrong-incarnation", "refused-unknown-peer",
 	"stream-corrupt", "stream-too-large", "stream-version", "stream-wrong-lane", "stream-unexpected",
-	"stream-replaced", "panicked", "refused-copy", "accept-too-much", "refused-tls",
+	"stream-replaced", "panicked", "refused-copy", "accept-too-much", "refused-tls", "stream-silent",
 }
 
 // String returns the cause's name in metrics and logs.

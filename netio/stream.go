@@ -60,6 +60,9 @@ func (s *stream) enqueue(packets []codec.Packet) *outConn {
 		s.refuse(cause, len(packets))
 		return nil
 	}
+	if s.id == codec.LaneControl && !s.where.confirms.Load() {
+		s.noteHeartbeats(packets)
+	}
 	for i := range packets {
 		group, size := packets[i].Message.Group, wireSize(&packets[i])
 		cause, refused := s.check(group, size)

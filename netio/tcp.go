@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/panjf2000/gnet/v2"
 
@@ -40,6 +41,8 @@ type TCP struct {
 	running sync.WaitGroup
 	closing atomic.Bool
 	stopped atomic.Bool // gnet's loops have stopped by themselves
+	// acceptFailure is set by an accept loop for [TCP.Alive].
+	acceptFailure atomic.Pointer[acceptFailure]
 
 	mu      sync.Mutex // not an owner: a few calls a minute from several goroutines
 	started bool
@@ -147,6 +150,8 @@ func (t *TCP) Start(link codec.Link) error {
 	}
 	// Goroutine: starts the handshakes; ended and awaited by Close.
 	t.running.Go(func() { t.admit(t.ctx) })
+	// Goroutine: closes abandoned connections; ended and awaited by Close.
+	t.running.Go(func() { t.watchAccepted(t.ctx) })
 	if t.trust != nil {
 		// Goroutine: reloads changed certificates; ended and awaited by Close.
 		t.running.Go(func() { t.trust.Watch(t.ctx) })
@@ -174,9 +179,16 @@ func (t *TCP) keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: third, Interval: third, Count: 2}
 }
 
-// watchPeer limits how long a peer may leave bytes unacknowledged, or ignore keep-alive probes. If that fails, the
-// connection is used without the limit. A connection that is no plain socket must notice a dead peer by itself.
+// watchPeer has the kernel limit how long a peer may leave bytes unacknowledged, or ignore
+// keep-alive probes, if the socket can be reached. Peers before 0.7 send no receipts, so a
+// connection to them may have no other limit.
 func (t *TCP) watchPeer(c net.Conn) {
+	if wrapper, ok := c.(interface{ NetConn() net.Conn }); ok { // such as a tls.Conn
+		c = wrapper.NetConn()
+	}
+	if socket, ok := c.(syscall.Conn); ok && (t.cfg.Listener != nil || t.cfg.Dialer != nil) {
+		setNonblocking(socket)
+	}
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return
@@ -331,8 +343,9 @@ func (t *TCP) Addr() string {
 // Stats returns the counters.
 func (t *TCP) Stats() Stats { return t.counters.snapshot() }
 
-// Close ends all connections and returns when all goroutines have ended. Queued packets are lost. It must not be
-// called from a function of Link.
+// Close ends all connections and returns when all goroutines have ended, except one that is stuck
+// in a method of Config.Listener. Queued packets are lost. It must not be called from a function of
+// Link.
 func (t *TCP) Close() error {
 	t.mu.Lock()
 	if t.closed != nil {

@@ -198,3 +198,32 @@ func TestListenerIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestClosedListenerIsNotAlive(t *testing.T) {
+	t.Parallel()
+	type node interface {
+		Alive(context.Context) error
+		Close() error
+	}
+	for name, open := range map[string]func(engine.Config) (node, error){
+		"node": func(c engine.Config) (node, error) { return engine.Open(c, testbed.NewRegister()) },
+		"host": func(c engine.Config) (node, error) { return engine.OpenHost(engine.HostConfig{Config: c}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			listener, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer listener.Close()
+			n, err := open(engine.Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listener: listener})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer n.Close()
+			if err := errors.Join(n.Alive(t.Context()), listener.Close()); err != nil {
+				t.Fatal(err)
+			}
+			testbed.Until(t, "Alive to fail", func() bool { return errors.Is(n.Alive(t.Context()), net.ErrClosed) })
+		})
+	}
+}
