@@ -211,7 +211,7 @@ func OpenExport(dir string) (*Exported, error) { return snapshot.OpenExport(vfs.
 // The log of the new cluster begins with an entry at index 1 that represents the state and the
 // membership, and whose log ID is derived from both. Sessions of the old cluster don't exist in the
 // new one: their commands fail with a [SessionExpiredError]. The entry time continues from the time
-// of the export; see [ImportWithoutTime].
+// of the export, with the protocol [Level] that it had; see [ImportWithoutTime].
 //
 // If nodes got different exports, or some were initialized without one, the first leader's state
 // wins. The others replace theirs and log a warning.

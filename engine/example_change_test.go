@@ -274,3 +274,18 @@ func ExampleTrigger_AllowReversion() {
 	// <nil>
 	// true
 }
+
+// A node with a restored disk waits for entries that only a lost node had. The operator gives them up.
+func ExampleTrigger_LiftFloor() {
+	ctx := context.Background()
+	nodes, leader := openCluster(ctx, 1, 2, 3)
+	for _, n := range nodes {
+		defer n.Close()
+	}
+	if floor, below := leader.Floor(); below { // not the case here
+		fmt.Println("writes after", floor.Last, "may be lost")
+	}
+	fmt.Println(leader.Trigger().LiftFloor(ctx)) // without a floor, it changes nothing
+	// Output:
+	// <nil>
+}

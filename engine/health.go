@@ -39,7 +39,7 @@ func (r *Raft) Alive(ctx context.Context) error {
 //     removed, which is a [RemovedError].
 //   - A [NotLeaderError]: no leader is known. It comes with an [OtherClusterError] if none can be
 //     elected, and with an [IncarnationError] if peers have bound this node's ID to another data
-//     directory.
+//     directory. It names the node's [Floor] if that keeps it from voting.
 //   - A [QuorumError]: the leader does not respond. Both this and a NotLeaderError name the
 //     unresponsive voters if those prevent a quorum.
 //   - A [DiskStallError].

@@ -28,3 +28,11 @@ type Levels struct {
 	// Cluster is the level that every member needs, 0 before there is a membership.
 	Cluster Level
 }
+
+// checkLevel returns a [LevelError] if the node is restricted to less than a cluster's level.
+func (c *Config) checkLevel(required Level) error {
+	if c.ProtocolLevel != 0 && c.ProtocolLevel < required {
+		return &LevelError{Node: c.NodeID, Level: c.ProtocolLevel, Required: required}
+	}
+	return nil
+}

@@ -70,10 +70,7 @@ func (c *Config) prepareFirst(m *Membership) error {
 	if err := m.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", ErrMembership, err)
 	}
-	if c.ProtocolLevel != 0 && c.ProtocolLevel < m.RequiredLevel() {
-		return &LevelError{Node: c.NodeID, Level: c.ProtocolLevel, Required: m.RequiredLevel()}
-	}
-	return nil
+	return c.checkLevel(m.RequiredLevel())
 }
 
 // EffectiveMembership is the membership that a node uses: the newest one in its log.
@@ -125,7 +122,8 @@ func (r *Raft) Membership() EffectiveMembership {
 //     wraps [ErrStopped];
 //   - one that wraps [ErrMembership] or [ErrNotMember] and says what is wrong with the request,
 //     such as quorums that don't intersect;
-//   - a [ChangedError] if [IfMembership] was given;
+//   - a [ChangedError] if [IfMembership] was given; entries that the leader writes by itself during
+//     the call don't count;
 //   - a [LevelError] for the first [Node].Data of a cluster, if a member is too old or out of reach;
 //   - the context's error, with a [BehindError] if the call was waiting for a new voter;
 //   - for a node that is being added: an [IncarnationError] if its ID is bound to a different data

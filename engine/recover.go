@@ -209,7 +209,8 @@ func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 //
 // All entries in its log belong to the new cluster, committed or not. A write may therefore take
 // effect even though its caller got an unknown outcome, or no response. Sessions continue: a
-// retried command still takes effect once.
+// retried command still takes effect once. The entry time continues too, so a cluster of protocol
+// [Level] 2 or more is recovered at level 2.
 //
 // # How the old cluster is fenced off
 //
@@ -244,7 +245,7 @@ func (n StoppedNode) ReadLog(from, to Index) iter.Seq2[Entry, error] {
 // it; one that wraps [ErrMembership] for an address that can't be dialed, or a node that was never
 // part of a cluster; [ErrWitnessLog] for a witness, which has no entry data; [codec.ErrCorrupt]
 // also if the log was purged and no intact snapshot exists; [fs.ErrExist] for a directory that is
-// not empty; those of [StoppedNode.Examine].
+// not empty; a [LevelError] if ProtocolLevel is too low; those of [StoppedNode.Examine].
 func Recover(cfg Config, from StoppedNode, address string) error {
 	if from.Group > theGroup {
 		return fault.Argument("Recover", fmt.Sprintf("group %d of a host", from.Group), "group 1; RecoverHost recovers the groups of a host")
@@ -304,7 +305,13 @@ func recoverFiles(cfg *Config, fsys vfs.FS, from *offline.Files, address string,
 		return err
 	}
 	member := codec.Node{ID: cfg.NodeID, Address: address}
-	m := codec.NewMembership(members[0].Core.Membership().Mode, member)
+	var m Membership
+	for _, s := range members {
+		m = s.Recovered(member)
+		if err := cfg.checkLevel(m.RequiredLevel()); err != nil {
+			return s.Named(err)
+		}
+	}
 	err = checkAddresses(cfg.futureTransport(), nil, &m)
 	if err == nil && from.Missing != nil {
 		cfg.logger(ComponentLog).Warn("end of the log is missing, recovering the rest", "error", from.Missing)

@@ -327,6 +327,10 @@ func (s *scan) follows(r *record) error {
 }
 
 func damaged(name string, offset int64, err error) error {
+	if errors.Is(err, codec.ErrVersion) && !errors.Is(err, codec.ErrCorrupt) {
+		// The files are intact, and an operator who reads "corrupt" may delete them.
+		return fmt.Errorf("wal: log of a newer version: %s at offset %d: %w", name, offset, err)
+	}
 	return fmt.Errorf("wal: corrupt log: %s at offset %d: %w", name, offset, err)
 }
 

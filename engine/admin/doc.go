@@ -36,6 +36,7 @@
 //	POST /millrace/v1/backup                                             a tar archive, from any node
 //	POST /millrace/v1/restore   a state, with its Content-Digest         [Restored], from the leader
 //	POST /millrace/v1/trust-clock  [TrustClock], which is {}             [ClockTrusted], from the leader
+//	POST /millrace/v1/lift-floor   [LiftFloor], such as {}               [FloorLifted], from any node
 //
 // Any other answer than 200 has a [Failure]. Requests with JSON say what is wanted, not what to do, so that they can be repeated: after five
 // seconds at most, the handler answers that the work goes on, and the next request continues it. Repeat a request until it is done, or until

@@ -74,6 +74,9 @@ func (c *Core) contradicts(id codec.LogID) bool {
 	return held && !recovered && id.Leader.Compare(committed.Leader) < 0
 }
 
+// ExcludesCommitted reports whether no log can have both this entry and all that are committed here.
+func (c *Core) ExcludesCommitted(id codec.LogID) bool { return !id.IsZero() && c.contradicts(id) }
+
 // Contradicts reports whether an established leader's append or snapshot shows that its log lacks an entry committed
 // here. Passing it to Step would end in [ErrCommittedConflict]. It returns false for a log that began with a recovery,
 // which becomes obsolete instead.

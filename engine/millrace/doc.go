@@ -14,6 +14,7 @@
 //	millrace backup DIRECTORY           save the state
 //	millrace restore BACKUP             replace the state by a backup, and save the present one before
 //	millrace trust-clock                advance the time of entries to the leader's clock
+//	millrace lift-floor [NODE...]       show what keeps nodes with restored disks from voting; --accept-loss lets them vote
 //
 // All of them are safe to repeat, and continue if the leader changes meanwhile. If the program has several groups, status shows a line for each, and
 // the others need --group.

@@ -56,7 +56,7 @@ func (n *node) refusedForLevel(err error) bool {
 }
 
 // checkRaise checks a membership that a leader has just written. The level never falls. It rises only if every member has had the new
-// one at some time, unless the cluster is new.
+// one at some time, except for members without a known disk that are learners, or belong to a new cluster.
 func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	if before == nil || next.RequiredLevel() == before.RequiredLevel() {
 		return
@@ -67,7 +67,9 @@ func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	k.s.raises++
 	hasCommands := slices.ContainsFunc(n.ghost.mem.entries, func(e ghostEntry) bool { return e.kind.Commands() })
 	for _, member := range next.Nodes {
-		if hasCommands && k.s.node(member.ID).highestLevel < next.RequiredLevel() {
+		was, _ := before.Node(member.ID)
+		ignored := was.Incarnation.IsZero() && (!hasCommands || !before.IsVoter(member.ID))
+		if !ignored && k.s.node(member.ID).highestLevel < next.RequiredLevel() {
 			k.s.violate("node %d raises the level, although node %d has never had it", n.id, member.ID)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 // restored nodes break their earlier promises, so the usual checks stop. Only one thing counts: every later leader has the entry
 // that was acknowledged.
 
-// loseAcknowledged runs one of three cases at the end of a run, and then one with an entry that is not committed.
+// loseAcknowledged runs one of three cases at the end of a run, and then one with an entry that is not committed. Some runs
+// give up a log on purpose instead.
 func (s *run) loseAcknowledged() {
 	if s.lenient || s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
 		return
@@ -22,6 +23,9 @@ func (s *run) loseAcknowledged() {
 	}
 	l, others, m := s.restorable()
 	if l == nil {
+		return
+	}
+	if mix(s.seed, 0xaba)%4 == 0 && s.abandonLog(l, others, m) {
 		return
 	}
 	switch s.faults.rolls[ClassSetBack].IntN(3) {

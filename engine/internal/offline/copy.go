@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -54,10 +55,18 @@ func (t *Target) Recover(fsys vfs.FS, member codec.Node, from []*Member) error {
 	return t.make(fsys, func(log *wal.Log) error { return t.copy(log, member, from) })
 }
 
+// Recovered returns the membership of the cluster that is recovered from this data.
+func (s *Member) Recovered(member codec.Node) codec.Membership {
+	old := s.Core.Membership()
+	m := codec.NewMembership(old.Mode, member)
+	m.Level = snapshots.InheritedLevel(old)
+	return m
+}
+
 func (t *Target) copy(log *wal.Log, member codec.Node, from []*Member) error {
 	member.Incarnation = log.Incarnation()
 	for _, s := range from {
-		c := &logCopy{from: s, membership: codec.NewMembership(s.Core.Membership().Mode, member), progress: make(chan flushReport, 1)}
+		c := &logCopy{from: s, membership: s.Recovered(member), progress: make(chan flushReport, 1)}
 		err := c.run(log, member.ID)
 		if err == nil {
 			err = s.copySnapshots(t.snapshots(s.ID), c.base)

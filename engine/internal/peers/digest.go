@@ -25,6 +25,8 @@ type digestState struct {
 	sum   control.LogDigest
 	// ahead is a digest that precedes a reply to an append, of an entry that this leader did not have yet; else zero.
 	ahead control.Digest
+	// matched is the greatest index at which the peer's digest was the same as this log's.
+	matched codec.Index
 }
 
 func (d *digestState) noteReported(m control.Digest) { d.entry, d.sum = m.Entry, m.Sum }
@@ -67,6 +69,7 @@ func (t *Table) handleDigest(p *peer, m control.Digest) {
 	if !t.core.Holds(m.Entry) {
 		if m.WithAppends { // the peer may believe that this log still has the entry, and has diverged
 			p.hello.schedule()
+			t.sendOtherCommitted(p, m.Entry)
 		}
 		if m.WithAppends && t.core.Leads() {
 			p.digest.ahead = m
@@ -100,6 +103,7 @@ func (t *Table) compareDigest(p *peer, m control.Digest) (answer bool) {
 	case !endsFrame && !framesDiffer:
 		return false
 	case endsFrame && theirs == ours:
+		p.digest.matched = max(p.digest.matched, m.Entry.Index)
 		if p.conflict.kind == Diverged && m.Entry.Index >= p.conflict.divergedAt.Index {
 			p.conflict.clear()
 		}

@@ -51,6 +51,8 @@
 //  8. A node that lost entries has a floor (rollback.go): the last entry that it may once have acknowledged. Until its log reaches
 //     the floor, it can't lead, and it votes only for candidates whose logs do. While a node that it has not heard may have later
 //     entries, it votes for nobody. The floor is stored, so a restart changes nothing. engine/consensus/floor.go enforces it.
+//     A log that contradicts the node's committed entries does not count, once a quorum has shown that it has them (abandoned.go).
+//     An operator can lift a floor.
 //  9. The later recovery wins (engine/consensus/superseded.go). If a cluster that lost its quorum was recovered twice, from
 //     different copies, the nodes of the first recovery take the state of the second.
 //  10. A node is told that it was removed only by a peer that knows it as a former member, or whose log has just proved to be the
@@ -74,7 +76,9 @@
 // on from there. If one copy remembers a later epoch of the other node, that node votes for nobody until the third returns. Once the
 // two have elected a leader, their log differs from the third node's, because every leader first writes an entry. The third node
 // stays apart if it knows that its own later entries were committed (6), or if log IDs were used twice (5). Otherwise its later
-// entries are overwritten, so copy its directory before you start it.
+// entries are overwritten, so copy its directory before you start it. If it is heard before the first election after a restart, the
+// two take its word for a new rollback, until they find that its log contradicts theirs (8). If its log is longer, and it runs a version
+// before 0.7 or has purged the place, that takes its election. If it is stopped before, their floors stay until it runs again, or an operator lifts them.
 //
 // All disks are restored to one moment. Nobody can tell. The cluster continues from there.
 //

@@ -38,19 +38,23 @@ type helloState struct {
 	// reportedEnd is set.
 	logEnd      codec.LogID
 	reportedEnd bool
+	// newestEnd is the last entry in its newest report. It is less than logEnd if a leader has cut the peer's log since.
+	newestEnd codec.LogID
 	// earlyEpoch is the epoch in the peer's last Hello, if that came before this node knew the peer as a member. earlyDisk is
 	// the disk that it came from, which the membership may not confirm.
 	earlyEpoch control.Epoch
 	earlyDisk  codec.Incarnation
 	// committed is the last entry that the peer has reported as committed, zero for none.
 	committed codec.LogID
+	// otherCommitted is an entry that it has reported as committed, and that contradicts this node's; zero for none.
+	otherCommitted codec.LogID
 }
 
 // schedule sends Hellos from the end of this round on.
 func (h *helloState) schedule() { h.attempts, h.sendAt = helloAttempts, 0 }
 
 func (h *helloState) noteLogEnd(last codec.LogID) {
-	h.reportedEnd = true
+	h.reportedEnd, h.newestEnd = true, last
 	h.raiseLogEnd(last)
 }
 
@@ -101,6 +105,9 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 	}
 	// An epoch without predecessors, other than the first, only says that the peer has caught up after a rollback.
 	logMayDiffer := !sameEpoch(known, m.Epoch) && (m.Epoch.Previous != 0 || m.Epoch.Number == 1)
+	if logMayDiffer {
+		p.hello.otherCommitted = codec.LogID{}
+	}
 	if logMayDiffer && p.conflict.kind == Diverged {
 		p.conflict.clear()
 	}

@@ -44,13 +44,15 @@ type levelState struct {
 	firstAsked, askAt consensus.Instant
 	// reported says that the operator was told that this level is too low.
 	reported bool
+	// overheard is the level that the peer has announced on this connection to a node that is restricted to level 1, else 0.
+	overheard codec.Level
 }
 
 func (l *levelState) noteDisconnected() {
 	if l.phase != levelSilent {
 		l.phase = levelUnknown
 	}
-	l.asks, l.askAt = 0, 0
+	l.asks, l.askAt, l.overheard = 0, 0, 0
 }
 
 // understands reports whether messages of a level may be sent to the peer.
@@ -60,6 +62,13 @@ func (l *levelState) understands(level codec.Level) bool {
 
 // Level returns the last known protocol level of a peer, 0 for none.
 func (t *Table) Level(id codec.NodeID) codec.Level { return t.find(id).level.last }
+
+// TellsClock reports whether a peer may be asked for its clock. A node that is restricted to level 1 asks too: that leaves
+// nothing in a log, and its own clock would otherwise go unchecked.
+func (t *Table) TellsClock(id codec.NodeID) bool {
+	l := &t.find(id).level
+	return l.understands(codec.Level2) || l.overheard >= codec.Level2
+}
 
 // Readiness says whether the members of a group have a protocol level.
 type Readiness struct {
@@ -136,6 +145,7 @@ func (t *Table) noteUnannounced(p *peer, kind codec.MessageKind) {
 // missed. It need not be the one that asks: a node that was asked first knows the level already.
 func (t *Table) handleAnnounce(p *peer, m control.Announce) {
 	if t.level == codec.Level1 {
+		p.level.overheard = m.Level
 		return
 	}
 	before := p.level

@@ -43,6 +43,10 @@ type diskState struct {
 	// reportedAgain says that a peer has reported a rollback to this process. It may be a second one, after which the inherited
 	// floor is too low.
 	reportedAgain bool
+	// upheld says that a quorum has shown to have this node's committed log, against a log that contradicts it.
+	// compareAt is when peers may be asked for that again. See abandoned.go.
+	upheld    bool
+	compareAt consensus.Instant
 	// committedElsewhere is the entry that the core was last given by [Table.updateCommitted].
 	committedElsewhere codec.LogID
 	// recordAt is when a leader next stores the progress of its peers.
@@ -124,6 +128,9 @@ func (t *Table) checkOwnDisk() {
 			t.member.Notice(event.Notice{Kind: event.NodeWentBack, Last: status.LastLog.Index, Index: d.floor.Index})
 		}
 	}
+	if d.health != diskCurrent {
+		t.checkAbandoned()
+	}
 	wasRolledBack := d.health == diskRolledBack
 	if d.health != diskCurrent && t.caughtUp() {
 		d.health = diskCurrent
@@ -151,11 +158,11 @@ func (t *Table) caughtUp() bool {
 	return t.hearsLeader() && t.enoughReported() && status.LastLog.Compare(t.highestLogEnd()) >= 0
 }
 
-// highestLogEnd returns the greatest last entry that a peer has reported.
+// highestLogEnd returns the greatest last entry that a peer has reported, except in abandoned logs.
 func (t *Table) highestLogEnd() codec.LogID {
 	highest := t.disk.inherited
 	for _, p := range t.peers {
-		if p.hello.logEnd.Compare(highest) > 0 {
+		if p.hello.logEnd.Compare(highest) > 0 && !t.abandoned(p) {
 			highest = p.hello.logEnd
 		}
 	}
@@ -174,9 +181,14 @@ func (t *Table) enoughReported() bool {
 }
 
 // hearsLeader reports whether this process has recently heard a leader. The one in a restored copy does not count before that,
-// since others may have replaced it.
+// since others may have replaced it. Nor does one with an abandoned log, which says nothing about this one.
 func (t *Table) hearsLeader() bool {
-	return t.member.Status().Leader != 0 && t.core.HearsLeader(max(t.member.Now(), t.startedAt.Add(t.cfg.ElectionTimeoutMin)))
+	status := t.member.Status()
+	gotEntries := status.LastLog.Leader == status.Vote.Leader
+	if status.Leader == 0 || (!gotEntries && t.abandoned(t.find(status.Leader))) {
+		return false
+	}
+	return t.core.HearsLeader(max(t.member.Now(), t.startedAt.Add(t.cfg.ElectionTimeoutMin)))
 }
 
 // updateFloor gives the core the floor of a rolled-back node. While that is unknown, the node votes for nobody.
@@ -201,6 +213,45 @@ func (t *Table) endRollback() {
 	t.member.Step(consensus.Input{Kind: consensus.InputWentBack})
 }
 
+// Floor is what keeps a node that has lost entries from voting.
+type Floor struct {
+	// Entry is the one that a candidate needs for the node's vote. It is zero if that is not known
+	// yet: the node then votes for nobody, until more voters have reported where their logs end.
+	Entry codec.LogID
+	// Last is the last entry that the node has.
+	Last codec.LogID
+}
+
+// Floor returns the floor of a restored disk, or the entry that a member has reported as committed,
+// if this log has not reached it.
+func (t *Table) Floor() (f Floor, below bool) {
+	d := &t.disk
+	f = Floor{Entry: d.committedElsewhere, Last: t.member.Status().LastLog}
+	if d.health == diskRolledBack && d.floor.Compare(f.Entry) > 0 {
+		f.Entry = d.floor
+	}
+	if f.Entry.Compare(f.Last) <= 0 {
+		return Floor{}, false
+	}
+	if f.Entry == consensus.MoreThanAny {
+		f.Entry = codec.LogID{}
+	}
+	return f, true
+}
+
+// LiftFloor gives up the entries that this node has lost, at an operator's word. The node goes on as
+// one that has caught up, so no further report sets a floor in this process.
+func (t *Table) LiftFloor() {
+	d := &t.disk
+	wasRolledBack := d.health == diskRolledBack
+	d.health = diskCurrent
+	t.storeFloor(codec.LogID{})
+	if wasRolledBack {
+		t.endRollback()
+	}
+	t.updateCommitted()
+}
+
 // storeFloor makes the floor outlast a restart.
 func (t *Table) storeFloor(floor codec.LogID) {
 	if floor != t.disk.floor {
@@ -223,7 +274,13 @@ func (t *Table) sendCommitted(p *peer) {
 
 func (t *Table) handleCommitted(p *peer, m control.Committed) {
 	if t.level > codec.Level1 && t.disk.health != diskCurrent {
-		p.hello.committed = m.Entry
+		contradicts := t.core.ExcludesCommitted(m.Entry)
+		if contradicts {
+			p.hello.otherCommitted = m.Entry
+		}
+		if !contradicts || m.Entry.Compare(p.hello.committed) > 0 { // it may be an earlier one, in answer to a digest
+			p.hello.committed = m.Entry
+		}
 		t.updateCommitted() // at once, since the next packet may ask for a vote
 	}
 }
@@ -232,7 +289,7 @@ func (t *Table) handleCommitted(p *peer, m control.Committed) {
 func (t *Table) updateCommitted() {
 	var required codec.LogID
 	for _, p := range t.peers {
-		counts := t.disk.health != diskCurrent && p.conflict.kind == NoConflict
+		counts := t.disk.health != diskCurrent && p.conflict.kind == NoConflict && !t.abandoned(p)
 		if counts && p.hello.committed.Compare(required) > 0 && t.store.IsMember(p.id) {
 			required = p.hello.committed
 		}

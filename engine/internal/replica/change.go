@@ -36,6 +36,26 @@ type change struct {
 	failure  error                  // why a change with staged voters can't succeed
 	after    pipeline.Mark          // the writes before it precede a change that removes this leader
 	removal  codec.LogID            // entry that removed those voters again
+
+	// All memberships after unaskedAfter, up to unaskedTo, are ones that the leader wrote by itself
+	// while this change was open.
+	unaskedAfter, unaskedTo codec.LogID
+}
+
+// noteUnasked is called when the leader has replaced a membership by itself.
+func (c *change) noteUnasked(before, now codec.LogID) {
+	if c.unaskedTo != before {
+		c.unaskedAfter = before
+	}
+	c.unaskedTo = now
+}
+
+// stages reports whether an open change is about to make a learner a voter.
+func (q *requests) stages(id codec.NodeID) bool {
+	return slices.ContainsFunc(q.open, func(x request) bool {
+		c, is := x.(*change)
+		return is && slices.Contains(c.learners, id)
+	})
 }
 
 func (c Change) begin(r *Replica) { r.requests.add(&change{Change: c}) }
@@ -141,7 +161,7 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 		r.changeTo(now, nil)
 		return c.refuse(r)
 	}
-	if r.now < r.members.heldUntil {
+	if r.now < r.members.heldUntil || r.levels.imminent() {
 		return false, false
 	}
 	wanted, err := c.Edit(now)
@@ -150,6 +170,14 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 	}
 	if c.staged.IsZero() {
 		c.expected = wanted.Expected
+	}
+	if to := c.unaskedTo; c.expected != nil && !to.IsZero() && *c.expected == c.unaskedAfter {
+		c.expected = &to
+	}
+	// The leader may write further memberships before the next attempt. Only the caller's own
+	// condition is read again then; that of a staged change has just moved on.
+	if !c.staged.IsZero() {
+		c.unaskedAfter, c.unaskedTo = codec.LogID{}, codec.LogID{}
 	}
 	for _, id := range c.learners {
 		if _, member := now.Node(id); !member {
@@ -235,6 +263,9 @@ func (c *change) stage(r *Replica, now *codec.Membership, learners []codec.Node)
 	for _, n := range learners {
 		if _, member := now.Node(n.ID); !member {
 			c.added = append(c.added, n.ID)
+		}
+		if !r.levels.reached(dataLevel) {
+			n.Data = "" // the level would stay raised if the change failed
 		}
 		SetNode(&next, n)
 		c.learners = append(c.learners, n.ID)

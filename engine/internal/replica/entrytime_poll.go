@@ -56,7 +56,7 @@ func (k *timekeeper) beginPoll() {
 			p.voters = append(p.voters, polledVoter{id: id})
 		}
 	}
-	if !p.open() || r.cfg.level() < timeLevel {
+	if !p.open() {
 		k.endPoll()
 		return
 	}
@@ -71,7 +71,7 @@ func (k *timekeeper) continuePoll() {
 	}
 	for i := range p.voters {
 		v := &p.voters[i]
-		if !v.answered && r.now >= v.askAt && r.table.Understands(v.id, timeLevel) {
+		if !v.answered && r.now >= v.askAt && r.table.TellsClock(v.id) {
 			v.askAt = r.now.Add(r.cfg.HeartbeatInterval)
 			r.SendControl(v.id, control.ClockQuery{Token: p.token})
 		}
@@ -82,7 +82,7 @@ func (k *timekeeper) endPoll() {
 	r, p := k.r, &k.poll
 	able := 1
 	for _, v := range p.voters {
-		if r.cfg.level() >= timeLevel && r.table.Understands(v.id, timeLevel) {
+		if r.table.TellsClock(v.id) {
 			able++
 		}
 	}

@@ -125,3 +125,23 @@ func TestLeaderAmongOlderVoters(t *testing.T) {
 	g.pass(timeout)
 	g.wantTime(day)
 }
+
+// TestRestrictedLeaderChecksItsClock: the log got its time at level 1, and one member keeps it there.
+func TestRestrictedLeaderChecksItsClock(t *testing.T) {
+	g := &timedGroup{group: newGroup(t, 3), start: time.UnixMilli(1_700_000_000_000)}
+	g.members[2].adjust = ofLevel1
+	g.restart(1, 2, 3)
+	_, leader, _ := g.lead()
+	first := session.Time(uint64(g.start.UnixMilli()), false)
+	for _, data := range [][]byte{Registration(session.Clock, 10, 0), session.AppendEntry(nil, &first)} {
+		err := leader.Propose(&pipeline.Proposal{Kind: codec.EntrySession, Data: data}, func(pipeline.Result, error) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	g.pass(2 * timeout)
+	g.offsets = map[codec.NodeID]time.Duration{2: day}
+	g.restartUnder(2)
+	g.pass(2 * timeout)
+	g.wantTime(0)
+}

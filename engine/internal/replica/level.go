@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -71,18 +72,41 @@ func (l *levels) wanted() bool {
 	return r.status.Role == consensus.Leader && (r.cfg.EntryTime || r.applier.Time() != 0) && !l.reached(timeLevel)
 }
 
-// obstacles returns the members that hold a level back. A new cluster does not wait for members that it has never reached: its
-// program expects a time from the first entry on, and a member that turns out to be too old has nothing to lose.
+// obstacles returns the members that hold a level back.
 func (l *levels) obstacles(level codec.Level) peers.Readiness {
 	r := l.r
 	ready := r.table.ReadyFor(level)
-	if isNew := !l.hasCommands && r.status.Purged.Index <= 1; isNew {
-		ready.Unheard = nil
+	if !l.hasCommands && r.now >= l.waitEnd().Add(2*r.cfg.ElectionTimeoutMax) {
+		// The first command waits for these answers. By now even an older version has been recognized
+		// by its silence, so these members are out of reach.
+		ready.Unheard, ready.Asked = append(ready.Unheard, ready.Asked...), nil
 	}
+	ready.Unheard = slices.DeleteFunc(ready.Unheard, func(id codec.NodeID) bool { return l.ignores(id, level) })
 	if r.cfg.level() < level {
 		ready.Lower = append(ready.Lower, r.cfg.Node)
 	}
 	return ready
+}
+
+// ignores reports whether a level may be raised past a member that is out of reach. That is so for
+// a learner, or a voter of a new cluster, that nobody has ever met: the program expects its feature
+// from the start, and if the member turns out to be too old, it has nothing to lose.
+func (l *levels) ignores(id codec.NodeID, level codec.Level) bool {
+	r := l.r
+	m := r.core.Membership()
+	if n, _ := m.Node(id); !n.Incarnation.IsZero() {
+		return false
+	}
+	if last := r.Level(id); last != 0 && last < level {
+		return false
+	}
+	// The time can't wait for a member that has only greeted this one. It may have failed before the
+	// first election, and commands would then go without a time.
+	if level != timeLevel && r.book.Epoch(id).Number > 0 {
+		return false
+	}
+	isNew := !l.hasCommands && r.status.Purged.Index <= 1
+	return isNew || !m.IsVoter(id)
 }
 
 // checkRaise returns a [peers.LevelError] if a member holds back the level of a membership that a caller wants. undecided says
@@ -107,9 +131,11 @@ func (l *levels) waitEnd() consensus.Instant {
 	return max(l.r.core.LeadsSince(), l.earlyAt).Add(l.r.cfg.ElectionTimeoutMin)
 }
 
-// imminent reports whether proposals should wait for the level, so that they get a time.
+// imminent reports whether proposals should wait for the level, so that they get a time. Other
+// changes of the membership wait too, since they could add an obstacle. The first command of a log
+// waits however long the level takes.
 func (l *levels) imminent() bool {
-	if !l.wanted() || l.r.applier.Time() != 0 || l.r.now >= l.waitEnd() {
+	if !l.wanted() || l.r.applier.Time() != 0 || (l.hasCommands && l.r.now >= l.waitEnd()) {
 		return false
 	}
 	o := l.obstacles(timeLevel)
@@ -129,12 +155,11 @@ func (l *levels) round() {
 	o, now := l.obstacles(timeLevel), r.core.Membership()
 	missing := o.Missing()
 	switch {
-	case len(missing) == 0 && r.members.mayChange(now):
+	case len(missing) == 0 && r.members.settled(now):
 		next := now.Clone()
 		next.Level = timeLevel
 		// Without incarnations the entry would be the same in every cluster that began alike; see [peers.SharedEntries].
-		if r.book.Complete(&next) == nil && r.changeTo(&next, nil) {
-			r.members.ownChange = r.status.MemberAt
+		if r.book.Complete(&next) == nil && r.members.changeUnasked(&next) {
 			r.notice(event.Notice{Kind: event.LevelRaised, Entry: r.status.MemberAt})
 		}
 	case len(missing) > 0 && r.now >= l.waitEnd() && r.applier.Time() == 0 && l.reportedIn != r.status.Vote:
@@ -150,6 +175,8 @@ func (l *levels) deadline() consensus.Instant {
 		return consensus.Never
 	case l.early && l.r.status.Established:
 		return l.r.now
+	case l.r.now >= l.waitEnd():
+		return consensus.Never // answers and heartbeats bring further rounds
 	}
 	return l.waitEnd()
 }

@@ -3,10 +3,12 @@ package replica
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/wal"
 )
 
 // restartWith restarts a member with other settings, and tells the others that its connections broke.
@@ -161,5 +163,95 @@ func TestLevelEntryTellsClustersApart(t *testing.T) {
 	}
 	if own, _ := raised.Node(leader.id); own.Incarnation != leader.log.Incarnation() {
 		t.Errorf("the entry has the incarnation %v for the leader, want %v", own.Incarnation, leader.log.Incarnation())
+	}
+}
+
+func withData(c *Config) { c.MemberData = "data" }
+
+// addVoter returns a change that adds a voter, if the membership is still that of an entry.
+func addVoter(to Caller, n codec.Node, expected codec.LogID) Change {
+	return Change{Caller: to, Edit: func(now *codec.Membership) (Wanted, error) {
+		next := now.Clone()
+		SetNode(&next, n)
+		next.Configs[0].Voters = append(next.Configs[0].Voters, n.ID)
+		return Wanted{Membership: next, Expected: &expected}, nil
+	}}
+}
+
+// growing returns a leader that is alone and waits for member 2, which is cut off, to become a voter.
+func growing(t *testing.T, n codec.Node, adjust func(*Config)) (*group, *member, *answers) {
+	g := newGroup(t, 1)
+	leader, added := g.members[1], &answers{}
+	g.members[2] = &member{g: g, id: 2, log: wal.NewMemory()}
+	g.members[2].start(func(*codec.LogState) {})
+	g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
+	leader.restartWith(adjust)
+	first := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1})
+	leader.mail.Asks = []Ask{Initialize{&answers{}, &first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	for leader.Status().Role != consensus.Leader {
+		g.pass(time.Millisecond)
+	}
+	leader.mail.Asks = []Ask{addVoter(added, n, leader.Status().MemberAt)}
+	g.pass(5 * timeout)
+	if _, staged := leader.Core().Membership().Node(2); !staged || len(added.errs) > 0 {
+		t.Fatalf("the change does not wait for its learner: %v", added.errs)
+	}
+	return g, leader, added
+}
+
+// connect lets the two members of [growing] meet.
+func (g *group) connect() {
+	g.lost = nil
+	for id, m := range g.members {
+		if err := m.book.Registry().Verify(3-id, g.members[3-id].log.Incarnation()); err != nil {
+			g.t.Fatal(err)
+		}
+	}
+}
+
+// TestOwnEntriesPassAWaitingChange: they don't make its condition fail either.
+func TestOwnEntriesPassAWaitingChange(t *testing.T) {
+	t.Parallel()
+	g, leader, added := growing(t, codec.Node{ID: 2}, withTime)
+	if leader.machine.Time() == 0 {
+		t.Error("the log has no time")
+	}
+	for _, data := range []string{"one", "two"} {
+		leader.cfg.MemberData = data
+		g.until("the membership has the data", func() bool { return leader.Core().Membership().Nodes[0].Data == data })
+	}
+	g.connect()
+	g.until("the change ends", func() bool { return len(added.errs) > 0 })
+	if added.errs[0] != nil {
+		t.Error(added.errs[0])
+	}
+}
+
+func TestStagedVoterRaisesNoLevel(t *testing.T) {
+	t.Parallel()
+	g, leader, added := growing(t, codec.Node{ID: 2, Data: "data"}, nil)
+	if level := leader.Core().Membership().RequiredLevel(); level != codec.Level1 {
+		t.Errorf("a change that may still fail has raised the level to %d", level)
+	}
+	g.connect()
+	g.until("the change ends", func() bool { return len(added.errs) > 0 })
+	if n, _ := leader.Core().Membership().Node(2); added.errs[0] != nil || n.Data != "data" {
+		t.Errorf("the change ends with %v, and the data %q", added.errs[0], n.Data)
+	}
+}
+
+// TestUnusedGroupWaitsForAMemberThatRestarts: that member may come back with a lower level.
+func TestUnusedGroupWaitsForAMemberThatRestarts(t *testing.T) {
+	t.Parallel()
+	for _, feature := range []func(*Config){withTime, withData} {
+		g, leader := ledWith(t)
+		g.pass(timeout)
+		g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 || p.Node == 3 }
+		leader.mail.Downs = []codec.NodeID{3}
+		feature(&leader.cfg)
+		g.pass(10 * timeout)
+		if level := leader.Core().Membership().RequiredLevel(); level != codec.Level1 {
+			t.Errorf("the level is %d", level)
+		}
 	}
 }

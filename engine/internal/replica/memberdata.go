@@ -83,7 +83,7 @@ func (d *memberData) handleMemberData(from codec.NodeID, m control.MemberData) {
 	d.wanted[from] = dataRequest{m.Data, r.now.Add(r.cfg.ElectionTimeoutMax)}
 }
 
-// write proposes a membership with all requests, once the members can read it and nobody else is changing it.
+// write proposes a membership with all requests, once the members can read it and no change is under way.
 func (d *memberData) write() {
 	r := d.r
 	if r.status.Role != consensus.Leader {
@@ -116,8 +116,7 @@ func (d *memberData) write() {
 	d.wanted = nil
 	next.RaiseLevelForData()
 	// Without incarnations the entry would be the same in every cluster that began alike; see [peers.SharedEntries].
-	if !sameMembership(now, &next) && r.book.Complete(&next) == nil && r.changeTo(&next, nil) {
-		r.members.ownChange = r.status.MemberAt
+	if !sameMembership(now, &next) && r.book.Complete(&next) == nil && r.members.changeUnasked(&next) {
 		if next.RequiredLevel() > before {
 			r.notice(event.Notice{Kind: event.LevelRaisedForData, Entry: r.status.MemberAt})
 		}

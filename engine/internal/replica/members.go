@@ -104,22 +104,38 @@ func (m *members) peersOf(now *codec.Membership) []codec.Node {
 	})
 }
 
-// mayChange reports whether this leader may change the membership by itself now, because nobody else is changing it.
-func (m *members) mayChange(now *codec.Membership) bool {
+// settled reports whether no change of the membership or the leader is under way. A request that
+// only waits, as for a node to catch up, is none.
+func (m *members) settled(now *codec.Membership) bool {
 	r := m.r
-	return !now.Transient && !r.status.Blocked && !slices.ContainsFunc(r.requests.open, concernsMembers) && r.committed(r.status.MemberAt)
+	return !now.Transient && !r.status.Blocked && r.committed(r.status.MemberAt)
+}
+
+// mayChange reports whether this leader may change the membership by itself now.
+func (m *members) mayChange(now *codec.Membership) bool {
+	return m.settled(now) && !m.r.levels.imminent()
+}
+
+// changeUnasked appends a membership that no caller has asked for, and reports whether it did. The
+// open changes of callers wait for it, and their conditions don't fail because of it.
+func (m *members) changeUnasked(next *codec.Membership) bool {
+	r := m.r
+	before := r.status.MemberAt
+	if !r.changeTo(next, nil) {
+		return false
+	}
+	m.ownChange = r.status.MemberAt
+	for _, q := range r.requests.open {
+		if c, is := q.(*change); is {
+			c.noteUnasked(before, m.ownChange)
+		}
+	}
+	return true
 }
 
 // HoldChanges lets the membership changes of callers wait for an election timeout. A peer that gets a log without a state
 // acknowledges entries before it reports that it lacks the state, and a change in between could remove all who have it.
 func (r *Replica) HoldChanges() { r.members.heldUntil = r.now.Add(r.cfg.ElectionTimeoutMax) }
-
-// concernsMembers reports whether a request may change the membership or the leader. [TrustClock] does neither, and may itself
-// wait for the protocol level.
-func concernsMembers(q request) bool {
-	_, clock := q.(*trusting)
-	return !clock
-}
 
 // writeIncarnations adds the members' incarnations to the membership once a leader knows them all. Otherwise members
 // that never met one's data directory could accept another in its place, and lose entries.
@@ -135,8 +151,8 @@ func (m *members) writeIncarnations() {
 	err := r.book.Complete(&full)
 	unknown := slices.ContainsFunc(full.Nodes, func(n codec.Node) bool { return n.Incarnation.IsZero() }) // its first contact sets incomplete again
 	m.incomplete = err == nil && !unknown && !sameMembership(now, &full)
-	if m.incomplete && r.changeTo(&full, nil) {
-		m.incomplete, m.ownChange = false, r.status.MemberAt
+	if m.incomplete && m.changeUnasked(&full) {
+		m.incomplete = false
 	}
 }
 

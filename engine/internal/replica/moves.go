@@ -44,6 +44,9 @@ func (m *moves) round() {
 		if n.ID != r.cfg.Node {
 			m.tell(now, n.ID, place)
 		}
+		if r.requests.stages(n.ID) {
+			continue // the caller's change would put its own address back
+		}
 		if moved || slices.ContainsFunc(now.Nodes, func(o codec.Node) bool { return o.ID != n.ID && o.Address == n.Address }) {
 			if next.Nodes == nil {
 				next = now.Clone()
@@ -51,8 +54,8 @@ func (m *moves) round() {
 			next.Nodes[i].Address = place
 		}
 	}
-	if next.Nodes != nil && r.status.Role == consensus.Leader && r.members.mayChange(now) && r.changeTo(&next, nil) {
-		r.members.ownChange = r.status.MemberAt
+	if next.Nodes != nil && r.status.Role == consensus.Leader && r.members.mayChange(now) {
+		r.members.changeUnasked(&next)
 	}
 }
 

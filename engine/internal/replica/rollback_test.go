@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -171,5 +172,133 @@ func TestCommittedIsToldToAPeerThatDoesNotAsk(t *testing.T) {
 	leader.round()
 	if !told {
 		t.Error("the peer is not told the last committed entry")
+	}
+}
+
+// toldByNode3 restarts members 1 and 2 of a group, and has member 3 tell them that they were rolled
+// back and where its log ends, given their last entry. Member 3 says nothing else.
+func toldByNode3(t *testing.T, end func(last codec.LogID) codec.LogID, lost func(*codec.Packet) bool) *group {
+	g, leader, _ := led(t, 3)
+	g.submit(leader, "x")
+	g.pass(timeout)
+	last := leader.Status().LastLog
+	g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
+	g.pass(5 * timeout)
+	for _, id := range []codec.NodeID{1, 2} {
+		m := g.members[id]
+		m.restart(func(state *codec.LogState) { state.Commit = last.Index })
+		g.pass(timeout / 50)
+		m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 10}, Committed: end(last)})
+		m.receiveFrom(3, control.Hello{Epoch: m.book.Epoch(3), LastLog: end(last)})
+		m.round()
+	}
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 || p.Node == 3 || lost(p) }
+	g.pass(10 * timeout)
+	return g
+}
+
+func otherEntryAt(last codec.LogID) codec.LogID {
+	return codec.LogID{Leader: codec.LeaderID{Term: 50, Node: 3}, Index: last.Index}
+}
+
+func otherEntryAfter(last codec.LogID) codec.LogID {
+	last.Index++
+	return otherEntryAt(last)
+}
+
+func nothingLost(*codec.Packet) bool { return false }
+
+func digestsLost(p *codec.Packet) bool {
+	if !control.Is(&p.Message) {
+		return false
+	}
+	_, is := control.Decode(p).(control.Digest)
+	return is
+}
+
+func (g *group) firstTwoLed() bool {
+	return g.members[1].Status().Role == consensus.Leader || g.members[2].Status().Role == consensus.Leader
+}
+
+func TestAbandonedLogSetsNoFloor(t *testing.T) {
+	t.Parallel()
+	g := toldByNode3(t, otherEntryAt, nothingLost)
+	if !g.firstTwoLed() {
+		t.Fatalf("no leader: %s", g.members[1].Standing().Why())
+	}
+	for _, id := range []codec.NodeID{1, 2} {
+		if floor := g.members[id].book.Floor(&codec.LogState{}).RolledBack; !floor.IsZero() {
+			t.Errorf("node %d keeps the floor %v", id, floor)
+		}
+	}
+}
+
+// TestFloorStaysWithoutAQuorumsProof: the node's own log may be the abandoned one. If a restart
+// leaves only the stored floor, that may hide a true one, so the voters have to report again.
+func TestFloorStaysWithoutAQuorumsProof(t *testing.T) {
+	t.Parallel()
+	g := toldByNode3(t, otherEntryAt, digestsLost)
+	if g.firstTwoLed() || !g.members[1].Standing().BelowFloor {
+		t.Fatal("a node gave up its floor on a contradiction alone")
+	}
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 || p.Node == 3 }
+	for _, id := range []codec.NodeID{1, 2} {
+		m := g.members[id]
+		commit := m.Status().Commit
+		m.restart(func(state *codec.LogState) { state.Commit = commit })
+	}
+	g.pass(10 * timeout)
+	if s := g.members[1].Standing(); g.firstTwoLed() || !s.BelowFloor || !s.Floor.Entry.IsZero() {
+		t.Fatalf("the floor is %+v, want one that waits for the third voter's report", s.Floor)
+	}
+}
+
+func TestFloorOfALongerLogStaysUntilLifted(t *testing.T) {
+	t.Parallel()
+	g := toldByNode3(t, otherEntryAfter, nothingLost)
+	first := g.members[1]
+	floor := otherEntryAfter(first.Status().LastLog)
+	if why := first.Standing().Why(); g.firstTwoLed() || !strings.Contains(why, floor.String()) {
+		t.Fatalf("a node leads without %v, or the reason lacks it: %s", floor, why)
+	}
+	for _, id := range []codec.NodeID{1, 2} {
+		m := g.members[id]
+		m.mail.Asks = []Ask{LiftFloor{&answers{}}}
+		m.round()
+		m.restart(func(*codec.LogState) {})
+	}
+	g.until("a leader", g.firstTwoLed)
+}
+
+// TestLongerAbandonedLogIsFoundOut: its node answers the digest of a committed entry with its own entry there.
+func TestLongerAbandonedLogIsFoundOut(t *testing.T) {
+	t.Parallel()
+	g := toldByNode3(t, otherEntryAfter, nothingLost)
+	ours := g.members[1].Status().LastLog
+	asked := map[codec.NodeID]bool{}
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		if p.Node == 3 && digestsLost(p) {
+			asked[from] = true
+			g.members[from].receiveFrom(3, control.Committed{Entry: otherEntryAt(ours)})
+		}
+		return from == 3 || p.Node == 3
+	}
+	g.until("a leader", g.firstTwoLed)
+	if !asked[1] || !asked[2] {
+		t.Errorf("only %v have asked", asked)
+	}
+
+	g, leader, follower := led(t, 3)
+	g.pass(timeout)
+	committed, answered := leader.Status().LastLog, false
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		answered = answered || (p.Message.Kind == codec.MessageCommitted && control.Decode(p) == control.Committed{Entry: committed})
+		return false
+	}
+	sum := leader.DigestAt(committed.Index)
+	leader.receiveFrom(follower.id, control.Digest{Entry: otherEntryAt(committed), Sum: sum, WithAppends: true})
+	leader.round()
+	if !answered {
+		t.Error("a node does not say which entry it has committed instead")
 	}
 }

@@ -3,10 +3,12 @@ package replica
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/peers"
 )
 
 // Standing is what a member knows about its leader, its membership and its removal, and so why it can't serve. It never changes: when the
@@ -16,6 +18,8 @@ type Standing struct {
 	Leader     codec.Node        // the zero Node for none, or one that has been silent for too long; without an address if the membership has none
 	Membership *codec.Membership // the effective one; nil if the member knows none
 	Excluded   error             // why no other node can be its leader; nil if one may
+	Floor      peers.Floor       // what keeps it from voting, if BelowFloor is set
+	BelowFloor bool              // it has no leader, and lacks entries that it may have acknowledged
 
 	noQuorum  string  // names the voters that prevent a quorum; "" if a leader is heard
 	wrongNode string  // names a node that answers at another one's address; "" if there is a leader
@@ -80,10 +84,32 @@ func (s *Standing) Why() string {
 	case s.Silent != 0:
 		why = fmt.Sprintf("node %d, the last leader, does not respond", s.Silent)
 	}
-	if why != "" && s.noQuorum != "" {
-		why += "; "
+	reasons := []string{why, s.noQuorum}
+	if s.BelowFloor {
+		reasons = append(reasons, floorBlocks(s.Floor))
 	}
-	return why + s.noQuorum
+	return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; ")
+}
+
+// floorBlocks is the reason of a node that withholds its vote.
+func floorBlocks(f peers.Floor) string {
+	rule := fmt.Sprintf("it votes only for a node that has reached its floor, entry %v", f.Entry)
+	if f.Entry.IsZero() {
+		rule = "its floor lets it vote for nobody until more voters have reported where their logs end"
+	}
+	return fmt.Sprintf("its log ends at %v and may lack committed entries, so %s; "+
+		"start the nodes that have them, or if those are lost, see millrace lift-floor", f.Last, rule)
+}
+
+// LiftFloor asks a member without a leader to give up the entries that it has lost. It changes
+// nothing unless [Standing].BelowFloor is set.
+type LiftFloor struct{ Caller Caller }
+
+func (l LiftFloor) begin(r *Replica) {
+	if r.Standing().BelowFloor {
+		r.table.LiftFloor()
+	}
+	r.answerDone(l.Caller, codec.LogID{})
 }
 
 // NotLeading returns the error for requests that only a leader can serve.
@@ -135,6 +161,7 @@ func (r *Replica) Standing() *Standing {
 		now.Leader, r.wrongNode = r.Leader(), ""
 	} else {
 		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
+		now.Floor, now.BelowFloor = r.table.Floor()
 		if absent := r.Absent(); absent != nil {
 			now.noQuorum = QuorumLacks(absent)
 			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.book.OtherDisk(id) != nil }); i >= 0 {

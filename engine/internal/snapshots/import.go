@@ -25,6 +25,10 @@ func ImportWithoutTime(cfg snapshot.Config, from *snapshot.Reader, m codec.Membe
 	return importState(cfg, from, m, false)
 }
 
+// InheritedLevel returns the Level of a new cluster's membership, if its log or time comes from a
+// cluster with this one. The time needs level 2, and level 3 is only for data on the old members.
+func InheritedLevel(old *codec.Membership) codec.Level { return min(old.Level, codec.Level2) }
+
 func importState(cfg snapshot.Config, from *snapshot.Reader, m codec.Membership, keepTime bool) error {
 	if from.Info().Stateless {
 		return fmt.Errorf("the export holds no state: %w", codec.ErrCorrupt)
@@ -37,6 +41,10 @@ func importState(cfg snapshot.Config, from *snapshot.Reader, m codec.Membership,
 	state := binary.LittleEndian.Uint64(hash[:])
 	if !keepTime && sessions != nil {
 		sessions, state = nil, ^state // the time is part of the state, and equal log IDs mean equal states
+	}
+	if sessions != nil {
+		old := from.Info().Base.Membership.Membership
+		m.Level = max(m.Level, InheritedLevel(&old))
 	}
 	store, err := snapshot.Open(cfg)
 	if err != nil {

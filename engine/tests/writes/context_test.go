@@ -143,6 +143,7 @@ func heldUpCalls(t *testing.T, r *engine.Raft) []waiting {
 		{"Raft.ReadLog", func(ctx context.Context) error { return testbed.Err(testbed.ReadAll(ctx, r, 1, 0)) }, "reading the log"},
 		{"Trigger.Snapshot", func(ctx context.Context) error { return testbed.Err(r.Trigger().Snapshot(ctx)) }, "waiting for a snapshot to be taken"},
 		{"Trigger.Purge", func(ctx context.Context) error { return r.Trigger().Purge(ctx, 1) }, "waiting for the log to be purged"},
+		{"Trigger.LiftFloor", func(ctx context.Context) error { return r.Trigger().LiftFloor(ctx) }, "waiting for the floor to be lifted"},
 		{"Trigger.FreeSpace", func(ctx context.Context) error { return testbed.Err(r.Trigger().FreeSpace(ctx)) }, "waiting for space to be freed"},
 	}
 }

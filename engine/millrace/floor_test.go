@@ -1,0 +1,69 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// awaitReady waits until the result of a node's Ready meets a condition.
+func (c *running) awaitReady(id int, what string, ok func(error) bool) {
+	c.Helper()
+	ctx, cancel := context.WithTimeout(c.Context(), time.Minute)
+	defer cancel()
+	for {
+		err := c.nodes[id].raft.Ready(ctx)
+		if ok(err) {
+			return
+		}
+		if pause(ctx, 20*time.Millisecond) != nil {
+			c.Fatalf("Ready returns %v, want %s", err, what)
+		}
+	}
+}
+
+// TestLiftFloor: one of three disks is restored, and another node is lost. The two that run elect
+// nobody until the operator gives up what only the lost node may have.
+func TestLiftFloor(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	if out := c.do("lift-floor", "1", "--accept-loss"); !strings.Contains(out, "has no floor") {
+		t.Errorf("in a healthy cluster: %q", out)
+	}
+	dir, older := filepath.Join(c.dir, "1"), filepath.Join(c.dir, "older")
+	c.stop(1)
+	if err := os.CopyFS(older, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		c.start(1)
+		c.do("status", "--wait")
+		c.stop(1)
+	}
+	c.stop(3)
+	c.stop(2)
+	if err := os.RemoveAll(dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(older, dir); err != nil {
+		t.Fatal(err)
+	}
+	c.start(1)
+	c.start(2)
+	restored := c.nodes[1].raft
+	c.awaitReady(1, "the floor", func(err error) bool {
+		return err != nil && strings.Contains(err.Error(), "millrace lift-floor")
+	})
+	out, warnings := c.ends(0, "lift-floor")
+	if _, below := restored.Floor(); !below || !strings.Contains(out, "may be lost") || !strings.Contains(warnings, "node 3") {
+		t.Fatalf("without --accept-loss: below the floor %v, output %q, warnings %q", below, out, warnings)
+	}
+	if out := c.do("lift-floor", "1", "--accept-loss"); !strings.Contains(out, "node 1 votes again") {
+		t.Errorf("with --accept-loss: %q", out)
+	}
+	c.awaitReady(1, "nil", func(err error) bool { return err == nil })
+	c.ends(2, "lift-floor", "9")
+}
