@@ -43,6 +43,12 @@ func (s *Store) create(name string, flag int) (vfs.File, error) {
 		if err == nil {
 			f, err = s.fs.OpenFile(s.path(name), os.O_CREATE|flag, filePerm)
 		}
+		if errors.Is(err, os.ErrNotExist) {
+			// The directory was deleted. Unless the next attempt creates it, the log grows for ever.
+			s.mu.Lock()
+			s.made = false
+			s.mu.Unlock()
+		}
 		if !s.makeRoom(err) {
 			return f, err
 		}

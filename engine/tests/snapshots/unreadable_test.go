@@ -53,6 +53,18 @@ func TestUnreadableSnapshotIsReplaced(t *testing.T) {
 	}
 }
 
+func TestDeletedFolderIsCreatedAgain(t *testing.T) {
+	t.Parallel()
+	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
+	c.Snapshot(1)
+	if err := os.RemoveAll(filepath.Dir(c.SnapshotFiles(1)[0])); err != nil {
+		t.Fatal(err)
+	}
+	c.Propose("a")
+	_, _ = c.Leader().Trigger().Snapshot(t.Context()) // this one finds out
+	c.Snapshot(1)
+}
+
 // buffering is a state machine that writes its snapshots through a buffer.
 type buffering struct {
 	*testbed.Blob
