@@ -49,6 +49,9 @@ func TestStateOnDiskIsNoBackup(t *testing.T) {
 			if err == nil {
 				_, err = node.Trigger().Snapshot(t.Context())
 			}
+			if err == nil && held != "the whole log" {
+				_, err = node.Wait(t.Context(), engine.PurgedAtLeast(1))
+			}
 			if err == nil && held == "an export" {
 				_, err = node.Export(t.Context(), t.TempDir())
 			}
@@ -88,5 +91,35 @@ func TestStateOnDiskIsNoBackup(t *testing.T) {
 				t.Errorf("the recovered node lacks the write: %v", err)
 			}
 		})
+	}
+}
+
+// TestExamineWarnsOfEveryGroup, although it describes none without --group.
+func TestExamineWarnsOfEveryGroup(t *testing.T) {
+	t.Parallel()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	cfg := engine.Config{NodeID: 1, ClusterID: "shards", Dir: t.TempDir(), Listen: "127.0.0.1:0", Keep: engine.LogKeep{Entries: -1}}
+	host, err := engine.OpenHost(engine.HostConfig{Config: cfg})
+	check(err)
+	for i, state := range []engine.StateMachine{new(lines), new(counter)} {
+		group, err := host.Open(engine.GroupID(i+1), engine.GroupConfig{}, state)
+		check(err)
+		check(group.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: host.Addr()})))
+		leads(t, group)
+		_, err = group.Propose(t.Context(), []byte("a"))
+		check(err)
+		_, err = group.Trigger().Snapshot(t.Context())
+		check(err)
+		_, err = group.Wait(t.Context(), engine.PurgedAtLeast(1))
+		check(err)
+	}
+	check(host.Close())
+	if out, _ := millrace(t, 0, "examine", cfg.Dir); !strings.Contains(out, "own files are needed too, for the groups [2]") {
+		t.Errorf("examine prints %s", out)
 	}
 }

@@ -1,6 +1,7 @@
 package storagetest
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -95,6 +96,9 @@ func (s *ticketsSource) WriteTo(w io.Writer) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if s.bug == "WriteTo does not flush" {
+		w = bufio.NewWriter(w)
+	}
 	return bytes.NewBuffer(b).WriteTo(w)
 }
 
@@ -128,6 +132,7 @@ func TestSimulateFinds(t *testing.T) {
 		"a snapshot changes while it is written": ruleCapture,
 		"the new version counts differently":     ruleVersions,
 		"panic":                                  "Apply must not fail",
+		"WriteTo does not flush":                 "it must flush",
 		"Restore fails":                          "Restore must not fail",
 	} {
 		t.Run(bug, func(t *testing.T) {
