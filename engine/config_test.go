@@ -65,6 +65,7 @@ func TestConfigRefusals(t *testing.T) {
 		{"NodeID", func(c *Config) { c.NodeID = 0 }, "NodeID is 0, want a number above 0"},
 		{"JoinExpect", func(c *Config) { c.JoinExpect = 3 }, "JoinExpect is 3, want 0 without Join, or the addresses of the nodes in Join"},
 		{"JoinExpect", func(c *Config) { c.Join, c.JoinExpect = []string{listen}, 65 }, "JoinExpect is 65, want 0 to 64"},
+		{"JoinAsLearner", func(c *Config) { c.JoinAsLearner = true }, "JoinAsLearner is true, want false without Join, or the addresses of the nodes in Join"},
 		{"Join", func(c *Config) { c.Join = []string{listen, "10.0.0.1"} }, "Join is 10.0.0.1, want host:port for each member, such as 10.0.0.1:7001"},
 		{"Join", func(c *Config) { c.Join, c.Dir, c.Log = []string{listen}, "", MemoryLog() },
 			"Join is [" + listen + "], want none when a Log is given: joining needs Dir"},
