@@ -380,20 +380,22 @@ func (g *groupInfo) state(clean bool) codec.LogState {
 // each iterates over the frames of a group. It holds the lock only to copy a few at a time.
 func (c *catalog) each(g *groupInfo) func(yield func(*codec.FrameMeta, uint32) bool) {
 	return func(yield func(*codec.FrameMeta, uint32) bool) {
-		var some [64]frameRef
-		for from := 0; ; from += len(some) {
+		const atOnce = 64
+		var some []frameRef // no larger than needed, since a host may open thousands of empty groups
+		for from := 0; ; from += atOnce {
 			c.mu.Lock()
-			n := max(0, min(len(some), g.index.frames.Len()-from))
-			for i := range some[:n] {
-				some[i] = g.index.ref(from + i)
+			n := max(0, min(atOnce, g.index.frames.Len()-from))
+			some = slices.Grow(some[:0], n)
+			for i := range n {
+				some = append(some, g.index.ref(from+i))
 			}
 			c.mu.Unlock()
-			for i := range some[:n] {
+			for i := range some {
 				if !yield(&some[i].meta, some[i].sum) {
 					return
 				}
 			}
-			if n < len(some) {
+			if n < atOnce {
 				return
 			}
 		}
