@@ -5,6 +5,7 @@ package hosts
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -15,8 +16,8 @@ import (
 )
 
 // BenchmarkManyGroups follows three hosts through their life, with 1,000 and with 10,000 groups. It
-// reports the time and the processor time of each step, for one group on one host. None of them
-// should depend on the number of groups. Run it with -benchtime 1x.
+// reports the time and the processor time of each step, for one group on one host and without
+// the heartbeats of the others. None should depend on the number of groups. Use -benchtime 1x.
 func BenchmarkManyGroups(b *testing.B) {
 	for _, groups := range []int{1000, 10000} {
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
@@ -25,14 +26,14 @@ func BenchmarkManyGroups(b *testing.B) {
 				f.start(withoutJoin)
 				f.measure("open", groups, f.openGroups)
 				f.initialize()
-				f.measure("lookup", lookups, f.lookUp)
-				f.rest()
-				f.measure("close", groups, f.close)
+				f.close()
 				f.start(withJoin)
 				f.measure("reopen", groups, f.openGroups)
 				f.awaitLeaders()
+				f.rest()
+				f.measure("lookup", lookups, f.lookUp)
 				f.measure("join", newGroups, f.join)
-				f.close()
+				f.measure("close", groups, f.close)
 			}
 			b.ReportMetric(0, "ns/op")
 		})
@@ -40,7 +41,7 @@ func BenchmarkManyGroups(b *testing.B) {
 }
 
 const (
-	lookups   = 100_000
+	lookups   = 1_000_000
 	newGroups = 32 // that join beside the others
 )
 
@@ -50,6 +51,7 @@ type fleet struct {
 	groups  engine.GroupID
 	configs [3]engine.Config
 	hosts   [3]*engine.Host
+	idle    float64 // processors that all hosts use at rest, once that is measured
 }
 
 func newFleet(b *testing.B, groups int) *fleet {
@@ -77,11 +79,14 @@ func (f *fleet) check(err error) {
 }
 
 func (f *fleet) measure(step string, count int, run func()) {
-	began, used := time.Now(), processorTime(f.b)
+	runtime.GC() // so that no step pays for the garbage of another
+	began, before := time.Now(), processorTime(f.b)
 	run()
+	took := float64(time.Since(began))
+	used := float64(processorTime(f.b)-before) - f.idle*took
 	each := float64(count * len(f.hosts) * int(time.Microsecond))
-	f.b.ReportMetric(float64(time.Since(began))/each, step+"-µs")
-	f.b.ReportMetric(float64(processorTime(f.b)-used)/each, step+"-cpu-µs")
+	f.b.ReportMetric(took/each, step+"-µs")
+	f.b.ReportMetric(used/each, step+"-cpu-µs")
 }
 
 // start opens the hosts, with or without Config.Join.
@@ -170,7 +175,8 @@ func (f *fleet) rest() {
 	time.Sleep(period)
 	used := processorTime(f.b)
 	time.Sleep(period)
-	f.b.ReportMetric(float64(processorTime(f.b)-used)/float64(period)/float64(len(f.hosts)), "idle-cores")
+	f.idle = float64(processorTime(f.b)-used) / float64(period)
+	f.b.ReportMetric(f.idle/float64(len(f.hosts)), "idle-cores")
 }
 
 // join opens one new group after another, and waits until the hosts have formed it. Its first
