@@ -9,7 +9,7 @@
 //
 //	clients -> pipeline.Intake -> leader's driver -> one MsgProp with all waiting writes
 //	                                 |
-//	              one Ready: appends to the followers -> WAL Save, one fdatasync -> other messages -> apply, answer
+//	              one Ready: messages, apply, answer; appender: WAL Save, one fdatasync -> acknowledgements
 //	                                 |
 //	   memory, inproc: messages go to the other driver's inbox
 //	   tcp:            one connection per direction between each pair; length-prefixed protobuf, one flush per batch
@@ -22,11 +22,12 @@
 //     about to write do so first and one Ready carries hundreds of entries.
 //   - All waiting writes are stepped as one MsgProp, with one entry per write.
 //   - The leader sends appends before its own write to disk, as the library allows and etcd does.
-//   - Each Ready takes one WAL Save with one sync. Readies are large, so syncs are few.
+//   - With a WAL, AsyncStorageWrites is on: another goroutine saves all waiting appends with one sync. With 256 clients
+//     that writes 1.6 times as much as a Save for each Ready, and with one client the same (3.6, six alternating runs).
 //   - Up to 512 appends of 1 MiB each are in flight, and a Ready has up to 64 MiB of committed entries. The library's
 //     limit on uncommitted bytes is off; above 64 MiB, the driver leaves writes in the intake.
 //   - All waiting reads share one ReadIndex request, by index (ReadOnlySafe) or by lease (ReadOnlyLeaseBased), depending
-//     on the scenario. They are answered together, before the next sync if their index is already applied. At most one
+//     on the scenario. They are answered together. At most one
 //     request is outstanding in memory, and eight with a WAL.
 //   - PreVote and CheckQuorum are on. Heartbeats every 100 ms and elections after 1 s are etcd's defaults. Forwarding is
 //     off: clients find the leader.
@@ -49,10 +50,6 @@
 //   - Raft's own blank entries have nil data. Empty writes have empty, non-nil data, and protobuf preserves the
 //     difference.
 //
-//   - Entries already committed are applied after a Ready's sync, although etcd's server applies them in parallel with
-//     it. Applying them before the sync lowered durable throughput by a sixth (3.6, five alternating runs): clients wake
-//     in smaller groups, which causes more syncs.
-//
 //   - The cluster starts from a snapshot at index 1 that lists the members. No node is ever sent a snapshot, because
 //     only entries applied by all nodes are compacted. In a process of its own, a leader goes by what its followers have
 //     acknowledged, and a follower by what it has applied.
@@ -61,6 +58,6 @@
 //
 // # Reading order
 //
-// main.go; cluster.go, the target; lifecycle.go; node.go, the driver; applier.go; reads.go; storage.go; network.go. words_3_6.go and
+// main.go; cluster.go, the target; lifecycle.go; node.go, the driver; appender.go; applier.go; reads.go; storage.go; network.go. words_3_6.go and
 // words_3_7.go hold the differences between the versions.
 package main

@@ -11,7 +11,7 @@ func library() peers.Library {
 	return peers.Library{OpenNode: openAlone, Target: measure.Target{
 		Name:          targetName,
 		Library:       measure.Library("go.etcd.io/raft/v3", "go.etcd.io/etcd/server/v3"),
-		Configuration: "RawNode per goroutine, yield before draining, one MsgProp per drain, appends before own sync, one WAL Save per Ready, 512 appends of 1 MiB in flight, PreVote, CheckQuorum, one ReadIndex for all reads that wait; with a capacity, applies beside the loop and refuses above 5,000 unapplied entries, as etcd's server does",
+		Configuration: "RawNode per goroutine, yield before draining, one MsgProp per drain, asynchronous storage writes with one WAL Save for all that wait, 512 appends of 1 MiB in flight, PreVote, CheckQuorum, one ReadIndex for all reads that wait; with a capacity, applies beside the loop and refuses above 5,000 unapplied entries, as etcd's server does",
 		WALBackend:    "etcd-wal",
 		Open:          open,
 	}}

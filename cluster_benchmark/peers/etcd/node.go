@@ -43,7 +43,8 @@ type node struct {
 	successor atomic.Uint64 // the node that is to get the leadership, 0 for none
 	network   *network      // nil with net inproc
 	reads     reads
-	applier   *applier // nil unless the state machine is slow
+	appender  *appender // nil without a WAL
+	applier   *applier  // nil unless the state machine is slow
 
 	// Owner: the driver.
 	raw     *raft.RawNode
@@ -75,6 +76,7 @@ func newNode(id uint64, log *storage, machine *peers.Machine, reading raft.ReadO
 	n.reads.most = questionsInMemory
 	if log.wal != nil {
 		n.reads.most = questionsDurable
+		n.appender = newAppender()
 	}
 	var err error
 	if n.Intake, err = pipeline.NewIntake(pipeline.IntakeConfig{Ready: n.ready}); err != nil {
@@ -84,7 +86,7 @@ func newNode(id uint64, log *storage, machine *peers.Machine, reading raft.ReadO
 		ID: id, Storage: log.memory, Applied: firstIndex,
 		ElectionTick: 10, HeartbeatTick: 1, PreVote: true, CheckQuorum: true, ReadOnlyOption: reading,
 		MaxSizePerMsg: 1 << 20, MaxCommittedSizePerReady: 64 << 20, MaxInflightMsgs: 512,
-		DisableProposalForwarding: true, Logger: quiet,
+		DisableProposalForwarding: true, Logger: quiet, AsyncStorageWrites: n.appender != nil,
 	})
 	n.applied.Store(firstIndex)
 	return n, err
@@ -110,6 +112,11 @@ func (n *node) run(campaign bool) {
 	if n.applier != nil {
 		defer n.applier.start(n)()
 	}
+	var failed <-chan struct{}
+	if n.appender != nil {
+		failed = n.appender.failed
+		defer n.appender.start(n)()
+	}
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	err := error(nil)
@@ -121,6 +128,9 @@ func (n *node) run(campaign bool) {
 		case <-n.ready:
 		case <-ticker.C:
 			n.raw.Tick()
+		case <-failed:
+			err = n.appender.failure
+			continue
 		}
 		runtime.Gosched()
 		if n.closing.Load() {
@@ -217,13 +227,16 @@ func (n *node) handle() error {
 	}
 	n.confirm(ready.ReadStates)
 	n.answerReads()
-	// A leader may send appends before its own sync. Other messages promise durable state, so they wait for it.
+	if !raft.IsEmptySnap(ready.Snapshot) {
+		panic("BUG: no node lacks what another one has compacted")
+	}
+	if n.appender != nil {
+		return n.route(ready.Messages)
+	}
+	// A leader may send appends before it has saved them. Other messages promise saved state, so they wait for it.
 	n.send(ready.Messages, true)
 	if err := n.log.save(ready.HardState, ready.Entries); err != nil {
 		return err
-	}
-	if !raft.IsEmptySnap(ready.Snapshot) {
-		panic("BUG: no node lacks what another one has compacted")
 	}
 	n.send(ready.Messages, false)
 	if err := n.apply(ready.CommittedEntries); err != nil {
@@ -231,6 +244,28 @@ func (n *node) handle() error {
 	}
 	n.answerReads()
 	n.raw.Advance(ready)
+	return nil
+}
+
+// route passes on the messages of a Ready with asynchronous storage writes. The library has attached
+// those that must wait for a sync to the appends.
+func (n *node) route(messages []message) error {
+	for _, m := range messages {
+		switch to := receiver(m); to {
+		case raft.LocalAppendThread:
+			n.appender.put(m)
+		case raft.LocalApplyThread:
+			if err := n.apply(m.Entries); err != nil {
+				return err
+			}
+			for _, response := range m.Responses {
+				_ = n.raw.Step(response) // it is never too late
+			}
+		default:
+			n.links[to-1].put(m)
+		}
+	}
+	n.answerReads()
 	return nil
 }
 
@@ -275,6 +310,9 @@ func (n *node) finish(entries []entry) error {
 	}
 	last := indexOf(entries[len(entries)-1])
 	n.applied.Store(last)
+	if n.appender != nil { // which owns the log
+		return nil
+	}
 	return n.log.compact(last)
 }
 

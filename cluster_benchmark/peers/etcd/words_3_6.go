@@ -31,6 +31,9 @@ func entryAt(term, index uint64, data []byte) entry {
 }
 func newState(term, commit uint64) hardState { return hardState{Term: term, Commit: commit} }
 
+// stateIn returns the state that a MsgStorageAppend asks to save; it may be empty.
+func stateIn(m message) hardState { return hardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit} }
+
 func proposal(from uint64, entries []entry) message {
 	return message{Type: raftpb.MsgProp, From: from, Entries: entries}
 }

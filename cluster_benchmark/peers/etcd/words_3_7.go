@@ -34,6 +34,11 @@ func newState(term, commit uint64) hardState {
 	return &raftpb.HardState{Term: new(term), Vote: new(uint64(0)), Commit: new(commit)}
 }
 
+// stateIn returns the state that a MsgStorageAppend asks to save; it may be empty.
+func stateIn(m message) hardState {
+	return &raftpb.HardState{Term: new(m.GetTerm()), Vote: new(m.GetVote()), Commit: new(m.GetCommit())}
+}
+
 func proposal(from uint64, entries []entry) message {
 	return &raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(from), Entries: entries}
 }
