@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/brief"
 )
 
@@ -96,7 +97,13 @@ func (c Command) read(line []byte, q Request) (*result.Result, error) {
 	if one.Schema != result.Schema {
 		return nil, fmt.Errorf("result of schema %d, want %d", one.Schema, result.Schema)
 	}
-	if want := q.key(one.WALBackend); one.Key != want || one.Profile != q.Profile || one.Round != q.Round {
+	want := q.key(one.WALBackend)
+	for _, d := range setting.Dimensions {
+		if got, want := d.Say(&one.Key), d.Say(&want); got != want {
+			return nil, fmt.Errorf("measured with %s, want %s; build the program again", got, want)
+		}
+	}
+	if one.Key != want || one.Profile != q.Profile || one.Round != q.Round {
 		return nil, fmt.Errorf("result of %s, round %d, %+v, want %s, round %d, %+v", one.Profile, one.Round, one.Key, q.Profile, q.Round, want)
 	}
 	return &one, nil

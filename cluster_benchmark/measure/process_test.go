@@ -145,7 +145,7 @@ func TestMeasureFails(t *testing.T) {
 		"panics":      "panic: slice bounds out of range",
 		"silent":      "ended without a result",
 		"babbles":     `no result but "hello xxx`,
-		"other":       "result of quick, round 1, another, ",
+		"other":       "measured with another, want ",
 		"future":      "result of schema 2, want 1",
 		"dies":        "cannot map memory",
 	} {

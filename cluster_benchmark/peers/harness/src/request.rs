@@ -84,9 +84,10 @@ pub struct Scenario {
     /// Only repeated in the result: clients here are always tasks on the nodes' thread, which cost no more than callbacks.
     #[serde(default)]
     pub callbacks: bool,
+    /// Only repeated in the result: the nodes here have one thread, which is within any limit.
+    #[serde(default)]
+    pub gomaxprocs_set: usize,
     /// For programs in Go; ignored here.
-    #[serde(default, rename = "gomaxprocs_set")]
-    _gomaxprocs_set: usize,
     #[serde(default, rename = "profiling")]
     _profiling: String,
     /// For the engine's own measurements; ignored here.
