@@ -203,11 +203,12 @@ request; --connections N divides them over more, up to one each. With --processe
 
 --delay adds a round trip between the nodes by a relay in another process, without privileges. It does not delay remote clients.
 
+A target above a ceiling is measured again with it; if it stays above, a note says so, and that ratio is left out.
 Ceilings are left out with reads, events, several groups, a capacity, a delay, and --connect. A run without its --event fails. Results with and without
 --cpuprofile or --trace are different scenarios, since these slow the target a little.
 
 Exit codes: 0 success; 1 a failed or incomplete safety check, no write answered (without --deadline), an event that did not happen, a figure beyond a
---limit, in most rounds a target above its ceiling or an open-loop generator that fell behind, or a run that could not be made; 2 a bad flag,
+--limit, an open-loop generator that fell behind in most rounds on a quiet machine, or a run that could not be made; 2 a bad flag,
 profile or value, or an undecided --limit; 130 ended early by ctrl-C, SIGTERM or a closed terminal, with nothing else wrong.
 
 Each round measures every scenario and target once, in an order that rotates. Results are always written, and only to new files; --json, --csv

@@ -182,7 +182,7 @@ func checkLimits(limits []report.Limit, name string, results []result.Result) er
 
 // limitGates checks each limit in the limited sources, which must also have the scenarios of the first of all.
 func limitGates(limits []report.Limit, limited, all []report.Source) (gates []report.Gate) {
-	for _, l := range limits {
+	for _, l := range report.WithFailures(limits, limited) {
 		gate := report.Gate{Name: "--limit " + l.String()}
 		for _, s := range limited {
 			gate.Checks = append(gate.Checks, l.Check(s)...)

@@ -187,6 +187,9 @@ func disturbedCeiling() (results []result.Result) {
 			round[1] = madeUp("ceiling-handoff", i+1, 500)
 		}
 		result.SetCeilings(round)
+		for _, ceiling := range round[0].Exceeded() {
+			round[0].Recheck(ceiling, 0.25)
+		}
 		results = append(results, round...)
 	}
 	return results
@@ -197,7 +200,7 @@ func TestDisturbedCeilingPasses(t *testing.T) {
 	t.Parallel()
 	file := resultFile(t, "disturbed.jsonl", disturbedCeiling()...)
 	code, stdout, stderr := try("compare", "--fail-above", "50", file, file)
-	if want := "    A: millrace, round 4: 1006 put/s is above the 500 put/s of ceiling-handoff: "; code != exitOK || stderr != "" || !strings.Contains(stdout, want) {
+	if want := "    A: millrace, round 4: 2.01 times ceiling-handoff, and 0.25 when"; code != exitOK || stderr != "" || !strings.Contains(stdout, want) {
 		t.Errorf("exit code %d, %q, want 0 and %q in\n%s", code, stderr, want, stdout)
 	}
 }

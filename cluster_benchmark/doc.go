@@ -35,8 +35,9 @@
 //
 //   - GOGC is 400 for every target, ceilings included. With the default, the small live heap and the high rate of short-lived frames cause
 //     hundreds of collections per second, and the run would measure the collector.
-//   - A target above ceiling-handoff, ceiling-wake, or ceiling-disk with --store wal makes the result invalid: the ceiling is built badly, or was
-//     disturbed. ceiling-net has one round trip at a time, which an engine that overlaps them may exceed.
+//   - A target above ceiling-handoff, ceiling-wake, or ceiling-disk with --store wal is measured again with that ceiling, since one round can't
+//     tell noise from a bad ceiling. If it stays above, that ratio alone is left out, with a note. ceiling-net has one round trip at a time,
+//     which an engine that overlaps them may exceed.
 //   - A ratio over several rounds is the median of the ratios within each round. Different runs have no round in common, so that theirs is the
 //     ratio of the medians.
 //

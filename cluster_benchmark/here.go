@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/child"
@@ -43,14 +44,14 @@ func (r *runner) withNodesOf(ctx context.Context, program string, q measure.Requ
 		}
 		return target.Open(ctx, s.Target, s, site)
 	}
-	return linked(ctx, q, func(q measure.Request) (*result.Result, error) {
+	return r.linked(ctx, q, func(q measure.Request) (*result.Result, error) {
 		job := &measure.Job{Request: q, Target: measure.Target{Open: open}, Build: result.ThisBuild(), Machine: r.machine, Progress: r.progress}
 		return job.Run(ctx)
 	})
 }
 
 // linked makes a measurement with the links that its scenario needs, and with a delay runs the relay meanwhile.
-func linked(ctx context.Context, q measure.Request, run func(measure.Request) (*result.Result, error)) (*result.Result, error) {
+func (r *runner) linked(ctx context.Context, q measure.Request, run func(measure.Request) (*result.Result, error)) (*result.Result, error) {
 	s := q.Scenario
 	if (s.Delay == 0 && !s.Embedded) || setting.IsCeiling(s.Target) {
 		return run(q)
@@ -63,7 +64,7 @@ func linked(ctx context.Context, q measure.Request, run func(measure.Request) (*
 	if s.Delay == 0 {
 		return run(q)
 	}
-	process, err := startRelay(ctx, q.Links, time.Duration(s.Delay))
+	process, added, err := r.startRelay(ctx, q.Links, time.Duration(s.Delay))
 	if ctx.Err() != nil && err != nil {
 		return nil, nil
 	}
@@ -75,21 +76,55 @@ func linked(ctx context.Context, q measure.Request, run func(measure.Request) (*
 		return nil, errors.Join(stopped, err) // the figures are those of a broken network
 	}
 	if one != nil {
+		one.RelayRoundTrip = float64(added.Microseconds())
 		one.SetRelay(process.ProcessState.UserTime() + process.ProcessState.SystemTime())
 	}
 	return one, err
 }
 
-// startRelay gives each link another address, and starts the relay from there to its node.
-func startRelay(ctx context.Context, links []target.Link, roundTrip time.Duration) (*child.Process, error) {
+// relayCorrections is how often a run corrects the relay for a delay.
+const relayCorrections = 3
+
+// startRelay gives each link another address, and starts the relay from there to its node. It returns
+// the time that the relay adds to a round trip. The relay is corrected only once in a run, so that all
+// targets get the same one.
+func (r *runner) startRelay(ctx context.Context, links []target.Link, wanted time.Duration) (*child.Process, time.Duration, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program: %w", err)
+		return nil, 0, fmt.Errorf("find this program: %w", err)
 	}
+	var probe target.Link
+	addresses := []*string{&probe.Listen, &probe.Address}
 	for i := range links {
-		if links[i].Address, err = loopback.Free(); err != nil {
-			return nil, err
-		}
+		addresses = append(addresses, &links[i].Address)
 	}
-	return child.Start(ctx, "the relay", exec.Command(self, relayName), relay.Config{Links: links, RoundTrip: roundTrip}, new(struct{}))
+	held, corrections := wanted, relayCorrections
+	if known, ok := r.relayHolds[wanted]; ok {
+		held, corrections = known, 0
+	}
+	for ; ; corrections-- {
+		for _, address := range addresses {
+			if *address, err = loopback.Free(); err != nil {
+				return nil, 0, err
+			}
+		}
+		cfg := relay.Config{Links: append(slices.Clone(links), probe), RoundTrip: held}
+		process, err := child.Start(ctx, "the relay", exec.Command(self, relayName), cfg, new(struct{}))
+		if err != nil {
+			return nil, 0, err
+		}
+		added, err := relay.Measure(probe)
+		if err != nil {
+			return nil, 0, errors.Join(fmt.Errorf("measure the relay: %w", err), process.Stop())
+		}
+		next := relay.Correct(wanted, held, added)
+		if corrections == 0 || (next-held).Abs() <= wanted/20 {
+			r.relayHolds[wanted] = held
+			return process, added, nil
+		}
+		if err := process.Stop(); err != nil {
+			return nil, 0, err
+		}
+		held = next
+	}
 }

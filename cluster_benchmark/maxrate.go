@@ -29,6 +29,10 @@ const (
 	// timeLimitFactor is the time limit as a multiple of the usual time. Probes beyond a target's
 	// capacity take longer than others, and a noisy machine needs more of them.
 	timeLimitFactor = 3
+	// A probe that missed on a disturbed machine is repeated after spoiledPause, up to spoiledMax times
+	// for a rate. Disturbances come in spells, so a probe at once would mostly meet the same one.
+	spoiledPause = 20 * time.Second
+	spoiledMax   = 4
 )
 
 var defaultGoal = result.Goal{Percentile: 99, Bound: 5000}
@@ -39,10 +43,11 @@ for this engine and other Raft libraries. Prints a table and writes an HTML repo
 Each probe is an open loop on a new cluster. It meets the goal if 99 % of its writes are answered in the measured time,
 none fails, and the percentile is below the bound. The rate rises fourfold until a library no longer keeps up; bisection
 then finds the answer to within 5 %. A failure, and the answer itself, count only when --rounds probes agree, so one
-stall does not decide. The libraries take turns, a probe each.
+stall does not decide. The libraries take turns, a probe each. A miss on a disturbed machine does not count: the probe is
+repeated 20 s later, up to four times and only in the first half of the time limit.
 
 The answer is "none" if even the lowest rate fails. It is "at least" a rate if the library was not shown to fail above
-it, as when the load generator fell behind.
+it, as when the load generator fell behind or the machine stayed disturbed, and "unknown" if nothing was shown.
 
 The libraries are those of "latency", and each node has its own process unless a setting rules that out. Without a
 profile, the cluster is that of ` + maxRateProfile + `, and a probe measures for 2s after a warm-up of 500ms. A profile
@@ -79,6 +84,7 @@ func maxRateCommand(stdout, stderr io.Writer) *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			adapt := func(p *setting.Plan) { adaptToSearch(c, p, len(args) > 0) }
 			return withPlan(c, append(args, maxRateProfile)[0], adapt, func(ctx context.Context, plan setting.Plan) error {
+				out.namedPeers = c.Flags().Changed("peer")
 				return asked.run(ctx, plan, &out)
 			})
 		},
@@ -152,7 +158,7 @@ func adaptToSearch(c *cobra.Command, p *setting.Plan, named bool) {
 // search returns the search that a plan and the flags ask for. Errors are usage errors.
 func (f *maxRateFlags) search(plan *setting.Plan) (rateSearch, error) {
 	s := rateSearch{
-		goal: append(f.goals, defaultGoal)[0], agree: plan.Rounds,
+		goal: append(f.goals, defaultGoal)[0], agree: plan.Rounds, spoiledMax: spoiledMax,
 		lowest: float64(slices.Min(plan.Rate)), highest: float64(slices.Max(plan.Rate)),
 	}
 	if len(plan.Rate) == 1 {
@@ -200,6 +206,7 @@ type rateFinder struct {
 	*runner
 	search    rateSearch
 	timeLimit time.Duration
+	pause     time.Duration // after a disturbed miss
 	subjects  []*subject
 }
 
@@ -209,10 +216,12 @@ type subject struct {
 	// probes has the results so far. A measurement that failed is a result with only a scenario.
 	probes      []result.Result
 	unsupported bool
+	// notBefore is when the next probe may start, after one that a disturbance has spoiled.
+	notBefore time.Time
 }
 
 func newRateFinder(r *runner, search rateSearch, timeLimit time.Duration) *rateFinder {
-	f := &rateFinder{runner: r, search: search, timeLimit: timeLimit}
+	f := &rateFinder{runner: r, search: search, timeLimit: timeLimit, pause: spoiledPause}
 	r.notice, r.schedule, r.show = f.begin, f.probeAll, f.printAnswers
 	probe := r.make
 	r.make = func(ctx context.Context, q measure.Request) (*result.Result, error) {
@@ -257,8 +266,11 @@ func (f *rateFinder) next(s *subject) (rate float64, ok bool) {
 // have ended.
 func (f *rateFinder) probeAll(ctx context.Context) error {
 	began := time.Now()
-	for pass, probed := 0, true; probed; pass++ {
-		probed = false
+	for pass := 0; ; pass++ {
+		if time.Since(began) >= f.timeLimit/2 { // the searches need the rest of the time
+			f.search.spoiledMax, f.pause = 0, 0
+		}
+		var starts []time.Time // of the subjects that are not done
 		for _, s := range rotated(f.subjects, pass) {
 			rate, ok := f.next(s)
 			if !ok {
@@ -267,13 +279,41 @@ func (f *rateFinder) probeAll(ctx context.Context) error {
 			if len(f.results) > 0 && time.Since(began) >= f.timeLimit {
 				return fmt.Errorf("the search did not end within %v, want a longer --time-limit", f.timeLimit)
 			}
-			if err := f.probe(ctx, s, rate); err != nil || f.interrupted {
-				return err
+			if !time.Now().Before(s.notBefore) {
+				if err := f.probe(ctx, s, rate); err != nil || f.interrupted {
+					return err
+				}
+				f.noteDisturbed(s, rate)
 			}
-			probed = true
+			starts = append(starts, s.notBefore)
+		}
+		if len(starts) == 0 {
+			return nil
+		}
+		if wait := time.Until(slices.MinFunc(starts, time.Time.Compare)); wait > 0 {
+			f.progress.Say("waiting for the machine to calm down")
+			select {
+			case <-time.After(wait):
+			case <-ctx.Done():
+				f.interrupted = true
+				return nil
+			}
 		}
 	}
-	return nil
+}
+
+// noteDisturbed finds the disturbed probes, as the report will. If the subject's search goes on
+// with a rate that was just spoiled, it pauses.
+func (f *rateFinder) noteDisturbed(s *subject, rate float64) {
+	var all [][]result.Result
+	for _, other := range f.subjects {
+		all = append(all, other.probes)
+	}
+	result.FindDisturbed(all...)
+	next, more := f.next(s)
+	if n := len(s.probes); n > 0 && more && next == rate && f.search.goal.SpoiledBy(&s.probes[n-1]) {
+		s.notBefore = time.Now().Add(f.pause)
+	}
 }
 
 // probe measures a subject once at a rate.

@@ -21,6 +21,8 @@ type rateSearch struct {
 	lowest, highest float64 // writes per second
 	// agree is the number of probes that must have the same outcome before it is believed.
 	agree int
+	// spoiledMax is the number of disturbed misses after which a rate is left undecided.
+	spoiledMax int
 }
 
 // next returns the rate of the next probe, or false if the search is complete. It depends only on
@@ -54,8 +56,10 @@ func (s rateSearch) next(probes []result.Result) (rate float64, ok bool) {
 	return a.Best.Rate, !s.settled(a.Best)
 }
 
-// settled reports whether enough probes of a rate agree.
-func (s rateSearch) settled(t *result.Trial) bool { return slices.Max(t.Counts[:]) >= s.agree }
+// settled reports whether enough probes of a rate agree, or too many were disturbed.
+func (s rateSearch) settled(t *result.Trial) bool {
+	return slices.Max(t.Counts[:]) >= s.agree || t.Disturbed >= max(1, s.spoiledMax)
+}
 
 // usualProbes returns the number of probes for a target that sustains some 100,000 writes a second.
 func (s rateSearch) usualProbes() int { return 5 + 6*s.agree }

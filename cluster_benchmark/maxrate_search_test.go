@@ -34,7 +34,7 @@ var (
 	lucky      = func(r *result.Result) { r.Latency.P99, r.Ops = 1e3, r.Generator.Offered }
 )
 
-var defaultSearch = rateSearch{goal: defaultGoal, lowest: rateLowest, highest: rateHighest, agree: probesAgree}
+var defaultSearch = rateSearch{goal: defaultGoal, lowest: rateLowest, highest: rateHighest, agree: probesAgree, spoiledMax: spoiledMax}
 
 // searchQueue runs a search to its end. change may alter the result of probe n, from 0.
 func searchQueue(t *testing.T, s rateSearch, q queue, change func(n int, r *result.Result)) (a result.Answer, probes int) {
@@ -145,5 +145,28 @@ func TestSearchAtItsLimits(t *testing.T) {
 	tiny := rateSearch{goal: defaultGoal, lowest: 1, highest: 100, agree: 2}
 	if a, _ := searchQueue(t, tiny, queue{7}, undisturbed); a.Rate() != "5/s" {
 		t.Errorf("whole rates that are more than 5 %% apart: %v", a)
+	}
+}
+
+// TestDisturbedProbesProveNoMiss: a spell that ends leaves the answer as it is, and one that lasts leaves it open.
+func TestDisturbedProbesProveNoMiss(t *testing.T) {
+	t.Parallel()
+	q := queue{100e3}
+	search := func(disturbed func(n int, rate float64) bool) result.Answer {
+		a, _ := searchQueue(t, defaultSearch, q, func(n int, r *result.Result) {
+			if disturbed(n, r.Rate) {
+				r.Disturbed, r.Latency.P99 = "39 % of CPU time was taken by the host", 80e3
+			}
+		})
+		return a
+	}
+	if a := search(func(n int, _ float64) bool { return n >= 2 && n < 8 }); !q.foundBy(a) {
+		t.Errorf("after a spell of six probes the answer is %v", a)
+	}
+	if a := search(func(_ int, rate float64) bool { return rate > 16e3 }); a.Rate() != "at least 16,000/s" {
+		t.Errorf("with all higher rates disturbed the answer is %v", a)
+	}
+	if a := search(func(int, float64) bool { return true }); a.Rate() != "unknown" {
+		t.Errorf("with all probes disturbed the answer is %v", a)
 	}
 }

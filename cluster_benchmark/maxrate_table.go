@@ -84,7 +84,7 @@ func (f *rateFinder) printConditions(w io.Writer) {
 	}
 	disturbed := slices.DeleteFunc(slices.Clone(f.results), func(r result.Result) bool { return r.Disturbed == "" })
 	if len(disturbed) > 0 {
-		fmt.Fprintf(w, "The machine was disturbed in %d of %s, so the rates may be too low. The first: %s.\n",
+		fmt.Fprintf(w, "The machine was disturbed in %d of %s, and a miss there does not count. The first: %s.\n",
 			len(disturbed), setting.Plural(len(f.results), "probe"), disturbed[0].Disturbed)
 	}
 	title := "Safety:"

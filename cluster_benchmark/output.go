@@ -30,6 +30,7 @@ type output struct {
 	limits            []report.Limit
 	baseline          string
 	quiet             bool
+	namedPeers        bool // --peer was given
 	all               bool // tables, also those of stages and the machine
 	stdout, stderr    io.Writer
 	prefix            string // comes before the profile in the name of the result file

@@ -95,6 +95,7 @@ func comparisonOfPeers(stdout, stderr io.Writer, latency bool, c *cobra.Command)
 			}
 		}
 		return withPlan(c, profile, adapt, func(ctx context.Context, plan setting.Plan) error {
+			out.namedPeers = c.Flags().Changed("peer")
 			out.all = c.Flags().Changed("stages") && !plan.NoStages
 			r, err := newPeersRunner(plan, &out)
 			if err != nil {
@@ -246,7 +247,7 @@ func (r *runner) byProgram(ctx context.Context, program measure.Command, otherLi
 		return r.withNodesOf(ctx, program.Path, q)
 	}
 	r.progress.Say(q.Label() + "  starting")
-	return linked(ctx, q, func(q measure.Request) (*result.Result, error) { return program.Measure(ctx, q, r.progress.Say) })
+	return r.linked(ctx, q, func(q measure.Request) (*result.Result, error) { return program.Measure(ctx, q, r.progress.Say) })
 }
 
 // whyExtension is the extension of the file in which ./bench.sh says why a program could not be built.

@@ -139,7 +139,7 @@ func TestReportOnHistograms(t *testing.T) {
 	writeHistograms(t)
 	page := pageOf(t, "x.html", "a.hgrm", "us.hgrm", "--unit", "ms")
 	for _, want := range []string{
-		"The p99 latency is 2.00 ms for A and 2.00 µs for B.", `id="chart-percentiles"`, "Compared with A, a.hgrm", "in milliseconds (by --unit)",
+		"The p99 latency is 2.00 ms for a.hgrm and 2.00 µs for us.hgrm.", `id="chart-percentiles"`, "Compared with A, a.hgrm", "in milliseconds (by --unit)",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %s in the page", want)

@@ -184,7 +184,8 @@ func TestRunOpenLoop(t *testing.T) {
 	})
 	results := saved(t, dir)
 	// On a disturbed machine the generator may fall behind; the result must then say so.
-	behind := slices.ContainsFunc(results, func(r result.Result) bool { return r.Generator != nil && r.Generator.Behind })
+	// That fails the run only if the machine was quiet.
+	behind := slices.ContainsFunc(results, func(r result.Result) bool { return r.Generator != nil && r.Generator.Behind && r.Disturbed == "" })
 	if len(results) != 4 || (code == exitFailed) != behind || code != exitOK && code != exitFailed {
 		t.Fatalf("%d results, exit code %d, behind: %v, %s", len(results), code, behind, stderr)
 	}
@@ -210,7 +211,7 @@ func TestRunOpenLoop(t *testing.T) {
 	}
 }
 
-func TestAboveACeilingIsInvalid(t *testing.T) {
+func TestOnlySomeCeilingsBind(t *testing.T) {
 	round := func(target, store string, puts float64) []result.Result {
 		return []result.Result{
 			{Key: result.Key{Target: setting.Millrace, Store: store}, PutPerS: puts},
@@ -220,7 +221,7 @@ func TestAboveACeilingIsInvalid(t *testing.T) {
 	for _, c := range []struct {
 		ceiling, store string
 		puts           float64
-		invalid        bool
+		exceeded       bool
 	}{
 		{setting.CeilingHandoff, setting.StoreMemory, 1001, true},
 		{setting.CeilingHandoff, setting.StoreMemory, 1000, false},
@@ -231,7 +232,7 @@ func TestAboveACeilingIsInvalid(t *testing.T) {
 	} {
 		results := round(c.ceiling, c.store, c.puts)
 		result.SetCeilings(results)
-		if r := &results[0]; (r.Invalid != "") != c.invalid || r.OK() == c.invalid || r.Ratios[c.ceiling] != c.puts/1000 {
+		if r := &results[0]; (r.Exceeded() != nil) != c.exceeded || !r.OK() || r.Ratios[c.ceiling] != c.puts/1000 {
 			t.Errorf("%+v: %+v", c, r)
 		}
 		if !results[1].OK() || results[1].Ratios != nil {

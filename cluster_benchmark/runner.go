@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/brief"
 )
 
 type runner struct {
@@ -31,15 +33,18 @@ type runner struct {
 	machine   result.Machine
 	results   []result.Result
 	// goesOn says that a target that fails does not end the run; absent then says which did.
-	goesOn      bool
-	absent      []error
-	failures    map[setting.Scenario]int // so many that it is given up if it is not supported
-	interrupted bool                     // ended early
+	goesOn   bool
+	absent   []error
+	failures map[setting.Scenario]int // so many that it is given up if it is not supported
+	// relayHolds has for each delay how long the relay holds bytes.
+	relayHolds  map[time.Duration]time.Duration
+	interrupted bool // ended early
 }
 
 // newRunner returns a runner that measures in this process.
 func newRunner(plan setting.Plan, out *output) *runner {
 	r := &runner{plan: plan, out: out, name: result.NewRun(), failures: map[setting.Scenario]int{}}
+	r.relayHolds = map[time.Duration]time.Duration{}
 	r.make, r.schedule, r.notice = r.here, r.rounds, r.longRunNotice
 	return r
 }
@@ -72,7 +77,25 @@ func (r *runner) run(ctx context.Context) error {
 	default:
 		r.out.finish(r.results)
 	}
+	r.tellAbsent()
 	return r.outcome(failure)
+}
+
+// tellAbsent says, even in a quiet run, why a library that was asked for by name was left out.
+func (r *runner) tellAbsent() {
+	if !r.out.quiet || !r.out.namedPeers || len(r.results) == 0 { // otherwise the table or the error says it
+		return
+	}
+	for _, err := range r.absent {
+		if isLeftOut(err) {
+			fmt.Fprintln(r.out.stderr, "Not measured:", brief.Line(err.Error()))
+		}
+	}
+}
+
+// isLeftOut reports whether a target was not tried, as opposed to failing.
+func isLeftOut(err error) bool {
+	return errors.Is(err, measure.ErrUnsupported) || errors.Is(err, errNoProgram)
 }
 
 // measureAll prepares the measurements and makes them.
@@ -152,8 +175,7 @@ func (r *runner) outcome(failure error) error {
 	if i := slices.IndexFunc(r.results, failsRun); i >= 0 {
 		wrong = append(wrong, fmt.Errorf("the figures can't be used: %s; results: %s", r.results[i].Problem(), r.out.results()))
 	}
-	left := func(err error) bool { return errors.Is(err, measure.ErrUnsupported) || errors.Is(err, errNoProgram) }
-	if failed := slices.DeleteFunc(slices.Clone(r.absent), left); len(failed) > 0 {
+	if failed := slices.DeleteFunc(slices.Clone(r.absent), isLeftOut); len(failed) > 0 {
 		wrong = append(wrong, fmt.Errorf("%s failed, the first: %v; results: %s", setting.Plural(len(failed), "measurement"), failed[0], r.out.results()))
 	}
 	if len(r.results) == 0 && len(r.absent) > 0 && !r.interrupted {
@@ -173,9 +195,10 @@ func (r *runner) outcome(failure error) error {
 }
 
 // failsRun reports whether a result makes the run fail. A failed safety check always does. Invalid
-// figures are expected of a measurement that was cut short, and of a probe beyond the highest rate.
+// figures are expected of a measurement that was cut short, of a probe beyond the highest rate, and
+// of a load generator on a disturbed machine.
 func failsRun(one result.Result) bool {
-	if one.Interrupted || one.Goal != nil {
+	if one.Interrupted || one.Goal != nil || (one.Disturbed != "" && strings.HasPrefix(one.Invalid, result.GeneratorBehind)) {
 		one.Invalid = ""
 	}
 	return !one.OK()
@@ -240,6 +263,9 @@ func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string,
 			complete = done[:n-1]
 		}
 		result.SetCeilings(complete)
+		for i := range complete {
+			failure = errors.Join(failure, r.recheckCeilings(ctx, &complete[i]))
+		}
 	}
 	for i := range r.absent {
 		if len(done) > 0 {
@@ -248,6 +274,35 @@ func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string,
 	}
 	r.progress.Clear() // the results may go to the same terminal
 	return errors.Join(failure, r.out.save(done, true))
+}
+
+// recheckCeilings measures a target again with each ceiling that it has exceeded, since one round can't
+// tell noise from a bad ceiling. Profiles would be overwritten, so a profiled run is not repeated.
+func (r *runner) recheckCeilings(ctx context.Context, one *result.Result) (failure error) {
+	for _, ceiling := range one.Exceeded() {
+		var pair []result.Result
+		s := one.Key
+		for _, s.Target = range []string{ceiling, one.Target} {
+			if r.interrupted || failure != nil || s.Profiling != "" {
+				break
+			}
+			again, err := r.measure(ctx, s, one.Round)
+			switch {
+			case again == nil || r.interrupted:
+				failure = err
+			case again.Safety != nil && !again.Safety.OK:
+				failure = errors.New("when it was measured again: " + again.Problem())
+			default:
+				pair = append(pair, *again)
+			}
+		}
+		ratio := 0.0
+		if len(pair) == 2 && pair[0].PutPerS > 0 {
+			ratio = pair[1].PutPerS / pair[0].PutPerS
+		}
+		one.Recheck(ceiling, ratio)
+	}
+	return failure
 }
 
 // measure measures one target in one round. The result is nil if there is none. If ctx ends, the run is interrupted, and the result

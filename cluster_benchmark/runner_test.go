@@ -179,3 +179,34 @@ func TestInterruptionIsNoFailure(t *testing.T) {
 		t.Errorf("in a call of git: %v", err)
 	}
 }
+
+// TestTargetAboveACeilingIsMeasuredAgain: whether it stays above or not, its figures stand and the run passes.
+func TestTargetAboveACeilingIsMeasuredAgain(t *testing.T) {
+	t.Parallel()
+	for again, wantRatio := range map[float64]float64{2000: 0.5, 900: 0} {
+		ceilings := []float64{500, again}
+		r := madeUpRunner(t, &output{}, func(one *result.Result) {
+			if setting.IsCeiling(one.Target) {
+				one.PutPerS, ceilings = ceilings[0], ceilings[1:]
+			}
+		})
+		r.plan.Targets, r.plan.Clients, r.plan.Rounds = []string{setting.Millrace, setting.CeilingDisk}, []int{4}, 1
+		if err := r.run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		all := saved(t, r.out.dir)
+		if one := all[0]; len(all) != 2 || !one.OK() || one.Ratios[setting.CeilingDisk] != wantRatio || len(one.AboveCeiling) != 1 {
+			t.Errorf("with a ceiling of %v in the second measurement: %+v", again, all)
+		}
+	}
+}
+
+func TestQuietRunNamesAPeerThatIsLeftOut(t *testing.T) {
+	t.Parallel()
+	r := madeUpRunner(t, &output{quiet: true, namedPeers: true}, func(*result.Result) {})
+	var stderr strings.Builder
+	r.out.stderr, r.absent = &stderr, []error{fmt.Errorf("etcd: %w", errNoProgram)}
+	if err := r.run(t.Context()); err != nil || !strings.HasPrefix(stderr.String(), "Not measured: etcd: ") {
+		t.Errorf("the run returned %v, and said %q", err, stderr.String())
+	}
+}

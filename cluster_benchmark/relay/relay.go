@@ -29,7 +29,8 @@ const acceptPause = 10 * time.Millisecond
 // Config is the configuration of a relay.
 type Config struct {
 	Links []target.Link `json:"links"`
-	// RoundTrip is the sum of the delays in both directions.
+	// RoundTrip is the sum of the times for which bytes are held in both directions. Passing them on
+	// takes time too; see [Correct].
 	RoundTrip time.Duration `json:"round_trip_ns"`
 }
 
@@ -109,6 +110,11 @@ func (r *Relay) connect(near *net.TCPConn, node string) {
 	defer unhook()
 	var both sync.WaitGroup
 	for _, ends := range [][2]*net.TCPConn{{near, far}, {far, near}} {
+		if r.delay <= spinMax {
+			// Goroutine: passes one direction on; ends with its connection.
+			both.Go(func() { pass(ends[0], ends[1], r.delay) })
+			continue
+		}
 		l := &line{from: ends[0], to: ends[1], chunks: make(chan chunk, heldChunksMax), room: semaphore.NewWeighted(heldBytesMax)}
 		// Goroutine: reads one direction; ends with its connection.
 		both.Go(func() { l.receive(r.delay) })
@@ -116,6 +122,27 @@ func (r *Relay) connect(near *net.TCPConn, node string) {
 		both.Go(l.deliver)
 	}
 	both.Wait()
+}
+
+// spinMax is the longest delay that [pass] waits out itself. A timer and another goroutine would add more than that.
+const spinMax = 30 * time.Microsecond
+
+// pass relays one direction of a connection with a short delay.
+func pass(from, to *net.TCPConn, delay time.Duration) {
+	buffer := make([]byte, readBytesMax)
+	for {
+		n, readErr := from.Read(buffer)
+		for read := time.Now(); time.Since(read) < delay; {
+		}
+		if _, err := to.Write(buffer[:n]); err != nil {
+			_ = from.Close() // the sender learns of it
+			return
+		}
+		if readErr != nil {
+			_ = to.CloseWrite() // it fails if the connection is broken
+			return
+		}
+	}
 }
 
 // line is one direction of a connection.

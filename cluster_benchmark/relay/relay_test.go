@@ -91,3 +91,39 @@ func TestConnectionEndsWithoutNodeOrRelay(t *testing.T) {
 		}
 	}
 }
+
+// TestMeasureAndCorrect: a slow machine can only make the measured time longer.
+func TestMeasureAndCorrect(t *testing.T) {
+	const wanted = 20 * time.Millisecond
+	link := target.Link{Listen: loopback.Address(t), Address: loopback.Address(t)}
+	r, err := Open(Config{Links: []target.Link{link}, RoundTrip: wanted})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if added, err := Measure(link); err != nil || added < wanted/2 {
+		t.Errorf("measured %v, %v; want about %v", added, err, wanted)
+	}
+	const us = time.Microsecond
+	for _, c := range [][4]time.Duration{
+		{1000 * us, 1000 * us, 1300 * us, 700 * us}, {100 * us, 100 * us, 350 * us, 0}, {100 * us, 0, 60 * us, 40 * us},
+		{1000 * us, 1000 * us, time.Second, 500 * us},
+	} {
+		if got := Correct(c[0], c[1], c[2]); got != c[3] {
+			t.Errorf("Correct(%v, %v, %v) is %v, want %v", c[0], c[1], c[2], got, c[3])
+		}
+	}
+}
+
+func TestShortDelayPassesBytesAndTheEnd(t *testing.T) {
+	conn, _ := dialThrough(t, spinMax, true)
+	if _, err := io.WriteString(conn, "echo"); err != nil {
+		t.Fatal(err)
+	}
+	if err := conn.CloseWrite(); err != nil {
+		t.Fatal(err)
+	}
+	if back, err := io.ReadAll(conn); string(back) != "echo" || err != nil {
+		t.Errorf("got %q, %v", back, err)
+	}
+}

@@ -39,6 +39,31 @@ func (p *page) answer() (sentence string, featured []*run) {
 	return p.answerBest(usable), usable
 }
 
+// withDoubt adds to the first sentence what a reader must know before believing it: that the featured
+// runs had failures, or were disturbed.
+func (p *page) withDoubt(sentence string, featured []*run) string {
+	featured = only(featured, func(r *run) bool { return !r.imported() && r.Problem == "" })
+	var doubts []string
+	for _, r := range featured {
+		for _, of := range [][2]string{{"failed_share", "writes"}, {"reads.failed_share", "reads"}} {
+			if share := r.group.Value(of[0]); share >= failedMany && len(p.ladders) == 0 {
+				doubts = append(doubts, fmt.Sprintf("%s of the %s of %s failed", percentText(share), of[1], p.label(r)))
+			}
+		}
+	}
+	calm := func(r *run) bool { return len(quiet(r.all.Rounds)) > 0 }
+	switch measured := p.measured(); {
+	case len(measured) > 0 && !slices.ContainsFunc(measured, calm):
+		doubts = append(doubts, "other work disturbed the machine in every round")
+	case len(p.ladders) == 0 && slices.ContainsFunc(featured, func(r *run) bool { return r.Disturbed }):
+		doubts = append(doubts, "some of these figures are from a disturbed machine")
+	}
+	if len(doubts) == 0 {
+		return sentence
+	}
+	return strings.TrimSuffix(sentence, ".") + "; " + enumerate(doubts) + "."
+}
+
 // headline returns the scenario with the most runs. Of several it returns the last, which in a
 // sweep has the highest load.
 func headline(scenarios [][]*run) (most []*run) {
@@ -56,7 +81,9 @@ func (p *page) label(r *run) string {
 	switch {
 	case r.Letter == "":
 		return r.Name
-	case r.imported() || len(targets) == 1 && !r.ceiling():
+	case r.imported():
+		return r.Name
+	case len(targets) == 1 && !r.ceiling():
 		return r.Letter
 	}
 	return r.Name + " in " + r.Letter
@@ -95,7 +122,12 @@ func enumerate(items []string) string {
 func (r *run) throughput() float64 { return r.group.Value("put_per_s") }
 
 // latency returns a figure of the latency as text.
-func (r *run) latency(name string) string { return figuresNamed(name)[0].of(r.group) }
+func (r *run) latency(name string) string {
+	if f := figuresNamed(name)[0]; f.isReached(r.group) {
+		return f.of(r.group)
+	}
+	return "an unknown time"
+}
 
 // answerLatency is for pages with histogram files, which have nothing but latencies.
 func (p *page) answerLatency(usable []*run) (string, []*run) {
@@ -121,15 +153,20 @@ func (p *page) answerHighest() (sentence string, featured []*run) {
 		ladders = engines
 	}
 	slices.SortStableFunc(ladders, func(a, b ladder) int { return cmp.Compare(b.best(), a.best()) })
-	var found, lacking []string
+	var found, lacking, unknown []string
 	for _, l := range ladders {
 		r := p.shown(&l)
 		featured = append(featured, r)
 		if name := p.label(r) + aside(l.settings); l.best() > 0 {
 			found = append(found, l.answer.Rate()+" for "+name)
+		} else if l.answer.Unknown() {
+			unknown = append(unknown, name+aside(l.answer.Limit()))
 		} else {
 			lacking = append(lacking, name+aside(l.answer.Limit()))
 		}
+	}
+	if len(unknown) > 0 {
+		found = append(found, "unknown for "+enumerate(unknown))
 	}
 	if len(found) == 0 {
 		return "No write " + question + " was found for " + enumerate(lacking) + ".", featured
@@ -268,11 +305,12 @@ func leaders(rivals []*run) (pair, Figure, Verdict) {
 func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 	c, f, v := leaders(rivals)
 	best, next := p.label(c.run), p.label(c.base)
-	sentence := fmt.Sprintf("%s%s has the shortest %s (%s)", with(c.run), best, f.Name, f.text(v.New.Median))
-	second := f.text(v.Old.Median)
+	median := func(r *run) string { return f.text(side(f.values(r.group.Rounds)).Median) }
+	sentence := fmt.Sprintf("%s%s has the shortest %s (%s)", with(c.run), best, f.Name, median(c.run))
+	second := median(c.base)
 	if f.Better == More {
 		sentence = fmt.Sprintf("%s%s answers the most writes a second (%s at a p99 of %s)",
-			with(c.run), best, f.text(v.New.Median), c.run.latency("p99"))
+			with(c.run), best, median(c.run), c.run.latency("p99"))
 		second += " at " + c.base.latency("p99")
 	}
 	sentence += fmt.Sprintf(", followed by %s (%s)", next, second)

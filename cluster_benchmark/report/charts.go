@@ -19,7 +19,7 @@ type data struct {
 	Choices  []choice `json:"choices"`
 	Loads    []load   `json:"loads"`
 	// What there is to draw of any run.
-	Curves, Reads, Series, Events, Overload, Stall bool `json:"-"`
+	Curves, Reads, Series, Events, Overload, Stall, Disturbed bool `json:"-"`
 }
 
 // choice is a scenario whose runs a reader can draw with one click.
@@ -30,17 +30,18 @@ type choice struct {
 
 // drawn is a run with the medians of its rounds, its curves over all of them and, over time, the round whose put/s is in the middle.
 type drawn struct {
-	Letter   string              `json:"letter"`
-	Target   string              `json:"target"`
-	Settings []value             `json:"settings"`        // that differ between runs
-	Medians  map[string]*float64 `json:"medians"`         // rate, p50 and p99, null where they can't be used
-	Curve    []*float64          `json:"curve"`           // null beyond what so many puts can tell
-	Reads    []*float64          `json:"reads,omitempty"` // the same of reads, where there were any
-	T        []float64           `json:"t"`               // seconds; as what follows, of each interval
-	Ops      []float64           `json:"ops"`             // a second
-	P50      []*float64          `json:"p50"`
-	P99      []*float64          `json:"p99"`
-	Max      []*float64          `json:"max"`
+	Letter    string              `json:"letter"`
+	Target    string              `json:"target"`
+	Settings  []value             `json:"settings"`            // that differ between runs
+	Medians   map[string]*float64 `json:"medians"`             // rate, p50 and p99, null where they can't be used
+	Disturbed bool                `json:"disturbed,omitempty"` // the medians are of disturbed rounds
+	Curve     []*float64          `json:"curve"`               // null beyond what so many puts can tell
+	Reads     []*float64          `json:"reads,omitempty"`     // the same of reads, where there were any
+	T         []float64           `json:"t"`                   // seconds; as what follows, of each interval
+	Ops       []float64           `json:"ops"`                 // a second
+	P50       []*float64          `json:"p50"`
+	P99       []*float64          `json:"p99"`
+	Max       []*float64          `json:"max"`
 	// Events are from when to when something was done to the cluster.
 	Events [][2]float64 `json:"events"`
 	// Overload is nil without a deadline.
@@ -78,6 +79,7 @@ func (p *page) charts(featured []*run) data {
 		}
 		d.Curves, d.Reads = d.Curves || one.Curve != nil, d.Reads || one.Reads != nil
 		d.Series, d.Events = d.Series || len(one.T) > 0, d.Events || len(one.Events) > 0
+		d.Disturbed = d.Disturbed || one.Disturbed
 		d.Runs = append(d.Runs, one)
 	}
 	most := featuredMax
@@ -116,6 +118,7 @@ func ids(runs []*run) (all []int) {
 func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 	g := r.group
 	d := drawn{Letter: r.Letter, Target: r.Name, Settings: []value{}, Events: [][2]float64{}, Overload: newOverloaded(g)}
+	d.Disturbed = r.Disturbed
 	for _, s := range differ {
 		one := value{Name: s.Title}
 		if s.Of(&g.Key) != "" && !r.imported() {
@@ -126,11 +129,12 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 		}
 		d.Settings = append(d.Settings, one)
 	}
-	answered := g.OK() && g.Value("latency_us.max") > 0
+	ok := r.Problem == ""
+	answered := ok && g.Value("latency_us.max") > 0
 	d.Medians = map[string]*float64{
-		"rate": some(g.Value("put_per_s"), g.OK()),
+		"rate": some(g.Value("put_per_s"), ok),
 		"p50":  some(g.Value("latency_us.p50"), answered),
-		"p99":  some(g.Value("latency_us.p99"), answered),
+		"p99":  some(g.Value("latency_us.p99"), answered && figuresNamed("p99")[0].isReached(g)),
 	}
 	d.Curve = curve(g.Rounds, axis, func(r *result.Result) string { return r.Histogram })
 	d.Reads = curve(g.Rounds, axis, func(r *result.Result) string { return cmp.Or(r.Reads, &result.Reads{}).Histogram })

@@ -185,15 +185,27 @@ func roundsText(g *result.Group) string {
 	return strconv.Itoa(len(g.Rounds))
 }
 
+// counted returns the i-th group with the rounds that its ratios cover.
+func (c *Case) counted(i int) *result.Group {
+	others := []*result.Group{&c.Groups[0]}
+	if i == 0 {
+		others = nil
+		for k := 1; k < len(c.Groups); k++ {
+			others = append(others, &c.Groups[k])
+		}
+	}
+	return counted(&c.Groups[i], others)
+}
+
 // addFigure adds the row of a figure, and remarks on its verdicts.
 func (b *block) addFigure(c *Case, f *Figure) {
-	texts := []string{f.spread(&c.Groups[0])}
+	texts := []string{f.spread(c.counted(0))}
 	for i := 1; i < len(c.Groups); i++ {
 		v, ratio := c.Judge(f, i), ""
 		if v.Compared {
 			ratio = ratioText(v.Ratio)
 		}
-		texts = append(texts, f.spread(&c.Groups[i]), ratio, v.Range(), v.Word)
+		texts = append(texts, f.spread(c.counted(i)), ratio, v.Range(), v.Word)
 		which := v.Source + " / " + v.Base
 		switch {
 		case v.Word != "":
@@ -216,7 +228,7 @@ func (b *block) addFigure(c *Case, f *Figure) {
 
 // spread returns the median of a figure and how far the rounds are from it.
 func (f *Figure) spread(g *result.Group) string {
-	if !f.in(g) {
+	if !f.in(g) || (!f.isReached(g) && f.told([]result.Group{*g})) {
 		return "–"
 	}
 	s := side(f.values(g.Rounds))

@@ -38,8 +38,14 @@ type Figure struct {
 	// For percentiles: the field with the number of operations in a round, and the part of them that is slower.
 	ops    string
 	slower float64
-	about  string // explains it below a table
-	beside string // the field of a p99 that stands beside it
+	// failed is the field with the share of these operations that failed, which latencies leave out.
+	failed string
+	// share is set for that share itself, of which 0 is the usual value.
+	share bool
+	// everyRound is set if a limit holds for each round, and not only for their median.
+	everyRound bool
+	about      string // explains it below a table
+	beside     string // the field of a p99 that stands beside it
 }
 
 // Figures returns the figures by which results are compared, in the order of the tables.
@@ -53,7 +59,7 @@ func figuresNamed(names ...string) []Figure {
 }
 
 // recovery has the time to recover from events.
-var recovery = Figure{Name: "recovery", Better: Less, field: "recovery_us", text: latency, expected: recovers}
+var recovery = Figure{Name: "recovery", Better: Less, field: "recovery_us", text: latency, expected: recovers, everyRound: true}
 
 func recovers(k *result.Key) bool { return k.Event != "" && k.Event != setting.EventSnapshot }
 
@@ -107,19 +113,39 @@ func operations(rate, field, prefix, of string) []Figure {
 		far    int
 	}{{"mean", 0, 1}, {"p50", 0.5, 0}, {"p90", 0.1, 1}, {"p99", 0.01, 0}, {"p99.9", 0.001, 0}, {"p99.99", 0.0001, 1}, {"max", 0, 0}} {
 		all = append(all, Figure{Name: prefix + p.name, Better: Less, field: of + "latency_us." + strings.ReplaceAll(p.name, ".", "_"), text: latency, far: p.far,
-			gated: p.name == "p99", expected: expected, ops: of + "ops", slower: p.slower})
+			gated: p.name == "p99", expected: expected, ops: of + "ops", slower: p.slower, failed: of + "failed_share", everyRound: p.name == "max"})
 	}
-	return all
+	return append(all, Figure{Name: prefix + "failed", Better: Less, field: of + "failed_share", text: percentText, gated: true, expected: expected, share: true})
 }
+
+const (
+	// failedFloor is the share of failed operations below which ratios tell no difference. A few
+	// writes fail whenever a leader is killed, and without a floor one against none would be infinite.
+	failedFloor = 0.001
+	// failedMany is the share from which latencies say little, since it reaches their p99.
+	failedMany = 0.01
+)
+
+// compared returns the figure of a round as ratios count it.
+func (f *Figure) compared(r *result.Result) float64 {
+	if f.share {
+		return max(f.Of(r), failedFloor)
+	}
+	return f.judged(r)
+}
+
+func percentText(share float64) string { return significant(100*share) + " %" }
 
 // Of returns the figure of a round, 0 where there is no such thing.
 func (f *Figure) Of(r *result.Result) float64 { return r.Value(f.field) }
 
 // Rounds returns the figure of each round of a group.
-func (f *Figure) Rounds(g *result.Group) []float64 {
-	values := make([]float64, len(g.Rounds))
-	for i := range g.Rounds {
-		values[i] = f.Of(&g.Rounds[i])
+func (f *Figure) Rounds(g *result.Group) []float64 { return each(g.Rounds, f.Of) }
+
+func each(rounds []result.Result, figure func(*result.Result) float64) []float64 {
+	values := make([]float64, len(rounds))
+	for i := range rounds {
+		values[i] = figure(&rounds[i])
 	}
 	return values
 }
@@ -127,20 +153,14 @@ func (f *Figure) Rounds(g *result.Group) []float64 {
 // judged returns the figure of a round as verdicts count it: a time that never ended is the longest, not the shortest.
 func (f *Figure) judged(r *result.Result) float64 {
 	v := f.Of(r)
-	if v == 0 && f.Better == Less && f.expected != nil && f.expected(&r.Key) {
+	if v == 0 && f.Better == Less && !f.share && f.expected != nil && f.expected(&r.Key) {
 		return math.Inf(1)
 	}
 	return v
 }
 
 // values returns the judged figure of each round.
-func (f *Figure) values(rounds []result.Result) []float64 {
-	values := make([]float64, len(rounds))
-	for i := range rounds {
-		values[i] = f.judged(&rounds[i])
-	}
-	return values
-}
+func (f *Figure) values(rounds []result.Result) []float64 { return each(rounds, f.judged) }
 
 // in reports whether a group has the figure, even if it is 0.
 func (f *Figure) in(g *result.Group) bool {
@@ -149,15 +169,23 @@ func (f *Figure) in(g *result.Group) bool {
 
 // told reports whether any of the groups has the figure; a log in memory has no syncs, for example.
 func (f *Figure) told(groups []result.Group) bool {
-	return slices.ContainsFunc(groups, func(g result.Group) bool { return g.Value(f.field) > 0 })
+	return slices.ContainsFunc(groups, func(g result.Group) bool {
+		return slices.ContainsFunc(g.Rounds, func(r result.Result) bool { return f.Of(&r) > 0 })
+	})
 }
 
 // of returns the figure of a group as text, a dash where there is none.
 func (f *Figure) of(g *result.Group) string {
-	if v := g.Value(f.field); v != 0 || f.Better == More {
+	if v := g.Value(f.field); (v != 0 || f.Better == More || f.share) && f.isReached(g) {
 		return f.text(v)
 	}
 	return "–"
+}
+
+// isReached reports whether a round has enough operations for one to be slower than a percentile.
+// Otherwise the percentile is only another name for the maximum.
+func (f *Figure) isReached(g *result.Group) bool {
+	return f.slower == 0 || f.slower*g.Value(f.ops) >= 1-1e-6
 }
 
 // latency returns microseconds with three significant digits and a fitting unit.

@@ -100,8 +100,8 @@ func (g *Gate) Tally() string {
 	return fmt.Sprintf("%v (checks: %s)", g.Outcome(), strings.Join(counts, ", "))
 }
 
-// FailAbove checks that no other source is worse than the first by more than percent, in put/s, read/s and their
-// p99, for every scenario of the first. Results with another setting stand in for a scenario only if parts is
+// FailAbove checks that no other source is worse than the first by more than percent, in put/s, read/s, their
+// p99 and their share of failures, for every scenario of the first. Results with another setting stand in for a scenario only if parts is
 // set, which says that the sources are the [Parts] of one file.
 func FailAbove(sources []Source, percent float64, parts bool) Gate {
 	gate := Gate{Name: fmt.Sprintf("--fail-above %g", percent)}
@@ -140,7 +140,12 @@ func FailAbove(sources []Source, percent float64, parts bool) Gate {
 func (c *Case) checkLosses(i int, percent float64) (checks []Check) {
 	for _, f := range Figures() {
 		// A rate is checked even if it is 0, but there is no latency to keep if nothing was answered.
-		if !f.gated || !f.in(&c.Groups[0]) || f.Better == Less && !f.told(c.Groups[:1]) {
+		// Failures are checked if either side has any.
+		sides := c.Groups[:1]
+		if f.share {
+			sides = []result.Group{c.Groups[0], c.Groups[i]}
+		}
+		if !f.gated || !f.in(&c.Groups[0]) || (f.Better == Less && !f.told(sides)) {
 			continue
 		}
 		v := c.Judge(&f, i)
@@ -151,7 +156,7 @@ func (c *Case) checkLosses(i int, percent float64) (checks []Check) {
 			if min(v.Old.Rounds, v.New.Rounds) < RoundsMin {
 				check.Needs = RoundsMin
 			}
-		case v.Old.Median == 0 && v.New.Median == 0:
+		case v.Old.Median == 0 && v.New.Median == 0 && !f.share:
 			check.Text = f.Name + ": 0 on both sides"
 		default:
 			check.Interval, check.Text = &v.Interval, f.change(&v)

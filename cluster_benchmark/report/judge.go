@@ -36,7 +36,7 @@ func (s Side) spread() string {
 type Verdict struct {
 	// Source and Base are the letters of the new side and of the side that it is divided by. [Case.Judge] sets them.
 	Source, Base string
-	// Old and New cover all rounds, including those that the ratio leaves out.
+	// Old and New cover the rounds that the ratio covers.
 	Old, New Side
 	// Ratio is new divided by old, by [result.MedianRatio]. It is valid if Compared is true.
 	Ratio    float64
@@ -89,9 +89,11 @@ func Judge(f *Figure, old, new *result.Group) Verdict {
 	if old.Rounds[0].Imported() || new.Rounds[0].Imported() {
 		counted.why = "a histogram file has no rounds, which would show how much its figures vary"
 	}
-	v.Paired, v.LeftOut = counted.paired, counted.leftOut
-	v.Ratio, v.Compared = result.MedianRatio(counted.new, counted.old, f.judged)
-	if v.Why = cmp.Or(counted.why, f.tooRare(counted.old, counted.new)); v.Why != "" {
+	if v.Paired, v.LeftOut = counted.paired, counted.leftOut; v.LeftOut > 0 {
+		v.Old, v.New = side(f.values(counted.old)), side(f.values(counted.new))
+	}
+	v.Ratio, v.Compared = result.MedianRatio(counted.new, counted.old, f.compared)
+	if v.Why = cmp.Or(counted.why, f.tooRare(counted.old, counted.new), f.failedUnequally(counted.old, counted.new)); v.Why != "" {
 		return v
 	}
 	v.evidence = counted.evidence(f)
@@ -189,7 +191,7 @@ func quiet(rounds []result.Result) []result.Result {
 // evidence returns the ratios of a figure: one for each round or, between separate runs, for each pair of rounds.
 func (s *selection) evidence(f *Figure) evidence {
 	e := evidence{unpaired: !s.paired, rounds: s.measured}
-	before, after := f.values(s.old), f.values(s.new)
+	before, after := each(s.old, f.compared), each(s.new, f.compared)
 	if !s.paired {
 		for _, old := range before {
 			for _, new := range after {
@@ -216,6 +218,45 @@ func quotient(a, b float64) float64 {
 	}
 	return a / b
 }
+
+// failedUnequally returns the reason why a latency allows no verdict, "" if it does. A side that
+// fails its slow operations would otherwise look faster.
+func (f *Figure) failedUnequally(old, new []result.Result) string {
+	if f.failed == "" {
+		return ""
+	}
+	share := func(rounds []result.Result) float64 { return (&result.Group{Rounds: rounds}).Value(f.failed) }
+	if math.Abs(share(new)-share(old)) < failedMany {
+		return ""
+	}
+	return fmt.Sprintf("%s of the operations failed on one side and %s on the other, and latencies leave them out",
+		percentText(share(new)), percentText(share(old)))
+}
+
+// counted returns a group with the rounds that count in its comparison with each of the others.
+// Tables and sentences show these, so that they agree with the ratios beside them.
+func counted(g *result.Group, others []*result.Group) *result.Group {
+	rounds := g.Rounds
+	if calm := quiet(rounds); len(others) == 0 && len(calm) >= RoundsMin {
+		rounds = calm
+	}
+	for _, other := range others {
+		if s := choose(other.Rounds, g.Rounds); s.leftOut > 0 {
+			rounds = only(rounds, func(r result.Result) bool {
+				return slices.ContainsFunc(s.new, func(kept result.Result) bool {
+					return kept.Run == r.Run && kept.Round == r.Round && kept.Started.Equal(r.Started)
+				})
+			})
+		}
+	}
+	if len(rounds) < min(unpairedMin, len(g.Rounds)) { // the comparisons have few rounds in common
+		rounds = quiet(g.Rounds)
+	}
+	return &result.Group{Key: g.Key, Rounds: rounds}
+}
+
+// isDisturbed reports whether half of a group's rounds or more were disturbed, and so its medians.
+func isDisturbed(g *result.Group) bool { return 2*len(quiet(g.Rounds)) <= len(g.Rounds) }
 
 // slowerMin is the number of operations in each round that must be slower than a percentile; otherwise one or two decide it.
 const slowerMin = 10

@@ -34,13 +34,13 @@ func WantsLimit() string {
 			names = append(names, limitName(&f))
 		}
 	}
-	return fmt.Sprintf("a figure with what it must be below or above, as p99<20ms or put/s>100k, no dots between thousands (one of %s)", strings.Join(names, ", "))
+	return fmt.Sprintf("a figure with what it must be below or above, as p99<20ms, failed<5%% or put/s>100k, no dots between thousands (one of %s)", strings.Join(names, ", "))
 }
 
 // errNoLimit is returned by [ParseLimit]; the caller says which values are valid.
 var errNoLimit = errors.New("no limit")
 
-var limitForm = regexp.MustCompile(`^\s*([a-z0-9./-]+)\s*([<>])\s*([0-9][0-9._]*)\s*([a-zµμ]*|[kM])\s*$`)
+var limitForm = regexp.MustCompile(`^\s*([a-z0-9./-]+)\s*([<>])\s*([0-9][0-9._]*)\s*([a-zµμ]*|[kM%])\s*$`)
 
 // thousands matches 100.000, which is 100 to some, who would never see this gate fail, and 100,000 to others.
 var thousands = regexp.MustCompile(`^[1-9][0-9]{0,2}(\.[0-9]{3})+$`)
@@ -62,7 +62,12 @@ func ParseLimit(text string) (Limit, error) {
 	l.Figure = Figures()[i]
 	digits, unit := strings.ReplaceAll(parts[3], "_", ""), parts[4]
 	var err error
-	if l.least {
+	if l.Figure.share {
+		if l.value, err = strconv.ParseFloat(digits, 64); unit != "%" {
+			return l, errNoLimit
+		}
+		l.value /= 100
+	} else if l.least {
 		factor, ok := map[string]float64{"": 1, "k": 1e3, "M": 1e6}[unit]
 		l.value, err = strconv.ParseFloat(digits, 64)
 		if l.value *= factor; !ok || unit == "" && thousands.MatchString(digits) {
@@ -77,6 +82,21 @@ func ParseLimit(text string) (Limit, error) {
 		return l, errNoLimit
 	}
 	return l, nil
+}
+
+// WithFailures adds limits for the share of failed writes and reads, where the sources have any and
+// the limits name none. Other figures leave failed operations out, and so would pass however many
+// there are.
+func WithFailures(limits []Limit, sources []Source) []Limit {
+	groups := only(result.Groups(slices.Concat(Results(sources)...)), func(g result.Group) bool { return g.Key.Target == setting.Millrace })
+	all := slices.Clone(limits)
+	for _, f := range Figures() {
+		named := slices.ContainsFunc(limits, func(l Limit) bool { return l.Figure.Name == f.Name })
+		if f.share && len(limits) > 0 && !named && f.told(groups) {
+			all = append(all, Limit{Figure: f, value: failedMany, text: fmt.Sprintf("%s<%g%%", limitName(&f), 100*failedMany)})
+		}
+	}
+	return all
 }
 
 // Check checks each scenario of the engine in a source, whose name may be "". Ceilings and other libraries have no
@@ -121,10 +141,28 @@ func (l *Limit) within(v float64) bool {
 	return v < l.value
 }
 
+// checkEveryRound holds the worst round against the limit. One write that took too long, or one
+// recovery that never came, is what such a limit is there to find.
+func (l *Limit) checkEveryRound(source string, g *result.Group) Check {
+	f, values := &l.Figure, l.Figure.values(g.Rounds)
+	worst := slices.Index(values, slices.Max(values))
+	check := Check{Source: source, Scenario: g.Key, Figure: f.Name, Text: f.Name + " " + f.text(values[worst])}
+	if len(values) > 1 {
+		check.Text += fmt.Sprintf(" (in round %d)", g.Rounds[worst].Round)
+	}
+	if check.Text += ", want " + l.text; !l.within(values[worst]) {
+		check.Outcome = Failed
+	}
+	return check
+}
+
 // check holds the interval of the median against the limit. With fewer than [RoundsMin] rounds there is no
 // interval, so all rounds must agree: otherwise fewer rounds would pass what more leave undecided.
 func (l *Limit) check(source string, g *result.Group) Check {
 	f := &l.Figure
+	if f.everyRound {
+		return l.checkEveryRound(source, g)
+	}
 	undisturbed := f.values(quiet(g.Rounds))
 	values := undisturbed
 	if len(values) < RoundsMin {

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -33,6 +35,9 @@ func notes(w io.Writer, results []result.Result) {
 	if rounds > 1 {
 		fmt.Fprintf(w, "Medians over %d rounds; a maximum is the greatest of all.\n", rounds)
 	}
+	if rounds > RoundsMin && len(quiet(results)) < len(results) {
+		fmt.Fprintf(w, "Disturbed rounds are left out where %d others remain.\n", RoundsMin)
+	}
 	title := "Safety:"
 	for _, line := range Safe(results) {
 		fmt.Fprintf(w, "%-7s %s\n", title, line)
@@ -54,8 +59,9 @@ func remarks(w io.Writer, sources ...Source) {
 	}
 }
 
-// A remark is made from these parts on: of the writes that found no client, and of the generator's delay in the p99.
+// A remark is made from these parts on: of the writes that found no client, of the generator's delay in the p99, and of the relay's error.
 const (
+	relayNoted  = 0.25
 	waitedNoted = 0.01
 	lateNoted   = 0.25
 )
@@ -107,6 +113,12 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 		round := roundOf(run, r)
 		if r.Disturbed != "" {
 			say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
+		}
+		if asked := float64(time.Duration(r.Delay).Microseconds()); r.RelayRoundTrip > 0 && math.Abs(r.RelayRoundTrip-asked) > relayNoted*asked {
+			say("The relay added another round trip than the delay", round+latency(r.RelayRoundTrip)+" instead of "+latency(asked))
+		}
+		for _, line := range r.AboveCeiling {
+			say("Above a ceiling, which was disturbed or is built badly; all other figures hold", round+line)
 		}
 		if o := r.Overload; o != nil && o.Refused > 0 && o.FirstRefused != "" {
 			say("Refused writes, and the first error", fmt.Sprintf("%sp50 after %s: %s", round, latency(o.RefusedAfter.P50), o.FirstRefused))

@@ -51,8 +51,10 @@ type run struct {
 	Name, Settings string // the target, and what else tells it from the others
 	Rounds         string // their number, if it is not the same for all runs
 	Problem        string // why it can't be used, "" if it can
+	Disturbed      bool   // in half of the rounds that count, or more
 	file           int
-	group          *result.Group
+	// all has every round, and group those that count; see [counted].
+	all, group *result.Group
 }
 
 func (r *run) imported() bool { return r.group.Rounds[0].Imported() }
@@ -61,14 +63,16 @@ func (r *run) ceiling() bool  { return setting.IsCeiling(r.group.Key.Target) }
 func newPage(sources []Source) *page {
 	p := &page{Page: Page{Wrong: "Results that can't be used"}, Measured: map[string]*Table{}}
 	p.addRuns(sources)
-	p.countRounds()
 	p.addHead(sources)
 	p.addRemarks(sources)
 	p.addPairs(sources)
+	p.chooseRounds()
+	p.countRounds()
 	p.addLadders(sources)
 	p.addTables()
 	var featured []*run
 	p.Answer, featured = p.answer()
+	p.Answer = p.withDoubt(p.Answer, featured)
 	p.Data = p.charts(featured)
 	return p
 }
@@ -79,7 +83,7 @@ func (p *page) addRuns(sources []Source) {
 	for i, s := range sources {
 		p.Files = append(p.Files, Saying{Letter: letterOf(sources, i), Text: s.Name})
 		for _, g := range byRate(result.Groups(s.Results)) {
-			r := &run{Letter: letterOf(sources, i), Name: cmp.Or(g.Key.Target, "unnamed"), file: i, group: &g}
+			r := &run{Letter: letterOf(sources, i), Name: cmp.Or(g.Key.Target, "unnamed"), file: i, all: &g, group: &g}
 			if r.Problem = withoutDirectories(firstProblem(g.Rounds)); s.Imported() {
 				r.Name = s.Name
 			} else {
@@ -140,6 +144,25 @@ func (p *page) find(file int, key result.Key) *run {
 	return p.Runs[slices.IndexFunc(p.Runs, func(r *run) bool { return r.file == file && r.group.Key == key })]
 }
 
+// chooseRounds leaves each run with the rounds that its comparisons count. The probes of a search
+// all count, by the rule of [result.Sustained].
+func (p *page) chooseRounds() {
+	for _, r := range p.measured() {
+		var others []*result.Group
+		for _, c := range p.pairs {
+			if c.run == r {
+				others = append(others, c.base.all)
+			} else if c.base == r {
+				others = append(others, c.run.all)
+			}
+		}
+		if r.all.Rounds[0].Goal == nil {
+			r.group = counted(r.all, others)
+		}
+		r.Disturbed = isDisturbed(r.group)
+	}
+}
+
 // countRounds says how many rounds there are: once if all runs agree, else also for each run.
 func (p *page) countRounds() {
 	var counts []int
@@ -161,6 +184,9 @@ func (p *page) countRounds() {
 		for _, r := range p.measured() {
 			r.Rounds = setting.Plural(len(r.group.Rounds), "round")
 		}
+	}
+	if slices.ContainsFunc(p.Runs, func(r *run) bool { return len(r.group.Rounds) < len(r.all.Rounds) }) {
+		p.Rounds += ", without the disturbed ones"
 	}
 }
 

@@ -103,8 +103,8 @@ func (p *page) eventsTable() *Table {
 	t.About = "Before, during and after are put/s. Recovery lasts until the next acknowledged write after a leader's kill, " +
 		"until 90 % of the full rate is answered for good after a stall, and otherwise until the node has caught up."
 	for _, r := range p.Runs {
-		for i := range r.group.Rounds {
-			round := &r.group.Rounds[i]
+		for i := range r.all.Rounds {
+			round := &r.all.Rounds[i]
 			for j := range round.Events {
 				t.Rows = append(t.Rows, Row{Run: r, Cells: eventCells(round.Round, &round.Events[j])})
 			}
@@ -138,14 +138,14 @@ func (p *page) profilesTable() *Table {
 	t.About = "They cover the measured time. Open a CPU profile with “go tool pprof -http=: FILE” and a trace with " +
 		"“go tool trace FILE”. The links work as long as this page and the files are moved together."
 	for _, r := range p.Runs {
-		for i := range r.group.Rounds {
+		for i := range r.all.Rounds {
 			var links []Link
-			for _, file := range r.group.Rounds[i].ProfileFiles {
+			for _, file := range r.all.Rounds[i].ProfileFiles {
 				name, _ := url.PathUnescape(path.Base(file))
 				links = append(links, Link{URL: file, Text: cmp.Or(name, file)})
 			}
 			if len(links) > 0 {
-				t.Rows = append(t.Rows, Row{Run: r, Cells: []Cell{{Text: strconv.Itoa(r.group.Rounds[i].Round)}, {Links: links}}})
+				t.Rows = append(t.Rows, Row{Run: r, Cells: []Cell{{Text: strconv.Itoa(r.all.Rounds[i].Round)}, {Links: links}}})
 			}
 		}
 	}
@@ -158,9 +158,14 @@ type pair struct {
 	baseName  string // of the file, the target or the setting
 }
 
-// judge returns the verdict on one of the [Figures].
+// judge returns the verdict on one of the [Figures]. A percentile of too few operations has no ratio.
 func (c *pair) judge(figure string) Verdict {
-	return Judge(&figuresNamed(figure)[0], c.base.group, c.run.group)
+	f := &figuresNamed(figure)[0]
+	v := Judge(f, c.base.all, c.run.all)
+	if rare := f.tooRare(c.base.group.Rounds, c.run.group.Rounds); rare != "" && !c.run.imported() && !c.base.imported() {
+		v.Compared, v.Why = false, rare
+	}
+	return v
 }
 
 // addPairs pairs each run with that of the first file that has its scenario. Within one file, it
@@ -211,8 +216,11 @@ func comparedTable(pairs []pair, number int) *Table {
 		t.ID += "-" + strconv.Itoa(number+1)
 	}
 	var figures []string
-	for _, f := range figuresNamed("put/s", "p50", "p99", "read/s", "read p99", "recovery") {
-		if slices.ContainsFunc(pairs, func(c pair) bool { return f.in(c.base.group) && f.in(c.run.group) }) {
+	for _, f := range figuresNamed("put/s", "p50", "p99", "failed", "read/s", "read p99", "read failed", "recovery") {
+		has := func(c pair) bool {
+			return f.in(c.base.group) && f.in(c.run.group) && (!f.share || f.told([]result.Group{*c.base.all, *c.run.all}))
+		}
+		if slices.ContainsFunc(pairs, has) {
 			figures, t.Columns = append(figures, f.Name), append(t.Columns, Column{Title: f.Name})
 		}
 	}
@@ -237,7 +245,7 @@ func comparedTable(pairs []pair, number int) *Table {
 			}
 			if v.Word != "" {
 				about = about.add(intervalsAbout)
-			} else if v.Compared {
+			} else if f := figuresNamed(name)[0]; f.in(c.base.group) && f.in(c.run.group) {
 				missing = missing.add(v.Why)
 			}
 			if v.disturbedRounds() > 0 {

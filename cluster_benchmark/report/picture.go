@@ -1,11 +1,14 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"html"
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -13,78 +16,91 @@ import (
 // PictureMark begins every picture, so that it can be told from other files.
 const PictureMark = `<svg class="millrace-report"`
 
-// Sizes in a picture, in pixels. A letter's width is an estimate, since the reader's fonts are unknown.
+// Sizes in a picture, in pixels. It is as narrow as a phone, which would shrink a wider one until
+// nobody can read it. A letter's width is an estimate, since the reader's fonts are unknown.
 const (
-	pictureMargin = 16
-	letterWidth   = 7
-	lineHeight    = 22
-	barHeight     = 14
-	barWidthMax   = 110
-	panelWidthMin = barWidthMax + 135 // and the figures behind the longest bar
-	panelsInARow  = 3
+	pictureMargin   = 12
+	letterWidth     = 7
+	lineHeight      = 21
+	smallLineHeight = 16
+	barHeight       = 14
+	barWidthMax     = 110
+	panelWidth      = barWidthMax + 135 // with the figures behind the longest bar
 )
 
+// libraryNames has the names by which readers know the targets, where these differ.
+var libraryNames = map[string]string{
+	setting.Millrace: "Millrace", "etcd": "etcd/raft", "etcd-new": "etcd/raft (new)", "hashicorp": "hashicorp/raft",
+	"dragonboat-tan": "dragonboat (tan)", "dragonboat-pebble": "dragonboat (pebble)",
+}
+
 // WritePicture writes an SVG image of the throughput and p99 of all runs, for pages that can't run scripts, such as a README. Each
-// scenario has a panel with its own scale. The sources are results, not histogram files. Errors are those of w.
+// scenario has a panel with its own scale, and the conditions stand below them. The sources are results, not histogram files. Errors
+// are those of w.
 func WritePicture(w io.Writer, sources []Source) error {
 	p := newPage(sources)
-	d := &drawing{page: p, panelWidth: panelWidthMin, y: pictureMargin + 14}
+	d := &drawing{page: p, y: pictureMargin + 14}
 	for _, r := range p.Runs {
-		d.left = max(d.left, 2*pictureMargin+letterWidth*len(p.label(r)))
-		d.panelWidth = max(d.panelWidth, pictureMargin+letterWidth*len(r.Settings))
+		d.left = max(d.left, 2*pictureMargin+letterWidth*len(d.name(r)))
 	}
-	title := "Writes per second, and p99 of their latency"
-	if p.Spread {
-		title += "; medians of rounds"
+	d.text(pictureMargin, `font-weight="bold"`, "Writes per second, and p99 of their latency")
+	for _, runs := range p.scenarios {
+		d.panel(runs)
 	}
-	d.text(pictureMargin, `font-weight="bold"`, title)
-	for panels := range slices.Chunk(p.scenarios, panelsInARow) {
-		d.row(panels)
+	d.y += 8
+	notes := []string{p.About[0], p.Lead[strings.LastIndex(p.Lead, " on ")+len(" on "):], p.About[1], p.Rounds}
+	if slices.ContainsFunc(p.Runs, func(r *run) bool { return r.Disturbed }) {
+		notes = append(notes, "* Other work disturbed the machine")
 	}
-	width := max(d.left+d.panelWidth*min(len(p.scenarios), panelsInARow), 2*pictureMargin+8*len(title))
+	d.paragraph(`font-size="12" fill="#5b6675"`, strings.Join(only(notes, func(s string) bool { return s != "" }), ". ")+".", smallLineHeight)
 	_, err := fmt.Fprintf(w, `%s xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[2]d %[3]d" role="img"
-font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1c2430">
+font-family="Helvetica, Arial, sans-serif" font-size="14" fill="#1c2430">
 <title>%s</title>
 <rect width="100%%" height="100%%" rx="6" fill="#fff"/>
 %s</svg>
-`, PictureMark, width, d.y+pictureMargin, html.EscapeString(p.Answer), d.String())
+`, PictureMark, d.left+panelWidth, d.y+pictureMargin, html.EscapeString(p.Answer), d.String())
 	return err
 }
 
 // drawing is a picture as it is written, from top to bottom.
 type drawing struct {
 	strings.Builder
-	page       *page
-	left       int // where the first panel begins
-	panelWidth int
-	y          int // the baseline of the current line
+	page *page
+	left int // where the bars begin
+	y    int // the baseline of the current line
+}
+
+func (d *drawing) name(r *run) string {
+	return strings.Replace(d.page.label(r), r.Name, cmp.Or(libraryNames[r.Name], r.Name), 1)
 }
 
 func (d *drawing) text(x int, attributes, text string) {
 	fmt.Fprintf(d, "<text x=\"%d\" y=\"%d\" %s>%s</text>\n", x, d.y, attributes, html.EscapeString(text))
 }
 
-// row draws panels side by side, with one line for each target that any of them has.
-func (d *drawing) row(panels [][]*run) {
-	d.y += lineHeight + 6
-	for i, runs := range panels {
-		d.text(d.left+i*d.panelWidth, `fill="#5b6675"`, runs[0].Settings)
+// paragraph writes a text on as many lines as it needs.
+func (d *drawing) paragraph(attributes, words string, height int) {
+	for line := range strings.Lines(text.WrapSoft(words, (d.left+panelWidth-2*pictureMargin)/(letterWidth-1))) {
+		d.y += height
+		d.text(pictureMargin, attributes, strings.TrimSpace(line))
 	}
-	for _, line := range groupBy(slices.Concat(panels...), d.page.label) {
+}
+
+// panel draws the runs of one scenario.
+func (d *drawing) panel(runs []*run) {
+	d.y += 8
+	d.paragraph(`font-size="13" fill="#5b6675"`, runs[0].Settings, lineHeight)
+	for _, r := range runs {
 		d.y += lineHeight
-		d.text(d.left-pictureMargin, `text-anchor="end"`, d.page.label(line[0]))
-		for i, runs := range panels {
-			if at := slices.IndexFunc(runs, func(r *run) bool { return slices.Contains(line, r) }); at >= 0 {
-				d.bar(d.left+i*d.panelWidth, runs[at], runs)
-			}
-		}
+		d.text(d.left-pictureMargin, `text-anchor="end"`, d.name(r))
+		d.bar(r, runs)
 	}
 }
 
 // bar draws a run on the scale of the fastest one in its panel.
-func (d *drawing) bar(x int, r *run, panel []*run) {
+func (d *drawing) bar(r *run, panel []*run) {
 	if r.Problem != "" {
-		d.text(x, `fill="#b42318"`, "can't be used")
+		d.text(d.left, `fill="#b42318"`, "can't be used")
 		return
 	}
 	most := 1.0
@@ -95,10 +111,14 @@ func (d *drawing) bar(x int, r *run, panel []*run) {
 	if r.Name == setting.Millrace {
 		color = "#0b62c4"
 	}
+	tail := figuresNamed("p99")[0].of(r.group)
+	if r.Disturbed {
+		tail += " *"
+	}
 	width := max(1, int(barWidthMax*rate/most+0.5))
-	fmt.Fprintf(d, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"%d\" rx=\"2\" fill=\"%s\"/>\n", x, d.y-barHeight+2, width, barHeight, color)
-	fmt.Fprintf(d, "<text x=\"%d\" y=\"%d\">%s <tspan font-size=\"11\" fill=\"#5b6675\">%s</tspan></text>\n",
-		x+width+6, d.y, setting.Count(ThreeDigits(rate)), latency(r.group.Value("latency_us.p99")))
+	fmt.Fprintf(d, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"%d\" rx=\"2\" fill=\"%s\"/>\n", d.left, d.y-barHeight+2, width, barHeight, color)
+	fmt.Fprintf(d, "<text x=\"%d\" y=\"%d\">%s <tspan font-size=\"12\" fill=\"#5b6675\">%s</tspan></text>\n",
+		d.left+width+6, d.y, setting.Count(ThreeDigits(rate)), tail)
 }
 
 // ThreeDigits rounds a rate to three significant digits, or to a whole number.

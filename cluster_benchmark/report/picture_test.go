@@ -42,8 +42,8 @@ func TestPicture(t *testing.T) {
 	if got, want := strings.Join(widths, " "), "110 55 55 110"; got != want {
 		t.Errorf("the bars have the widths %s, want %s", got, want)
 	}
-	want := "1 client|64 clients|millrace|2,000 500 µs|123,000 1.50 ms|<a&b>|1,000 900 µs|247,000 2.50 ms|broken|can't be used"
-	if got := strings.Join(texts, "|"); got != want {
+	want := "1 client|Millrace|2,000 500 µs|<a&b>|1,000 900 µs|64 clients|Millrace|123,000 1.50 ms|<a&b>|247,000 2.50 ms|broken|can't be used|"
+	if got := strings.Join(texts, "|"); !strings.HasPrefix(got, want) || !strings.Contains(got, "3 nodes") {
 		t.Errorf("the texts are\n%s, want\n%s", got, want)
 	}
 }

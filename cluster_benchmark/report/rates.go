@@ -121,7 +121,7 @@ func (p *page) highestTable() *Table {
 	t := &Table{ID: "highest", Title: "Highest rate", Columns: []Column{
 		{Title: "offered"}, {Title: "achieved/s", Far: 1}, {Title: "latency"}, {Title: "why not higher", Words: true},
 	}}
-	t.About = "A rate counts if most of its rounds were answered in full and met the goal, if there is one."
+	t.About = "A rate counts if most of its rounds were answered in full and met the goal, if there is one. A miss on a disturbed machine does not count."
 	if questions := groupBy(p.ladders, func(l ladder) string { return l.question() }); len(questions) == 1 {
 		t.Title = "Highest " + p.ladders[0].question()
 	}
@@ -182,6 +182,7 @@ type loadPoint struct {
 	Achieved  float64            `json:"achieved"`
 	Latencies map[string]float64 `json:"latencies"`
 	Best      bool               `json:"best"`
+	Disturbed bool               `json:"disturbed,omitempty"`
 }
 
 // loads returns the curves of the ladders, without unsafe ones and rates that say nothing about their target.
@@ -191,8 +192,8 @@ func (p *page) loads() []load {
 		one := load{Run: p.shown(&l).ID, Settings: l.settings, Percentile: l.percentile(), Bound: l.answer.Goal.Bound}
 		for i := range l.answer.Trials {
 			t := &l.answer.Trials[i]
-			if t.Outcome != result.Unknown && t.Achieved > 0 && !l.answer.Unsafe {
-				one.Points = append(one.Points, loadPoint{t.Rate, round(t.Achieved), p.latencies(&l, t), t == l.answer.Best})
+			if (t.Outcome != result.Unknown || t.Disturbed > 0) && t.Achieved > 0 && !l.answer.Unsafe {
+				one.Points = append(one.Points, loadPoint{t.Rate, round(t.Achieved), p.latencies(&l, t), t == l.answer.Best, p.runAt(&l, t).Disturbed})
 			}
 		}
 		if len(one.Points) > 0 {

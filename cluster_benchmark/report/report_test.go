@@ -198,7 +198,7 @@ func TestReadsAreListed(t *testing.T) {
 	if page := written(t, Source{Name: "f", Results: []result.Result{r}}); strings.Contains(page, `id="reads"`) {
 		t.Error("reads where there are none")
 	}
-	r.ReadRatio, r.Read, r.Reads = 0.9, "lease", &result.Reads{PerS: 7654, Latency: result.Latency{P50: 123, P99: 4560, Max: 5000}}
+	r.ReadRatio, r.Read, r.Reads = 0.9, "lease", &result.Reads{Ops: 7654, PerS: 7654, Latency: result.Latency{P50: 123, P99: 4560, Max: 5000}}
 	page := written(t, Source{Name: "f", Results: []result.Result{r}})
 	if strings.Contains(page, `id="chart-reads"`) {
 		t.Error("a chart of nothing")

@@ -143,6 +143,8 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 	if compared {
 		figures = append(figures, cpuPerPut)
 	}
+	ratios := ratioTable(groups)
+	groups = countedAmong(groups)
 	summary := withSpread(newTable("summary", "", groups, figures))
 	reads := withSpread(newTable("reads", "", groups, operations("read/s", "reads.per_s", "read ", "reads.")))
 	overload := overloadTable(groups)
@@ -151,11 +153,11 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 		use := newTable("work", "", groups, slices.Concat(allowed(), work))
 		means, tails := stagesTable(groups), newTable("stages", "", groups, besides(stages()))
 		means.Head, tails.Head = "mean", "p99"
-		return []*Table{overload, summary, reads, ratioTable(groups), means, tails, use}
+		return []*Table{overload, summary, reads, ratios, means, tails, use}
 	case len(overload.Rows) == len(groups): // it has the figures of the summary
-		return []*Table{overload, reads, ratioTable(groups)}
+		return []*Table{overload, reads, ratios}
 	}
-	return []*Table{overload, summary, reads, ratioTable(groups)}
+	return []*Table{overload, summary, reads, ratios}
 }
 
 // besides returns the figures that a page shows beside these, within their cells.
@@ -176,14 +178,44 @@ func withSpread(t *Table) *Table {
 	return t
 }
 
-// ratioTable compares each target with the engine, or without it with the first target, in the same scenario.
-func ratioTable(groups []result.Group) *Table {
-	base := groups[0].Key.Target
+// baseTarget returns the target that others are compared with: the engine, or without it the first.
+func baseTarget(groups []result.Group) string {
 	if slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Target == setting.Millrace }) {
-		base = setting.Millrace
+		return setting.Millrace
 	}
+	return groups[0].Key.Target
+}
+
+// baseOf returns the position of the base target in the scenario of a group, or -1 if there is none
+// or the group is that one.
+func baseOf(groups []result.Group, g *result.Group, base string) int {
+	return slices.IndexFunc(groups, func(other result.Group) bool {
+		key := g.Key
+		key.Target, key.WALBackend = base, other.Key.WALBackend // each library has its own
+		return other.Key == key && g.Key.Target != base
+	})
+}
+
+// countedAmong returns the groups with the rounds that [ratioTable] counts.
+func countedAmong(groups []result.Group) []result.Group {
+	base, others := baseTarget(groups), make([][]*result.Group, len(groups))
+	for i := range groups {
+		if at := baseOf(groups, &groups[i], base); at >= 0 {
+			others[i], others[at] = append(others[i], &groups[at]), append(others[at], &groups[i])
+		}
+	}
+	all := make([]result.Group, len(groups))
+	for i := range groups {
+		all[i] = *counted(&groups[i], others[i])
+	}
+	return all
+}
+
+// ratioTable compares each target with the base target in the same scenario.
+func ratioTable(groups []result.Group) *Table {
+	base := baseTarget(groups)
 	t := &Table{Head: "ratio to " + base}
-	figures := figuresNamed("put/s", "p50", "p99", "read/s", "read p99")
+	figures := figuresNamed("put/s", "p50", "p99", "failed", "read/s", "read p99", "read failed")
 	figures = slices.DeleteFunc(figures, func(f Figure) bool { return !f.told(groups) })
 	for _, f := range figures {
 		t.Columns = append(t.Columns, Column{Title: f.Name}, Column{Words: true})
@@ -191,12 +223,8 @@ func ratioTable(groups []result.Group) *Table {
 	judged := false
 	for i := range groups {
 		g := &groups[i]
-		at := slices.IndexFunc(groups, func(other result.Group) bool {
-			key := g.Key
-			key.Target, key.WALBackend = base, other.Key.WALBackend // each library has its own
-			return other.Key == key
-		})
-		if at < 0 || g.Key.Target == base {
+		at := baseOf(groups, g, base)
+		if at < 0 {
 			continue
 		}
 		row := Row{group: i}

@@ -158,7 +158,7 @@ func TestOpenLoop(t *testing.T) {
 	for first, want := range map[string]string{
 		"quick:": "quick: millrace, 3 nodes, store wal, net tcp, 256 clients, 1 in flight each, batch 1, payload 128 B, poisson arrivals",
 		"put/s":  "put/s mean p50 p90 p99 p99.9 p99.99 max",
-		"1,000":  "1,000 put/s due 900 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s",
+		"1,000":  "1,000 put/s due 900 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms – 1.50 s",
 	} {
 		if got := fields(t, text, first); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)

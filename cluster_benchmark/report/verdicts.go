@@ -56,7 +56,7 @@ func (v *Verdicts) WriteMarkdown(w io.Writer) error {
 	all := newComparison(v.Sources)
 	for i := range all.shared {
 		c := &all.shared[i]
-		b := newBlock(c, figuresNamed("put/s", "p50", "p99", "read/s", "read p99", recovery.Name, cpuPerPut.Name))
+		b := newBlock(c, figuresNamed("put/s", "p50", "p99", "failed", "read/s", "read p99", "read failed", recovery.Name, cpuPerPut.Name))
 		fmt.Fprintf(&text, "\n#### %s\n\n", markdown(all.title(c)))
 		markdownTable(&text, b.table)
 		markdownList(&text, "", b.remarks)

@@ -57,8 +57,8 @@ const (
 
 // FindDisturbed sets Disturbed in all results from a disturbed machine. Pass all results to be compared in one call.
 //
-// A target above its ceiling, or a generator that fell behind, makes a round invalid when it is written. If most rounds of a scenario have no such
-// fault, the machine was disturbed: the round is valid after all.
+// A generator that fell behind makes a round invalid when it is written. If it kept up in most rounds of the scenario, the machine was
+// disturbed: the round is valid after all. So is a round that an older version called invalid for being above a ceiling.
 func FindDisturbed(files ...[]Result) {
 	quickest := map[string]float64{}
 	for _, results := range files {
@@ -74,7 +74,13 @@ func FindDisturbed(files ...[]Result) {
 			r := &results[i]
 			r.Disturbed = r.Disturbance.why(r.Machine.Cores, quickest[r.Machine.Kind()])
 			rounds[r.Key]++
-			if strings.HasPrefix(r.Invalid, GeneratorBehind) || strings.HasSuffix(r.Invalid, ceilingDisturbed) {
+			if strings.HasSuffix(r.Invalid, ceilingDisturbed) {
+				r.Invalid = ""
+				for _, ceiling := range r.Exceeded() {
+					r.Recheck(ceiling, 0)
+				}
+			}
+			if strings.HasPrefix(r.Invalid, GeneratorBehind) {
 				faults[r.Key] = append(faults[r.Key], r)
 			}
 		}

@@ -33,8 +33,8 @@
 //
 //   - "safety" is ok if everything was checked and is correct. Otherwise "reasons" lists the violations, and "unproven" the
 //     reasons why something could not be checked: the run did not finish, or nothing was acknowledged.
-//   - "invalid" reflects the data available when the line was written: it is set for a round above a ceiling. Once all rounds are known, only a
-//     ceiling exceeded in half of them is a fault ([FindDisturbed]).
+//   - "invalid" reflects the data available when the line was written: it is set for a generator that fell behind. Once all rounds are known,
+//     that counts only if it happened in half of them ([FindDisturbed]).
 //   - Results with the same "run" and "round" were interleaved, so ratios are computed within a round ([Pairs], [MedianRatio]).
 //   - A ceiling has its scenario's keys (nodes, store, net) for matching, although it has none of these itself; its "safety" is null.
 //

@@ -24,11 +24,23 @@ var derived = map[string]func(*Result) float64{
 	"loop_rounds_per_put": func(r *Result) float64 { return ratio(ratio(float64(r.LoopRounds), r.counted()), r.PutPerS) },
 	"loop_wakes_per_put":  func(r *Result) float64 { return ratio(ratio(float64(r.LoopWakes), r.counted()), r.PutPerS) },
 	"recovery_us":         (*Result).recoveryMicros,
+	"failed_share":        func(r *Result) float64 { return r.failedShare("") },
+	"reads.failed_share":  func(r *Result) float64 { return r.failedShare("reads.") },
 	"answered_ratio":      (*Result).answered,
 	"offered_per_s":       perSecond(func(o *Overload) uint64 { return o.Offered }),
 	"refused_per_s":       perSecond(func(o *Overload) uint64 { return o.Refused }),
 	"late_per_s":          perSecond(func(o *Overload) uint64 { return o.Late }),
 	"applied_per_s":       perSecond(func(o *Overload) uint64 { return o.Applied }),
+}
+
+// failedShare returns the part of the writes, or with the prefix "reads." of the reads, that ended with an error.
+func (r *Result) failedShare(prefix string) float64 {
+	ops, errors := r.Ops, r.Errors
+	if prefix != "" {
+		reads := cmp.Or(r.Reads, &Reads{})
+		ops, errors = reads.Ops, reads.Errors
+	}
+	return ratio(float64(errors), float64(ops+errors))
 }
 
 // Value returns a figure by its name in the line, as "latency_us.p99", or in derived; 0 where there is none.
@@ -163,7 +175,7 @@ var columns = strings.Fields(`run profile target round started version commit mo
 var overloadColumns = strings.Fields(`capacity_put_per_s=capacity deadline_s attempts offered_per_s refused_per_s late_per_s applied_per_s recovery_us`)
 
 // deploymentColumns follow these if a result has a delay, several connections, embedded clients, callbacks or event loops.
-var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end`)
+var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end relay_round_trip_us`)
 
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {

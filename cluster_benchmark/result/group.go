@@ -36,7 +36,7 @@ func Groups(results []Result) []Group {
 func (g *Group) Value(name string) float64 {
 	var values []float64
 	for i := range g.Rounds {
-		if v := g.Rounds[i].Value(name); v != 0 || strings.HasSuffix(name, "per_s") { // which can be 0
+		if v := g.Rounds[i].Value(name); v != 0 || strings.HasSuffix(name, "per_s") || strings.HasSuffix(name, "_share") { // which can be 0
 			values = append(values, v)
 		}
 	}

@@ -78,9 +78,14 @@ func readLog(lines []string) (all []*Histogram, problem *setting.FileError) {
 			}
 			continue
 		}
+		if strings.HasPrefix(match[3], "DHIST") {
+			return nil, problemAt(at, "a histogram of fractions, which begins with DHIST, want one of integers")
+		}
 		if !strings.HasPrefix(match[3], "HISTF") {
-			return nil, problemAt(at, "a histogram that begins with %s, want HISTF: older encodings than V2, and fractions, can't be read",
-				brief.Quote(match[3][:min(5, len(match[3]))]))
+			var err error
+			if match[3], err = toV2(match[3]); err != nil {
+				return nil, problemAt(at, "the histogram is damaged or cut short: %v", err)
+			}
 		}
 		tag, dots := match[0], strings.NewReplacer(",", ".")
 		fmt.Fprintf(&next, "%s,%s,0,%s\n", dots.Replace(match[1]), dots.Replace(match[2]), match[3])
@@ -104,7 +109,30 @@ func readLog(lines []string) (all []*Histogram, problem *setting.FileError) {
 	if len(all) == 0 {
 		return nil, &setting.FileError{Problem: "the log has no latencies"}
 	}
+	if hasEndTimes(all, mentions(lines, "EndTimestamp")) {
+		for _, h := range all {
+			for i := range h.intervals {
+				h.intervals[i].to -= h.intervals[i].from
+			}
+		}
+	}
 	return all, nil
+}
+
+// yearSeconds is longer than any interval, and shorter than any time since the epoch.
+const yearSeconds = 365 * 24 * 3600
+
+// hasEndTimes reports whether the second column of a log is the end of each interval, as the C library
+// writes it, and not its length. The heading alone does not tell: old Java programs have it above lengths.
+func hasEndTimes(all []*Histogram, heading bool) bool {
+	for _, h := range all {
+		for _, i := range h.intervals {
+			if second := i.to - i.from; second < i.from-0.01 || (!heading && second < yearSeconds) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // stressTag matches the tags of cassandra-stress: service, response and wait time. scylla-bench

@@ -16,8 +16,8 @@ import (
 
 // Lines of a percentile table. A logger may have put a prefix before each.
 var (
-	// tableHeader captures the prefix, and the separator if the table is CSV.
-	tableHeader = regexp.MustCompile(`^(.*?)"?\bValue"?\s*([,;]?)\s*"?Percentile"?[\s,;]+"?TotalCount`)
+	// tableHeader captures the prefix, the unit as in "Value(ms)", and the separator if the table is CSV.
+	tableHeader = regexp.MustCompile(`^(.*?)"?\bValue(?:\s*[(\[]([^)\]]*)[)\]])?"?\s*([,;]?)\s*"?Percentile"?[\s,;]+"?TotalCount`)
 	tableMean   = regexp.MustCompile(`#\[Mean\s*=\s*(\d+(?:[.,]\d+)?)`)
 	tableTotal  = regexp.MustCompile(`#\[Max\s*=.*Total count\s*=\s*(\d+)\s*\]`)
 	// wrk2Heading stands above each table of wrk2, and captures "Recorded" or "Uncorrected".
@@ -38,6 +38,7 @@ type table struct {
 	lines     []string
 	prefix    int    // the number of words that a logger has put before each line
 	separator string // "" for white space
+	unit      Unit   // that the heading names, 0 for none
 	decimal   string // the decimal mark, which the column of percentiles reveals
 }
 
@@ -52,7 +53,7 @@ func readTables(lines []string) (all []*Histogram, problem *setting.FileError) {
 		if len(all) == histogramsMax {
 			return nil, problemAt(at, "more than %d tables, want fewer in one file", histogramsMax)
 		}
-		t := table{lines: lines, prefix: len(strings.Fields(header[1])), separator: header[2]}
+		t := table{lines: lines, prefix: len(strings.Fields(header[1])), separator: header[3], unit: ParseUnit(header[2])}
 		h, end, problem := t.read(from, at)
 		if problem != nil {
 			return nil, problem
@@ -101,6 +102,10 @@ func (t *table) read(from, header int) (h *Histogram, end int, problem *setting.
 	if h.Unit, problem = statedUnit(t.lines, from, end); problem != nil {
 		return nil, 0, problem
 	}
+	if h.Unit != 0 && t.unit != 0 && h.Unit != t.unit {
+		return nil, 0, problemAt(header, "the unit is %v here and %v in a comment, want one unit", t.unit, h.Unit)
+	}
+	h.Unit = cmp.Or(h.Unit, t.unit)
 	around := t.lines[from:end]
 	h.recognizeTable(around)
 	if h.program != "" {
@@ -149,9 +154,8 @@ func (t *table) isComment(at int) bool {
 	return len(fields) == 0 || strings.HasPrefix(fields[0], "#")
 }
 
-// rows returns the rows below a header, and the first line after them. The last row is the one at
-// 100 % whose fourth column, 1/(1-percentile), is infinite or missing: rounding makes earlier rows
-// of a long run read 1.000000 too.
+// rows returns the rows below a header, and the first line after them. The table ends at its last
+// row with the percentile 1: rounding makes earlier rows of a long run read 1.000000 too.
 func (t *table) rows(header int) (rows []row, end int, problem *setting.FileError) {
 	last := header
 	for at := header + 1; at < len(t.lines); at++ {
@@ -168,7 +172,7 @@ func (t *table) rows(header int) (rows []row, end int, problem *setting.FileErro
 			return nil, 0, problemAt(at, "the value or the count is below that of the previous row, want rising rows")
 		}
 		rows, last = append(rows, r), at
-		if percentile < 1 || len(fields) == 4 && !infinite(fields[3]) {
+		if percentile < 1 || t.hasRowAt(at+1) {
 			continue
 		}
 		if r.total == 0 {
@@ -182,8 +186,14 @@ func (t *table) rows(header int) (rows []row, end int, problem *setting.FileErro
 	return nil, 0, problemAt(last, "the table is cut short, want rows up to the percentile 1")
 }
 
-func infinite(text string) bool {
-	return text == "∞" || strings.Contains(strings.ToLower(text), "inf")
+// hasRowAt reports whether the next line that is not empty is a row, or what is left of one.
+func (t *table) hasRowAt(at int) bool {
+	for ; at < len(t.lines); at++ {
+		if fields := t.fields(at); len(fields) > 0 {
+			return !slices.ContainsFunc(fields[:min(2, len(fields))], func(f string) bool { return !decimalNumber.MatchString(f) })
+		}
+	}
+	return false
 }
 
 var (

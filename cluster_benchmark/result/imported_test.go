@@ -2,6 +2,9 @@ package result
 
 import (
 	"bytes"
+	"compress/zlib"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -47,6 +50,25 @@ func logLine(tag string, start int, step int64) string {
 	return fmt.Sprintf("%s%d.250,1.000,0.100,%s\n", tag, start, Encode(h))
 }
 
+// oldLine returns an interval with the latencies from 1 to 100 in an old encoding, with words of 4 bytes.
+func oldLine(cookie int32) string {
+	counts := make([]int32, 101) // with three digits, each small value has a bucket of its own
+	for i := range counts[1:] {
+		counts[i+1] = 1
+	}
+	var header any = headerV0{Cookie: cookie | 0x40, Digits: 3, Lowest: 1, Highest: 1000, Total: 100}
+	if cookie == cookieV1 {
+		header = headerV1{Cookie: cookie | 0x40, PayloadBytes: int32(4 * len(counts)), Digits: 3, Lowest: 1, Highest: 1000, Ratio: 1}
+	}
+	var packed bytes.Buffer
+	w := zlib.NewWriter(&packed)
+	if err := errors.Join(binary.Write(w, binary.BigEndian, header), binary.Write(w, binary.BigEndian, counts), w.Close()); err != nil {
+		panic(err)
+	}
+	wrapped, _ := binary.Append(nil, binary.BigEndian, []int32{cookie | 0x40 + 1, int32(packed.Len())})
+	return "0.250,1.000,0.100," + base64.StdEncoding.EncodeToString(append(wrapped, packed.Bytes()...)) + "\n"
+}
+
 const logHead = "#[Histogram log format version 1.3]\n#[StartTime: 1700000000.000 (seconds since epoch), some day]\n" +
 	`"StartTimestamp","Interval_Length","Interval_Max","Interval_Compressed_Histogram"` + "\n"
 
@@ -88,10 +110,14 @@ func imported(t *testing.T, text string) string {
 func TestHistogramsOfOtherPrograms(t *testing.T) {
 	const stress = "#Logging op latencies for Cassandra Stress\n" + logHead
 	for name, c := range map[string]struct{ text, want string }{
-		"a table":         {plainTable, `"" 0s: 1000, 1.25 6 12 ms`},
-		"a stated unit":   {plainTable + "# Unit: us\n", `"" 1µs: 1000, 0.00125 0.006 0.012 ms`},
-		"Java's last row": {strings.Replace(plainTable, "inf", "", 1), `"" 0s: 1000, 1.25 6 12 ms`},
-		"two tables":      {plainTable + "# unit: us\n" + plainTable, `"table-1" 1µs: 1000, 0.00125 0.006 0.012 ms; "table-2" 0s: 1000, 1.25 6 12 ms`},
+		"a table":               {plainTable, `"" 0s: 1000, 1.25 6 12 ms`},
+		"a stated unit":         {plainTable + "# Unit: us\n", `"" 1µs: 1000, 0.00125 0.006 0.012 ms`},
+		"Java's last row":       {strings.Replace(plainTable, "inf", "", 1), `"" 0s: 1000, 1.25 6 12 ms`},
+		"a finite last row":     {strings.Replace(plainTable, "inf", "10000000.0", 1), `"" 0s: 1000, 1.25 6 12 ms`},
+		"a unit in the heading": {strings.Replace(plainTable, "Value ", "Value(us)", 1), `"" 1µs: 1000, 0.00125 0.006 0.012 ms`},
+		"encoding V0":           {logHead + oldLine(cookieV0), `"" 0s: 100, 50 99 100 ms`},
+		"encoding V1":           {logHead + oldLine(cookieV1), `"" 0s: 100, 50 99 100 ms`},
+		"two tables":            {plainTable + "# unit: us\n" + plainTable, `"table-1" 1µs: 1000, 0.00125 0.006 0.012 ms; "table-2" 0s: 1000, 1.25 6 12 ms`},
 		"wrk2": {"Running 30s test\n" + wrk2Table("Recorded", "5.00ms") + "Requests/sec: 33.3\n",
 			`"" 1ms: 1000, 1.25 5 12 ms`},
 		"wrk2 -U": {wrk2Table("Recorded", "5.00ms") + wrk2Table("Uncorrected", "1.00s "),
@@ -137,7 +163,10 @@ func TestDamagedHistograms(t *testing.T) {
 	table := func(old, new string) string { return strings.Replace(plainTable, old, new, 1) }
 	before := func(text, end string) string { return text[:strings.LastIndex(text, end)] }
 	for _, c := range []struct{ text, want string }{
-		{before(plainTable, "      12.000     1.0"), "f:8: the table is cut short"},
+		{before(plainTable, "       9.000     1.0"), "f:7: the table is cut short"},
+		{before(plainTable, "00000         1000"), `f:9: "12.000     1.0" is no row`},
+		{table("Value ", "Value(us)") + "# unit: ms\n", "f:1: the unit is microseconds here and milliseconds in a comment"},
+		{logHead + oldLine(cookieV1)[:50], "f:4: the histogram is damaged or cut short"},
 		{before(plainTable, "00          inf"), "f:9: the value or the count is below"},
 		{before(plainTable, "       0.500"), "f:1: the table has no latencies"},
 		{table("       2.000", "oops\n 2.000"), `f:5: "oops" is no row of the table in line 1`},
@@ -152,7 +181,8 @@ func TestDamagedHistograms(t *testing.T) {
 		{plainLog[:len(plainLog)-9], "f:5: the histogram is damaged or cut short"},
 		{before(plainLog, "IST"), `f:5: "1.250,1.000,0.100,H" is a damaged interval`},
 		{strings.Replace(plainLog, "1.000,", "", 1), "f:4: \"0.250,0.100,HIST"},
-		{strings.Replace(plainLog, "HISTF", "HISTI", 1), `f:4: a histogram that begins with "HISTI"`},
+		{strings.Replace(plainLog, "HISTF", "HISTI", 1), "f:4: the histogram is damaged or cut short: the encoding"},
+		{strings.Replace(plainLog, "HISTF", "DHISTF", 1), "f:4: a histogram of fractions"},
 	} {
 		if got := imported(t, c.text); !strings.Contains(got, c.want) {
 			t.Errorf("%s, want %s, of\n%.1000s", got, c.want, c.text)
@@ -203,7 +233,9 @@ func TestOwnHistogramsAreReadBack(t *testing.T) {
 func TestSeriesOfALog(t *testing.T) {
 	for text, want := range map[string]string{
 		plainLog + logLine("", 4, 1): "1 s: 100 up to 100; 2 s: 100 up to 1000; 4 s: 0 up to 0; 5 s: 100 up to 100; ",
-		plainLog + plainLog:          "",
+		strings.NewReplacer("Interval_Length", "EndTimestamp", "0.250,1.000", "0.250,1.250", "1.250,1.000", "1.250,3.250").Replace(plainLog): "1 s: 100 up to 100; 3 s: 100 up to 1000; ",
+		strings.Replace(plainLog, "Interval_Length", "EndTimestamp", 1):                                                                      "1 s: 100 up to 100; 2 s: 100 up to 1000; ",
+		plainLog + plainLog: "",
 	} {
 		histograms, err := histogramsIn(t, text)
 		if err != nil {

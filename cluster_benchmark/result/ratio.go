@@ -3,6 +3,7 @@ package result
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -70,11 +71,11 @@ func binds(ceiling, store string) bool {
 	return ceiling == setting.CeilingHandoff || ceiling == setting.CeilingWake || ceiling == setting.CeilingDisk && store == setting.StoreWAL
 }
 
-// ceilingDisturbed ends Invalid for a target above a ceiling.
+// ceilingDisturbed ends Invalid in the results of versions before 0.7, for a target above a ceiling.
 const ceilingDisturbed = "the ceiling is built badly, or was disturbed"
 
-// SetCeilings sets each target's ratio to the ceilings of the same scenario and round, and marks targets above a ceiling as invalid, unless
-// other programs slowed the ceiling down. It skips fixed rates, at which all targets do the same.
+// SetCeilings sets each target's ratio to the ceilings of the same scenario and round. It skips fixed
+// rates, at which all targets do the same.
 func SetCeilings(round []Result) {
 	for i := range round {
 		r := &round[i]
@@ -86,10 +87,30 @@ func SetCeilings(round []Result) {
 				r.Ratios = map[string]float64{}
 			}
 			r.Ratios[ceiling.Target] = r.PutPerS / ceiling.PutPerS
-			above := r.PutPerS > ceiling.PutPerS && binds(ceiling.Target, r.Store)
-			if above && r.Invalid == "" && ceiling.Disturbance.why(ceiling.Machine.Cores, math.Inf(1)) == "" {
-				r.Invalid = fmt.Sprintf("%.0f put/s is above the %.0f put/s of %s: %s", r.PutPerS, ceiling.PutPerS, ceiling.Target, ceilingDisturbed)
-			}
 		}
 	}
+}
+
+// Exceeded returns the ceilings that a result is above although they are hard limits, by name.
+func (r *Result) Exceeded() (ceilings []string) {
+	for _, name := range slices.Sorted(maps.Keys(r.Ratios)) {
+		if r.Ratios[name] > 1 && binds(name, r.Store) {
+			ceilings = append(ceilings, name)
+		}
+	}
+	return ceilings
+}
+
+// Recheck replaces the ratio to an exceeded ceiling by that of a second measurement of both. It
+// drops the ratio if that is above 1 too, or 0 for none. The result's own figures stay as they are.
+func (r *Result) Recheck(ceiling string, again float64) {
+	note := fmt.Sprintf("%.2f times %s", r.Ratios[ceiling], ceiling)
+	if again > 0 {
+		note += fmt.Sprintf(", and %.2f when both were measured again", again)
+	}
+	if r.Ratios[ceiling] = again; again == 0 || again > 1 {
+		delete(r.Ratios, ceiling)
+		note += "; the ratio is left out"
+	}
+	r.AboveCeiling = append(r.AboveCeiling, note)
 }

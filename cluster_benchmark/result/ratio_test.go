@@ -2,6 +2,7 @@ package result
 
 import (
 	"math"
+	"slices"
 	"testing"
 )
 
@@ -42,37 +43,13 @@ func TestMedianRatio(t *testing.T) {
 }
 
 // TestDisturbedCeiling: a target above its ceiling in a few rounds means that the ceiling was disturbed; else it is wrong.
-func TestDisturbedCeiling(t *testing.T) {
-	for _, c := range []struct {
-		ceiling         []float64
-		invalid, excuse int
-		part            float64 // fraction of the ceiling
-	}{
-		{[]float64{2000, 2000, 4000, 500}, 0, 1, 0.5},
-		{[]float64{2000, 500, 4000, 500}, 2, 0, 1.25},
-		{[]float64{2000, 500, 500, 500}, 3, 0, 2},
-		{[]float64{500}, 1, 0, 2},
-		{[]float64{1000, 1000}, 0, 0, 1},
-	} {
-		engine, bound := measured("x", "millrace", 1000, 1000, 1000, 1000), measured("x", "ceiling-handoff", c.ceiling...)
-		var all []Result
-		for i := range bound {
-			round := []Result{engine[i], bound[i]}
-			SetCeilings(round)
-			all = append(all, round...)
-		}
-		FindDisturbed(all)
-		invalid, excused := 0, 0
-		for i := range all {
-			if !all[i].OK() {
-				invalid++
-			}
-			if all[i].Disturbed != "" {
-				excused++
-			}
-		}
-		if part := Groups(all)[0].Value("ceiling_ratio.ceiling-handoff"); invalid != c.invalid || excused != c.excuse || part != c.part {
-			t.Errorf("%v: %d invalid, %d disturbed, part %v, want %+v", c.ceiling, invalid, excused, part, c)
-		}
+// TestOldResultAboveACeilingIsValid: versions before 0.7 wrote it as invalid.
+func TestOldResultAboveACeilingIsValid(t *testing.T) {
+	round := slices.Concat(measured("x", "millrace", 1000), measured("x", "ceiling-handoff", 500), measured("x", "ceiling-wake", 2000))
+	SetCeilings(round)
+	round[0].Invalid = "1000 put/s is above the 500 put/s of ceiling-handoff: " + ceilingDisturbed
+	FindDisturbed(round)
+	if r := &round[0]; !r.OK() || len(r.AboveCeiling) != 1 || len(r.Ratios) != 1 || r.Ratios["ceiling-wake"] != 0.5 {
+		t.Errorf("got %q, %q and the ratios %v; want a valid result with a note, and without that ratio alone", r.Invalid, r.AboveCeiling, r.Ratios)
 	}
 }

@@ -126,6 +126,8 @@ type Result struct {
 	NodeDetails []Node `json:"node_details,omitempty"`
 	// RelayCores is the processor time per second that the relay of a delay took. It is no part of CPU.
 	RelayCores float64 `json:"relay_cores,omitempty"`
+	// RelayRoundTrip is the time in microseconds that the relay added to a round trip, just before the run.
+	RelayRoundTrip float64 `json:"relay_round_trip_us,omitempty"`
 
 	Duration   float64 `json:"duration_s"`
 	Ops        uint64  `json:"ops"`
@@ -164,6 +166,8 @@ type Result struct {
 
 	// Ratios has put_per_s divided by that of each ceiling of the same scenario and round; absent if no ceiling was measured.
 	Ratios map[string]float64 `json:"ceiling_ratio,omitempty"`
+	// AboveCeiling has a line for each ceiling that the target exceeded in this round; see [Result.Recheck].
+	AboveCeiling []string `json:"above_ceiling,omitempty"`
 	// Disturbance is nil if the system, or a program around another library, does not report it.
 	Disturbance *Disturbance `json:"disturbance,omitempty"`
 	// Disturbed says how the machine was disturbed, or is "" if it was not: see [FindDisturbed].

@@ -77,6 +77,13 @@ func (r *Result) inFull() bool {
 	return g != nil && !g.Behind && r.Ops > 0 && (r.answered() >= answeredMin || r.Ops+uint64(r.Batch) >= g.Offered)
 }
 
+// SpoiledBy reports whether a result missed the goal on a disturbed machine, which proves nothing:
+// a disturbance can make any target slow, but none fast. A failed safety check always counts.
+func (g Goal) SpoiledBy(r *Result) bool {
+	outcome, _ := g.judge(r)
+	return outcome != Met && r.Disturbed != "" && (r.Safety == nil || r.Safety.OK)
+}
+
 // judge returns the outcome of one result and, unless the goal was met, the reason.
 func (g Goal) judge(r *Result) (Outcome, string) {
 	us := g.latency(r)
@@ -119,10 +126,12 @@ func Millis(us float64) string {
 type Trial struct {
 	// Rate is the offered rate, in writes per second.
 	Rate float64
-	// Counts has the number of measurements with each outcome.
-	Counts [Missed + 1]int
+	// Counts has the number of measurements with each outcome, apart from the Disturbed ones; see
+	// [Goal.SpoiledBy].
+	Counts    [Missed + 1]int
+	Disturbed int
 	// Outcome is Met if more measurements met the goal than missed it. Otherwise it is the more
-	// frequent of Missed and Unknown.
+	// frequent of Missed and Unknown, and Unknown if all were disturbed.
 	Outcome Outcome
 	// InFull reports whether any measurement was answered in full, at whatever latency.
 	InFull bool
@@ -139,7 +148,12 @@ func newTrial(rounds []*Result, goal Goal) Trial {
 	var reasons [len(t.Counts)]string
 	for _, r := range rounds {
 		outcome, why := goal.judge(r)
-		t.Counts[outcome]++
+		if goal.SpoiledBy(r) {
+			t.Disturbed++
+			outcome, why = Unknown, why+", but the machine was disturbed"
+		} else {
+			t.Counts[outcome]++
+		}
 		t.InFull = t.InFull || r.inFull()
 		achieved[outcome] = append(achieved[outcome], r.PutPerS)
 		latencies[outcome] = append(latencies[outcome], goal.latency(r))
@@ -148,7 +162,7 @@ func newTrial(rounds []*Result, goal Goal) Trial {
 	switch {
 	case t.Counts[Met] > t.Counts[Missed]:
 		t.Outcome = Met
-	case t.Counts[Missed] >= t.Counts[Unknown]:
+	case t.Counts[Missed] >= max(1, t.Counts[Unknown]):
 		t.Outcome = Missed
 	}
 	t.Achieved, t.Latency, t.Why = Median(achieved[t.Outcome]), Median(latencies[t.Outcome]), reasons[t.Outcome]
@@ -200,6 +214,11 @@ func Sustained(results []Result, goal Goal) Answer {
 	return a
 }
 
+// Unknown reports whether no rate was shown to meet the goal, and the lowest not to miss it.
+func (a Answer) Unknown() bool {
+	return !a.Unsafe && a.Best == nil && (a.Above == nil || a.Above.Outcome != Missed)
+}
+
 // Rate returns the answer in a few words: "64,000/s", "at least 64,000/s", "none", "unknown" or
 // "not valid".
 func (a Answer) Rate() string {
@@ -207,10 +226,10 @@ func (a Answer) Rate() string {
 	switch {
 	case a.Unsafe:
 		return "not valid"
-	case a.Best == nil && missed:
-		return "none"
-	case a.Best == nil:
+	case a.Unknown():
 		return "unknown"
+	case a.Best == nil:
+		return "none"
 	case missed:
 		return setting.Count(a.Best.Rate) + "/s"
 	}

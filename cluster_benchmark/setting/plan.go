@@ -3,6 +3,7 @@ package setting
 import (
 	"cmp"
 	"reflect"
+	"runtime"
 	"slices"
 	"time"
 
@@ -12,7 +13,8 @@ import (
 // Plan describes a run. Each field with a name is a setting: a flag, and a key of profiles. Lists make a sweep.
 //
 // Tags: "only" limits a setting to profiles, or to the flags of a command; "from" and "to" are the bounds of a number; "unit" says that it
-// counts bytes; "words" are those for false and true; "wants" describes the valid values of a text.
+// counts bytes; "words" are those for false and true; "or" is a word that an integer may be instead;
+// "wants" describes the valid values of a text.
 type Plan struct {
 	Profile         string          // its name
 	Targets         []string        `name:"target" about:"what to measure, one after the other in each round"`
@@ -42,7 +44,7 @@ type Plan struct {
 	Processes       []bool          `name:"processes" words:"false,true" about:"whether each node runs in its own process, reached over TCP"`
 	Connections     []int           `name:"connections" from:"0" to:"4096" about:"with processes or connect: TCP connections to the leader that the clients share, at most one per client; 0: the clients are embedded in the leader's process"`
 	FrontEnd        []string        `name:"front-end" about:"with processes: how nodes in Go serve remote clients"`
-	Procs           []int           `name:"gomaxprocs" from:"0" to:"1024" about:"Go's limit for processors in use: of cluster and clients together or, with processes, of each process; 0: Go's own choice"`
+	Procs           []int           `name:"gomaxprocs" from:"0" to:"1024" or:"share" about:"Go's limit for processors in use: of cluster and clients together or, with processes, of each process; 0: Go's own choice; share: with processes, the cores divided by the nodes, at least one"`
 	NoStages        bool            `name:"stages" words:"on,off" about:"whether the engine measures the stages of its writes; if given as on, or without a value, tables show them and the use of the machine"`
 	Rounds          int             `name:"rounds" from:"1" to:"1000" about:"number of measurements of each target, interleaved"`
 	About           string          `name:"about" only:"profile" wants:"text" about:"description of the profile"`
@@ -130,6 +132,11 @@ func (p *Plan) combinations() ([]Scenario, error) {
 
 // simplify removes what means nothing beside the other settings, so that equal scenarios are equal.
 func (s *Scenario) simplify() {
+	if s.Procs == wordValue {
+		if s.Procs = 0; s.Processes { // otherwise one process has all cores
+			s.Procs = max(1, runtime.NumCPU()/s.Nodes)
+		}
+	}
 	if s.Rate == 0 {
 		s.Arrivals = ""
 	}

@@ -29,6 +29,7 @@ type Rule struct {
 	kind      reflect.Type // of one value
 	low, high float64
 	units     map[string]int // of an integer
+	word      string         // that stands for [wordValue] among integers
 	names     []string       // that a text must be one of, and the words for false and true
 }
 
@@ -42,6 +43,9 @@ func Rules(command ...string) (all []Rule) {
 	}
 	return all
 }
+
+// wordValue is the integer of a setting that was given as a word.
+const wordValue = -1
 
 // durationMax bounds times that have no bound of their own.
 const durationMax = 24 * time.Hour
@@ -83,6 +87,9 @@ func newRule(f reflect.StructField) Rule {
 	case r.kind.Kind() == reflect.Float64:
 		r.Wants = fmt.Sprintf("different numbers from %s to %s%s", from, to, several)
 	default:
+		if r.word = f.Tag.Get("or"); r.word != "" {
+			to += ", or " + r.word
+		}
 		r.Wants = fmt.Sprintf("different integers from %s to %s%s", from, to, several)
 	}
 	return r
@@ -146,6 +153,9 @@ func (r *Rule) parse(text string) (value any, ok bool) {
 	within := func(v float64) bool { return v >= r.low && v <= r.high }
 	switch r.kind {
 	case reflect.TypeFor[int]():
+		if r.word != "" && text == r.word {
+			return wordValue, true
+		}
 		n, ok := readInteger(text, r.units)
 		return n, ok && within(float64(n))
 	case reflect.TypeFor[float64]():
@@ -192,6 +202,8 @@ func (r *Rule) format(v reflect.Value) string {
 		return r.names[1]
 	case v.Kind() == reflect.Bool:
 		return r.names[0]
+	case r.word != "" && v.Int() == wordValue:
+		return r.word
 	case v.Kind() == reflect.Float64:
 		return strconv.FormatFloat(v.Float(), 'f', -1, 64)
 	}

@@ -3,6 +3,7 @@ package setting
 import (
 	"errors"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -385,5 +386,27 @@ func TestProfileErrorsNameTheLine(t *testing.T) {
 	_, err := ParseProfile("p.yaml", "p", []byte("nodes: [1, 2\nclients: 3\n"))
 	if err == nil || !strings.HasPrefix(err.Error(), "p.yaml:") || strings.Contains(err.Error(), "\n") || !strings.Contains(err.Error(), "not YAML") {
 		t.Errorf("broken YAML: %v, want one line with file and line", err)
+	}
+}
+
+func TestShareOfTheCores(t *testing.T) {
+	p := Defaults()
+	p.Nodes, p.Processes = []int{1, 15}, []bool{false, true}
+	rules := Rules()
+	rule := rules[slices.IndexFunc(rules, func(r Rule) bool { return r.Name == "gomaxprocs" })]
+	if err := rule.SetText(&p, "share"); err != nil || rule.Text(&p) != "share" {
+		t.Fatalf("share became %q, %v", rule.Text(&p), err)
+	}
+	scenarios, err := p.Scenarios()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []int
+	for _, s := range scenarios {
+		got = append(got, s.Procs)
+	}
+	slices.Sort(got)
+	if want := []int{0, 0, max(1, runtime.NumCPU()/15), runtime.NumCPU()}; !slices.Equal(got, want) {
+		t.Errorf("GOMAXPROCS is %v, want %v", got, want)
 	}
 }

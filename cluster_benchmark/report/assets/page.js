@@ -50,7 +50,7 @@
       if (x == null) continue; // a closed loop is at no rate
       const line = { letter: run.letter, target: run.target, others: others(run, setting), runs: [] }, key = JSON.stringify(line);
       if (!families.has(key)) families.set(key, line);
-      families.get(key).runs.push({ x, ...run.medians });
+      families.get(key).runs.push({ x, disturbed: run.disturbed, ...run.medians });
     }
     const all = [...families.values()].filter(line => line.runs.length > 1), lines = spread(all, 12);
     if (unique(lines.map(line => line.others)).length === 1) lines.forEach(line => line.others = "");
@@ -170,6 +170,19 @@
     place.dataset.curves = ys.filter(y => y.some(v => v != null)).length;
   };
 
+  // hollow marks the points of disturbed runs, each given as [x, y], by clearing their middle.
+  const hollow = (u, points) => points.filter(([, y]) => y != null).forEach(([x, y]) => {
+    u.ctx.save();
+    u.ctx.globalCompositeOperation = "destination-out";
+    u.ctx.globalAlpha = 1;
+    u.ctx.fillStyle = "#000";
+    u.ctx.beginPath();
+    u.ctx.arc(u.valToPos(x, "x", true), u.valToPos(y, "y", true), 2.5 * devicePixelRatio, 0, 2 * Math.PI);
+    u.ctx.fill();
+    u.ctx.restore();
+  });
+  const dots = line => ({ show: true, size: 8, fill: color(line) });
+
   // bands shows when something was done to the cluster of a run.
   const bands = (u, runs) => {
     runs.forEach(run => run.events.forEach(([from, to]) => {
@@ -255,14 +268,15 @@
     };
     for (const [field, , , tick] of figures) {
       const joined = uPlot.join(lines.map(line => [line.x, line[field]]));
+      const disturbed = lines.flatMap(line => line.runs.filter(run => run.disturbed).map(run => [run.x, run[field]]));
       chart("chart-sweep-" + field, joined[0], joined.slice(1), {
-        legend: { show: false }, height: 260, hooks: { setCursor: [u => say(u.cursor.idx == null ? null : joined[0][u.cursor.idx])] },
+        legend: { show: false }, height: 260, hooks: { draw: [u => hollow(u, disturbed)], setCursor: [u => say(u.cursor.idx == null ? null : joined[0][u.cursor.idx])] },
         scales: { x: { time: false, distr: logarithmic ? 3 : 1, range: [least, most] }, y: field === "rate" ? upwards : snug },
         axes: [
           { ...axis((u, ticks) => ticks.map(text)), splits: u => apart(all, place, room / (u.width - 88)) },
           { ...axis((u, ticks) => ticks.map(tick)), size: 58, ...field === "rate" ? {} : { splits: powers } },
         ],
-        series: [{}, ...lines.map(line => ({ ...series(line), points: { show: true, size: 6, fill: color(line) } }))],
+        series: [{}, ...lines.map(line => ({ ...series(line), points: dots(line) }))],
       });
     }
     say(null);
@@ -278,7 +292,8 @@
     if (!runs.length) return;
     for (const run of runs.toSorted((a, b) => a.overload.due - b.overload.due)) {
       const line = { letter: run.letter, target: run.target, others: others(run, "due/s") }, key = JSON.stringify(line);
-      if (!families.has(key)) families.set(key, { ...line, x: [], y: [] });
+      if (!families.has(key)) families.set(key, { ...line, x: [], y: [], disturbed: [] });
+      if (run.disturbed) families.get(key).disturbed.push([run.overload.due, run.medians.rate]);
       families.get(key).x.push(run.overload.due);
       families.get(key).y.push(run.medians.rate);
     }
@@ -291,11 +306,11 @@
     const times = v => capacities.length === 1 && capacities[0] ? ` (${digits(v / capacities[0])}×)` : "";
     const place = v => Math.log(v / from) / Math.log(to / from);
     chart("chart-overload", joined[0], joined.slice(1), {
-      scales: { x: { time: false, distr: 3, range: [from, to] }, y: upwards },
+      scales: { x: { time: false, distr: 3, range: [from, to] }, y: upwards }, hooks: { draw: [u => hollow(u, lines.flatMap(line => line.disturbed))] },
       axes: [{ ...axis((u, ticks) => ticks.map(v => short(v) + times(v))), splits: u => apart(all, place, 84 / (u.width - 100)) }, rates],
       series: [
         { label: "offered", value: (u, v) => v == null ? "–" : rate(v) + times(v) }, ...capacities.map(() => ideal("at best")),
-        ...lines.map(line => ({ ...series(line, (u, v) => rate(v)), points: { show: true, size: 6, fill: color(line) } })),
+        ...lines.map(line => ({ ...series(line, (u, v) => rate(v)), points: dots(line) })),
       ],
     });
   };
@@ -362,14 +377,14 @@
         x: { time: false, distr: logarithmic ? 3 : 1, range: logarithmic ? [x[0] / 1.15, x.at(-1) * 1.15] : [0, x.at(-1) * 1.05] },
         y: { distr: 3, range: (u, low, high) => around(Math.min(low, ...bounds), Math.max(high, ...bounds)) },
       },
-      hooks: { draw: [goals] },
+      hooks: { draw: [goals, u => hollow(u, lines.flatMap(line => line.points.filter(point => point.disturbed).map(point => [point.achieved, point.y])))] },
       axes: [
         { ...axis((u, ticks) => ticks.map(v => short(v) + "/s")), space: 70, ...logarithmic ? { splits: roomy } : {} },
         { ...axis((u, ticks) => ticks.map(time)), splits: powers, size: 64 },
       ],
       series: [{ label: "achieved put/s", value: (u, v) => rate(v) }, ...lines.map(line => ({
         ...series(line, (u, v, index, i) => v == null ? "–" : `${time(v)}, ${rate(at(line, x[i]).offered)} offered`),
-        paths: path(line), points: { show: true, size: 6, fill: color(line) },
+        paths: path(line), points: dots(line),
       }))],
     });
   };
