@@ -8,22 +8,28 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
 const dataFile = ".ci/figures/figures.json"
 
-// origin says what was measured, and where.
+// origin says what is measured, and where.
 type origin struct {
-	Commit  string `json:"commit"` // and its date
+	commit string
+	platform
+}
+
+type platform struct {
 	Machine string `json:"machine"`
 	Go      string `json:"go"`
 }
 
 // data has the figures of all sets.
 type data struct {
-	origin
-	Sets map[string]map[string]series `json:"sets"` // by set and label
+	platform
+	Commits map[string]string            `json:"commits"` // by set
+	Sets    map[string]map[string]series `json:"sets"`    // by set and label
 
 	missing error // what the tables asked for in vain
 }
@@ -36,10 +42,11 @@ const absent = -1
 
 // Names of figures. Times are in microseconds.
 const (
-	rate   = "put_per_s"
-	p50    = "p50"
-	p99    = "p99"
-	stolen = "stolen" // part of the processor time that the host withheld
+	rate      = "put_per_s"
+	p50       = "p50"
+	p99       = "p99"
+	stolen    = "stolen"    // CPU steal, as a part of all processor time
+	disturbed = "disturbed" // 1 for a round that the suite calls so
 )
 
 // put records a value of a round, counted from 1.
@@ -73,36 +80,132 @@ func (d *data) save() error {
 	return os.WriteFile(dataFile, append(numberOnItsLine.ReplaceAll(text, []byte("$1")), '\n'), 0o644)
 }
 
-// rounds returns the values of a figure. A series that was never measured is an error, which is kept in d.missing.
-func (d *data) rounds(set, label, figure string) []float64 {
+// length returns the number of rounds.
+func (s series) length() (rounds int) {
+	for _, values := range s {
+		rounds = max(rounds, len(values))
+	}
+	return rounds
+}
+
+// isQuiet reports whether a round, counted from 0, was not disturbed.
+func (s series) isQuiet(round int) bool {
+	return round >= len(s[disturbed]) || s[disturbed][round] != 1
+}
+
+// add appends rounds to a set. They get the same numbers in all its series, so that ratios stay within rounds.
+func (d *data) add(set string, more map[string]series) {
+	if d.Sets[set] == nil {
+		d.Sets[set] = map[string]series{}
+	}
+	before := 0
+	for _, s := range d.Sets[set] {
+		before = max(before, s.length())
+	}
+	for label, s := range more {
+		if d.Sets[set][label] == nil {
+			d.Sets[set][label] = series{}
+		}
+		for figure, values := range s {
+			for i, v := range values {
+				d.Sets[set][label].put(figure, before+i+1, v)
+			}
+		}
+	}
+}
+
+// quietMin returns how many quiet rounds a figure of a set needs.
+func quietMin(name string) int {
+	if i := slices.IndexFunc(sets, func(s set) bool { return s.name == name }); i >= 0 {
+		return min(sets[i].rounds, report.RoundsMin)
+	}
+	return report.RoundsMin
+}
+
+// finished reports whether four fifths of a set's rounds were quiet in each series. That leaves
+// enough in which both sides of a ratio were.
+func (d *data) finished(of *set) bool {
+	for _, s := range d.Sets[of.name] {
+		quiet := 0
+		for round := range s.length() {
+			if s.isQuiet(round) {
+				quiet++
+			}
+		}
+		if quiet < max(quietMin(of.name), of.rounds*4/5) {
+			return false
+		}
+	}
+	return len(d.Sets[of.name]) > 0
+}
+
+// series returns a series. One that was never measured is an error, which is kept in d.missing.
+func (d *data) series(set, label string) series {
 	s, measured := d.Sets[set][label]
 	if !measured {
 		d.missing = errors.Join(d.missing, fmt.Errorf("set %s has no series %q", set, label))
 	}
-	return s[figure]
+	return s
 }
 
-// median returns the median of the valid rounds, or absent.
-func (d *data) median(set, label, figure string) float64 {
-	return validMedian(d.rounds(set, label, figure))
+// sample has the values of the valid rounds that count for a figure, in ascending order.
+type sample struct {
+	values []float64
+	// mark is disturbedMark if there were too few quiet rounds, so that the others count too.
+	mark string
 }
 
-func validMedian(rounds []float64) float64 {
-	values := slices.DeleteFunc(slices.Clone(rounds), func(v float64) bool { return v == absent })
-	if len(values) == 0 {
+const disturbedMark = "†"
+
+// newSample returns the quiet values if there are enough, and otherwise all.
+func newSample(set string, all, quiet []float64) sample {
+	s := sample{values: quiet}
+	if len(quiet) < min(quietMin(set), len(all)) {
+		s = sample{all, disturbedMark}
+	}
+	slices.Sort(s.values)
+	return s
+}
+
+// median returns absent if there are no values.
+func (s sample) median() float64 {
+	if len(s.values) == 0 {
 		return absent
 	}
-	return result.Median(values)
+	return result.Median(s.values)
 }
 
-// ratios returns the ratios of two series within each round that has both, in ascending order.
-func (d *data) ratios(set, of, to, figure string) (all []float64) {
-	above, below := d.rounds(set, of, figure), d.rounds(set, to, figure)
-	for i := range min(len(above), len(below)) {
-		if above[i] != absent && below[i] > 0 {
-			all = append(all, above[i]/below[i])
+// sample returns the values of a figure.
+func (d *data) sample(set, label, figure string) sample {
+	var all, quiet []float64
+	s := d.series(set, label)
+	for round, v := range s[figure] {
+		if v == absent {
+			continue
+		}
+		if all = append(all, v); s.isQuiet(round) {
+			quiet = append(quiet, v)
 		}
 	}
-	slices.Sort(all)
-	return all
+	return newSample(set, all, quiet)
+}
+
+func (d *data) median(set, label, figure string) float64 {
+	return d.sample(set, label, figure).median()
+}
+
+// ratios returns the ratios of two series within each round that has both.
+func (d *data) ratios(set, of, to, figure string) sample {
+	var all, quiet []float64
+	above, below := d.series(set, of), d.series(set, to)
+	for round := range min(len(above[figure]), len(below[figure])) {
+		a, b := above[figure][round], below[figure][round]
+		if a == absent || b <= 0 {
+			continue
+		}
+		if all = append(all, a/b); above.isQuiet(round) && below.isQuiet(round) {
+			quiet = append(quiet, a/b)
+		}
+	}
+	return newSample(set, all, quiet)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/report"
@@ -32,64 +33,61 @@ func across[T any](t *table, title string, values []T, cell func(T) string) {
 	t.row(cells...)
 }
 
-// count returns the median rate of a series, to three significant digits.
-func (d *data) count(set, label string) string {
-	v := d.median(set, label, rate)
-	if v == absent {
+// format returns the median of a sample as text, with its mark.
+func (s sample) format(text func(float64) string) string {
+	if len(s.values) == 0 {
 		return noValue
 	}
-	return setting.Count(report.ThreeDigits(v))
+	return text(s.median()) + s.mark
+}
+
+func twoDecimals(v float64) string { return fmt.Sprintf("%.2f", v) }
+
+// count returns the median rate of a series, to three significant digits.
+func (d *data) count(set, label string) string {
+	return d.sample(set, label, rate).format(func(v float64) string { return setting.Count(report.ThreeDigits(v)) })
 }
 
 // time returns the median of a figure in microseconds, with its unit.
 func (d *data) time(set, label, figure string) string {
-	switch us := d.median(set, label, figure); {
-	case us == absent:
-		return noValue
-	case us >= 100e3:
-		return fmt.Sprintf("%.1f s", us/1e6)
-	case us >= 10e3:
-		return fmt.Sprintf("%.0f ms", us/1e3)
-	default:
+	return d.sample(set, label, figure).format(func(us float64) string {
+		switch {
+		case us >= 100e3:
+			return fmt.Sprintf("%.1f s", us/1e6)
+		case us >= 10e3:
+			return fmt.Sprintf("%.0f ms", us/1e3)
+		}
 		return fmt.Sprintf("%.2g ms", us/1e3)
-	}
+	})
 }
 
 // part returns the median of a figure that is a ratio itself.
 func (d *data) part(set, label, figure string) string {
-	if v := d.median(set, label, figure); v != absent {
-		return fmt.Sprintf("%.2f", v)
-	}
-	return noValue
+	return d.sample(set, label, figure).format(twoDecimals)
 }
 
 // ratio returns the median of the ratios within rounds.
 func (d *data) ratio(set, of, to, figure string) string {
-	all := d.ratios(set, of, to, figure)
-	if len(all) == 0 {
-		return noValue
-	}
-	return fmt.Sprintf("%.2f", result.Median(all))
+	return d.ratios(set, of, to, figure).format(twoDecimals)
 }
 
 // spread is ratio with the range of the middle half of the rounds.
 func (d *data) spread(set, of, to, figure string) string {
-	all := d.ratios(set, of, to, figure)
-	if len(all) == 0 {
-		return noValue
-	}
-	quarter := len(all) / 4
-	return fmt.Sprintf("%.2f (%.2f to %.2f)", result.Median(all), all[quarter], all[len(all)-1-quarter])
+	s := d.ratios(set, of, to, figure)
+	return s.format(func(median float64) string {
+		quarter := len(s.values) / 4
+		return fmt.Sprintf("%.2f (%.2f to %.2f)", median, s.values[quarter], s.values[len(s.values)-1-quarter])
+	})
 }
 
-// withheld returns the median share of the processor time that the host withheld from the runs of a set.
-func (d *data) withheld(set string) string {
+// steal returns the median CPU steal of all runs of a set.
+func (d *data) steal(set string) string {
 	var shares []float64
 	for _, s := range d.Sets[set] {
 		shares = append(shares, s[stolen]...)
 	}
-	if v := validMedian(shares); v != absent {
-		return fmt.Sprintf("%.0f %%", 100*v)
+	if shares = slices.DeleteFunc(shares, func(v float64) bool { return v == absent }); len(shares) == 0 {
+		return "not measured"
 	}
-	return "not measured"
+	return fmt.Sprintf("%.0f %%", 100*result.Median(shares))
 }

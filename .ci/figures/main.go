@@ -33,25 +33,49 @@ func run(names []string) error {
 	if err != nil {
 		return err
 	}
-	d, err := dataFor(len(chosen) == len(sets))
+	now, err := here()
 	if err != nil {
 		return err
 	}
-	for _, s := range chosen {
-		begun := time.Now()
-		if d.Sets[s.name], err = s.measure(); err != nil {
-			return fmt.Errorf("set %s: %w", s.name, err)
+	d, err := dataFor(now, len(names) == 0)
+	if err != nil {
+		return err
+	}
+	for attempt := range attemptsMax {
+		for i := range chosen {
+			s := &chosen[i]
+			anew := d.Commits[s.name] != now.commit || (attempt == 0 && len(names) > 0)
+			if anew || !d.finished(s) {
+				if err := d.extend(s, now, anew); err != nil {
+					return fmt.Errorf("set %s: %w", s.name, err)
+				}
+			}
 		}
-		if now, err := here(); err != nil || now != d.origin {
-			return errors.Join(errors.New("the code has changed during the run"), err)
-		}
-		if err := d.save(); err != nil {
-			return err
-		}
-		fmt.Printf("%s: took %v; withheld by the host: %s\n", s.name, time.Since(begun).Round(time.Second), d.withheld(s.name))
 	}
 	_, err = writePages(d)
 	return err
+}
+
+// attemptsMax is how often one run measures a set that stays disturbed.
+const attemptsMax = 3
+
+// extend measures a set, and saves its rounds after those that it has, or in their place.
+func (d *data) extend(s *set, at origin, anew bool) error {
+	begun := time.Now()
+	more, err := s.measure()
+	if err != nil {
+		return err
+	}
+	if now, err := here(); err != nil || now != at {
+		return errors.Join(errors.New("the code has changed during the run"), err)
+	}
+	if anew {
+		delete(d.Sets, s.name)
+	}
+	d.add(s.name, more)
+	d.Commits[s.name] = at.commit
+	fmt.Printf("%s: took %v; CPU steal: %s; finished: %v\n", s.name, time.Since(begun).Round(time.Second), d.steal(s.name), d.finished(s))
+	return d.save()
 }
 
 func check() error {
@@ -83,18 +107,14 @@ func choose(names []string) (chosen []set, err error) {
 	return chosen, nil
 }
 
-// dataFor returns the data to add to: none if all sets are measured, or else the saved ones, which must be of this commit and machine.
-func dataFor(all bool) (*data, error) {
-	now, err := here()
-	if err != nil {
-		return nil, err
-	}
+// dataFor returns the saved data, which must be of this machine unless all sets are measured.
+func dataFor(now origin, all bool) (*data, error) {
 	d, err := load()
 	switch {
-	case all || errors.Is(err, fs.ErrNotExist):
-		return &data{origin: now, Sets: map[string]map[string]series{}}, nil
-	case err == nil && d.origin != now:
-		return nil, fmt.Errorf("the saved figures are of %v, and this is %v: measure all sets", d.origin, now)
+	case errors.Is(err, fs.ErrNotExist), err == nil && d.platform != now.platform && all:
+		return &data{platform: now.platform, Commits: map[string]string{}, Sets: map[string]map[string]series{}}, nil
+	case err == nil && d.platform != now.platform:
+		return nil, fmt.Errorf("the saved figures are of %v, and this is %v: measure all sets", d.platform, now.platform)
 	}
 	return d, err
 }
@@ -109,12 +129,12 @@ func here() (origin, error) {
 	if len(changes) > 0 {
 		return origin{}, fmt.Errorf("figures are for a commit; commit or stash these files first:\n%s", changes)
 	}
-	commit, err := exec.Command("git", append([]string{"log", "-1", "--format=%h of %cs"}, code...)...).Output()
+	commit, err := exec.Command("git", append([]string{"log", "-1", "--format=%h"}, code...)...).Output()
 	if err != nil {
 		return origin{}, fmt.Errorf("git log: %w", err)
 	}
 	m := result.ThisMachine(".")
 	release, _, _ := strings.Cut(m.Kernel, "-")
 	machine := fmt.Sprintf("%s, %s %s, %s", report.Machine(&m), m.OS, release, m.Filesystem)
-	return origin{strings.TrimSpace(string(commit)), machine, runtime.Version()}, nil
+	return origin{strings.TrimSpace(string(commit)), platform{machine, runtime.Version()}}, nil
 }

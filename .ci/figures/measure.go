@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -83,10 +84,13 @@ func record(all map[string]series, label string, round int, r *result.Result) {
 	if all[label] == nil {
 		all[label] = series{}
 	}
+	put := func(figure string, value float64) { all[label].put(figure, round, value) }
+	if r.Disturbed != "" {
+		put(disturbed, 1)
+	}
 	if r.Invalid != "" {
 		return
 	}
-	put := func(figure string, value float64) { all[label].put(figure, round, value) }
 	put(rate, math.Round(r.PutPerS))
 	put(p50, math.Round(r.Latency.P50))
 	put(p99, math.Round(r.Latency.P99))
@@ -111,7 +115,7 @@ func record(all map[string]series, label string, round int, r *result.Result) {
 
 func hundredths(v float64) float64 { return math.Round(100*v) / 100 }
 
-// highestRates returns the answer of each library's search, 0 for none.
+// highestRates returns the answer of each library's search, 0 for none, and whether that is only a lower bound.
 func highestRates(probes []result.Result) map[string]series {
 	byTarget := map[string][]result.Result{}
 	for _, r := range probes {
@@ -119,18 +123,22 @@ func highestRates(probes []result.Result) map[string]series {
 	}
 	all := map[string]series{}
 	for target, own := range byTarget {
-		all[target] = series{rate: {0}}
-		for i, probe := range own {
-			if probe.Disturbance != nil {
-				all[target].put(stolen, i+1, hundredths(probe.Disturbance.Stolen))
+		var shares []float64
+		for _, probe := range own {
+			shares = append(shares, cmp.Or(probe.Disturbance, &result.Disturbance{}).Stolen)
+		}
+		s := series{rate: {0}, "at_least": {0}, stolen: {hundredths(result.Median(shares))}}
+		a := result.Sustained(own, *own[0].Goal)
+		if a.Best != nil {
+			s[rate][0] = a.Best.Rate
+		}
+		if a.Above == nil || a.Above.Outcome != result.Missed {
+			s["at_least"][0] = 1
+			if a.Above != nil && a.Above.Disturbed > 0 {
+				s.put(disturbed, 1, 1)
 			}
 		}
-		if a := result.Sustained(own, *own[0].Goal); a.Best != nil {
-			all[target][rate][0] = a.Best.Rate
-			if a.Above == nil || a.Above.Outcome != result.Missed {
-				all[target]["at_least"] = []float64{1}
-			}
-		}
+		all[target] = s
 	}
 	return all
 }

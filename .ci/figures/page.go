@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strings"
 )
 
 var pages = []string{"README.md", "docs/performance.md"}
@@ -42,7 +43,11 @@ func fill(page string, d *data) (filled string, err error) {
 			err = fmt.Errorf("there is no table %q", parts[2])
 			return old
 		}
-		return parts[1] + table(d) + parts[3]
+		text := table(d)
+		if strings.Contains(text, disturbedMark) {
+			text += "\n" + disturbedMark + " Other work disturbed the machine in most of these rounds.\n"
+		}
+		return parts[1] + text + parts[3]
 	})
 	if err != nil {
 		return "", err

@@ -34,3 +34,21 @@ func TestFillKeepsTheText(t *testing.T) {
 		}
 	}
 }
+
+func TestDisturbedRoundsAreRepeatedOrMarked(t *testing.T) {
+	s, d := &set{name: "s", rounds: 6}, &data{Sets: map[string]map[string]series{}}
+	d.add("s", map[string]series{
+		"a": {rate: {1, 1, 1, 1, 8, 8}, disturbed: {1, 1, 1, 1}},
+		"b": {rate: {4, 4, 4, 4, 4, 4}},
+	})
+	if count, ratio := d.count("s", "a"), d.ratio("s", "a", "b", rate); d.finished(s) || count != "1†" || ratio != "0.25†" || d.count("s", "b") != "4" {
+		t.Errorf("with two quiet rounds: finished is %v, and the figures are %s and %s", d.finished(s), count, ratio)
+	}
+	d.add("s", map[string]series{
+		"a": {rate: {8, 8, 8, 8, 1, 1}, disturbed: {absent, absent, absent, absent, 1, 1}},
+		"b": {rate: {4, 4, 4, 4, 4, 4}},
+	})
+	if count, ratio := d.count("s", "a"), d.ratio("s", "a", "b", rate); !d.finished(s) || count != "8" || ratio != "2.00" {
+		t.Errorf("with six quiet rounds: finished is %v, and the figures are %s and %s", d.finished(s), count, ratio)
+	}
+}

@@ -44,11 +44,17 @@ func label(values ...any) string {
 
 func byClients(r *result.Result) string { return label(r.Target, r.Clients) }
 
+func byLoad(r *result.Result) string {
+	return label(r.Target, r.Rate/float64(r.Capacity), r.Event != "")
+}
+
 var sets = []set{
 	{"libraries", 10, one("peers one-in-flight" + libraries + brief), byClients},
 	{"callbacks", 10, one("peers one-in-flight --callbacks --target millrace --peer raft-rs" + brief), byClients},
 	{"processes", 10, one("run one-in-flight --processes=false,true" + brief),
 		func(r *result.Result) string { return label(r.Processes, r.Clients) }},
+	{"deployed", 6, one("peers one-in-flight --processes --connections 0 --gomaxprocs 0,share --clients 1,256" + libraries + brief),
+		func(r *result.Result) string { return label(r.Target, r.Clients, r.Procs > 0) }},
 	{"memory", 10, one("peers minimized --clients 1,64,256 --callbacks=false,true --target millrace --peer etcd,raft-rs --duration 400ms --warmup 150ms"),
 		func(r *result.Result) string { return label(r.Target, r.Callbacks, r.Clients) }},
 	{"in-flight", 10, one(many + " --inflight 16,64 --target millrace,ceiling-disk"),
@@ -68,8 +74,8 @@ var sets = []set{
 		func(r *result.Result) string { return label(r.FrontEnd != "", r.Clients) }},
 	{"zones", 6, one("peers three-zones --clients 1,256" + libraries + brief), byClients},
 	{maxRate, 1, one("max-rate three-zones --connections 1 --p99 10ms"), nil},
-	{"overload", 1, one("peers overload --warmup 3s --peer " + inGo),
-		func(r *result.Result) string { return label(r.Target, r.Rate/float64(r.Capacity), r.Event != "") }},
+	{"overload", 1, one("peers overload --warmup 3s --peer " + inGo), byLoad},
+	{"fast-overload", 1, one("peers overload --capacity 10000 --rate 12000,20000,50000 --event none --attempts 1 --warmup 4s --duration 4s --peer etcd"), byLoad},
 	{"snapshot", 6, one("run snapshot-under-load --event snapshot"), func(r *result.Result) string { return r.Target }},
 	{idleGroups, 6, nil, nil},
 }

@@ -12,6 +12,7 @@ import (
 var tables = map[string]func(*data) string{
 	"headline": headline, "libraries": librariesTable, "raft-rs": raftRS, "memory": memory, "in-flight": inFlight, "processes": processes,
 	"on-disk": onDisk, "connections": connections, "zones": zones, "overload": overload, "groups": groups, "idle-groups": idle, "settings": settings, "method": method,
+	"deployed": deployed, "fast-overload": fastOverload,
 }
 
 const (
@@ -127,11 +128,14 @@ func connections(d *data) string {
 func zones(d *data) string {
 	t := newTable("library", "1 client, write/s", "p99", "256 clients, write/s", "p99", "highest rate with p99 below 10 ms")
 	for _, target := range targets {
-		highest := d.count(maxRate, target)
-		if highest == "0" {
-			highest = "none"
-		} else if d.median(maxRate, target, "at_least") != absent {
+		highest, lowerBound := d.count(maxRate, target), d.median(maxRate, target, "at_least") > 0
+		switch found := d.median(maxRate, target, rate) > 0; {
+		case lowerBound && found:
 			highest = "at least " + highest
+		case lowerBound:
+			highest = "unknown"
+		case !found:
+			highest = "none"
 		}
 		alone, together := label(target, 1), label(target, 256)
 		t.row(titles[target], d.count("zones", alone), d.time("zones", alone, p99), d.count("zones", together), d.time("zones", together, p99), highest)
@@ -146,12 +150,43 @@ func overload(d *data) string {
 		for _, times := range []float64{1.2, 2, 5, 10} {
 			cells = append(cells, d.part("overload", label(target, times, false), "of_capacity"))
 		}
-		stalled := label(target, 0.5, true)
-		recovery := d.time("overload", stalled, "recovery")
-		if d.median("overload", stalled, "recovery") == 0 {
-			recovery = "none"
-		}
-		t.row(append(cells, recovery)...)
+		t.row(append(cells, d.recovery("overload", target))...)
+	}
+	return t.String()
+}
+
+// fastOverload is the other side of etcd's limit of 5,000 unapplied entries.
+func fastOverload(d *data) string {
+	t := newTable("offered, times a capacity of 10,000", "1.2", "2", "5")
+	for _, target := range []string{millrace, "etcd"} {
+		answered := func(times float64) string { return d.part("fast-overload", label(target, times, false), "of_capacity") }
+		t.row(titles[target], answered(1.2), answered(2), answered(5))
+	}
+	return t.String()
+}
+
+func (d *data) recovery(set, target string) string {
+	stalled := label(target, 0.5, true)
+	if s := d.sample(set, stalled, "recovery"); s.median() == 0 {
+		return "none" + s.mark
+	}
+	return d.time(set, stalled, "recovery")
+}
+
+// deployed gives each library in Go the faster of Go's default and its share of the cores, and says which.
+func deployed(d *data) string {
+	t := newTable("write/s", "1 client", "256 clients")
+	for _, target := range targets {
+		across(t, titles[target], []int{1, 256}, func(n int) string {
+			all, share := label(target, n, false), label(target, n, true)
+			switch {
+			case target == rust:
+				return d.count("deployed", share) + " (one thread)"
+			case d.median("deployed", share, rate) > d.median("deployed", all, rate):
+				return d.count("deployed", share) + " (share)"
+			}
+			return d.count("deployed", all) + " (all cores)"
+		})
 	}
 	return t.String()
 }
@@ -194,8 +229,8 @@ func settings(d *data) string {
 
 func method(d *data) string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "All figures are of commit %s, built with %s, on a virtual machine: %s.\n", d.Commit, d.Go, d.Machine)
-	t := newTable("command", "host withheld")
+	fmt.Fprintf(&text, "All figures are from builds with %s, on a virtual machine: %s.\n", d.Go, d.Machine)
+	t := newTable("command", "commit", "CPU steal")
 	for _, s := range sets {
 		commands := "`" + strings.Join(slices.Compact(s.commands()), "`<br>`") + "`"
 		if len(s.calls) > 1 {
@@ -203,7 +238,7 @@ func method(d *data) string {
 		} else if s.name == idleGroups {
 			commands += fmt.Sprintf("<br>%d times", s.rounds)
 		}
-		t.row(commands, d.withheld(s.name))
+		t.row(commands, d.Commits[s.name], d.steal(s.name))
 	}
 	return text.String() + "\n" + t.String()
 }
