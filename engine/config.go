@@ -444,6 +444,9 @@ type Config struct {
 	// WALBackend selects the code that writes the log files in Dir. Both read each other's files.
 	// Default: [wal.BackendDirect].
 	WALBackend wal.Backend
+	// WALWrites selects how writes reach the log files in Dir: past the page cache or through it,
+	// and with or without io_uring. [Metrics].WAL shows the outcome. Default: [wal.WritesAuto].
+	WALWrites wal.WriteMode
 	// EventLoops is the number of gnet event loops that read from peers, 0 to 64. Default: 0, each
 	// connection has its own goroutine for that, which is faster but needs more memory; see
 	// [netio.Config]. It must be 0 if Transport is set.
@@ -658,6 +661,9 @@ func (c *Config) validate() error {
 	}
 	if c.WALBackend != wal.BackendDirect && c.WALBackend != wal.BackendTidwall {
 		return fault.Config("WALBackend", c.WALBackend, fmt.Sprintf("%s or %s", wal.BackendDirect, wal.BackendTidwall))
+	}
+	if want := c.WALWrites.Check(c.WALBackend); want != nil {
+		return fault.Config("WALWrites", c.WALWrites, want.Error())
 	}
 	return c.validateSizes()
 }

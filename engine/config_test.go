@@ -138,6 +138,7 @@ func TestConfigRefusals(t *testing.T) {
 			"TLS is set, want nil when a Transport is given, which secures its connections itself"},
 		{"ForwardTimeout", func(c *Config) { c.ForwardTimeout = -time.Second }, "ForwardTimeout is -1s, want a duration above 0"},
 		{"WALBackend", func(c *Config) { c.WALBackend = "raft-wal" }, "WALBackend is raft-wal, want direct or tidwall"},
+		{"WALWrites", func(c *Config) { c.WALWrites = "mmap" }, "WALWrites is mmap, want auto, direct, buffered or no-io-uring"},
 		{"StageInterval", func(c *Config) { c.StageInterval = time.Second }, "StageInterval is 1s, want 0 without Stages"},
 		{"StageInterval", func(c *Config) { c.Stages, c.StageInterval = func(StageTime) {}, -1 }, "StageInterval is -1ns, want a duration above 0"},
 		{"EntryTime", func(c *Config) { c.EntryTime = time.Microsecond }, "EntryTime is 1µs, want 1ms or more, or 0 for no time"},

@@ -43,7 +43,7 @@ func MemoryLog() Log { return memoryLog{wal.NewMemory()} }
 func openLog(c *Config, manyGroups bool) (pipeline.Log, error) {
 	l, err := wal.Open(wal.Config{
 		Dir: c.Dir, ClusterID: c.ClusterID, Node: c.NodeID,
-		Backend: c.WALBackend, SegmentBytes: c.SegmentBytes, SpareBytes: c.SpareBytes, PreparedBytes: c.PreparedBytes,
+		Backend: c.WALBackend, Writes: c.WALWrites, SegmentBytes: c.SegmentBytes, SpareBytes: c.SpareBytes, PreparedBytes: c.PreparedBytes,
 		RecentBytesMax: c.RecentBytesMax, RecentShared: manyGroups, Logger: c.logger(ComponentLog),
 	})
 	if err != nil {

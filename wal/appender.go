@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // batch is a sequence of encoded records in the format of the segment files.
@@ -12,7 +11,8 @@ import (
 // Owner: the writer goroutine.
 type batch struct {
 	first   uint64 // sequence number of the first record
-	bytes   []byte
+	bytes   []byte // in buffer
+	buffer  buffer
 	records []span
 	frames  []codec.Frame // payloads of the records that hold frames, in order
 }
@@ -20,20 +20,24 @@ type batch struct {
 // span is the position of a record in a batch: start of its length prefix, start of its header, end.
 type span struct{ start, data, end int }
 
-// batchBytesKept is the capacity up to which the batch buffer is reused.
-const batchBytesKept = 8 << 20
-
+// reset empties the batch and releases its memory.
 func (b *batch) reset(first uint64) {
-	if cap(b.bytes) > batchBytesKept {
-		b.bytes = nil
-	}
+	b.buffer.release()
 	clear(b.frames)
-	b.first, b.bytes, b.records, b.frames = first, b.bytes[:0], b.records[:0], b.frames[:0]
+	b.first, b.bytes, b.records, b.frames = first, nil, b.records[:0], b.frames[:0]
+}
+
+// grow makes room for more bytes.
+func (b *batch) grow(more int) {
+	if size := len(b.bytes) + more; size > cap(b.bytes) {
+		b.bytes = append(b.buffer.get(size)[:0], b.bytes...)
+	}
 }
 
 // add appends a record and sets the CRC in h.
 func (b *batch) add(h *header, payload []byte, payloadCRC uint32) {
 	h.payload = len(payload)
+	b.grow(binary.MaxVarintLen32 + headerSize + len(payload))
 	start := len(b.bytes)
 	b.bytes = binary.AppendUvarint(b.bytes, uint64(headerSize+len(payload)))
 	data := len(b.bytes)
@@ -42,23 +46,6 @@ func (b *batch) add(h *header, payload []byte, payloadCRC uint32) {
 	h.put(b.bytes[data:], payloadCRC)
 	b.bytes = append(b.bytes, payload...)
 	b.records = append(b.records, span{start, data, len(b.bytes)})
-}
-
-// syncer syncs the newest segment, for an appender.
-//
-// Owner: the writer goroutine.
-type syncer struct {
-	// busy says that writes have queued up, so that the process has other work during a sync. A single write finds it
-	// idle, and the plain call then writes a tenth more.
-	busy   bool
-	beside vfs.Syncer
-}
-
-func (s *syncer) sync(f vfs.File) error {
-	if s.busy {
-		return s.beside.Sync(f)
-	}
-	return f.Sync()
 }
 
 // appender appends batches to the log. After an error only Close may be called.

@@ -37,6 +37,34 @@ const (
 	BackendTidwall Backend = "tidwall"
 )
 
+// WriteMode selects how a log's writes reach the disk. The files are the same, so it may change with each start.
+type WriteMode string
+
+const (
+	// WritesAuto, the default, leaves the choice to the log. In this version that is [WritesBuffered].
+	WritesAuto WriteMode = "auto"
+	// WritesDirect writes whole pages past the page cache, with O_DIRECT. That takes less CPU time and leaves the cache to the
+	// program. But old entries are always read from disk, and ending a segment takes more requests, which lowers the
+	// throughput of a saturated disk. It needs [BackendDirect]. Except on Linux's ext4 and XFS, the log warns and uses the cache.
+	WritesDirect WriteMode = "direct"
+	// WritesBuffered writes to the page cache and then syncs.
+	WritesBuffered WriteMode = "buffered"
+	// WritesNoIOUring is [WritesAuto] without io_uring, which the others use from Linux 5.15 on unless the process has a
+	// seccomp filter. Use it to see every write and sync with strace, and in programs that install a filter while the log is open.
+	WritesNoIOUring WriteMode = "no-io-uring"
+)
+
+// Check returns an error that says what is expected if the mode is unknown or does not suit a backend. It accepts the empty mode.
+func (m WriteMode) Check(b Backend) error {
+	switch {
+	case m == WritesDirect && b == BackendTidwall:
+		return fmt.Errorf("%s, %s or %s with backend %s", WritesAuto, WritesBuffered, WritesNoIOUring, b)
+	case m != "" && m != WritesAuto && m != WritesDirect && m != WritesBuffered && m != WritesNoIOUring:
+		return fmt.Errorf("%s, %s, %s or %s", WritesAuto, WritesDirect, WritesBuffered, WritesNoIOUring)
+	}
+	return nil
+}
+
 // Config holds the settings of a log. [Open] copies and validates it. Fields with a default use it when they are zero.
 type Config struct {
 	// Dir is the directory of the log. Required. Open creates it, and its parents, if needed. It belongs to one node, and
@@ -49,6 +77,8 @@ type Config struct {
 	Node codec.NodeID
 	// Backend writes the segment files. Default: [BackendDirect].
 	Backend Backend
+	// Writes selects how writes reach the disk; [Stats] shows the outcome. Default: [WritesAuto].
+	Writes WriteMode
 	// SegmentBytes is the size at which a segment file is full, 4 KiB to 1 GiB. A segment ends with the record that reaches
 	// this size; the first one may end earlier, so that nodes don't begin segments at the same time. Default: 4 MiB.
 	//
@@ -130,6 +160,9 @@ func (c *Config) validate() error {
 		return fmt.Errorf("wal: PreparedBytes is %d, want 0 with backend %q, whose files grow", c.PreparedBytes, c.Backend)
 	case c.ReclaimPercent < ReclaimPercentMin || c.ReclaimPercent > ReclaimPercentMax:
 		return fmt.Errorf("wal: ReclaimPercent is %d, want %d to %d", c.ReclaimPercent, ReclaimPercentMin, ReclaimPercentMax)
+	}
+	if err := c.Writes.Check(c.Backend); err != nil {
+		return fmt.Errorf("wal: Writes is %s, want %w", brief.Quote(string(c.Writes)), err)
 	}
 	return nil
 }

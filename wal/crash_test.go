@@ -14,18 +14,18 @@ import (
 // and the log can always be opened.
 func TestCrashAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	for _, b := range []Backend{BackendTidwall, BackendDirect} {
-		t.Run(string(b), func(t *testing.T) { crashAtEveryOperation(t, b) })
+	for _, way := range ways {
+		t.Run(way.String(), func(t *testing.T) { crashAtEveryOperation(t, way) })
 	}
 }
 
-func crashAtEveryOperation(t *testing.T, b Backend) {
+func crashAtEveryOperation(t *testing.T, way way) {
 	seeds := uint64(12)
 	if !*thorough {
 		seeds = 4
 	}
 	w := newWorld()
-	w.cfg.Backend = b
+	way.set(&w.cfg)
 	cuts, op := 0, 0
 	w.fault.Before(func(o vfs.Op, name string) {
 		if op++; !changes(o) {
@@ -64,9 +64,7 @@ func TestCrashDuringRepair(t *testing.T) {
 	cuts, repairs := 0, 0
 	for n := 1; ; n += step {
 		w := newWorld()
-		if n%2 == 0 {
-			w.cfg.Backend = BackendTidwall
-		}
+		ways[n/step%len(ways)].set(&w.cfg)
 		killed, err := w.until(n, func() error { return w.script(3) })
 		if err != nil {
 			t.Fatal(err)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -18,6 +17,8 @@ import (
 // marks the end of the log. The zeros extend to the end of the page, which spares the system reading the rest of it from
 // disk.
 //
+// With pages it writes past the page cache. Most batches then take one request, which both writes and syncs.
+//
 // Owner: the writer goroutine.
 type directAppender struct {
 	fsys    vfs.FS
@@ -28,6 +29,7 @@ type directAppender struct {
 	rolled  []uint64
 	spares  *spares // nil: segments grow, as with [tidwallAppender], for which simulations use this type
 	padding padding // without spares
+	pages   *pages  // nil: writes go through the page cache
 	syncer  *syncer
 	syncs   int             // of the newest segment
 	behind  [pageBytes]byte // bytes of the batch that zeros temporarily replace
@@ -36,11 +38,12 @@ type directAppender struct {
 	// Invariant: after the first sync, the newest segment holds nothing that is not durable except for unsynced, at unsyncedAt.
 	unsynced   []byte
 	unsyncedAt int
+	postponed  bool // unsynced is left to be written by the sync
 	opening    bool // there was no sync yet
 }
 
 // pageBytes is the usual page size. On systems with larger pages a write may first have to read from disk.
-const pageBytes = 4 << 10
+const pageBytes = vfs.PageBytes
 
 // openDirectAppender continues after the last record of the newest segment, which is the end of its file. With spares it
 // fills the rest of the segment with zeros, which become durable together with the first record.
@@ -65,6 +68,25 @@ func openDirectAppender(fsys vfs.FS, folder string, tail segment, segmentBytes i
 	return a, nil
 }
 
+// writeDirectly makes the appender bypass the page cache. It must be called before the first batch, and changes nothing
+// if it fails.
+func (a *directAppender) writeDirectly(tail string) error {
+	p := new(pages)
+	if err := p.load(a.file, a.roll.size); err != nil {
+		return err
+	}
+	f, err := a.fsys.OpenFile(tail, os.O_RDWR|vfs.Direct, filePerm)
+	if err != nil {
+		return err
+	}
+	// What Open has written to the page cache is synced with the first batch, since a sync covers the whole file.
+	if err := a.file.Close(); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	a.file, a.pages = f, p
+	return nil
+}
+
 func (a *directAppender) Append(b *batch) ([]uint64, error) {
 	a.rolled = a.rolled[:0]
 	if a.roll.before() {
@@ -72,7 +94,7 @@ func (a *directAppender) Append(b *batch) ([]uint64, error) {
 			return nil, err
 		}
 	}
-	b.bytes = slices.Grow(b.bytes, pageBytes)
+	b.grow(pageBytes)
 	mark, size := 0, a.roll.size
 	for i, r := range b.records {
 		if !a.roll.after(r.end - r.start) {
@@ -97,6 +119,10 @@ func (a *directAppender) Append(b *batch) ([]uint64, error) {
 // write writes records. Their buffer must have a page of capacity left after them, and keep its content until they are durable.
 func (a *directAppender) write(b []byte, offset int) error {
 	a.unsynced, a.unsyncedAt = b, offset
+	// A write that syncs itself covers neither a new size nor what Open has written.
+	if a.postponed = a.pages != nil && !a.opening && offset+len(b)+pageBytes <= a.filled; a.postponed {
+		return nil
+	}
 	err := a.put()
 	for a.makeRoom(err) {
 		err = a.put()
@@ -110,6 +136,11 @@ func (a *directAppender) put() error {
 	if len(b) == 0 {
 		return nil
 	}
+	if a.pages != nil {
+		whole, at := a.wholePages()
+		_, err := a.file.WriteAt(whole, int64(at))
+		return err
+	}
 	if end := len(b); offset+end < a.filled {
 		b = b[:min(end+pageBytes-(offset+end)%pageBytes, a.filled-offset)]
 		next := b[end:]
@@ -121,6 +152,15 @@ func (a *directAppender) put() error {
 	return err
 }
 
+// wholePages returns the pages with what is unsynced, and their offset.
+func (a *directAppender) wholePages() (whole []byte, at int) {
+	zeros := 0
+	if a.unsyncedAt+len(a.unsynced) < a.filled {
+		zeros = 1 // old content may follow
+	}
+	return a.pages.around(a.unsynced, a.unsyncedAt, zeros)
+}
+
 // sync makes the newest segment durable; last removes preallocated space from it before. Some file systems, such as NFS, report a full disk
 // only now, and may have lost the records. They are written again once there is room.
 func (a *directAppender) sync(last bool) error {
@@ -130,14 +170,27 @@ func (a *directAppender) sync(last bool) error {
 			err = a.trySync(last)
 		}
 	}
-	if err == nil {
-		a.unsynced, a.opening = nil, false
+	if err != nil {
+		return err
 	}
-	return err
+	if a.pages != nil {
+		a.pages.durable(a.unsynced, a.unsyncedAt)
+	}
+	a.unsynced, a.opening = nil, false
+	return nil
 }
 
 func (a *directAppender) trySync(last bool) error {
-	if last && a.roll.size < a.filled {
+	if a.postponed {
+		if a.postponed = false; !last {
+			whole, at := a.wholePages()
+			return a.syncer.overwrite(a.file, whole, at)
+		}
+		if err := a.put(); err != nil {
+			return err
+		}
+	}
+	if last && (a.roll.size < a.filled || a.pages != nil) {
 		if err := a.file.Truncate(int64(a.roll.size)); err != nil {
 			return err
 		}
@@ -178,6 +231,9 @@ func (a *directAppender) begin(name string) (f vfs.File, err error) {
 	flag := os.O_RDWR
 	if a.filled == 0 {
 		flag |= os.O_CREATE | os.O_TRUNC
+	}
+	if a.pages != nil {
+		flag |= vfs.Direct
 	}
 	return a.fsys.OpenFile(name, flag, filePerm)
 }

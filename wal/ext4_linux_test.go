@@ -54,11 +54,12 @@ func (w *noiseWriter) submit(t *testing.T, count, size int) {
 
 // A busy log, which syncs through io_uring where there is one, keeps its acknowledged writes when the power fails.
 func TestExt4PowerCutOfABusyLog(t *testing.T) {
-	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
-		t.Run(string(backend), func(t *testing.T) {
+	for _, way := range append(ways, way{BackendDirect, WritesNoIOUring}) {
+		t.Run(way.String(), func(t *testing.T) {
 			disk := disktest.New(t, t.TempDir(), "disk", 96<<20)
 			cfg := testConfig(filepath.Join(disk.Dir, "node"))
-			cfg.Backend, cfg.SegmentBytes, cfg.Node = backend, staggeredBytesMin, 2
+			cfg.SegmentBytes, cfg.Node = staggeredBytesMin, 2
+			way.set(&cfg)
 			acknowledged := codec.Index(0)
 			for round := range 6 {
 				l, err := Open(cfg)
@@ -76,6 +77,10 @@ func TestExt4PowerCutOfABusyLog(t *testing.T) {
 					}
 				}
 				acknowledged = w.last
+				direct := way.writes == WritesDirect
+				if s := l.Stats(); s.DirectWrites != direct || way.writes == WritesNoIOUring && s.RingSyncs > 0 {
+					t.Errorf("direct writes: %v, want %v; %d syncs through io_uring", s.DirectWrites, direct, s.RingSyncs)
+				}
 				if round%2 == 1 { // the cut meets a write
 					w.submit(t, 8, 900)
 				}
@@ -88,6 +93,25 @@ func TestExt4PowerCutOfABusyLog(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// tmpfs accepts O_DIRECT since Linux 6.6, but has nothing behind its cache.
+func TestNoDirectWritesOnTmpfs(t *testing.T) {
+	dir := t.TempDir()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, ""); err != nil {
+		t.Skipf("SKIPPED: can't mount tmpfs: %v", err)
+	}
+	defer syscall.Unmount(dir, syscall.MNT_DETACH)
+	cfg := testConfig(filepath.Join(dir, "node"))
+	cfg.Writes = WritesDirect
+	l, err := Open(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, l)
+	if l.Stats().DirectWrites {
+		t.Error("the log writes directly")
 	}
 }
 

@@ -30,6 +30,7 @@ type Log struct {
 	fingerprint uint32
 	catalog     *catalog
 	clean       bool
+	direct      bool // writes bypass the page cache
 	queue       queue
 	writer      writer
 	syncer      syncer
@@ -72,6 +73,9 @@ type Stats struct {
 	SpareSegments     int64 // files ready for reuse as segments
 	ReclaimedSegments int64 // segments deleted or recycled
 	ReclaimedBytes    int64 // bytes of these segments
+
+	DirectWrites bool  // writes bypass the page cache; see [WriteMode]
+	RingSyncs    int64 // syncs that went through io_uring
 }
 
 // Simulation replaces the file system, randomness and goroutines of a log in tests.
@@ -152,19 +156,38 @@ func open(cfg Config, on Simulation, openTidwall func(*Log, *scan) (appender, er
 }
 
 func (l *Log) openAppender(s *scan, openTidwall func(*Log, *scan) (appender, error)) error {
-	open := openTidwall
-	if l.cfg.Backend == BackendDirect {
-		l.spares = newSpares(l.fsys.FS, &l.cfg, &l.full, l.reader.signal) // unwrapped file system: preallocation is optional and should not wait
-		open = func(l *Log, s *scan) (appender, error) {
-			return openDirectAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), l.cfg.SegmentBytes, l.spares, &l.syncer, l.makeRoom)
+	l.syncer.beside.NoRing = l.cfg.Writes == WritesNoIOUring
+	if l.cfg.Backend == BackendTidwall {
+		a, err := openTidwall(l, s)
+		if err == nil {
+			l.writer.appender = a // a nil appender in a non-nil interface would be closed later
 		}
+		return err
 	}
-	a, err := open(l, s)
+	l.spares = newSpares(l.fsys.FS, &l.cfg, &l.full, l.reader.signal) // unwrapped file system: preallocation is optional and should not wait
+	a, err := openDirectAppender(l.fsys, segmentFolderOf(&l.cfg), s.tailSegment(), l.cfg.SegmentBytes, l.spares, &l.syncer, l.makeRoom)
+	if err != nil {
+		return err
+	}
+	l.writer.appender = a
+	if l.cfg.Writes == WritesDirect {
+		l.writeDirectly(a, s.tailSegment().name)
+	}
+	l.spares.prepare(int64(l.cfg.PreparedBytes))
+	return nil
+}
+
+// writeDirectly makes the appender bypass the page cache if the file system can, and logs the outcome.
+func (l *Log) writeDirectly(a *directAppender, tail string) {
+	err := vfs.CheckDirect(l.fsys.FS, tail)
 	if err == nil {
-		l.spares.prepare(int64(l.cfg.PreparedBytes))
-		l.writer.appender = a // a nil appender in a non-nil interface would be closed later
+		err = a.writeDirectly(tail)
 	}
-	return err
+	if l.direct = err == nil; l.direct {
+		l.cfg.Logger.Info("the log writes past the page cache", "dir", l.cfg.Dir)
+	} else {
+		l.cfg.Logger.Warn("direct writes are not available, so the log writes through the page cache", "dir", l.cfg.Dir, "error", err)
+	}
 }
 
 func (l *Log) load(random io.Reader) (*scan, error) {
@@ -414,6 +437,7 @@ func (l *Log) Stats() Stats {
 		RecentBytes: c.recentBytes.Load(), ColdReads: c.coldReads.Load(),
 		MovedRecords: c.moved.Load(), MovedBytes: c.movedBytes.Load(),
 		SpareSegments: int64(l.spares.count()), ReclaimedSegments: c.reclaimed.Load(), ReclaimedBytes: c.reclaimedBytes.Load(),
+		DirectWrites: l.direct, RingSyncs: l.syncer.usedRing.Load(),
 	}
 }
 

@@ -36,24 +36,34 @@ type place struct {
 	open func() (*Log, error)
 }
 
-func places(t testing.TB) []place {
-	onDisk := func(b Backend) place {
+// way is a way of writing the segments.
+type way struct {
+	backend Backend
+	writes  WriteMode
+}
+
+var ways = []way{{BackendTidwall, WritesAuto}, {BackendDirect, WritesBuffered}, {BackendDirect, WritesDirect}}
+
+func (w way) String() string { return fmt.Sprintf("%s-%s", w.backend, w.writes) }
+
+func (w way) set(c *Config) { c.Backend, c.Writes = w.backend, w.writes }
+
+// places returns a place on disk and one in memory for each way.
+func places(t testing.TB) (all []place) {
+	for _, w := range ways {
 		dir, err := filepath.EvalSymlinks(t.TempDir()) // strace prints paths without links
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := testConfig(filepath.Join(dir, "node"))
-		cfg.Backend = b
-		return place{string(b), vfs.OS{}, cfg, func() (*Log, error) { return Open(cfg) }}
+		onDisk, inMemory, mem := testConfig(filepath.Join(dir, "node")), testConfig("node"), vfs.NewMem()
+		w.set(&onDisk)
+		w.set(&inMemory)
+		all = append(all, place{w.String(), vfs.OS{}, onDisk, func() (*Log, error) { return Open(onDisk) }},
+			place{w.String() + "-simulated", mem, inMemory, func() (*Log, error) {
+				return OpenSimulation(inMemory, Simulation{FS: mem, Random: rand.Reader})
+			}})
 	}
-	inMemory := func(b Backend) place {
-		cfg, mem := testConfig("node"), vfs.NewMem()
-		cfg.Backend = b
-		return place{string(b) + "-simulated", mem, cfg, func() (*Log, error) {
-			return OpenSimulation(cfg, Simulation{FS: mem, Random: rand.Reader})
-		}}
-	}
-	return []place{onDisk(BackendTidwall), inMemory(BackendTidwall), onDisk(BackendDirect), inMemory(BackendDirect)}
+	return all
 }
 
 func eachPlace(t *testing.T, test func(t *testing.T, p place)) {

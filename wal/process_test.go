@@ -27,7 +27,8 @@ import (
 // "burst" is "write" with several frames at a time, whose syncs go through io_uring where there is one.
 func helperMain(args []string) int {
 	cfg := testConfig(args[2])
-	cfg.Backend = Backend(args[1])
+	backend, writes, _ := strings.Cut(args[1], ",")
+	cfg.Backend, cfg.Writes = Backend(backend), WriteMode(writes)
 	if len(args) > 5 {
 		cfg.SegmentBytes = SegmentBytesDefault
 	}
@@ -38,6 +39,9 @@ func helperMain(args []string) int {
 			return 3
 		}
 		return 1
+	}
+	if os.Getenv(noRingVariable) != "" {
+		l.syncer.beside.NoRing = true
 	}
 	if args[0] != "try" {
 		if err := helperWrite(l, args[3], args[4], args[0]); err != nil {
@@ -104,7 +108,15 @@ func helperWrite(l *Log, count, size, mode string) error {
 }
 
 func helper(p place, do string, args ...string) *exec.Cmd {
-	return exec.Command(os.Args[0], append([]string{helperFlag, do, string(p.cfg.Backend), p.cfg.Dir}, args...)...)
+	return exec.Command(os.Args[0], append([]string{helperFlag, do, string(p.cfg.Backend) + "," + string(p.cfg.Writes), p.cfg.Dir}, args...)...)
+}
+
+const noRingVariable = "MILLRACE_TEST_NO_RING"
+
+// withoutRing makes a helper use plain calls, as where io_uring is missing, since strace does not see into a ring.
+func withoutRing(cmd *exec.Cmd) *exec.Cmd {
+	cmd.Env = append(os.Environ(), noRingVariable+"=1")
+	return cmd
 }
 
 // eachOnDisk runs a test with each backend on the real file system.
@@ -295,7 +307,7 @@ func TestStraceSyncsBeforeEachAck(t *testing.T) {
 
 func straceSyncsBeforeEachAck(t *testing.T, p place) {
 	trace := filepath.Join(t.TempDir(), "trace")
-	cmd := helper(p, "write", "30", "400")
+	cmd := withoutRing(helper(p, "write", "30", "400"))
 	cmd.Args = append([]string{"strace", "-f", "-y", "-s", "64", "-o", trace, "-e", "trace=openat,write,fsync,fdatasync,rename,renameat,renameat2"}, cmd.Args...)
 	cmd.Path, _ = exec.LookPath("strace")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -366,6 +378,7 @@ func TestStraceOneFaultPoisons(t *testing.T) {
 	}{
 		{0, "fdatasync", syscall.EIO, 4}, {0, "fdatasync", syscall.EIO, 9}, {0, "write", syscall.ENOSPC, 3}, {0, "write", syscall.ENOSPC, 6},
 		{2, "fdatasync", syscall.EIO, 4}, {2, "fdatasync", syscall.EIO, 9}, {2, "pwrite64", syscall.ENOSPC, 20}, {2, "pwrite64", syscall.ENOSPC, 26},
+		{4, "fdatasync", syscall.EIO, 4}, {4, "pwrite64", syscall.EIO, 20}, {4, "pwrite64", syscall.ENOSPC, 26},
 	} {
 		name := map[error]string{syscall.EIO: "EIO", syscall.ENOSPC: "ENOSPC"}[fault.err]
 		t.Run(fmt.Sprintf("%s-%s-%d", fault.call, name, fault.when), func(t *testing.T) {
@@ -377,7 +390,7 @@ func TestStraceOneFaultPoisons(t *testing.T) {
 			if fault.err == syscall.ENOSPC {
 				stays = "+" // the log survives a single error by deleting spare files
 			}
-			cmd := helper(p, "write", "400", "1", "one segment")
+			cmd := withoutRing(helper(p, "write", "400", "1", "one segment"))
 			cmd.Args = append([]string{"strace", "-f", "-o", "/dev/null", "-P", segmentName(p.folder(), 1), "-e", "trace=" + fault.call,
 				"-e", fmt.Sprintf("inject=%s:error=%s:when=%d%s", fault.call, name, fault.when, stays)}, cmd.Args...)
 			cmd.Path, _ = exec.LookPath("strace")

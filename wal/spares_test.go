@@ -198,7 +198,7 @@ func TestNoRoomForZeros(t *testing.T) {
 	if refused < 5 {
 		t.Fatalf("%d writes refused, want 5", refused)
 	}
-	if n, all := strings.Count(told.String(), "nearly full"), strings.Count(told.String(), "level="); n != 1 || all != 1 {
+	if n, all := strings.Count(told.String(), "nearly full"), strings.Count(told.String(), "level=WARN"); n != 1 || all != 1 {
 		t.Errorf("%d of %d lines say that the disk is nearly full, want 1 of 1:\n%s", n, all, told.String())
 	}
 	if err := w.open(); err != nil {

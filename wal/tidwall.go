@@ -111,7 +111,7 @@ func (a *tidwallAppender) Append(b *batch) ([]uint64, error) {
 			return nil, err
 		}
 	}
-	if len(b.bytes) > batchBytesKept {
+	if len(b.bytes) > batchBytesMax {
 		a.batch = new(tidwall.Batch) // otherwise it keeps its largest buffer forever
 	}
 	for _, first := range a.rolled {

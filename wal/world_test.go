@@ -134,7 +134,7 @@ func newWorldOf(groups int) *world {
 	w := &world{
 		mem: vfs.NewMem(), groups: map[codec.GroupID]*promises{}, peers: map[codec.NodeID]codec.Incarnation{},
 		gone: map[string]bool{},
-		cfg:  Config{Dir: "disk/deep/node", ClusterID: "world", Node: 3, SegmentBytes: SegmentBytesMin, RecentBytesMax: 1 << 10},
+		cfg:  Config{Dir: "disk/deep/node", ClusterID: "world", Node: 3, SegmentBytes: SegmentBytesMin, RecentBytesMax: 1 << 10, Writes: WritesDirect},
 	}
 	w.fault = vfs.NewFault(w.mem)
 	for id := range codec.GroupID(groups) {
@@ -157,6 +157,9 @@ func (w *world) on(mem *vfs.Mem) *world {
 }
 
 func (w *world) openLog(fsys vfs.FS) (*Log, error) {
+	if w.cfg.Backend == BackendTidwall { // tests change the backend alone
+		w.cfg.Writes = WritesAuto
+	}
 	w.seed++
 	return OpenSimulation(w.cfg, Simulation{FS: fsys, Random: rand.NewChaCha8([32]byte{byte(w.seed)}), Manual: true})
 }

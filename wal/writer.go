@@ -24,6 +24,7 @@ type writer struct {
 	failed          error    // error of the reclaimer
 	tookMoves       bool     // the reclaimer's request was taken, even if none of its records is still live
 	batch           batch
+	frameBytes      int    // of items
 	number          uint64 // of the batch
 	seq             uint64 // of the next record
 	crc             uint32 // of the previous record
@@ -93,13 +94,14 @@ func (w *writer) waits() bool { return w.next < len(w.taken) || len(w.log.queue.
 func (w *writer) takeItems() {
 	w.number++
 	w.touched, w.commits = w.touched[:0], w.commits[:0]
-	first, bytes := w.next, 0
-	for ; w.next < len(w.taken); w.next++ {
+	first := w.next
+	for w.frameBytes = 0; w.next < len(w.taken); w.next++ {
 		it := &w.taken[w.next]
-		bytes += len(it.write.Frame.Bytes())
+		bytes := w.frameBytes + len(it.write.Frame.Bytes())
 		if bytes > batchBytesMax && w.next > first {
 			break
 		}
+		w.frameBytes = bytes
 		if it.group == nil {
 			continue
 		}
@@ -128,6 +130,8 @@ func (w *writer) saveCommit(g *Group) {
 // write writes, syncs and reports the batch. It returns false if that failed and poisoned the log.
 func (w *writer) write() bool {
 	w.batch.reset(w.seq)
+	defer w.batch.reset(0) // an idle log holds no large buffer
+	w.batch.grow(w.frameBytes)
 	w.timed = false
 	if w.failed != nil {
 		w.poison(w.failed)

@@ -136,6 +136,8 @@ func walSeries() []series[wal.Stats] {
 	return []series[s]{
 		counter("wal_commits", "Group commits of the log.", func(s *s) float64 { return float64(s.Batches) }),
 		counter("wal_syncs", "Syncs of the log's files.", func(s *s) float64 { return float64(s.Syncs) }),
+		counter("wal_ring_syncs", "Syncs of the log's files that went through io_uring.", func(s *s) float64 { return float64(s.RingSyncs) }),
+		gauge("wal_direct_writes", "1 if the log writes past the page cache.", func(s *s) float64 { return truth(s.DirectWrites) }),
 		counter("wal_written_bytes", "Bytes written to the log's files.", func(s *s) float64 { return float64(s.BytesWritten) }),
 		counter("wal_moved_bytes", "Bytes rewritten in the log's files to free old files.", func(s *s) float64 { return float64(s.MovedBytes) }),
 		gauge("wal_live_bytes", "Bytes in the log's files that are still needed.", func(s *s) float64 { return float64(s.LiveBytes) }),

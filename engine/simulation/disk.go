@@ -45,6 +45,9 @@ type disk struct {
 	flipped             bool // an entry was damaged that a healthy leader must get rid of
 	harmedFiles         map[string]bool
 	batches             int64
+	// direct says that the log writes whole pages in this life. It then writes its last page again from memory, which
+	// mends damage there; mendable says that the damage struck in such a life.
+	direct, mendable bool
 	// end is the end of the log after the newest group commit of this life, proven that after the one before. Every
 	// record before proven is followed by one that proves it durable.
 	end, proven place
@@ -67,7 +70,11 @@ func (d *disk) heals() {
 	if d.damaged {
 		d.s.tracef("the damaged file no longer exists")
 	}
-	d.damaged, d.detectable = false, false
+	d.forgetDamage()
+}
+
+func (d *disk) forgetDamage() {
+	d.damaged, d.detectable, d.mendable = false, false, false
 	clear(d.harmedFiles)
 }
 
@@ -123,7 +130,7 @@ func (d *disk) harms(armed *bool, c Class) func() bool {
 			return false
 		}
 		d.harmed++
-		d.damaged, d.detectable = true, false
+		d.damaged, d.detectable, d.mendable = true, false, d.direct
 		d.harmedFiles[d.name] = true
 		return true
 	}
@@ -233,7 +240,7 @@ func (d *disk) rot(r *rand.Rand) bool {
 	}
 	offset := r.Int64N(p.size)
 	d.s.tracef("a bit of %s flips at offset %d of %d", p.name, offset, p.size)
-	d.damaged, d.detectable = true, true
+	d.damaged, d.detectable, d.mendable = true, true, d.direct && p.name == d.end.name
 	d.harmedFiles[p.name] = true
 	return d.mem.Flip(p.name, offset, 1<<r.IntN(8)) == nil
 }

@@ -120,12 +120,16 @@ func (h *host) start() {
 			return
 		}
 	}
-	backend := wal.BackendDirect
-	if h.life%3 == 0 { // both log types must behave the same
+	backend, writes := wal.BackendDirect, wal.WritesBuffered
+	switch h.life % 3 { // all ways of writing must behave the same, and read each other's files
+	case 0:
 		backend = wal.BackendTidwall
+	case 1:
+		writes = wal.WritesDirect
 	}
+	d.direct = writes == wal.WritesDirect
 	log, err := wal.OpenSimulation(wal.Config{
-		Dir: "data", ClusterID: "simulation", Node: h.id, RecentBytesMax: h.s.shape.recentBytes, Backend: backend,
+		Dir: "data", ClusterID: "simulation", Node: h.id, RecentBytesMax: h.s.shape.recentBytes, Backend: backend, Writes: writes,
 	}, wal.Simulation{
 		FS: fs, Random: chunks{h.rng}, Manual: true, SegmentBytes: h.s.shape.segmentBytes, ReclaimPercent: h.s.shape.reclaim,
 	})
@@ -154,9 +158,10 @@ func (h *host) start() {
 		h.leave()
 	case err != nil:
 		h.s.violate("node %d can't open its log: %v", h.id, err)
-	case h.disk.damaged:
+	case h.disk.damaged && !h.disk.mendable:
 		h.s.violate("node %d opens a damaged log", h.id)
 	default:
+		h.disk.forgetDamage() // begin checks that nothing is missing
 		h.begin(log)
 	}
 }

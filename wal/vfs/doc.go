@@ -16,6 +16,6 @@
 //
 // # Reading the code
 //
-// vfs.go has the interface. os.go, owned.go, lock_unix.go and space_unix.go are the real file system, and syncer.go
-// with ring_linux.go syncs its files. mem.go, crash.go, rot.go and fault.go are for tests.
+// vfs.go has the interface. os.go, owned.go, direct.go, lock_unix.go and space_unix.go are the real file system, and
+// syncer.go with ring_linux.go and seccomp_linux.go syncs its files. mem.go, crash.go, rot.go and fault.go are for tests.
 package vfs

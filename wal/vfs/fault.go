@@ -122,6 +122,9 @@ func (f *Fault) FreeBytes(dir string) (int64, error) {
 	return f.free, nil
 }
 
+// CheckDirect asks the wrapped file system, for [CheckDirect]. It is not counted.
+func (f *Fault) CheckDirect(name string) error { return CheckDirect(f.fs, name) }
+
 // Count returns how many operations of a kind were requested.
 func (f *Fault) Count(op Op) int {
 	f.mu.Lock()
@@ -177,7 +180,11 @@ func (f *Fault) OpenFile(name string, flag int, perm fs.FileMode) (File, error) 
 	if file == nil {
 		return nil, pathError("open", name, fs.ErrInvalid) // opening a file can't be ignored
 	}
-	return &faultFile{fault: f, file: file, name: name}, nil
+	unit := 1
+	if flag&Direct != 0 {
+		unit = PageBytes
+	}
+	return &faultFile{fault: f, file: file, name: name, unit: unit}, nil
 }
 
 // ReadDir implements [FS].
@@ -219,7 +226,11 @@ type faultFile struct {
 	fault *Fault
 	file  File
 	name  string
+	unit  int // alignment of writes
 }
+
+// half returns half of a size or offset, aligned for the file.
+func (f *faultFile) half(n int64) int64 { return n / 2 / int64(f.unit) * int64(f.unit) }
 
 // ReadAt implements [File].
 func (f *faultFile) ReadAt(p []byte, off int64) (n int, err error) {
@@ -239,13 +250,13 @@ func (f *faultFile) WriteAt(p []byte, off int64) (n int, err error) {
 	}, func(r rule) (err error) {
 		if r.effect == Stray {
 			if off > 0 {
-				_, err = f.file.WriteAt(p, off/2)
+				_, err = f.file.WriteAt(p, f.half(off))
 			}
 			return err
 		}
 		n = 0
 		if r.effect == Short {
-			if n, err = f.file.WriteAt(p[:len(p)/2], off); err != nil {
+			if n, err = f.file.WriteAt(p[:f.half(int64(len(p)))], off); err != nil {
 				return err
 			}
 		}

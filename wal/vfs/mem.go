@@ -111,8 +111,11 @@ func (m *Mem) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 	if flag&os.O_TRUNC != 0 {
 		n.truncate(0)
 	}
-	return &memFile{mem: m, node: n, name: name, writable: flag&(os.O_WRONLY|os.O_RDWR) != 0}, nil
+	return &memFile{mem: m, node: n, name: name, writable: flag&(os.O_WRONLY|os.O_RDWR) != 0, direct: flag&Direct != 0}, nil
 }
+
+// CheckDirect is used by [CheckDirect]. Files that are opened with [Direct] check the alignment.
+func (m *Mem) CheckDirect(string) error { return nil }
 
 // ReadDir implements [FS].
 func (m *Mem) ReadDir(name string) ([]string, error) {
@@ -254,6 +257,7 @@ type memFile struct {
 	node     *memNode
 	name     string
 	writable bool
+	direct   bool // only aligned reads and writes are accepted
 	closed   bool
 }
 
@@ -264,7 +268,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if f.closed {
 		return 0, pathError("read", f.name, fs.ErrClosed)
 	}
-	if off < 0 {
+	if off < 0 || f.direct && !aligned(p, off) {
 		return 0, pathError("read", f.name, fs.ErrInvalid)
 	}
 	if off >= int64(len(f.node.data)) {
@@ -283,6 +287,9 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	defer f.mem.mu.Unlock()
 	if err := f.checkWrite("write", off); err != nil {
 		return 0, err
+	}
+	if f.direct && !aligned(p, off) {
+		return 0, pathError("write", f.name, fs.ErrInvalid)
 	}
 	n, end := f.node, off+int64(len(p))
 	if end > int64(len(n.data)) {

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"time"
@@ -24,6 +25,12 @@ func (f osFile) Size() (int64, error) {
 
 // OpenFile implements [FS].
 func (OS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
+	if flag&Direct != 0 {
+		if directFlag == 0 {
+			return nil, pathError("open for direct writes", name, errors.ErrUnsupported)
+		}
+		flag = flag&^Direct | directFlag
+	}
 	f, err := os.OpenFile(name, flag, perm)
 	if err != nil {
 		return nil, err

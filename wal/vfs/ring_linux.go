@@ -1,10 +1,10 @@
 package vfs
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -48,12 +48,13 @@ type ringParams struct {
 
 // submission is struct io_uring_sqe.
 type submission struct {
-	operation uint8
-	_         [3]uint8
-	fd        int32
-	_         [5]uint32 // offset, address and size; zeros mean the whole file
-	syncFlags uint32
-	_         [4]uint64
+	operation, flags uint8
+	_                uint16
+	fd               int32
+	offset, address  uint64
+	size             uint32 // for a sync, 0 means the whole file
+	operationFlags   uint32
+	_                [4]uint64
 }
 
 // completion is struct io_uring_cqe.
@@ -65,7 +66,10 @@ type completion struct {
 
 const (
 	opFsync           = 3          // IORING_OP_FSYNC
+	opWrite           = 23         // IORING_OP_WRITE
 	fsyncDataOnly     = 1 << 0     // IORING_FSYNC_DATASYNC
+	onWorker          = 1 << 4     // IOSQE_ASYNC
+	registerWorkers   = 19         // IORING_REGISTER_IOWQ_MAX_WORKERS, of Linux 5.15
 	offsetSubmissions = 0x10000000 // IORING_OFF_SQES
 	// featuresWanted are IORING_FEAT_SINGLE_MMAP and IORING_FEAT_NATIVE_WORKERS, of Linux 5.12. Since then the workers
 	// are threads of the process: they count in its cgroup, and it has not ended until they have.
@@ -88,12 +92,30 @@ func openRing() (_ *ring, err error) {
 		err = errors.New("io_uring is older than Linux 5.12")
 	}
 	if err == nil {
+		err = r.allowWorkers()
+	}
+	if err == nil {
 		err = r.attach(&p)
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.close())
 	}
 	return r, nil
+}
+
+// workersMax is more than the number of logs in any process.
+const workersMax = 1 << 14
+
+// allowWorkers lifts the limit on the kernel's workers. They belong to the thread that submits, not to the ring, and by
+// default a thread gets as many as its first ring has entries. A request on a hung disk would then hold up all other
+// rings. Workers are only started as needed, at most one for each ring.
+func (r *ring) allowWorkers() error {
+	limits := [2]uint32{workersMax, 0} // for files and for sockets; 0 keeps the limit
+	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerWorkers, uintptr(unsafe.Pointer(&limits)), 2, 0, 0)
+	if errno != 0 {
+		return os.NewSyscallError("io_uring_register", errno)
+	}
+	return nil
 }
 
 // attach maps the ring's queues.
@@ -127,28 +149,48 @@ func (r *ring) mmap(offset int64, size int) ([]byte, error) {
 	return b, nil
 }
 
-// fdatasync syncs a file. It returns [errRingUnusable] if the kernel did not take the request or gave it up, so that
-// nothing is known about the file, and the ring must be closed.
+// fdatasync syncs a file.
 func (r *ring) fdatasync(fd uintptr) error {
-	*r.request = submission{operation: opFsync, fd: int32(fd), syncFlags: fsyncDataOnly}
+	_, err := r.run(submission{operation: opFsync, fd: int32(fd), operationFlags: fsyncDataOnly})
+	return err
+}
+
+// writeSynced writes as to a file that was opened with O_DSYNC. It may write fewer bytes without an error.
+func (r *ring) writeSynced(fd uintptr, b []byte, offset int64) (int, error) {
+	var pinned runtime.Pinner // the kernel reads b after the call has returned
+	pinned.Pin(&b[0])
+	defer pinned.Unpin()
+	return r.run(submission{
+		operation: opWrite, fd: int32(fd), offset: uint64(offset), address: uint64(address(b)), size: uint32(len(b)), operationFlags: unix.RWF_DSYNC,
+	})
+}
+
+// run returns the result of a request. It returns [errRingUnusable] if the kernel did not take the request or gave it
+// up, so that nothing is known about the file, and the ring must be closed.
+func (r *ring) run(request submission) (int, error) {
+	if filteredNow() {
+		return 0, errRingUnusable
+	}
+	// A worker runs the request, so the call does not block and the scheduler needn't know of it.
+	request.flags = onWorker
+	*r.request = request
 	r.submitTail.Add(1)
-	// The kernel leaves every sync to a worker, so this call does not block and the scheduler needn't know of it.
 	if n, _, errno := unix.RawSyscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), 1, 0, 0, 0, 0); errno != 0 || n != 1 {
-		return errRingUnusable
+		return 0, errRingUnusable
 	}
 	if err := r.poller.Read(r.done); err != nil {
-		return err
+		return 0, err
 	}
 	head := r.resultHead.Load()
 	result := r.results[head%uint32(len(r.results))].result
 	r.resultHead.Store(head + 1)
 	switch errno := syscall.Errno(-result); {
 	case result >= 0:
-		return nil
-	case errno == unix.ECANCELED, errno == unix.EINTR: // no worker could be started, or the submitting thread has ended
-		return errRingUnusable
+		return int(result), nil
+	case errno == unix.ECANCELED, errno == unix.EINTR, errno == unix.EAGAIN: // no worker could be started, or the submitting thread has ended
+		return 0, errRingUnusable
 	default:
-		return errno
+		return 0, errno
 	}
 }
 
@@ -159,11 +201,4 @@ func (r *ring) close() (err error) {
 		err = errors.Join(err, unix.Munmap(b))
 	}
 	return errors.Join(err, r.file.Close())
-}
-
-// filtered reports whether the process may have a seccomp filter. That can end it for a call that it does not list,
-// and most filters don't list io_uring.
-func filtered() bool {
-	status, err := os.ReadFile("/proc/self/status")
-	return err != nil || (bytes.Contains(status, []byte("\nSeccomp:")) && !bytes.Contains(status, []byte("\nSeccomp:\t0\n")))
 }

@@ -10,12 +10,15 @@ import (
 // Syncer syncs files without occupying one of Go's processors. A goroutine in a system call keeps its processor until
 // the scheduler notices, which can take longer than the sync.
 //
-// It uses io_uring, from Linux 5.12 on, in a process without a seccomp filter. Otherwise, and for files that are not
+// It uses io_uring, from Linux 5.15 on, in a process without a seccomp filter. Otherwise, and for files that are not
 // the operating system's, it calls [File].Sync. That call is also a little faster for a caller that has nothing else
 // to do meanwhile.
 //
 // The zero value is ready for use by one goroutine at a time. It holds a file descriptor from its first use until Close.
 type Syncer struct {
+	// NoRing turns io_uring off. Set it before the first use.
+	NoRing bool
+
 	ring    *ring
 	retryAt time.Time // when a ring may be opened again after a failure
 }
@@ -36,12 +39,45 @@ func (s *Syncer) Sync(f File) error {
 	runtime.KeepAlive(file.File)
 	switch {
 	case err == errRingUnusable:
-		s.retryAt = time.Now().Add(ringRetry)
-		return errors.Join(s.Close(), f.Sync())
+		return errors.Join(s.giveUp(), f.Sync())
 	case err != nil:
 		return &os.PathError{Op: "fdatasync", Path: file.Name(), Err: err}
 	}
 	return nil
+}
+
+// Overwrite has the effect and the errors of f.WriteAt and f.Sync, in one request. It does not sync other changes to
+// the file. The bytes must lie within the file's durable size: before Linux 6.7, ext4 may not sync a size that a
+// direct write has changed.
+func (s *Syncer) Overwrite(f File, b []byte, offset int64) error {
+	if file, isOS := f.(osFile); isOS && len(b) > 0 && s.open() {
+		n, err := s.ring.writeSynced(file.Fd(), b, offset)
+		runtime.KeepAlive(file.File)
+		switch {
+		case err == errRingUnusable:
+			if err := s.giveUp(); err != nil {
+				return err
+			}
+		case err != nil:
+			return &os.PathError{Op: "write", Path: file.Name(), Err: err}
+		case n == len(b):
+			return nil
+		}
+		// After a short write the rest may not be aligned, so all is written again.
+	}
+	if _, err := f.WriteAt(b, offset); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+// HasRing reports whether the last call for a file of the operating system went through io_uring.
+func (s *Syncer) HasRing() bool { return s.ring != nil }
+
+// giveUp closes a ring that is unusable.
+func (s *Syncer) giveUp() error {
+	s.retryAt = time.Now().Add(ringRetry)
+	return s.Close()
 }
 
 // open reports whether there is a ring.
@@ -49,7 +85,7 @@ func (s *Syncer) open() bool {
 	if s.ring != nil {
 		return true
 	}
-	if time.Now().Before(s.retryAt) {
+	if s.NoRing || time.Now().Before(s.retryAt) {
 		return false
 	}
 	var err error

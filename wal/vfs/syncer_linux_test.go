@@ -88,7 +88,7 @@ func TestSyncerBesideEndingThreads(t *testing.T) {
 	}
 }
 
-// TestSyncerUnderSeccomp: a process that would be killed for io_uring does not try it.
+// TestSyncerUnderSeccomp: a process that would be killed for io_uring does not try it, even if it had a ring before.
 func TestSyncerUnderSeccomp(t *testing.T) {
 	const child = "MILLRACE_TEST_SECCOMP"
 	if os.Getenv(child) == "" {
@@ -99,17 +99,47 @@ func TestSyncerUnderSeccomp(t *testing.T) {
 		}
 		return
 	}
+	var before, after Syncer
+	f := openFile(t, filepath.Join(t.TempDir(), "file"))
+	err := before.Sync(f) // opens a ring, if there is io_uring
 	forbidRings(t)
-	var s Syncer
-	if err := s.Sync(openFile(t, filepath.Join(t.TempDir(), "file"))); err != nil {
+	if err := errors.Join(err, before.Sync(f), before.Overwrite(f, []byte{1}, 0), after.Sync(f)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// forbidRings makes the kernel kill this process if it calls io_uring_setup.
+// TestSyncerOverwrites: the bytes arrive, and errors are those of a write.
+func TestSyncerOverwrites(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "file")
+	s, f := openSyncer(t), openFile(t, name)
+	if err := errors.Join(f.Truncate(8), f.Sync(), s.Overwrite(f, []byte("abc"), 2)); err != nil || !s.HasRing() {
+		t.Fatalf("%v, ring %v", err, s.HasRing())
+	}
+	if got, err := os.ReadFile(name); string(got) != "\x00\x00abc\x00\x00\x00" {
+		t.Errorf("the file holds %q, %v", got, err)
+	}
+	if err := s.Overwrite(openFile(t, "/dev/full"), []byte("abc"), 0); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("on a full device: %v", err)
+	}
+}
+
+// TestRingsDoNotShareOneWorker: otherwise a request on a hung disk holds up all rings of its thread.
+func TestRingsDoNotShareOneWorker(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var limits [2]uint32 // zeros ask for the current ones
+	fd := uintptr(openSyncer(t).ring.fd)
+	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, fd, registerWorkers, uintptr(unsafe.Pointer(&limits)), 2, 0, 0)
+	if errno != 0 || limits[0] < 64 {
+		t.Errorf("the thread may have %d workers for files, %v", limits[0], errno)
+	}
+}
+
+// forbidRings makes the kernel kill this process if it calls io_uring_setup or io_uring_enter.
 func forbidRings(t *testing.T) {
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_IO_URING_ENTER, Jt: 1},
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_IO_URING_SETUP, Jf: 1},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_KILL_PROCESS},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},

@@ -34,7 +34,7 @@ type File interface {
 // FS is a file system. Its methods are safe for concurrent use. Errors wrap those of the operating system, and
 // [fs.ErrNotExist] or [fs.ErrExist] where they apply.
 type FS interface {
-	// OpenFile opens a file with flags of package os: O_RDONLY, O_WRONLY or O_RDWR, O_CREATE, O_EXCL, O_TRUNC.
+	// OpenFile opens a file with flags of package os: O_RDONLY, O_WRONLY or O_RDWR, O_CREATE, O_EXCL, O_TRUNC; or [Direct].
 	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 	// ReadDir returns the names in a directory, sorted.
 	ReadDir(name string) ([]string, error)

@@ -230,7 +230,7 @@ func (l FileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.G
 func OpenFileLog(t testing.TB, cfg engine.Config) engine.Log {
 	t.Helper()
 	log, err := wal.Open(wal.Config{
-		Dir: cfg.Dir, ClusterID: cfg.ClusterID, Node: cfg.NodeID, Backend: cfg.WALBackend, SegmentBytes: cfg.SegmentBytes,
+		Dir: cfg.Dir, ClusterID: cfg.ClusterID, Node: cfg.NodeID, Backend: cfg.WALBackend, Writes: cfg.WALWrites, SegmentBytes: cfg.SegmentBytes,
 		SpareBytes: cfg.SpareBytes, PreparedBytes: cfg.PreparedBytes, RecentBytesMax: cfg.RecentBytesMax, Logger: cfg.Logger,
 	})
 	if err != nil {

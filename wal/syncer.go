@@ -1,0 +1,38 @@
+package wal
+
+import (
+	"sync/atomic"
+
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+// syncer makes the newest segment durable, for an appender.
+//
+// Owner: the writer goroutine; anyone may read usedRing.
+type syncer struct {
+	// busy says that writes have queued up, so that the process has other work during a sync. A single write finds it
+	// idle, and the plain call then writes a tenth more.
+	busy     bool
+	beside   vfs.Syncer
+	usedRing atomic.Int64 // number of syncs that went through io_uring
+}
+
+func (s *syncer) sync(f vfs.File) error {
+	if !s.busy {
+		return f.Sync()
+	}
+	defer s.count()
+	return s.beside.Sync(f)
+}
+
+// overwrite writes whole pages within the durable size of a file that was opened with [vfs.Direct], and syncs them.
+func (s *syncer) overwrite(f vfs.File, pages []byte, offset int) error {
+	defer s.count()
+	return s.beside.Overwrite(f, pages, int64(offset))
+}
+
+func (s *syncer) count() {
+	if s.beside.HasRing() {
+		s.usedRing.Add(1)
+	}
+}
