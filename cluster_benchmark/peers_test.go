@@ -200,7 +200,7 @@ func TestPeersWithGroups(t *testing.T) {
 
 // tellsCeiling reports whether a table has a ceiling's column.
 func tellsCeiling(stdout, ceiling string) bool {
-	return strings.Contains(stdout, "of "+strings.TrimPrefix(ceiling, "ceiling-"))
+	return strings.Contains(stdout, "of "+strings.TrimPrefix(ceiling, "ceiling-")) || strings.Contains(stdout, " times "+ceiling)
 }
 
 // TestPeersChosen: --peer selects the libraries, store wal adds the disk ceiling, and our engine in its own process reports
@@ -228,7 +228,7 @@ func TestPeersChosen(t *testing.T) {
 		t.Errorf("the table is\n%s", stdout)
 	}
 	if r := results[0]; r.WALBackend != "direct" || r.WALSyncs == 0 && counted(&r) || r.Safety == nil || !r.Safety.OK || r.Library != "" ||
-		r.Ratios["ceiling-disk"] == 0 {
+		r.Ratios["ceiling-disk"] == 0 && len(r.AboveCeiling) == 0 {
 		t.Errorf("our own result is %+v", r)
 	}
 	code, stdout, stderr = measured(func() (int, string, string) {

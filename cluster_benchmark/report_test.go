@@ -139,7 +139,8 @@ func TestReportOnHistograms(t *testing.T) {
 	writeHistograms(t)
 	page := pageOf(t, "x.html", "a.hgrm", "us.hgrm", "--unit", "ms")
 	for _, want := range []string{
-		"The p99 latency is 2.00 ms for a.hgrm and 2.00 µs for us.hgrm.", `id="chart-percentiles"`, "Compared with A, a.hgrm", "in milliseconds (by --unit)",
+		"too few samples to compare the p99; the longest latency is 2.00 ms for a.hgrm and 2.00 µs for us.hgrm.",
+		`id="chart-percentiles"`, "Compared with A, a.hgrm", "in milliseconds (by --unit)",
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %s in the page", want)

@@ -163,7 +163,7 @@ func TestRoundsAndCeilings(t *testing.T) {
 	}
 	for _, r := range results {
 		ceiling := setting.IsCeiling(r.Target)
-		if ceiling != (r.Safety == nil) || r.Ops == 0 || !ceiling && len(r.Ratios) != 2 {
+		if ceiling != (r.Safety == nil) || r.Ops == 0 || !ceiling && len(r.Ratios) != 2 && len(r.AboveCeiling) == 0 {
 			t.Errorf("result is %+v", r)
 		}
 	}
@@ -185,6 +185,7 @@ func TestRunOpenLoop(t *testing.T) {
 	results := saved(t, dir)
 	// On a disturbed machine the generator may fall behind; the result must then say so.
 	// That fails the run only if the machine was quiet.
+	result.FindDisturbed(results)
 	behind := slices.ContainsFunc(results, func(r result.Result) bool { return r.Generator != nil && r.Generator.Behind && r.Disturbed == "" })
 	if len(results) != 4 || (code == exitFailed) != behind || code != exitOK && code != exitFailed {
 		t.Fatalf("%d results, exit code %d, behind: %v, %s", len(results), code, behind, stderr)

@@ -145,7 +145,7 @@ func TestMeasureFails(t *testing.T) {
 		"panics":      "panic: slice bounds out of range",
 		"silent":      "ended without a result",
 		"babbles":     `no result but "hello xxx`,
-		"other":       "measured with another, want ",
+		"other":       "measured with no nodes, want 3 nodes; build the program again",
 		"future":      "result of schema 2, want 1",
 		"dies":        "cannot map memory",
 	} {

@@ -79,9 +79,7 @@ func headline(scenarios [][]*run) (most []*run) {
 func (p *page) label(r *run) string {
 	targets := groupBy(only(p.measured(), func(r *run) bool { return !r.ceiling() }), func(r *run) string { return r.Name })
 	switch {
-	case r.Letter == "":
-		return r.Name
-	case r.imported():
+	case r.Letter == "", r.imported():
 		return r.Name
 	case len(targets) == 1 && !r.ceiling():
 		return r.Letter
@@ -122,26 +120,30 @@ func enumerate(items []string) string {
 func (r *run) throughput() float64 { return r.group.Value("put_per_s") }
 
 // latency returns a figure of the latency as text.
-func (r *run) latency(name string) string {
-	if f := figuresNamed(name)[0]; f.isReached(r.group) {
-		return f.of(r.group)
-	}
-	return "an unknown time"
-}
+func (r *run) latency(name string) string { return figuresNamed(name)[0].of(r.group) }
+
+// lacksP99 reports whether a run has too few samples for a p99.
+func (r *run) lacksP99() bool { return !figuresNamed("p99")[0].isReached(r.group) }
 
 // answerLatency is for pages with histogram files, which have nothing but latencies.
 func (p *page) answerLatency(usable []*run) (string, []*run) {
-	if r := usable[0]; len(p.Runs) == 1 {
+	if r := usable[0]; len(p.Runs) == 1 && r.lacksP99() {
+		return fmt.Sprintf("Of %s, too few for a p99, the slowest took %s.", setting.Plural(r.group.Rounds[0].Ops, "operation"), r.latency("max")), usable
+	} else if len(p.Runs) == 1 {
 		return fmt.Sprintf("Of %s, half took at most %s, 99 %% at most %s, and the slowest took %s.",
 			setting.Plural(r.group.Rounds[0].Ops, "operation"), r.latency("p50"), r.latency("p99"), r.latency("max")), usable
 	}
 	measured := headline(groupBy(only(usable, func(r *run) bool { return !r.imported() }), func(r *run) string { return r.Settings }))
 	featured := only(usable, func(r *run) bool { return r.imported() || slices.Contains(measured, r) })
+	figure, start := "p99", "The p99 latency is "
+	if slices.ContainsFunc(featured, (*run).lacksP99) {
+		figure, start = "max", "There are too few samples to compare the p99; the longest latency is "
+	}
 	var items []string
 	for _, r := range featured {
-		items = append(items, r.latency("p99")+" for "+p.label(r)+aside(r.Settings))
+		items = append(items, r.latency(figure)+" for "+p.label(r)+aside(r.Settings))
 	}
-	return "The p99 latency is " + enumerate(items) + ".", featured
+	return start + enumerate(items) + ".", featured
 }
 
 // answerHighest is for open loops at several rates. It prefers a search with a goal.
