@@ -119,8 +119,13 @@ func enumerate(items []string) string {
 
 func (r *run) throughput() float64 { return r.group.Value("put_per_s") }
 
-// latency returns a figure of the latency as text.
-func (r *run) latency(name string) string { return figuresNamed(name)[0].of(r.group) }
+// latency returns a figure of the latency as text. The maximum bounds a percentile that has too few samples.
+func (r *run) latency(name string) string {
+	if f := figuresNamed(name)[0]; f.isReached(r.group) {
+		return f.of(r.group)
+	}
+	return "at most " + r.latency("max")
+}
 
 // lacksP99 reports whether a run has too few samples for a p99.
 func (r *run) lacksP99() bool { return !figuresNamed("p99")[0].isReached(r.group) }
