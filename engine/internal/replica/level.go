@@ -76,7 +76,7 @@ func (l *levels) wanted() bool {
 func (l *levels) obstacles(level codec.Level) peers.Readiness {
 	r := l.r
 	ready := r.table.ReadyFor(level)
-	if !l.hasCommands && r.now >= l.waitEnd().Add(2*r.cfg.ElectionTimeoutMax) {
+	if level == timeLevel && !l.hasCommands && r.now >= l.waitEnd().Add(2*r.cfg.ElectionTimeoutMax) {
 		// The first command waits for these answers. By now even an older version has been recognized
 		// by its silence, so these members are out of reach.
 		ready.Unheard, ready.Asked = append(ready.Unheard, ready.Asked...), nil
@@ -100,13 +100,14 @@ func (l *levels) ignores(id codec.NodeID, level codec.Level) bool {
 	if last := r.Level(id); last != 0 && last < level {
 		return false
 	}
-	// The time can't wait for a member that has only greeted this one. It may have failed before the
-	// first election, and commands would then go without a time.
-	if level != timeLevel && r.book.Epoch(id).Number > 0 {
-		return false
-	}
 	isNew := !l.hasCommands && r.status.Purged.Index <= 1
-	return isNew || !m.IsVoter(id)
+	// The time of a new cluster can't wait for a member that has only greeted this one. It may have
+	// failed before the first election, and commands would then go without a time.
+	if isNew && level == timeLevel {
+		return true
+	}
+	greeted := r.book.Epoch(id).Number > 0
+	return !greeted && (isNew || !m.IsVoter(id))
 }
 
 // checkRaise returns a [peers.LevelError] if a member holds back the level of a membership that a caller wants. undecided says

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/wal"
 )
@@ -254,4 +255,59 @@ func TestUnusedGroupWaitsForAMemberThatRestarts(t *testing.T) {
 			t.Errorf("the level is %d", level)
 		}
 	}
+}
+
+// TestChangeWaitsForALateAnnouncement: a new voter may catch up before it has told its level, since
+// entries and announcements use different connections.
+func TestChangeWaitsForALateAnnouncement(t *testing.T) {
+	t.Parallel()
+	g, _, added := growing(t, codec.Node{ID: 2, Data: "data"}, nil)
+	g.pass(5 * timeout)
+	g.connect()
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		if !control.Is(&p.Message) {
+			return false
+		}
+		_, is := control.Decode(p).(control.Announce)
+		return is
+	}
+	g.until("the learner has entries", func() bool { return g.members[2].Status().Commit > 0 })
+	g.pass(timeout / 5)
+	if len(added.errs) > 0 {
+		t.Fatalf("the change ends with %v before the level is known", added.errs[0])
+	}
+	g.lost = nil
+	g.until("the change ends", func() bool { return len(added.errs) > 0 })
+	if added.errs[0] != nil {
+		t.Error(added.errs[0])
+	}
+}
+
+// TestTimeWaitsForALearnerThatWasMet: a membership records no disks while one member has never
+// appeared, so it does not show that the learner has data.
+func TestTimeWaitsForALearnerThatWasMet(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2)
+	leader := g.members[1]
+	g.members[2].restartWith(ofLevel1)
+	first := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1})
+	first.Nodes = append(first.Nodes, codec.Node{ID: 2}, codec.Node{ID: 3})
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Node == 3 }
+	leader.mail.Asks = []Ask{Initialize{&answers{}, &first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.pass(5 * timeout)
+	g.submit(leader, "x")
+	g.pass(timeout)
+	if g.members[2].Status().LastLog != leader.Status().LastLog {
+		t.Fatal("the learner has not caught up")
+	}
+
+	g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
+	leader.restartWith(withTime)
+	g.pass(10 * timeout)
+	if level := leader.Core().Membership().RequiredLevel(); level != codec.Level1 {
+		t.Fatalf("the level is %d while a learner of level 1 is down", level)
+	}
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Node == 3 }
+	g.members[2].restartWith(nil)
+	g.until("the log has a time", func() bool { return leader.machine.Time() != 0 })
 }
