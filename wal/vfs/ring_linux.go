@@ -184,10 +184,18 @@ func (r *ring) run(request submission) (int, error) {
 	head := r.resultHead.Load()
 	result := r.results[head%uint32(len(r.results))].result
 	r.resultHead.Store(head + 1)
+	return outcome(request.operation, result)
+}
+
+// outcome interprets the result of a request. Only one that is safe to repeat gives [errRingUnusable].
+func outcome(operation uint8, result int32) (int, error) {
 	switch errno := syscall.Errno(-result); {
 	case result >= 0:
 		return int(result), nil
-	case errno == unix.ECANCELED, errno == unix.EINTR, errno == unix.EAGAIN: // no worker could be started, or the submitting thread has ended
+	case errno == unix.ECANCELED, errno == unix.EINTR: // no worker could be started, or the submitting thread has ended
+		return 0, errRingUnusable
+	case errno == unix.EAGAIN && operation == opWrite:
+		// For a sync, this is the file system's own error. A second sync would succeed without the data.
 		return 0, errRingUnusable
 	default:
 		return 0, errno

@@ -77,6 +77,17 @@ func TestSyncerReturnsTheErrorsOfASync(t *testing.T) {
 	}
 }
 
+// TestFailedSyncIsNotRepeated: network file systems can fail a sync with EAGAIN, and Linux reports
+// a lost page only once.
+func TestFailedSyncIsNotRepeated(t *testing.T) {
+	if _, err := outcome(opFsync, -int32(unix.EAGAIN)); !errors.Is(err, unix.EAGAIN) {
+		t.Errorf("a sync: %v, want %v", err, unix.EAGAIN)
+	}
+	if _, err := outcome(opWrite, -int32(unix.EAGAIN)); !errors.Is(err, errRingUnusable) {
+		t.Errorf("a write, which brings its data again: %v, want %v", err, errRingUnusable)
+	}
+}
+
 // TestSyncerBesideEndingThreads: the kernel cancels the requests of a thread that ends, which is no failed sync.
 func TestSyncerBesideEndingThreads(t *testing.T) {
 	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
