@@ -122,6 +122,9 @@ func (r *Raft) exportTo(ctx context.Context, write func(*snapshot.Store, snapsho
 		case errors.Is(err, snapshot.ErrNotHeld):
 			continue // newer ones replaced it before it was opened
 		case snapshots.Unreadable(err):
+			if store.Verify(info) == nil {
+				break // the error has passed, or it came from the program's writer
+			}
 			damaged++
 			r.loop.logs.snapshots.Error("snapshot is damaged and will not be exported", "snapshot", info.Base.ID, "error", err)
 			aside := r.loop.snapshots.SetAside(info, err)

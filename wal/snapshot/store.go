@@ -71,6 +71,9 @@ type Store struct {
 	cfg   Config
 	fs    *retryfs.FS // wraps cfg.FS
 	names chanMutex
+	// unread has the snapshots that were set aside for an error that may pass, and that error. Their
+	// files keep their names until they are replaced. It is guarded by names.
+	unread map[codec.SnapshotID]error
 
 	mu       sync.Mutex
 	files    []*file // newest first
@@ -99,7 +102,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{cfg: cfg, names: newChanMutex(), fs: retryfs.New(cfg.FS, cfg.Logger, false)}
+	s := &Store{cfg: cfg, names: newChanMutex(), unread: map[codec.SnapshotID]error{}, fs: retryfs.New(cfg.FS, cfg.Logger, false)}
 	err := s.load()
 	if err == nil && !cfg.SettledLater {
 		err = s.Settle(false)
@@ -333,7 +336,7 @@ func (s *Store) install(temp string, info Info) error {
 		return errors.Join(err, s.remove(temp, "unfinished"))
 	}
 	if err := s.fs.SyncDir(s.cfg.Dir); err != nil {
-		if !held { // otherwise the name already referred to the same data
+		if !held && s.unread[info.ID()] == nil { // otherwise the name already referred to the same data
 			removing := s.remove(name, "its name may not be durable")
 			s.mu.Lock()
 			s.doubtful = s.doubtful || removing != nil
@@ -348,6 +351,8 @@ func (s *Store) install(temp string, info Info) error {
 		s.sort()
 	}
 	s.mu.Unlock()
+	delete(s.unread, info.ID())
+	s.renameReplaced()
 	s.retain()
 	if info.Past.Origin != 0 {
 		if err := s.writePasts(); err != nil {
@@ -358,7 +363,12 @@ func (s *Store) install(temp string, info Info) error {
 }
 
 // SetAside removes a damaged snapshot from the store and renames its file, unless that is gone. Current readers
-// and senders can continue. Errors: [ErrNotHeld], and errors of the file system.
+// and senders can continue.
+//
+// If the reason wraps [ErrUnreadable], the file may be intact, and the only copy of the state. It
+// then keeps its name, for the next [Open], until the store has a snapshot that is at least as new.
+//
+// Errors: [ErrNotHeld], and errors of the file system.
 func (s *Store) SetAside(info Info, reason error) error {
 	s.names.Lock()
 	defer s.names.Unlock()
@@ -369,10 +379,15 @@ func (s *Store) SetAside(info Info, reason error) error {
 	if f == nil {
 		return fmt.Errorf("snapshot: %s: %w", name, ErrNotHeld)
 	}
-	taken, err := s.fs.ReadDir(s.cfg.Dir)
-	if err == nil {
-		err = s.renameDamaged(name, taken, reason)
+	if errors.Is(reason, ErrUnreadable) && s.mayExist(name) {
+		s.mu.Lock()
+		s.files = slices.DeleteFunc(s.files, func(o *file) bool { return o == f })
+		s.mu.Unlock()
+		s.unread[info.ID()] = reason
+		s.renameReplaced()
+		return nil
 	}
+	err := s.moveAside(name, reason)
 	gone := errors.Is(err, fs.ErrNotExist)
 	if err == nil || gone {
 		s.mu.Lock()
@@ -388,6 +403,41 @@ func (s *Store) SetAside(info Info, reason error) error {
 		return fmt.Errorf("snapshot: rename %s: %w", name, err)
 	}
 	return nil
+}
+
+// mayExist reports false if a name is known to belong to no file.
+func (s *Store) mayExist(name string) bool {
+	found, err := s.fs.Stat(s.path(name))
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return !found.Dir
+}
+
+// moveAside renames the file of a snapshot. The caller holds names.
+func (s *Store) moveAside(name string, reason error) error {
+	taken, err := s.fs.ReadDir(s.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	return s.renameDamaged(name, taken, reason)
+}
+
+// renameReplaced renames the unreadable files that have a replacement, since [Open] would fail on
+// them. After an error, the next snapshot tries again. The caller holds names.
+func (s *Store) renameReplaced() {
+	newest, held := s.Newest()
+	for id, reason := range s.unread {
+		if !held || newest.Base.ID.Compare(id.Log) < 0 {
+			continue
+		}
+		name := snapshotName(id)
+		if err := s.moveAside(name, reason); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.cfg.Logger.Warn("unreadable snapshot could not be renamed", "file", s.path(name), "error", err)
+			continue
+		}
+		delete(s.unread, id)
+	}
 }
 
 // Pin prevents the deletion of a snapshot until release is called. release may do disk I/O. Errors: [ErrNotHeld],

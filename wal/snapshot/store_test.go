@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -422,5 +423,32 @@ func TestWriterEnds(t *testing.T) {
 	}
 	if len(s.List()) != 1 {
 		t.Errorf("%d snapshots", len(s.List()))
+	}
+}
+
+// TestUnreadableFileStaysUntilReplaced: a read error may pass, and a node that stops before it has
+// another snapshot needs that file to start.
+func TestUnreadableFileStaysUntilReplaced(t *testing.T) {
+	t.Parallel()
+	for _, next := range []codec.Index{6, 7} { // the same file again, and a newer one
+		fault := vfs.NewFault(vfs.NewMem())
+		s := open(t, testConfig(fault))
+		mustTake(t, s, Meta{Base: baseAt(3, 5)}, stateOf(1, 3000))
+		unread := mustTake(t, s, Meta{Base: baseAt(3, 6)}, stateOf(1, 3000))
+		fault.Inject(vfs.OpRead, 1, vfs.Fail, syscall.EIO)
+		reason := s.Verify(unread)
+		if err := s.SetAside(unread, reason); err != nil || !errors.Is(reason, ErrUnreadable) {
+			t.Fatalf("SetAside for %v: %v", reason, err)
+		}
+		if got, _ := s.Newest(); got.ID() == unread.ID() {
+			t.Error("the store still offers the snapshot")
+		}
+		if got, _ := open(t, testConfig(fault)).Newest(); got.ID() != unread.ID() {
+			t.Errorf("a restart finds %v, want %v", got.Base.ID, unread.Base.ID)
+		}
+		replacement := mustTake(t, s, Meta{Base: baseAt(3, next)}, stateOf(1, 3000))
+		if got := files(t, s.cfg, brokenSuffix); len(got) != int(next-6) || s.Verify(replacement) != nil {
+			t.Errorf("after snapshot %d, the renamed files are %q, and Verify returns %v", next, got, s.Verify(replacement))
+		}
 	}
 }

@@ -61,10 +61,6 @@ func Unreadable(err error) bool {
 // whatever the policy says, since the log before it may be purged. SetAside waits for the disk, so
 // it must not run in a round.
 func (g *Group) SetAside(info snapshot.Info, reason error) error {
-	if g.ending.Err() != nil && !errors.Is(reason, codec.ErrCorrupt) {
-		// The failure may pass, and a node that is closing can't take a replacement.
-		return reason
-	}
 	err := g.store.SetAside(info, reason)
 	g.env.Post(func() { g.take.replaces = true })
 	return err

@@ -2,12 +2,14 @@ package snapshots
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
@@ -19,6 +21,7 @@ func TestUnreadableSnapshotIsReplaced(t *testing.T) {
 		"empty":          func(path string) error { return os.Truncate(path, 0) },
 		"deleted":        os.Remove,
 		"folder deleted": func(path string) error { return os.RemoveAll(filepath.Dir(path)) },
+		"no permission":  func(path string) error { return os.Chmod(path, 0) }, // harmless to root
 		"reads fail": func(path string) error {
 			if err := os.Remove(path); err != nil {
 				return err
@@ -51,6 +54,29 @@ func TestUnreadableSnapshotIsReplaced(t *testing.T) {
 			})
 		}
 	}
+}
+
+// refusing is a writer that fails with an error.
+type refusing struct{ err error }
+
+func (w refusing) Write([]byte) (int, error) { return 0, w.err }
+
+// TestErrorOfTheWriterSetsNothingAside: a pipe may return the error of whatever reads from it.
+func TestErrorOfTheWriterSetsNothingAside(t *testing.T) {
+	t.Parallel()
+	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
+	c.Propose("a")
+	c.Purge(1)
+	if _, err := c.Leader().WriteExport(t.Context(), refusing{codec.ErrCorrupt}); !errors.Is(err, codec.ErrCorrupt) {
+		t.Fatalf("WriteExport returns %v, want the writer's error", err)
+	}
+	c.Close(1)
+	if broken, _ := filepath.Glob(filepath.Join(c.Configs[1].Dir, "*", "*", "*.broken")); len(broken) > 0 {
+		t.Errorf("intact snapshots were renamed: %q", broken)
+	}
+	c.Open(1)
+	c.ProposeOnce("b")
+	c.WantStates("a", "b")
 }
 
 func TestDeletedFolderIsCreatedAgain(t *testing.T) {
