@@ -172,7 +172,7 @@ func (r *runner) open() (err error) {
 // outcome combines the errors of a run. Unusable figures come first, so that an interruption does not hide them.
 func (r *runner) outcome(failure error) error {
 	var wrong []error
-	if i := slices.IndexFunc(r.results, failsRun); i >= 0 {
+	if i := slices.IndexFunc(r.results, r.failsRun); i >= 0 {
 		wrong = append(wrong, fmt.Errorf("the figures can't be used: %s; results: %s", r.results[i].Problem(), r.out.results()))
 	}
 	if failed := slices.DeleteFunc(slices.Clone(r.absent), isLeftOut); len(failed) > 0 {
@@ -197,8 +197,10 @@ func (r *runner) outcome(failure error) error {
 // failsRun reports whether a result makes the run fail. A failed safety check always does. Invalid
 // figures are expected of a measurement that was cut short, of a probe beyond the highest rate, and
 // of a load generator on a disturbed machine.
-func failsRun(one result.Result) bool {
-	if one.Interrupted || one.Goal != nil || (one.Disturbed != "" && strings.HasPrefix(one.Invalid, result.GeneratorBehind)) {
+func (r *runner) failsRun(one result.Result) bool {
+	// A baseline with invalid figures would fail every later comparison.
+	excused := one.Disturbed != "" && strings.HasPrefix(one.Invalid, result.GeneratorBehind) && r.out.baseline == ""
+	if one.Interrupted || one.Goal != nil || excused {
 		one.Invalid = ""
 	}
 	return !one.OK()
@@ -264,7 +266,7 @@ func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string,
 		}
 		result.SetCeilings(complete)
 		for i := range complete {
-			failure = errors.Join(failure, r.recheckCeilings(ctx, &complete[i]))
+			failure = errors.Join(failure, r.recheckCeilings(ctx, s, &complete[i]))
 		}
 	}
 	for i := range r.absent {
@@ -278,20 +280,20 @@ func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string,
 
 // recheckCeilings measures a target again with each ceiling that it has exceeded, since one round can't
 // tell noise from a bad ceiling. Profiles would be overwritten, so a profiled run is not repeated.
-func (r *runner) recheckCeilings(ctx context.Context, one *result.Result) (failure error) {
+// s is the scenario as it was planned: the key of a result lacks some settings, and changes others.
+func (r *runner) recheckCeilings(ctx context.Context, s setting.Scenario, one *result.Result) (failure error) {
 	for _, ceiling := range one.Exceeded() {
 		var pair []result.Result
-		s := one.Key
 		for _, s.Target = range []string{ceiling, one.Target} {
-			if r.interrupted || failure != nil || s.Profiling != "" {
+			if r.interrupted || failure != nil || one.Profiling != "" {
 				break
 			}
 			again, err := r.measure(ctx, s, one.Round)
 			switch {
-			case again == nil || r.interrupted:
+			case again != nil && again.Safety != nil && !again.Safety.OK:
+				failure = errors.Join(errors.New("when it was measured again: "+again.Problem()), err)
+			case again == nil || r.interrupted || err != nil:
 				failure = err
-			case again.Safety != nil && !again.Safety.OK:
-				failure = errors.New("when it was measured again: " + again.Problem())
 			default:
 				pair = append(pair, *again)
 			}

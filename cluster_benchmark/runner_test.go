@@ -210,3 +210,40 @@ func TestQuietRunNamesAPeerThatIsLeftOut(t *testing.T) {
 		t.Errorf("the run returned %v, and said %q", err, stderr.String())
 	}
 }
+
+func TestSecondMeasurementIsLikeTheFirst(t *testing.T) {
+	t.Parallel()
+	r := madeUpRunner(t, &output{}, nil)
+	r.plan.Targets, r.plan.Clients, r.plan.Rounds = []string{setting.Millrace, setting.CeilingDisk}, []int{4}, 1
+	r.plan.NoStages = true
+	var asked []setting.Scenario
+	r.make = func(_ context.Context, q measure.Request) (*result.Result, error) {
+		asked = append(asked, q.Scenario)
+		one := &result.Result{Schema: result.Schema, Key: q.Scenario, Round: q.Round, Ops: 1000, PutPerS: 1000}
+		one.NoStages = false // as in every result
+		if setting.IsCeiling(one.Target) {
+			one.PutPerS = 500
+		}
+		if len(asked) == 4 {
+			one.Interrupted, one.Safety = true, &result.Safety{Reasons: []string{"a write is lost"}}
+		}
+		return one, nil
+	}
+	err := r.run(t.Context())
+	if len(asked) != 4 || asked[3] != asked[0] || asked[2] != asked[1] {
+		t.Errorf("measured %#v", asked)
+	}
+	if exitCode(err) != exitFailed {
+		t.Errorf("a failed safety check of the second measurement ended with %v", err)
+	}
+}
+
+func TestInvalidFiguresAreNoBaseline(t *testing.T) {
+	t.Parallel()
+	behind := result.Result{Invalid: result.GeneratorBehind, Disturbed: "busy"}
+	for baseline, want := range map[string]bool{"": false, "main": true} {
+		if r := (&runner{out: &output{baseline: baseline}}); r.failsRun(behind) != want {
+			t.Errorf("with the baseline %q the run fails: %v, want %v", baseline, !want, want)
+		}
+	}
+}

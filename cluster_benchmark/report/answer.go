@@ -45,11 +45,15 @@ func (p *page) withDoubt(sentence string, featured []*run) string {
 	featured = only(featured, func(r *run) bool { return !r.imported() && r.Problem == "" })
 	var doubts []string
 	for _, r := range featured {
-		for _, of := range [][2]string{{"failed_share", "writes"}, {"reads.failed_share", "reads"}} {
-			if share := r.group.Value(of[0]); share >= failedMany && len(p.ladders) == 0 {
-				doubts = append(doubts, fmt.Sprintf("%s of the %s of %s failed", percentText(share), of[1], p.label(r)))
+		if len(p.ladders) > 0 { // a rate with failures is no answer
+			break
+		}
+		for _, of := range failures {
+			if share := r.group.Value(of.field); share >= failedMany {
+				doubts = append(doubts, fmt.Sprintf("%s of the %s of %s failed", percentText(share), of.noun, p.label(r)))
 			}
 		}
+		doubts = append(doubts, lapses(p.label(r), r.all, r.group)...)
 	}
 	calm := func(r *run) bool { return len(quiet(r.all.Rounds)) > 0 }
 	switch measured := p.measured(); {
@@ -289,11 +293,14 @@ func tally(changes []change, told *change) string {
 }
 
 // leaders returns the best run of a scenario paired with the second, and the verdict on the figure
-// that ranks them: the recovery after an event, p99 at a fixed rate, otherwise the throughput.
+// that ranks them: the recovery after an event, p99 at a fixed rate (p50 with too few
+// samples), otherwise the throughput.
 func leaders(rivals []*run) (pair, Figure, Verdict) {
 	f := figuresNamed("put/s")[0]
 	if key := &rivals[0].group.Key; recovery.expected(key) {
 		f = recovery
+	} else if key.Rate > 0 && slices.ContainsFunc(rivals, (*run).lacksP99) {
+		f = figuresNamed("p50")[0]
 	} else if key.Rate > 0 {
 		f = figuresNamed("p99")[0]
 	}

@@ -55,10 +55,11 @@ func Compare(w io.Writer, sources []Source) error {
 	return nil
 }
 
-// ratiosAbout explains [result.MedianRatio], and intervalsAbout a [Verdict].
+// ratiosAbout explains [result.MedianRatio], intervalsAbout a [Verdict], and floorAbout [failedFloor].
 const (
 	ratiosAbout    = "A ratio is the median of the ratios within each round or, between different runs, the ratio of the medians."
 	intervalsAbout = "Intervals have 95 % confidence, and more rounds narrow them. “noise” means that the interval contains 1."
+	floorAbout     = "Ratios of failed writes and reads count a share below 0.1 % as 0.1 %."
 )
 
 // comparison has the scenarios of several sources.
@@ -174,6 +175,9 @@ func newBlock(c *Case, figures []Figure) *block {
 		if check, bad := unusable("", &c.Groups[i]); bad {
 			b.remarks = b.remarks.add(fmt.Sprintf("%s can't be used: %s.", Letter(c.In[i]), check.Text))
 		}
+		for _, lapse := range lapses(Letter(c.In[i]), &c.Groups[i], c.counted(i)) {
+			b.remarks = b.remarks.add("The medians hide that " + lapse + ".")
+		}
 	}
 	return b
 }
@@ -202,8 +206,11 @@ func (b *block) addFigure(c *Case, f *Figure) {
 	texts := []string{f.spread(c.counted(0))}
 	for i := 1; i < len(c.Groups); i++ {
 		v, ratio := c.Judge(f, i), ""
-		if v.Compared {
+		if v.Compared && !f.isBound(c.counted(0)) && !f.isBound(c.counted(i)) {
 			ratio = ratioText(v.Ratio)
+		}
+		if v.isFloored(f) {
+			b.remarks = b.remarks.add(floorAbout)
 		}
 		texts = append(texts, f.spread(c.counted(i)), ratio, v.Range(), v.Word)
 		which := v.Source + " / " + v.Base
@@ -226,24 +233,30 @@ func (b *block) addFigure(c *Case, f *Figure) {
 	b.table.Add(f.Name, texts...)
 }
 
+// isBound reports whether a group has too few samples for a percentile, so that only its maximum bounds it.
+func (f *Figure) isBound(g *result.Group) bool { return !f.isReached(g) && f.told([]result.Group{*g}) }
+
 // spread returns the median of a figure and how far the rounds are from it.
 func (f *Figure) spread(g *result.Group) string {
-	if !f.in(g) || (!f.isReached(g) && f.told([]result.Group{*g})) {
+	if !f.in(g) {
 		return "–"
+	}
+	if f.isBound(g) {
+		return "≤ " + latency(g.Value(f.field[:strings.LastIndex(f.field, ".")]+".max"))
 	}
 	s := side(f.values(g.Rounds))
 	return strings.TrimSpace(f.text(s.Median) + " " + s.spread())
 }
 
-// percentiles prints the latency of all rounds together, with ratios to the first source, and draws it. Each source
+// percentiles prints the latency of the rounds that count, with ratios to the first source, and draws it. Each source
 // has those percentiles that some writes were slower than.
 func percentiles(w io.Writer, c *Case) {
 	t := &Table{Head: "latency by percentile"}
 	var letters []string
 	var histograms []*hdrhistogram.Histogram
-	for i, g := range c.Groups {
+	for i := range c.Groups {
 		letters = append(letters, Letter(c.In[i]))
-		histograms = append(histograms, result.Merged(g.Rounds, func(r *result.Result) string { return r.Histogram }))
+		histograms = append(histograms, result.Merged(c.counted(i).Rounds, func(r *result.Result) string { return r.Histogram }))
 		t.Columns = append(t.Columns, Column{Title: letters[i]})
 		if i > 0 {
 			t.Columns = append(t.Columns, Column{Title: letters[i] + " / " + letters[0]})
@@ -292,6 +305,19 @@ type unlike struct {
 // apart are conditions that are said elsewhere, or that don't matter to figures.
 var apart = []string{"round", "target", "started", "library", "configuration", "gomaxprocs_set"}
 
+// relayCondition says whether the relay made up for its own time. Before 0.7 it did not, so the same
+// delay was longer, and any newer build would look faster.
+func relayCondition(r *result.Result) []result.Condition {
+	if r.Delay == 0 || setting.IsCeiling(r.Target) {
+		return nil
+	}
+	c := result.Condition{Name: "the relay's own time", Value: "within the delay"}
+	if r.RelayRoundTrip == 0 {
+		c.Value = "on top of the delay"
+	}
+	return []result.Condition{c}
+}
+
 // differences returns the conditions that are not the same in all sources, and those that are.
 func differences(sources []Source) (different []unlike, same []result.Condition) {
 	var names distinct
@@ -300,7 +326,7 @@ func differences(sources []Source) (different []unlike, same []result.Condition)
 		told[i] = map[string]distinct{}
 		for j := range s.Results {
 			r := &s.Results[j]
-			for _, c := range r.Conditions() {
+			for _, c := range append(r.Conditions(), relayCondition(r)...) {
 				if slices.Contains(apart, c.Name) || c.Name == "duration_s" && r.Interrupted { // which is said anyway
 					continue
 				}

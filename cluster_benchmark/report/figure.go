@@ -134,7 +134,12 @@ func (f *Figure) compared(r *result.Result) float64 {
 	return f.judged(r)
 }
 
-func percentText(share float64) string { return significant(100*share) + " %" }
+func percentText(share float64) string {
+	if share > 0 && share < 1e-5 { // which would soon get an exponent
+		return "< 0.001 %"
+	}
+	return significant(100*share) + " %"
+}
 
 // Of returns the figure of a round, 0 where there is no such thing.
 func (f *Figure) Of(r *result.Result) float64 { return r.Value(f.field) }
@@ -176,7 +181,11 @@ func (f *Figure) told(groups []result.Group) bool {
 
 // of returns the figure of a group as text, a dash where there is none.
 func (f *Figure) of(g *result.Group) string {
-	if v := g.Value(f.field); (v != 0 || f.Better == More || f.share) && f.isReached(g) {
+	v := g.Value(f.field)
+	if f.field == recovery.field && v != 0 { // rounds that did not recover count too
+		v = side(f.values(g.Rounds)).Median
+	}
+	if (v != 0 || f.Better == More || f.share) && f.isReached(g) {
 		return f.text(v)
 	}
 	return "–"

@@ -175,13 +175,18 @@ func (f *Figure) tolerates(percent float64) func(ratio float64) bool {
 	return func(ratio float64) bool { return ratio <= 1+percent/100 }
 }
 
-// change describes a verdict in percent, the unit of --fail-above.
+// change describes a verdict in percent, the unit of --fail-above. Shares of failures are given as
+// they are, since a change from none has no percentage.
 func (f *Figure) change(v *Verdict) string {
 	percent := func(ratio float64) string {
 		if math.IsInf(ratio, 1) {
 			return "+∞"
 		}
 		return fmt.Sprintf("%+.1f %%", 100*(ratio-1))
+	}
+	if f.share {
+		what := failures[slices.IndexFunc(failures, func(of failure) bool { return of.field == f.field })].noun
+		return fmt.Sprintf("%s of the %s failed, in %s %s", f.text(v.New.Median), what, v.Base, f.text(v.Old.Median))
 	}
 	estimate := ""
 	if v.Compared {

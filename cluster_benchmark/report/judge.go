@@ -69,6 +69,11 @@ func (v *Verdict) Range() string {
 // disturbedRounds returns the number of disturbed rounds that the interval includes.
 func (v *Verdict) disturbedRounds() int { return len(v.evidence.values) - len(v.evidence.quiet) }
 
+// isFloored reports whether the ratio is not that of the figures shown, because of [failedFloor].
+func (v *Verdict) isFloored(f *Figure) bool {
+	return f.share && v.Compared && min(v.Old.Median, v.New.Median) < failedFloor
+}
+
 const wordNoise = "noise"
 
 // Judge compares a figure of the case's i-th group with that of its first.
@@ -254,6 +259,29 @@ func counted(g *result.Group, others []*result.Group) *result.Group {
 	}
 	return &result.Group{Key: g.Key, Rounds: rounds}
 }
+
+// lapses describes the rounds that the medians of shown hide: those in which many operations failed,
+// or the cluster did not recover. all has every round, and name is that of the run.
+func lapses(name string, all, shown *result.Group) (said []string) {
+	whole := only(all.Rounds, func(r result.Result) bool { return !r.Interrupted })
+	in := func(bad []float64) string { return fmt.Sprintf("in %d of %d rounds", len(bad), len(all.Rounds)) }
+	for _, of := range failures {
+		bad := only(each(whole, func(r *result.Result) float64 { return r.Value(of.field) }), func(v float64) bool { return v >= failedMany })
+		if len(bad) > 0 && shown.Value(of.field) < failedMany {
+			said = append(said, fmt.Sprintf("up to %s of the %s of %s failed %s", percentText(slices.Max(bad)), of.noun, name, in(bad)))
+		}
+	}
+	never := func(v float64) bool { return math.IsInf(v, 1) }
+	if bad := only(recovery.values(whole), never); len(bad) > 0 && !never(side(recovery.values(shown.Rounds)).Median) {
+		said = append(said, fmt.Sprintf("%s did not recover %s", name, in(bad)))
+	}
+	return said
+}
+
+// failure names a field with the share of failed operations, and these operations.
+type failure struct{ field, noun string }
+
+var failures = []failure{{"failed_share", "writes"}, {"reads.failed_share", "reads"}}
 
 // isDisturbed reports whether half of a group's rounds or more were disturbed, and so its medians.
 func isDisturbed(g *result.Group) bool { return 2*len(quiet(g.Rounds)) <= len(g.Rounds) }

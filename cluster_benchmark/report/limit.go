@@ -19,6 +19,8 @@ type Limit struct {
 	least  bool // else at most
 	value  float64
 	text   string
+	// implied is set for a limit that [WithFailures] has added.
+	implied bool
 }
 
 // String returns the limit as it was written.
@@ -93,7 +95,7 @@ func WithFailures(limits []Limit, sources []Source) []Limit {
 	for _, f := range Figures() {
 		named := slices.ContainsFunc(limits, func(l Limit) bool { return l.Figure.Name == f.Name })
 		if f.share && len(limits) > 0 && !named && f.told(groups) {
-			all = append(all, Limit{Figure: f, value: failedMany, text: fmt.Sprintf("%s<%g%%", limitName(&f), 100*failedMany)})
+			all = append(all, Limit{Figure: f, implied: true, value: failedMany, text: fmt.Sprintf("%s<%g%%", limitName(&f), 100*failedMany)})
 		}
 	}
 	return all
@@ -156,12 +158,32 @@ func (l *Limit) checkEveryRound(source string, g *result.Group) Check {
 	return check
 }
 
+// withoutInFlight returns a group without the failures of as many operations as can be in flight.
+// A leader's kill takes these from any engine, and in a slow or short run they exceed 1 %.
+func withoutInFlight(g *result.Group) *result.Group {
+	rounds := slices.Clone(g.Rounds)
+	for i := range rounds {
+		r := &rounds[i]
+		inFlight := uint64(r.Clients * r.Inflight * r.Batch)
+		r.Errors -= min(r.Errors, inFlight)
+		if r.Reads != nil {
+			reads := *r.Reads
+			reads.Errors -= min(reads.Errors, inFlight)
+			r.Reads = &reads
+		}
+	}
+	return &result.Group{Key: g.Key, Rounds: rounds}
+}
+
 // check holds the interval of the median against the limit. With fewer than [RoundsMin] rounds there is no
 // interval, so all rounds must agree: otherwise fewer rounds would pass what more leave undecided.
 func (l *Limit) check(source string, g *result.Group) Check {
 	f := &l.Figure
 	if f.everyRound {
 		return l.checkEveryRound(source, g)
+	}
+	if l.implied && g.Key.Event == setting.EventLeaderKill {
+		g = withoutInFlight(g)
 	}
 	undisturbed := f.values(quiet(g.Rounds))
 	values := undisturbed

@@ -145,7 +145,7 @@ func (p *page) find(file int, key result.Key) *run {
 }
 
 // chooseRounds leaves each run with the rounds that its comparisons count. The probes of a search
-// all count, by the rule of [result.Sustained].
+// count by the rule of [result.Sustained], and a rate that has only spoiled ones shows these.
 func (p *page) chooseRounds() {
 	for _, r := range p.measured() {
 		var others []*result.Group
@@ -156,8 +156,10 @@ func (p *page) chooseRounds() {
 				others = append(others, c.run.all)
 			}
 		}
-		if r.all.Rounds[0].Goal == nil {
+		if goal := r.all.Rounds[0].Goal; goal == nil {
 			r.group = counted(r.all, others)
+		} else if kept := only(r.all.Rounds, func(probe result.Result) bool { return !goal.SpoiledBy(&probe) }); len(kept) > 0 {
+			r.group = &result.Group{Key: r.all.Key, Rounds: kept}
 		}
 		r.Disturbed = isDisturbed(r.group)
 	}

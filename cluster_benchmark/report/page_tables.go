@@ -165,6 +165,9 @@ func (c *pair) judge(figure string) Verdict {
 	if rare := f.tooRare(c.base.group.Rounds, c.run.group.Rounds); rare != "" && !c.run.imported() && !c.base.imported() {
 		v.Compared, v.Why = false, rare
 	}
+	if f.isBound(c.base.group) || f.isBound(c.run.group) {
+		v.Compared = false
+	}
 	return v
 }
 
@@ -247,6 +250,9 @@ func comparedTable(pairs []pair, number int) *Table {
 				about = about.add(intervalsAbout)
 			} else if f := figuresNamed(name)[0]; f.in(c.base.group) && f.in(c.run.group) {
 				missing = missing.add(v.Why)
+			}
+			if v.isFloored(&figuresNamed(name)[0]) {
+				about = about.add(floorAbout)
 			}
 			if v.disturbedRounds() > 0 {
 				row.Name = cmp.Or(row.Name, "includes "+setting.Plural(v.disturbedRounds(), "disturbed round"))

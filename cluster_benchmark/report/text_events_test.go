@@ -65,7 +65,7 @@ func TestEventsOfSeveralRounds(t *testing.T) {
 	for _, want := range []string{
 		"round 2: leader-kill at 5.0 s, node 1, recovered after 1.10 s",
 		"round 4: leader-kill at 5.0 s, node 1, not recovered",
-		" 1.50 s    1.20 s\n",
+		" 1.50 s    1.35 s\n",
 	} {
 		if strings.Count(out.String(), want) != 1 {
 			t.Errorf("not one %q in\n%s", want, out.String())

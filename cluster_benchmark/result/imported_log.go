@@ -119,6 +119,9 @@ func readLog(lines []string) (all []*Histogram, problem *setting.FileError) {
 	return all, nil
 }
 
+// slackSeconds is the time by which the intervals of one writer miss each other.
+const slackSeconds = 0.05
+
 // yearSeconds is longer than any interval, and shorter than any time since the epoch.
 const yearSeconds = 365 * 24 * 3600
 
@@ -126,8 +129,14 @@ const yearSeconds = 365 * 24 * 3600
 // writes it, and not its length. The heading alone does not tell: old Java programs have it above lengths.
 func hasEndTimes(all []*Histogram, heading bool) bool {
 	for _, h := range all {
-		for _, i := range h.intervals {
-			if second := i.to - i.from; second < i.from-0.01 || (!heading && second < yearSeconds) {
+		for k, i := range h.intervals {
+			second := i.to - i.from
+			if second < i.from-0.01 || (!heading && second < yearSeconds) {
+				return false
+			}
+			// The length of a log's second interval is about as great as its start, and no later
+			// interval need follow to show that it is no end.
+			if k == 1 && len(h.intervals) == 2 && second < yearSeconds && second-i.from < slackSeconds {
 				return false
 			}
 		}
@@ -180,13 +189,12 @@ func sumIntervals(intervals []interval) (counts []count, mean float64) {
 // series returns the intervals as a series, and its duration in seconds. micros is the unit in
 // microseconds. Overlapping intervals, as in the joined logs of several clients, give no series.
 func series(intervals []interval, micros float64) (all []Interval, duration float64) {
-	const slack = 0.05 // seconds by which the intervals of one writer miss each other
 	for _, i := range intervals {
 		from, to := i.from-intervals[0].from, i.to-intervals[0].from
-		if from < duration-slack || to <= duration {
+		if from < duration-slackSeconds || to <= duration {
 			return nil, 0
 		}
-		if from > duration+slack { // cassandra-stress leaves out intervals without operations
+		if from > duration+slackSeconds { // cassandra-stress leaves out intervals without operations
 			all = append(all, Interval{End: from})
 		}
 		all = append(all, Interval{End: to, Ops: uint64(i.n), P50: i.p50 * micros, P99: i.p99 * micros, Max: i.max * micros})

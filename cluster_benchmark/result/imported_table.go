@@ -172,7 +172,7 @@ func (t *table) rows(header int) (rows []row, end int, problem *setting.FileErro
 			return nil, 0, problemAt(at, "the value or the count is below that of the previous row, want rising rows")
 		}
 		rows, last = append(rows, r), at
-		if percentile < 1 || t.hasRowAt(at+1) {
+		if percentile < 1 || t.goesOn(at, fields) {
 			continue
 		}
 		if r.total == 0 {
@@ -186,9 +186,14 @@ func (t *table) rows(header int) (rows []row, end int, problem *setting.FileErro
 	return nil, 0, problemAt(last, "the table is cut short, want rows up to the percentile 1")
 }
 
-// hasRowAt reports whether the next line that is not empty is a row, or what is left of one.
-func (t *table) hasRowAt(at int) bool {
-	for ; at < len(t.lines); at++ {
+// goesOn reports whether a row with the percentile 1 is followed by another, or by what is left of
+// one. Other output may begin with a number too, so it is not looked at if the row shows that it is
+// the last: by a fourth column that is infinite, or that only this row lacks.
+func (t *table) goesOn(at int, row []string) bool {
+	if (len(row) == 4 && !decimalNumber.MatchString(row[3])) || len(row) < len(t.fields(at-1)) {
+		return false
+	}
+	for at++; at < len(t.lines); at++ {
 		if fields := t.fields(at); len(fields) > 0 {
 			return !slices.ContainsFunc(fields[:min(2, len(fields))], func(f string) bool { return !decimalNumber.MatchString(f) })
 		}

@@ -113,6 +113,8 @@ func TestHistogramsOfOtherPrograms(t *testing.T) {
 		"a table":               {plainTable, `"" 0s: 1000, 1.25 6 12 ms`},
 		"a stated unit":         {plainTable + "# Unit: us\n", `"" 1µs: 1000, 0.00125 0.006 0.012 ms`},
 		"Java's last row":       {strings.Replace(plainTable, "inf", "", 1), `"" 0s: 1000, 1.25 6 12 ms`},
+		"a number below":        {strings.Split(plainTable, "#[")[0] + "\n0\n", `"" 0s: 1000, 1.25 6 12 ms`},
+		"Java's, numbers below": {strings.Split(plainTable, "inf")[0] + "\n30 1000 done\n", `"" 0s: 1000, 1.25 6 12 ms`},
 		"a finite last row":     {strings.Replace(plainTable, "inf", "10000000.0", 1), `"" 0s: 1000, 1.25 6 12 ms`},
 		"a unit in the heading": {strings.Replace(plainTable, "Value ", "Value(us)", 1), `"" 1µs: 1000, 0.00125 0.006 0.012 ms`},
 		"encoding V0":           {logHead + oldLine(cookieV0), `"" 0s: 100, 50 99 100 ms`},
@@ -235,6 +237,7 @@ func TestSeriesOfALog(t *testing.T) {
 		plainLog + logLine("", 4, 1): "1 s: 100 up to 100; 2 s: 100 up to 1000; 4 s: 0 up to 0; 5 s: 100 up to 100; ",
 		strings.NewReplacer("Interval_Length", "EndTimestamp", "0.250,1.000", "0.250,1.250", "1.250,1.000", "1.250,3.250").Replace(plainLog): "1 s: 100 up to 100; 3 s: 100 up to 1000; ",
 		strings.Replace(plainLog, "Interval_Length", "EndTimestamp", 1):                                                                      "1 s: 100 up to 100; 2 s: 100 up to 1000; ",
+		strings.NewReplacer("Interval_Length", "EndTimestamp", "0.250,", "0.000,", "1.250,", "1.000,").Replace(plainLog):                     "1 s: 100 up to 100; 2 s: 100 up to 1000; ",
 		plainLog + plainLog: "",
 	} {
 		histograms, err := histogramsIn(t, text)

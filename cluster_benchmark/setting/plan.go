@@ -134,7 +134,8 @@ func (p *Plan) combinations() ([]Scenario, error) {
 func (s *Scenario) simplify() {
 	if s.Procs == wordValue {
 		if s.Procs = 0; s.Processes { // otherwise one process has all cores
-			s.Procs = max(1, runtime.NumCPU()/s.Nodes)
+			// Go's own choice respects a container's quota, which the number of cores does not.
+			s.Procs = max(1, runtime.GOMAXPROCS(0)/s.Nodes)
 		}
 	}
 	if s.Rate == 0 {

@@ -391,6 +391,7 @@ func TestProfileErrorsNameTheLine(t *testing.T) {
 
 func TestShareOfTheCores(t *testing.T) {
 	p := Defaults()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(45)) // as under a quota, it is not the number of cores
 	p.Nodes, p.Processes = []int{1, 15}, []bool{false, true}
 	rules := Rules()
 	rule := rules[slices.IndexFunc(rules, func(r Rule) bool { return r.Name == "gomaxprocs" })]
@@ -406,7 +407,7 @@ func TestShareOfTheCores(t *testing.T) {
 		got = append(got, s.Procs)
 	}
 	slices.Sort(got)
-	if want := []int{0, 0, max(1, runtime.NumCPU()/15), runtime.NumCPU()}; !slices.Equal(got, want) {
+	if want := []int{0, 0, 3, 45}; !slices.Equal(got, want) {
 		t.Errorf("GOMAXPROCS is %v, want %v", got, want)
 	}
 }
