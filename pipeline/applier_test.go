@@ -116,7 +116,7 @@ func TestStateMachineFailureStopsEverythingBehindIt(t *testing.T) {
 	}{
 		{"error", &journal{failAt: "b"}, "state machine failed on entries 2 to 2: can't take b"},
 		{"panic", &journal{panicAt: "b"}, "state machine failed on entries 2 to 2: panic: at b"},
-		{"exit", &journal{exitAt: "b"}, "state machine failed on entries 2 to 2: it ended its goroutine, as t.FailNow and t.Fatal do; return an error or panic instead"},
+		{"exit", &journal{exitAt: "b"}, "state machine failed on entries 2 to 2: it or a callback ended its goroutine, as t.FailNow and t.Fatal do; return an error or panic instead"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.sm.gate = make(chan struct{})

@@ -175,6 +175,7 @@ func TestMemoryFreesPurgedFrames(t *testing.T) {
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()
+		runtime.GC() // frees the shared buffers of earlier tests
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
 	}

@@ -198,6 +198,7 @@ var innerErrors = map[string]string{
 	"wal.ErrStale":                  "read again",
 	"wal.ErrGroupOpen":              "a node opens its group once",
 	"snapshot.ErrNotHeld":           "another one is taken",
+	"snapshot.ErrUnreadable":        "another one is taken",
 	"snapshot.ErrOffset":            "between sender and receiver",
 	"snapshot.ErrIncomplete":        "between sender and receiver",
 	"snapshot.ErrStateless":         "of a writer that this package gives no state",
