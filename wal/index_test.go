@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"runtime"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -17,18 +16,14 @@ func TestIndexOfSmallFrames(t *testing.T) {
 		bytes := uvarintSize(uint64(record)) + record
 		return frameRef{meta: meta, at: location{seq: uint64(i + 3), offset: uint32(i % 30_000 * bytes), bytes: uint32(bytes)}, sum: uint32(i) * 0x9e3779b1}
 	}
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
+	before := heap()
 	x := newIndex(7, codec.LogID{})
 	for i := range frames {
 		if err := x.append(at(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	runtime.GC()
-	runtime.ReadMemStats(&after)
-	if n := int(after.HeapAlloc-before.HeapAlloc) / frames; n > 12 {
+	if n := int(heap()-before) / frames; n > 12 {
 		t.Errorf("%d bytes a frame, want at most 12", n)
 	}
 	for i := range frames {

@@ -51,6 +51,7 @@ func writeMany(t testing.TB, submit func(*codec.LogWrite), flush func(), frames 
 
 func heap() int64 {
 	runtime.GC()
+	runtime.GC() // frees the shared buffers of earlier tests
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)

@@ -172,13 +172,6 @@ func TestMemoryFreesPurgedFrames(t *testing.T) {
 	l := NewMemory()
 	defer mustClose(t, l)
 	d, _ := drive(t, l, 1)
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC() // frees the shared buffers of earlier tests
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	before := heap()
 	const frames, size = 20_000, 1 << 10
 	leader, data := codec.LeaderID{Term: 1, Node: 7}, make([]byte, size)
