@@ -267,9 +267,12 @@ func (r *Receiver) take(p *queuedChunk) {
 			r.refused = p.chunk.ID
 			r.cfg.Logger.Warn("snapshot refused", "peer", p.peer, "snapshot", p.message.Log, "bytes", p.chunk.ID.Size, "held", held, "error", err)
 		}
-		// An unknown version may be a damaged byte on the sender's disk, so the sender should verify its copy.
+		// A refusal with all bytes held tells the sender to verify its copy. An unknown version may be a damaged byte on
+		// its disk, but a failed sync here is not.
 		if errors.Is(err, codec.ErrCorrupt) || errors.Is(err, codec.ErrVersion) {
 			held = max(held, p.chunk.ID.Size)
+		} else if complete && held > 0 {
+			held--
 		}
 		r.cfg.Send([]codec.Packet{reply(p, codec.StatusRefused, held)})
 		return

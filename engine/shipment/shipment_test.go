@@ -463,6 +463,12 @@ func (r rotten) ReadAt(p []byte, at int64) (int, error) {
 
 // TestFullDiskIsRefused: the receiver keeps nothing, and a later attempt succeeds.
 func TestFullDiskIsRefused(t *testing.T) {
+	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync} { // a sync fails only when all bytes have arrived
+		t.Run(op.String(), func(t *testing.T) { fullDiskIsRefused(t, op) })
+	}
+}
+
+func fullDiskIsRefused(t *testing.T, fails vfs.Op) {
 	synctest.Test(t, func(t *testing.T) {
 		from, l := openSide(t, vfs.NewMem()), newLink(t)
 		info, state := from.take(t, atStep, 100<<10, 1)
@@ -476,7 +482,7 @@ func TestFullDiskIsRefused(t *testing.T) {
 		r := l.receive(to, 1<<20)
 		var full atomic.Bool
 		full.Store(true)
-		disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
+		disk.InjectIf(fails, full.Load, vfs.Fail, syscall.ENOSPC)
 		s := l.send(from, info, nil)
 		if err := <-l.ended; !errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged) {
 			t.Fatalf("ended with %v, want %v", err, ErrRefused)
