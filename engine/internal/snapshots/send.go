@@ -24,6 +24,9 @@ const (
 	progressInterval = 10 * time.Second
 	// sendRetryMin and sendRetryMax bound the wait after a sender has failed.
 	sendRetryMin, sendRetryMax = 200 * time.Millisecond, 30 * time.Second
+	// installTimeouts is how many election timeouts a peer that holds the whole file may keep others waiting. One with
+	// files of an earlier cluster never installs it.
+	installTimeouts = 5
 )
 
 // sending is a leader's work for a peer that lacks purged entries.
@@ -37,6 +40,7 @@ type sending struct {
 	draft   *draft                 // of info, if the peer got its start while it was written
 	turn    *slots.Turn            // nil once the peer holds everything
 	held    int64                  // by the peer, as of the last round
+	install consensus.Instant      // when it should have installed the whole file; 0 while it lacks some
 	retry   consensus.Instant      // not before this
 	backoff time.Duration
 	voter   bool
@@ -49,7 +53,7 @@ type sending struct {
 
 func (s *sending) stop() {
 	s.turn.End()
-	s.turn = nil
+	s.turn, s.install = nil, 0
 	if s.sender != nil {
 		s.sender.Stop()
 		s.sender = nil
@@ -118,13 +122,13 @@ func (g *Group) sendRound() {
 
 // noteHeld gives the slot back once the peer holds the whole file.
 func (g *Group) noteHeld(s *sending) {
-	if s.sender == nil || s.turn == nil {
+	if s.sender == nil || s.install != 0 {
 		return
 	}
 	switch held := s.sender.Progress().Held; {
 	case held >= s.info.Size && s.info.Size > 0:
 		s.turn.End()
-		s.turn = nil
+		s.turn, s.install = nil, g.member.Now().Add(installTimeouts*g.cfg.ElectionTimeoutMax)
 	case held != s.held:
 		s.held = held
 		s.turn.Has()
@@ -189,10 +193,12 @@ func (g *Group) startSending() {
 	}
 }
 
-// takeTurn stops a sender whose peer no longer answers, if there is one, in favour of a waiting peer. It continues once
-// its peer answers.
+// takeTurn stops a sender whose peer no longer answers or does not install what it holds, if there is one, in favour
+// of a waiting peer. It continues once its peer answers and it has a turn again.
 func (g *Group) takeTurn() bool {
-	i := slices.IndexFunc(g.sends, func(s *sending) bool { return s.sender != nil && !s.alive })
+	i := slices.IndexFunc(g.sends, func(s *sending) bool {
+		return s.sender != nil && (!s.alive || s.install != 0 && g.member.Now() > s.install)
+	})
 	if i < 0 {
 		return false
 	}
