@@ -82,7 +82,8 @@ func (n *node) diverged(err error) bool {
 
 // checkDivergenceReport compares a report of different states with the versions that have run.
 func (s *run) checkDivergenceReport(n *node, x notice.Notice) {
-	known := x.Peer != 0 && s.node(x.Peer).program.before
+	// A node with the files of an earlier cluster has another state, too.
+	known := x.Peer != 0 && (s.node(x.Peer).program.before || s.node(x.Peer).fromEarlierCluster)
 	for _, o := range s.nodes {
 		known = known || x.Peer == 0 && o.program.before
 	}
