@@ -5,7 +5,7 @@ go 1.26.0
 replace github.com/millrace/millrace => ../..
 
 require (
-	github.com/millrace/millrace v0.0.0-20261226151245-7310e123d975
+	github.com/millrace/millrace v0.0.0-20261226205456-cad346f0cb07
 	go.opentelemetry.io/otel v1.47.0
 	go.opentelemetry.io/otel/sdk v1.47.0
 	go.opentelemetry.io/otel/trace v1.47.0

@@ -6,7 +6,7 @@ replace github.com/millrace/millrace => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/millrace/millrace v0.0.0-20261226151245-7310e123d975
+	github.com/millrace/millrace v0.0.0-20261226205456-cad346f0cb07
 	go.uber.org/goleak v1.3.0
 )
 
