@@ -51,8 +51,10 @@ func (b *batch) add(h *header, payload []byte, payloadCRC uint32) {
 // appender appends batches to the log. After an error only Close may be called.
 type appender interface {
 	// Append writes a batch and returns the sequence numbers at which new segments begin. It syncs the segments that it
-	// fills, but not the directory. The remaining records are durable after Sync.
+	// leaves, but not the directory. The remaining records are durable after Sync.
 	Append(b *batch) (rolled []uint64, err error)
+	// Advance may begin a segment after Sync, if the next batch would have to. first is the number of the next record.
+	Advance(first uint64) (begun bool, err error)
 	// End makes the next batch begin a new segment, although the newest one is not full.
 	End()
 	// Sync syncs the newest segment. If last is set, no more records follow, and it first removes preallocated space from
@@ -65,8 +67,8 @@ type appender interface {
 	Close() error
 }
 
-// roll decides where segments end, by the rules of tidwall/wal: a segment ends with the record that reaches the limit. A
-// segment that already exceeds the limit at open gets no more records; one that is exactly full gets one more.
+// roll tells when a segment is full, by the rules of tidwall/wal: with the record that reaches the limit. A segment that
+// already exceeds the limit at open gets no more records; one that is exactly full gets one more.
 type roll struct {
 	size  int // bytes in the newest segment
 	limit int

@@ -3,7 +3,10 @@ package wal
 import (
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -186,5 +189,144 @@ func BenchmarkOpen(b *testing.B) {
 		b.StopTimer()
 		mustClose(b, l)
 		b.StartTimer()
+	}
+}
+
+// BenchmarkNewSegment reports the median time of a usual batch, and how many times as long the
+// batches take that end and begin a segment. All files are reused ones.
+func BenchmarkNewSegment(b *testing.B) {
+	for _, mode := range []WriteMode{WritesBuffered, WritesDirect} {
+		for _, size := range []int{4 << 10, 36 << 10} {
+			b.Run(fmt.Sprintf("writes=%s/frame=%dKiB", mode, size>>10), func(b *testing.B) { benchmarkNewSegment(b, mode, size) })
+		}
+	}
+}
+
+func benchmarkNewSegment(b *testing.B, mode WriteMode, size int) {
+	const segmentBytes = 1 << 20
+	l, err := Open(Config{
+		Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, Writes: mode,
+		SegmentBytes: segmentBytes, PreparedBytes: 16 * segmentBytes,
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer mustClose(b, l)
+	leader, data := codec.LeaderID{Term: 1, Node: 1}, make([]byte, size)
+	a := newAwaiter()
+	g, _ := openGroup(b, l, 1, a.flushed)
+	var segment uint64
+	var all, ending, beginning []time.Duration
+	for i := codec.Index(1); b.Loop(); i++ {
+		w := codec.LogWrite{Seq: uint64(i), Frame: makeFrame(b, 1, leader, i, codec.EntryNormal, data), Commit: i - 1}
+		if int(i)%(8*segmentBytes/size) == 0 {
+			w.Purge = &codec.LogBase{ID: codec.LogID{Leader: leader, Index: i - 1}}
+		}
+		start := time.Now()
+		g.Submit(&w)
+		if err := a.wait(w.Seq); err != nil {
+			b.Fatal(err)
+		}
+		all = append(all, time.Since(start))
+		before := segment
+		if segment = l.catalog.segmentOfLast(); len(all) > 1 && segment > before {
+			n := len(all)
+			ending, beginning = append(ending, all[n-2]), append(beginning, all[n-1])
+		}
+	}
+	if len(beginning) == 0 {
+		return
+	}
+	median := func(d []time.Duration) float64 { return float64(slices.Sorted(slices.Values(d))[len(d)/2]) }
+	b.ReportMetric(median(all)/1000, "usual-us")
+	b.ReportMetric(median(ending)/median(all), "ending/usual")
+	b.ReportMetric(median(beginning)/median(all), "beginning/usual")
+}
+
+// segmentOfLast returns the first record of the segment that holds the last one.
+func (c *catalog) segmentOfLast() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.newest().first
+}
+
+// BenchmarkReadBack reads 128 MiB that were just written, as a restart and a follower that catches
+// up do. After direct writes they are not in the page cache.
+func BenchmarkReadBack(b *testing.B) {
+	const frames, size = 8192, 16 << 10
+	for _, reader := range []string{"restart", "follower"} {
+		for _, mode := range []WriteMode{WritesBuffered, WritesDirect} {
+			b.Run(fmt.Sprintf("reader=%s/writes=%s", reader, mode), func(b *testing.B) {
+				b.SetBytes(frames * size)
+				for b.Loop() {
+					b.StopTimer()
+					cfg := Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1, Writes: mode}
+					l, err := Open(cfg)
+					if err != nil {
+						b.Fatal(err)
+					}
+					d, _ := drive(b, l, 1)
+					for range frames {
+						d.append(1, size)
+					}
+					d.must(d.seq)
+					if reader == "restart" {
+						mustClose(b, l)
+					}
+					b.StartTimer()
+					if reader == "restart" {
+						if l, err = Open(cfg); err != nil {
+							b.Fatal(err)
+						}
+						d, _ = drive(b, l, 1)
+					}
+					for i := range codec.Index(frames) {
+						if _, err := d.read(i + 1); err != nil {
+							b.Fatal(err)
+						}
+					}
+					b.StopTimer()
+					mustClose(b, l)
+					b.StartTimer()
+				}
+			})
+		}
+	}
+}
+
+// BenchmarkBesideBusyProcessors writes two frames at a time while a goroutine computes on each of
+// Go's processors, for as long as a slice, and then yields. Without a slice they never yield.
+func BenchmarkBesideBusyProcessors(b *testing.B) {
+	for _, slice := range []time.Duration{50 * time.Microsecond, time.Millisecond, 0} {
+		for _, mode := range []WriteMode{WritesDirect, WritesBuffered, WritesNoIOUring} {
+			b.Run(fmt.Sprintf("slice=%v/writes=%s", slice, mode), func(b *testing.B) {
+				l, err := Open(Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, Writes: mode})
+				if err != nil {
+					b.Fatal(err)
+				}
+				defer mustClose(b, l)
+				var computing sync.WaitGroup
+				var stop atomic.Bool
+				defer computing.Wait()
+				defer stop.Store(true)
+				for range runtime.GOMAXPROCS(0) {
+					computing.Go(func() { compute(slice, &stop) })
+				}
+				d, _ := drive(b, l, 1)
+				for b.Loop() {
+					d.append(1, 1<<10)
+					d.must(d.append(1, 1<<10))
+				}
+			})
+		}
+	}
+}
+
+func compute(slice time.Duration, stop *atomic.Bool) {
+	for began := time.Now(); !stop.Load(); {
+		if slice > 0 && time.Since(began) >= slice {
+			runtime.Gosched()
+			began = time.Now()
+		}
 	}
 }

@@ -86,7 +86,7 @@
 //
 // Start with record.go and payload.go, the format. catalog.go, index.go, segments.go and pending.go track the state and the
 // live records, without I/O. Opening: identity.go, mark.go, scan.go, durable.go, repair.go, reserve.go. Writing: queue.go,
-// writer.go, appender.go, buffer.go, syncer.go, stagger.go, direct.go with pages.go and spares.go,
+// writer.go, appender.go, buffer.go, syncer.go, folder.go, stagger.go, direct.go with pages.go and spares.go,
 // tidwall.go with padding.go. Reading and reclaiming:
 // group.go, recent.go, trim.go, reader.go,
 // ahead.go, move.go, reclaim.go, salvage.go, relief.go. log.go ties them together, and memory.go is a log without files. The crash tests

@@ -62,6 +62,15 @@ func (h durableHint) write(fsys vfs.FS, dir string, log uint32) error {
 	return errors.Join(err, f.Close())
 }
 
+// newest returns a hint for the last record, or the zero hint if there is none. That record is not
+// in the tail if its batch has filled a segment.
+func (c *catalog) newest() durableHint {
+	if c.last < c.segments[0].first {
+		return durableHint{}
+	}
+	return durableHint{c.last, c.segmentOf(c.last).first}
+}
+
 // writeSealHint stores the last record that the seal proves durable. The seal's own batch is not proven.
 func (l *Log) writeSealHint() {
 	c, proven := l.catalog, l.writer.batch.first-1

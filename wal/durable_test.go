@@ -52,7 +52,28 @@ func TestNewestSegmentIsMissed(t *testing.T) {
 	})
 }
 
-// So does a log that was killed after it wrote a segment's second record.
+// The hint also follows a log in which each batch fills a segment, so that the newest one is always empty.
+func TestHintFollowsBatchesThatFillSegments(t *testing.T) {
+	t.Parallel()
+	w := newWorldOf(1)
+	w.cfg.Backend = BackendDirect
+	if err := w.open(); err != nil {
+		t.Fatal(err)
+	}
+	for range 4 {
+		w.groups[0].append(1, w.cfg.SegmentBytes)
+		w.pump()
+	}
+	w.mem.Kill()
+	p := place{fs: w.mem, cfg: w.cfg, open: func() (*Log, error) { return w.openLog(w.mem) }}
+	segments := p.segments(t)
+	for _, gone := range segments[len(segments)-2:] {
+		remove(t, p, gone)
+	}
+	refused(t, p, "killed", p.cfg.Dir)
+}
+
+// A log that was killed after it wrote a segment's second record misses that segment too.
 func TestNewestSegmentIsMissedAfterAKill(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
@@ -61,7 +82,7 @@ func TestNewestSegmentIsMissedAfterAKill(t *testing.T) {
 		if err := w.open(); err != nil {
 			t.Fatal(err)
 		}
-		for range 40 {
+		for range 43 {
 			w.groups[0].append(1, 300)
 			w.pump()
 		}

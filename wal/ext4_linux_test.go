@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/loopdisk"
 	"github.com/millrace/millrace/internal/loopdisk/disktest"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -54,9 +55,17 @@ func (w *noiseWriter) submit(t *testing.T, count, size int) {
 
 // A busy log, which syncs through io_uring where there is one, keeps its acknowledged writes when the power fails.
 func TestExt4PowerCutOfABusyLog(t *testing.T) {
+	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.New(t, t.TempDir(), "disk", 96<<20) })
+}
+
+func TestXFSPowerCutOfABusyLog(t *testing.T) {
+	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.NewXFS(t, t.TempDir(), "disk", 320<<20) })
+}
+
+func powerCutOfABusyLog(t *testing.T, newDisk func(*testing.T) *loopdisk.Disk) {
 	for _, way := range append(ways, way{BackendDirect, WritesNoIOUring}) {
 		t.Run(way.String(), func(t *testing.T) {
-			disk := disktest.New(t, t.TempDir(), "disk", 96<<20)
+			disk := newDisk(t)
 			cfg := testConfig(filepath.Join(disk.Dir, "node"))
 			cfg.SegmentBytes, cfg.Node = staggeredBytesMin, 2
 			way.set(&cfg)

@@ -58,7 +58,7 @@ type counters struct {
 // Stats holds counters since the log was opened, and current sizes.
 type Stats struct {
 	Batches      int64 // group commits
-	Syncs        int64 // file syncs: one per batch, plus one per segment that it filled
+	Syncs        int64 // file syncs: one per batch, plus one per segment that ended within it
 	DirSyncs     int64 // directory syncs for new segments
 	Records      int64 // records written
 	BytesWritten int64 // bytes of these records
@@ -144,6 +144,7 @@ func open(cfg Config, on Simulation, openTidwall func(*Log, *scan) (appender, er
 		return nil, errors.Join(err, l.release())
 	}
 	_ = l.writer.reserveOpening() // the first write tries again
+	cfg.Logger.Debug("the log is open", "dir", cfg.Dir, "backend", cfg.Backend, "direct_writes", l.direct, "io_uring_allowed", !l.syncer.beside.NoRing)
 	l.fsys.Start(nil)
 	if !l.manual {
 		// Goroutine: the writer; ends when a write fails, or by Close.
@@ -171,17 +172,17 @@ func (l *Log) openAppender(s *scan, openTidwall func(*Log, *scan) (appender, err
 	}
 	l.writer.appender = a
 	if l.cfg.Writes == WritesDirect {
-		l.writeDirectly(a, s.tailSegment().name)
+		l.writeDirectly(a)
 	}
 	l.spares.prepare(int64(l.cfg.PreparedBytes))
 	return nil
 }
 
 // writeDirectly makes the appender bypass the page cache if the file system can, and logs the outcome.
-func (l *Log) writeDirectly(a *directAppender, tail string) {
-	err := vfs.CheckDirect(l.fsys.FS, tail)
+func (l *Log) writeDirectly(a *directAppender) {
+	err := vfs.CheckDirect(l.fsys.FS, a.name)
 	if err == nil {
-		err = a.writeDirectly(tail)
+		err = a.writeDirectly()
 	}
 	if l.direct = err == nil; l.direct {
 		l.cfg.Logger.Info("the log writes past the page cache", "dir", l.cfg.Dir)
@@ -270,7 +271,7 @@ func (l *Log) begin(s *scan) error {
 	l.queue = queue{next: s.last + 1, groups: map[codec.GroupID]*Group{}, peers: s.catalog.peersCopy(), wake: make(chan struct{}, 1)}
 	l.reader = reader{log: l, wake: make(chan struct{}, 1)}
 	l.reclaimer = reclaimer{log: l}
-	l.writer = writer{log: l, appender: l.writer.appender, seq: s.last + 1, crc: s.crc, durable: s.durable}
+	l.writer = writer{log: l, appender: l.writer.appender, folder: folderSync{log: l}, seq: s.last + 1, crc: s.crc, durable: s.durable}
 	if s.last == 0 {
 		l.writer.stagger = newStagger(l.cfg.Node, l.cfg.SegmentBytes)
 	}
@@ -513,6 +514,7 @@ func (l *Log) closeManual() {
 }
 
 func (l *Log) release() error {
+	_ = l.writer.folder.wait() // no acknowledged write depends on a sync that is still running
 	l.reader.close()
 	l.reclaimer.close()
 	err := errors.Join(l.spares.close(), l.syncer.beside.Close())

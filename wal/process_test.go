@@ -321,7 +321,9 @@ func straceSyncsBeforeEachAck(t *testing.T, p place) {
 	ackOf := regexp.MustCompile(`write\(1<.*"acked (\d+)`)
 	created := regexp.MustCompile(`openat\(.*"[^"]*/wal/\d{20}", O_RDWR\|O_CREAT\|O_TRUNC|rename(?:at2?)?\(.*"[^"]*/wal/\d{20}"`)
 	segmentSyncs, folderSyncs, acks, rolls, spares := 0, 0, 0, 0, 0
-	sinceAck, folderDue := 0, false
+	// A segment may begin before the last write of the one before is acknowledged, so its name
+	// matters only once it is used.
+	sinceAck, folderDue, used := 0, false, false
 	for _, line := range strings.Split(string(b), "\n") {
 		if m := syncOf.FindStringSubmatch(line); m != nil {
 			switch {
@@ -333,15 +335,16 @@ func straceSyncsBeforeEachAck(t *testing.T, p place) {
 			case filepath.Dir(m[1]) == p.folder():
 				segmentSyncs++
 				sinceAck++
+				used = true
 			}
 		}
 		if created.MatchString(line) {
 			rolls++
-			folderDue = true
+			folderDue, used = true, false
 		}
 		if ackOf.MatchString(line) {
 			acks++
-			if sinceAck == 0 || folderDue {
+			if sinceAck == 0 || (folderDue && used) {
 				t.Fatalf("%q: %d syncs of a segment since the one before, folder still to be synced: %v", line, sinceAck, folderDue)
 			}
 			sinceAck = 0
@@ -353,9 +356,9 @@ func straceSyncsBeforeEachAck(t *testing.T, p place) {
 	if direct := p.cfg.Backend == BackendDirect; direct != (spares > 0) {
 		t.Errorf("%d files were prepared", spares)
 	}
-	want := 1 + 30 + 1 + rolls // one per batch (open record, 30 writes, seal), and one per new segment
+	want := 1 + 30 + 1 // one per batch: open record, 30 writes, seal
 	if p.cfg.Backend == BackendTidwall {
-		want++ // when it closes
+		want += rolls + 1 // for each new segment, and when it closes
 	}
 	if segmentSyncs != want {
 		t.Errorf("%d syncs of segments, want %d", segmentSyncs, want)

@@ -67,14 +67,14 @@ func (r *reclaimer) step() (worked bool) {
 	if n > 0 {
 		mark = c.markBehind(n)
 	}
-	newest := durableHint{c.last, c.tail().first}
+	newest, tail := c.newest(), c.tail().first
 	surplus := r.relief.surplus(c)
 	c.mu.Unlock()
-	if r.relief.nearlyFull(l, newest.first) {
+	if r.relief.nearlyFull(l, tail) {
 		surplus = math.MaxInt64
 	}
 	r.relief.askMost(surplus, c)
-	if newest.record >= newest.first && r.hinted.Load() < newest.first { // once per segment
+	if r.hinted.Load() < newest.first { // once per segment
 		r.writeHint(newest)
 	}
 	var err error
@@ -273,7 +273,7 @@ func (r *reclaimer) written(tookMoves bool, ownBytes int64) {
 	}
 	c := r.log.catalog
 	c.mu.Lock()
-	wants := c.wants(r.log.cfg.ReclaimPercent) || r.hinted.Load() < c.tail().first || r.relief.due(c.live)
+	wants := c.wants(r.log.cfg.ReclaimPercent) || r.hinted.Load() < c.newest().first || r.relief.due(c.live)
 	c.mu.Unlock()
 	if wants || r.salvage.newest.Load() != 0 {
 		r.log.reader.signal()

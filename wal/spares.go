@@ -189,7 +189,7 @@ func (s *spares) keep(seg *segmentInfo) (kept spare, ok bool, err error) {
 // add makes kept files available, after the directory was synced.
 func (s *spares) add(kept []spare) {
 	for _, k := range kept {
-		err := s.renew(k.name)
+		err := s.renew(k)
 		s.mu.Lock()
 		if err == nil {
 			s.ready = append(s.ready, k)
@@ -203,14 +203,15 @@ func (s *spares) add(kept []spare) {
 	}
 }
 
-// renew overwrites the first byte of a dead segment, so that the file does not start with a valid record. Its size stays the
-// same until the new segment is full, because a change of size would have to be synced too.
-func (s *spares) renew(name string) error {
-	f, err := s.fsys.OpenFile(name, os.O_RDWR, filePerm)
+// renew overwrites the first page of a dead segment, so that the file does not start with a valid record; less than a page
+// would have to be read first. Its size stays the same until the new segment is full, because a change of size would have
+// to be synced too.
+func (s *spares) renew(dead spare) error {
+	f, err := s.fsys.OpenFile(dead.name, os.O_RDWR, filePerm)
 	if err != nil {
 		return err
 	}
-	if _, err = f.WriteAt(zeros[:1], 0); err == nil {
+	if _, err = f.WriteAt(zeros[:min(dead.bytes, pageBytes)], 0); err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

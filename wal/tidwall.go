@@ -231,6 +231,9 @@ func (a *tidwallAppender) Sync(last bool) (err error) {
 	return a.syncer.sync(a.file)
 }
 
+// Advance implements appender. tidwall/wal begins its segments itself.
+func (a *tidwallAppender) Advance(uint64) (bool, error) { return false, nil }
+
 // Renew implements appender. tidwall/wal never forgets a segment that it began, at about 200 bytes each, even after the file
 // was deleted. Reopening it clears them.
 func (a *tidwallAppender) Renew(last uint64) error {

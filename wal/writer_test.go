@@ -16,6 +16,7 @@ import (
 type nothing struct{}
 
 func (nothing) Append(*batch) ([]uint64, error) { return nil, nil }
+func (nothing) Advance(uint64) (bool, error)    { return false, nil }
 func (nothing) End()                            {}
 func (nothing) Sync(bool) error                 { return nil }
 func (nothing) Renew(uint64) error              { return nil }

@@ -28,32 +28,50 @@ var canary = bytes.Repeat([]byte("never synced "), 10_000)
 // it can't read.
 var noCanary = []error{unix.ENOSPC, unix.EIO, unix.EROFS, unix.ENOMEM}
 
-// Disk is an ext4 file system in a file, with the directory where it is mounted.
+// Disk is an ext4 or XFS file system in a file, with the directory where it is mounted.
 //
 // Owner: one goroutine.
 type Disk struct {
 	File, Dir string
+	xfs       bool
 	mounted   bool
 	cuts      int
 }
 
-// Make creates a file system of the given size in a new file, and the directory for it. It doesn't mount it.
-func Make(file, dir string, bytes int64) (*Disk, error) {
+// create creates an empty image and its mount point.
+func create(file, dir string, bytes int64) error {
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(bytes), f.Close(), os.Mkdir(dir, 0o700))
+}
+
+// MakeXFS is [Make] for XFS, which needs at least 300 MiB. It shuts down by the same ioctl as ext4.
+func MakeXFS(file, dir string, bytes int64) (*Disk, error) {
+	if err := create(file, dir, bytes); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(f.Truncate(bytes), f.Close(), os.Mkdir(dir, 0o700)); err != nil {
+	return &Disk{File: file, Dir: dir, xfs: true}, Run("mkfs.xfs", "-q", file)
+}
+
+// Make creates an ext4 file system of the given size in a new file, and the directory for it. It doesn't mount it.
+func Make(file, dir string, bytes int64) (*Disk, error) {
+	if err := create(file, dir, bytes); err != nil {
 		return nil, err
 	}
 	// Reserve no blocks for root, or nodes that run as root would find room on a full disk.
 	return &Disk{File: file, Dir: dir}, Run("mkfs.ext4", "-q", "-F", "-m", "0", file)
 }
 
-// Mount mounts the file system through a loop device that is freed with the mount. The journal commits only every
+// Mount mounts the file system through a loop device that is freed with the mount. ext4's journal commits only every
 // five minutes, so that unsynced data isn't on the disk by chance.
 func (d *Disk) Mount() error {
-	err := Run("mount", "-t", "ext4", "-o", "loop,commit=300", d.File, d.Dir)
+	kind, options := "ext4", "loop,commit=300"
+	if d.xfs {
+		kind, options = "xfs", "loop"
+	}
+	err := Run("mount", "-t", kind, "-o", options, d.File, d.Dir)
 	d.mounted = err == nil
 	return err
 }
