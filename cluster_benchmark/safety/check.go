@@ -149,7 +149,7 @@ func (v *Verdict) checkReplica(node string, m *Machine, books []*Book) {
 		for _, s := range beyond {
 			v.fail("%s: put %d of client %d is applied and was never issued", node, s.from, b.client)
 		}
-		for _, s := range b.refused.spans {
+		for _, s := range b.refused.spans() {
 			if serial, ok := first(s, applied.Has); ok {
 				v.fail("%s: put %d of client %d was refused and is applied", node, serial, b.client)
 			}

@@ -10,42 +10,76 @@ type span struct{ from, to uint64 }
 // Serials is a set of serials, kept as ranges: small if most serials are in it, or most are not.
 type Serials struct {
 	// Invariant: ascending, none empty, a gap between each two.
-	spans []span
+	// The last one is kept apart, so that adding the next serial follows no pointer: with thousands
+	// of clients that is a cache miss for each write.
+	earlier []span
+	last    span // empty only if the set is
+}
+
+// spans returns all ranges. The caller must not change them.
+func (s *Serials) spans() []span {
+	if s.last.from == s.last.to {
+		return nil
+	}
+	return append(slices.Clip(s.earlier), s.last)
+}
+
+// push appends a range above all others.
+func (s *Serials) push(v span) {
+	if s.last.from < s.last.to {
+		s.earlier = append(s.earlier, s.last)
+	}
+	s.last = v
 }
 
 // Add adds a serial and reports whether it was new. In ascending order that costs one comparison.
 func (s *Serials) Add(serial uint64) bool {
-	if n := len(s.spans); n > 0 && s.spans[n-1].to == serial {
-		s.spans[n-1].to++
-		return true
-	}
-	return s.insert(serial)
-}
-
-func (s *Serials) insert(serial uint64) bool {
-	i := s.search(serial)
-	if i < len(s.spans) && s.spans[i].from <= serial {
-		return false
-	}
-	joinsLeft := i > 0 && s.spans[i-1].to == serial
-	joinsRight := i < len(s.spans) && s.spans[i].from == serial+1
 	switch {
-	case joinsLeft && joinsRight:
-		s.spans[i-1].to = s.spans[i].to
-		s.spans = slices.Delete(s.spans, i, i+1)
-	case joinsLeft:
-		s.spans[i-1].to++
-	case joinsRight:
-		s.spans[i].from--
+	case serial == s.last.to:
+		s.last.to++
+	case serial > s.last.to:
+		s.push(span{serial, serial + 1})
+	case serial >= s.last.from:
+		return false
 	default:
-		s.spans = slices.Insert(s.spans, i, span{serial, serial + 1})
+		return s.insert(serial)
 	}
 	return true
 }
 
-// search returns the first span that ends above serial.
+// insert adds a serial below the last range.
+func (s *Serials) insert(serial uint64) bool {
+	i := s.search(serial)
+	right := s.at(i)
+	if right.from <= serial {
+		return false
+	}
+	joinsLeft := i > 0 && s.earlier[i-1].to == serial
+	joinsRight := right.from == serial+1
+	switch {
+	case joinsLeft && joinsRight:
+		right.from = s.earlier[i-1].from
+		s.earlier = slices.Delete(s.earlier, i-1, i)
+	case joinsLeft:
+		s.earlier[i-1].to++
+	case joinsRight:
+		right.from--
+	default:
+		s.earlier = slices.Insert(s.earlier, i, span{serial, serial + 1})
+	}
+	return true
+}
+
+func (s *Serials) at(i int) *span {
+	if i == len(s.earlier) {
+		return &s.last
+	}
+	return &s.earlier[i]
+}
+
+// search returns the first span that ends above serial, or else the last one.
 func (s *Serials) search(serial uint64) int {
-	i, _ := slices.BinarySearchFunc(s.spans, serial, func(v span, serial uint64) int {
+	i, _ := slices.BinarySearchFunc(s.earlier, serial, func(v span, serial uint64) int {
 		if v.to <= serial {
 			return -1
 		}
@@ -56,14 +90,14 @@ func (s *Serials) search(serial uint64) int {
 
 // Has reports whether a serial is in the set.
 func (s *Serials) Has(serial uint64) bool {
-	i := s.search(serial)
-	return i < len(s.spans) && s.spans[i].from <= serial
+	v := s.at(s.search(serial))
+	return v.from <= serial && serial < v.to
 }
 
 // Len returns the number of serials.
 func (s *Serials) Len() uint64 {
-	n := uint64(0)
-	for _, v := range s.spans {
+	n := s.last.to - s.last.from
+	for _, v := range s.earlier {
 		n += v.to - v.from
 	}
 	return n
@@ -72,7 +106,7 @@ func (s *Serials) Len() uint64 {
 // gaps returns the missing serials below end, and those in the set from end on.
 func (s *Serials) gaps(end uint64) (missing, beyond []span) {
 	next := uint64(0)
-	for _, v := range s.spans {
+	for _, v := range s.spans() {
 		if v.from > next && next < end {
 			missing = append(missing, span{next, min(v.from, end)})
 		}

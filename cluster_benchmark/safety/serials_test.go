@@ -37,9 +37,9 @@ func checkSerials(t *testing.T, seed uint64, s *Serials, model map[uint64]bool, 
 	if s.Len() != uint64(len(model)) {
 		t.Fatalf("seed %d: %d serials, want %d", seed, s.Len(), len(model))
 	}
-	for i := 1; i < len(s.spans); i++ {
-		if s.spans[i-1].to >= s.spans[i].from || s.spans[i].from >= s.spans[i].to {
-			t.Fatalf("seed %d: spans %v", seed, s.spans)
+	for i := 1; i < len(s.spans()); i++ {
+		if s.spans()[i-1].to >= s.spans()[i].from || s.spans()[i].from >= s.spans()[i].to {
+			t.Fatalf("seed %d: spans %v", seed, s.spans())
 		}
 	}
 	cut := end / 2
@@ -62,10 +62,10 @@ func TestSerialsInOrderAreOneSpan(t *testing.T) {
 	for v := range uint64(10_000) {
 		s.Add(v)
 	}
-	if len(s.spans) != 1 {
-		t.Errorf("%d spans, want 1", len(s.spans))
+	if len(s.spans()) != 1 {
+		t.Errorf("%d spans, want 1", len(s.spans()))
 	}
-	if n := testing.AllocsPerRun(1000, func() { s.Add(s.spans[0].to) }); n != 0 {
+	if n := testing.AllocsPerRun(1000, func() { s.Add(s.last.to) }); n != 0 {
 		t.Errorf("%v allocations per serial in order, want 0", n)
 	}
 }
