@@ -109,7 +109,7 @@ func list(w io.Writer) error {
 		}
 		fmt.Fprintf(w, "  %-20s %s\n", name, plan.About)
 	}
-	for _, of := range [][2]string{{"Targets", "target"}, {"Stores", "store"}, {"Log implementations", "wal-backend"}, {"Networks", "net"}, {"Events", "event"},
+	for _, of := range [][2]string{{"Targets", "target"}, {"Stores", "store"}, {"Log implementations", "wal-backend"}, {"Ways of writing", "wal-writes"}, {"Networks", "net"}, {"Events", "event"},
 		{"Front ends", "front-end"}, {"Other libraries", "peer"}} {
 		printChoices(w, of[0]+" (--"+of[1]+")", setting.Choices(of[1]))
 	}

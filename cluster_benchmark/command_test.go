@@ -46,7 +46,7 @@ func TestBadArguments(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --callbacks, --payload, --rate, --arrivals, --capacity, --deadline, --attempts, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --net, --delay, --processes, --connections, --front-end, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
+	flags := "--target, --nodes, --groups, --clients, --inflight, --batch, --callbacks, --payload, --rate, --arrivals, --capacity, --deadline, --attempts, --read-ratio, --read, --event, --duration, --warmup, --store, --wal-backend, --wal-writes, --net, --delay, --processes, --connections, --front-end, --gomaxprocs, --stages, --rounds, --connect, --identity, --out, --json, --hgrm, --hlog, --benchfmt, --csv, --cpuprofile, --trace, --quiet, --limit, --save-baseline, --help"
 	peersFlags := strings.Replace(flags, "--connect, --identity", "--peer", 1)
 	peersFlags = strings.Replace(peersFlags, "--limit, --save-baseline", "--programs", 1)
 	known := strings.Join(profiles.Names(), ", ")
@@ -66,7 +66,7 @@ func TestBadArguments(t *testing.T) {
 		{"run quick durable", "run quick durable: want a profile: " + known + ", or a path to a YAML file"},
 		{"run slow", `unknown profile "slow", known: ` + known + `, or a path to a YAML file`},
 		{"run ./no.yaml", "profile ./no.yaml: no such file or directory, want a YAML file or one of " + known},
-		{"run " + profile, profile + `:2: unknown key "cleints", known: target, nodes, groups, clients, inflight, batch, callbacks, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, net, delay, processes, connections, front_end, gomaxprocs, stages, rounds, about, also`},
+		{"run " + profile, profile + `:2: unknown key "cleints", known: target, nodes, groups, clients, inflight, batch, callbacks, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, wal_writes, net, delay, processes, connections, front_end, gomaxprocs, stages, rounds, about, also`},
 		{"run quick --rate 0.5", "--rate 0.5: want different integers from 0 to 10000000, separated by commas"},
 		{"run quick --rate 10,000", "--rate 10,000: want 10000, since commas separate the values of a list"},
 		{"run quick --arrivals constant", "--arrivals constant: want a rate beside it, which is 0"},
@@ -76,6 +76,8 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --read stale", "--read stale: want different names out of linearizable, lease, follower, separated by commas"},
 		{"run quick --read lease", "--read lease: want a read-ratio beside it, which is 0"},
 		{"run quick --wal-backend bolt", "--wal-backend bolt: want direct or tidwall"},
+		{"run minimized --wal-writes direct", "--wal-writes direct: want store wal beside it, which is memory"},
+		{"run quick --wal-writes direct --wal-backend tidwall", "--wal-writes direct: want wal-backend direct beside it, which is tidwall"},
 		{"run minimized --wal-backend tidwall", "--wal-backend tidwall: want store wal beside it, which is memory"},
 		{"run quick --event fire", "--event fire: want different names out of none, snapshot, slow-follower, leader-kill, stall, separated by commas"},
 		{"run quick --event leader-kill --store memory", "--store memory: want wal beside event leader-kill, since a node that forgets its log can't come back"},
@@ -130,7 +132,7 @@ func TestBadArguments(t *testing.T) {
 		{"node x", "node x: want no argument"},
 		{"node --config " + dir + "/none.yaml", "--config " + dir + "/none.yaml: no such file or directory, want a YAML file"},
 		{"node --config=", `--config "": want a YAML file`},
-		{"node --config " + nodeFile, nodeFile + `:2: unknown key "cleints", known: cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities, front_end`},
+		{"node --config " + nodeFile, nodeFile + `:2: unknown key "cleints", known: cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities, front_end, wal_writes`},
 		{"chaos --nodes 4", "--nodes 4: want 3 or 5"},
 		{"chaos --nodes three", "--nodes three: want 3 or 5: number of nodes"},
 		{"chaos --groups 0", "--groups 0: want 1 to 64"},

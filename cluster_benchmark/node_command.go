@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/wal"
 )
 
 func nodeCommand(stdout, stderr io.Writer) *cobra.Command {
@@ -44,6 +45,7 @@ Numbers are decimal, as in profiles: 010 is 10. More keys:
 
   library       ` + strings.Join(setting.LibrariesWithNodes(), ", ") + `: run a node of that library, as "peers"
                 sets it up; "run --connect" then measures it. Such a node needs an empty directory, and has only front_end of the keys below.
+  wal_writes    auto, direct, buffered or no-io-uring: how the log writes to the disk, with store wal; by default auto
   front_end     goroutines or gnet: how a node in Go serves its clients; by default goroutines. gnet suits thousands of connections, and has no TLS
   stages        on or off: measure the stages of writes; by default on
   http          host:port for /metrics (Prometheus), /readyz and /livez, which answer 200, or 503 and the reason; by default none
@@ -212,7 +214,9 @@ func connect(ctx context.Context, plan *setting.Plan, given func(name string) bo
 	}
 	nodes := fmt.Sprint(d.Nodes)
 	for _, rule := range setting.Rules() {
-		is, ok := map[string]string{"nodes": nodes, "store": d.Store, "net": d.Net, setting.ProcessesName: "false"}[rule.Name]
+		is, ok := map[string]string{
+			"nodes": nodes, "store": d.Store, "net": d.Net, setting.ProcessesName: "false", "wal-writes": cmp.Or(d.WALWrites, string(wal.WritesAuto)),
+		}[rule.Name]
 		if rule.Name == "wal-backend" && d.WALBackend != "" {
 			is, ok = d.WALBackend, true
 		}

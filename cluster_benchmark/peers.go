@@ -159,6 +159,9 @@ func lacks(library string, s setting.Scenario) error {
 	if err := measure.CheckNet(s); err != nil {
 		return err
 	}
+	if s.WALWrites != "" {
+		return fmt.Errorf("%w: wal-writes %s, which is Millrace's own, want auto", measure.ErrUnsupported, s.WALWrites)
+	}
 	if slices.Contains(inRust, library) && (s.Throttled() || s.Deadline > 0) {
 		return fmt.Errorf("%w: a capacity, a deadline or a stall: the programs in Rust have only a closed loop and state machines at full speed", measure.ErrUnsupported)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 // TestMain lets this binary also act as a program around another library or as the suite itself, if called by that name or started
@@ -44,6 +45,34 @@ func saved(t *testing.T, dir string) []result.Result {
 		t.Fatal(err)
 	}
 	return results
+}
+
+// TestResultsSayHowTheLogWrote, in one process and with a process per node.
+func TestResultsSayHowTheLogWrote(t *testing.T) {
+	probe := filepath.Join(t.TempDir(), "probe")
+	if err := cmp.Or(os.WriteFile(probe, nil, 0o600), vfs.CheckDirect(vfs.OS{}, probe)); err != nil {
+		t.Skipf("SKIPPED: no direct writes here: %v", err)
+	}
+	dir := ""
+	code, _, stderr := measured(func() (int, string, string) {
+		dir = t.TempDir()
+		args := "run quick --target millrace --clients 16 --duration 400ms --warmup 100ms --processes=false,true --wal-writes direct,no-io-uring"
+		return try(append(strings.Fields(args), "--out", dir)...)
+	})
+	if code != exitOK {
+		t.Fatalf("exit code %d: %s", code, stderr)
+	}
+	results := saved(t, dir)
+	if len(results) != 4 {
+		t.Fatalf("%d results, want 4", len(results))
+	}
+	for _, r := range results {
+		direct := r.WALWrites == "direct" && r.WALDirectSyncs == r.WALSyncs
+		plain := r.WALWrites == "no-io-uring" && r.WALDirectSyncs+r.WALRingSyncs == 0
+		if !direct && !plain {
+			t.Errorf("wal-writes %q: of %d syncs, %d were direct and %d used io_uring", r.WALWrites, r.WALSyncs, r.WALDirectSyncs, r.WALRingSyncs)
+		}
+	}
 }
 
 // TestRunEndToEnd runs every store and network briefly and checks all output.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/wal"
 )
 
 // idsPerHost is the distance between the ids of successive nodes on a host, so that an id identifies the host.
@@ -57,7 +58,7 @@ func (c *nodeConfig) member(logger *slog.Logger) member.Config {
 			DiskStallTimeout: 2 * electionMin, // so that a leader whose disk hangs steps down while it does
 			// Small values, so that absent nodes need snapshots, files end and a full disk is noticed all the time.
 			Snapshot: engine.SnapshotPolicy{Bytes: 256 << 10}, Keep: engine.LogKeep{Entries: 200}, SegmentBytes: 128 << 10, SpareBytes: 256 << 10,
-			Logger: logger,
+			WALWrites: writesOf(c.ID), Logger: logger,
 		},
 		Clients: c.Clients, Groups: c.Groups, Drift: c.Drift, Fault: c.Fault,
 	}
@@ -84,4 +85,12 @@ func (o *Options) drift() int {
 // staleAge bounds the age of a [member.ReadStale], given the drift of the node's clock.
 func (o *Options) staleAge() time.Duration {
 	return time.Duration(float64(member.StaleMax)/(1-float64(o.drift())/1e6)) + member.StaleMax/8
+}
+
+// writesOf makes every second node write past the page cache, so that each run tests both ways.
+func writesOf(id engine.NodeID) wal.WriteMode {
+	if id%2 == 0 {
+		return wal.WritesDirect
+	}
+	return wal.WritesAuto
 }

@@ -193,6 +193,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	}
 	one.AllocPerOp = float64(used.Alloc+counted.Alloc) / max(one.Counted, 1e-9) // by puts per second once they are counted
 	one.WALBytes, one.WALSyncs, one.Frames = counted.WALBytes, counted.WALSyncs, counted.Frames
+	one.WALDirectSyncs, one.WALRingSyncs = counted.WALDirectSyncs, counted.WALRingSyncs
 	one.LoopRounds, one.LoopWakes = counted.Rounds, counted.Wakes
 	if counted.Frames > 0 {
 		one.EntriesPerFrame = float64(counted.Entries) / float64(counted.Frames)

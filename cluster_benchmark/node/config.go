@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/wal"
 )
 
 // Config is the configuration of a node.
@@ -38,6 +39,8 @@ type Config struct {
 	Dir   string `json:"dir"`
 	// WALBackend is the implementation of the log with store wal; "" is the default of a run.
 	WALBackend string `json:"wal_backend,omitempty"`
+	// WALWrites is how the log writes to the disk; "" is auto.
+	WALWrites string `json:"wal_writes,omitempty"`
 	// Members has the peer addresses of all nodes. A node of this engine without them waits for a leader to tell it.
 	Members map[codec.NodeID]string `json:"members"`
 	// HTTP is the host:port for Prometheus metrics and probes; "" for none.
@@ -78,7 +81,7 @@ insecure: true              # allows addresses beyond loopback: nobody who conne
 `
 
 // configKeys lists what a configuration may hold.
-const configKeys = "cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities, front_end"
+const configKeys = "cluster, node, library, peers, clients, store, dir, wal_backend, members, insecure, stages, http, certificate, key, authorities, front_end, wal_writes"
 
 // ParseConfig parses a node's configuration, YAML as in [Example]. file is the name for errors; insecure has the effect of the key.
 // Every error is a [setting.FileError].
@@ -106,7 +109,7 @@ func ParseConfig(file string, data []byte, insecure bool) (Config, error) {
 func (c *Config) set(key string, v setting.Value) error {
 	texts := map[string]*string{
 		"cluster": &c.Cluster, "library": &c.Library, "peers": &c.Peers, "clients": &c.Clients, "store": &c.Store, "dir": &c.Dir,
-		"wal_backend": &c.WALBackend, "stages": &c.Stages, "http": &c.HTTP, "front_end": &c.FrontEnd,
+		"wal_backend": &c.WALBackend, "stages": &c.Stages, "http": &c.HTTP, "front_end": &c.FrontEnd, "wal_writes": &c.WALWrites,
 		"certificate": &c.Certificate, "key": &c.Key, "authorities": &c.Authorities,
 	}
 	text, _ := v.Text()
@@ -171,6 +174,10 @@ func (c *Config) check() error {
 	if c.Store == setting.StoreWAL && c.Library == "" {
 		c.WALBackend = cmp.Or(c.WALBackend, setting.Defaults().WALBackend)
 	}
+	wantWrites := wal.WriteMode(c.WALWrites).Check(wal.Backend(c.WALBackend))
+	if c.WALWrites == string(wal.WritesAuto) {
+		c.WALWrites = "" // as in results
+	}
 	info, err := os.Stat(c.Dir)
 	isFile := errors.Is(err, syscall.ENOTDIR) || err == nil && !info.IsDir()
 	for _, rule := range []struct {
@@ -184,6 +191,8 @@ func (c *Config) check() error {
 		{c.Dir == "" || !isFile, "dir", c.Dir, "a directory, and there is a file"},
 		{c.Store == setting.StoreWAL || c.WALBackend == "", "wal_backend", c.WALBackend, "none with store " + c.Store},
 		{c.WALBackend == "" || slices.Contains(backends, c.WALBackend), "wal_backend", c.WALBackend, strings.Join(backends, " or ")},
+		{c.Store == setting.StoreWAL || c.WALWrites == "", "wal_writes", c.WALWrites, "none with store " + c.Store},
+		{wantWrites == nil, "wal_writes", c.WALWrites, fmt.Sprint(wantWrites)},
 		{c.Stages == "" || c.Stages == "on" || c.Stages == "off", "stages", c.Stages, "on or off"},
 		{slices.Contains([]string{"", setting.FrontEndGoroutines, setting.FrontEndGnet}, c.FrontEnd), "front_end", c.FrontEnd, "goroutines or gnet"},
 		{c.FrontEnd != setting.FrontEndGnet || !c.secured(), "front_end", c.FrontEnd, "goroutines beside a certificate, since gnet has no TLS"},
@@ -213,6 +222,7 @@ func (c *Config) checkLibrary() error {
 	}
 	for _, own := range [][2]string{
 		{"wal_backend", c.WALBackend}, {"http", c.HTTP}, {"certificate", c.Certificate}, {"key", c.Key}, {"authorities", c.Authorities}, {"event", c.Event},
+		{"wal_writes", c.WALWrites},
 	} {
 		if own[1] != "" {
 			return configf(own[0], own[1], "none with library %s: it is for nodes of %s", c.Library, setting.Millrace)

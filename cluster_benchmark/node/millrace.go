@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/metrics"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/wal"
 )
 
 // millrace is this engine as a [Replica].
@@ -42,6 +43,7 @@ func (m millrace) Counters() target.Counters { return target.Count(m.Raft) }
 func (n *Node) openMillrace() error {
 	cfg := &n.cfg
 	ec := engine.Config{NodeID: cfg.Node, ClusterID: cfg.Cluster, Listen: cfg.Peers, Advertise: cfg.Advertise, Insecure: cfg.Insecure, Logger: cfg.Log}
+	ec.WALWrites = wal.WriteMode(cfg.WALWrites)
 	if err := target.OpenLog(&ec, cfg.Store, cfg.Dir, cfg.WALBackend); err != nil {
 		return fmt.Errorf("dir %s: %w", brief.Value(cfg.Dir), brief.Error(err))
 	}

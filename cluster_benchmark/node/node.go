@@ -178,6 +178,7 @@ func (n *Node) About() About {
 	}
 	if n.cfg.Store == setting.StoreWAL {
 		a.WALBackend = cmp.Or(n.library.WALBackend, n.cfg.WALBackend)
+		a.WALWrites = n.cfg.WALWrites
 	}
 	if n.trust != nil {
 		a.Net = setting.NetTLS

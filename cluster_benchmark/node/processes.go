@@ -133,7 +133,7 @@ func (p *processes) configure(id codec.NodeID) (Config, error) {
 		cfg.Dir = dir
 	}
 	if cfg.Library == "" {
-		cfg.WALBackend = s.WALBackend
+		cfg.WALBackend, cfg.WALWrites = s.WALBackend, s.WALWrites
 	}
 	if s.Groups > 1 {
 		cfg.Groups = s.Groups

@@ -50,6 +50,7 @@ type About struct {
 	Peers      string       `json:"peers"`   // where it listens for its peers
 	Store      string       `json:"store"`
 	WALBackend string       `json:"wal_backend,omitempty"`
+	WALWrites  string       `json:"wal_writes,omitempty"`
 	Net        string       `json:"net,omitempty"` // "" is that of plain connections
 	// Target, Library and Configuration are as in results, and "" for this engine.
 	Target        string         `json:"target,omitempty"`

@@ -62,6 +62,7 @@ type Description struct {
 	Nodes      int
 	Store      string
 	WALBackend string
+	WALWrites  string // "" for auto
 	Net        string
 }
 
@@ -79,7 +80,8 @@ func Describe(ctx context.Context, addresses []string, identity string) (Descrip
 		return Description{}, &ClusterError{fmt.Sprintf("the nodes are of library %q, which this build does not know", first.Target)}
 	}
 	return Description{
-		Target: cmp.Or(first.Target, setting.Millrace), Nodes: len(r.nodes), Store: first.Store, WALBackend: first.WALBackend, Net: cmp.Or(first.Net, setting.NetTCP),
+		Target: cmp.Or(first.Target, setting.Millrace), Nodes: len(r.nodes), Store: first.Store, WALBackend: first.WALBackend, WALWrites: first.WALWrites,
+		Net: cmp.Or(first.Net, setting.NetTCP),
 	}, nil
 }
 
@@ -131,8 +133,8 @@ func meet(ctx context.Context, run safety.Run, addresses []string, identity stri
 	for i, p := range r.nodes {
 		first, a := &r.nodes[0].about, &p.about
 		whole = whole && int(a.Node) == i+1 && a.Members == len(addresses) && a.Cluster == first.Cluster &&
-			a.Store == first.Store && a.WALBackend == first.WALBackend && a.Target == first.Target
-		found += fmt.Sprintf("; %s is node %d of %d of cluster %q with store %s", p.address, a.Node, a.Members, a.Cluster, strings.TrimSpace(a.Store+" "+a.WALBackend))
+			a.Store == first.Store && a.WALBackend == first.WALBackend && a.WALWrites == first.WALWrites && a.Target == first.Target
+		found += fmt.Sprintf("; %s is node %d of %d of cluster %q with store %s", p.address, a.Node, a.Members, a.Cluster, strings.TrimSpace(a.Store+" "+a.WALBackend+" "+a.WALWrites))
 		if a.Target != "" {
 			found += " of " + a.Target
 		}

@@ -19,7 +19,7 @@ func TestRuns(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			_, addresses := startNodes(t, 3, store)
 			d, err := Describe(t.Context(), addresses, "")
-			if backend := map[string]string{setting.StoreWAL: "direct"}[store]; err != nil || d != (Description{setting.Millrace, 3, store, backend, setting.NetTCP}) {
+			if backend := map[string]string{setting.StoreWAL: "direct"}[store]; err != nil || d != (Description{setting.Millrace, 3, store, backend, "", setting.NetTCP}) {
 				t.Errorf("described as %+v, %v", d, err)
 			}
 			addresses[0], addresses[2] = addresses[2], addresses[0] // in any order

@@ -151,9 +151,7 @@ func (n *Node) counted() (counted, error) {
 	}
 	c := counted{Process: os.Getpid(), Counters: n.groups[0].Counters(), Stages: map[string]string{}}
 	for _, g := range n.groups[1:] {
-		more := g.Counters()
-		more.WALBytes, more.WALSyncs = 0, 0 // the groups share the log
-		c.Add(more)
+		c.Add(g.Counters().WithLogOf(target.Counters{})) // the groups share the log
 	}
 	c.CPU, c.Alloc = usage.CPU, usage.Alloc
 	if c.PeakRSS, err = result.Peak(); err != nil {

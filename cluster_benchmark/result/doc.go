@@ -25,6 +25,7 @@
 //   - "stages_us" has the time that a random sample of writes spent in each stage, as defined by package engine.
 //   - cpu_s, wal_bytes, wal_syncs and frames are differences between two readings, one at each end of the measured time. On a
 //     busy machine a reading may be late, so rates divide by counted_s, the time between the readings.
+//   - wal_direct_syncs and wal_ring_syncs are the parts of wal_syncs that wrote past the page cache and that went through io_uring.
 //   - wal_bytes, wal_syncs, loop_rounds and loop_wakes are sums over all nodes; a frame counts once. If nodes run in other processes, cpu_s,
 //     alloc_bytes_per_op and max_rss_bytes are sums over all processes.
 //   - "disturbance" has other load on the machine. [FindDisturbed] decides when that is too much.

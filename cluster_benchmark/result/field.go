@@ -145,7 +145,7 @@ func (r *Result) known(names string) (list []Condition) {
 // Names of the fields that describe a scenario, and a build.
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
-		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end`
+		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -174,8 +174,8 @@ var columns = strings.Fields(`run profile target round started version commit mo
 // overloadColumns follow if a result has a capacity, a deadline or a stall. The recovery is +Inf if there was none after a stall.
 var overloadColumns = strings.Fields(`capacity_put_per_s=capacity deadline_s attempts offered_per_s refused_per_s late_per_s applied_per_s recovery_us`)
 
-// deploymentColumns follow these if a result has a delay, several connections, embedded clients, callbacks or event loops.
-var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end relay_round_trip_us`)
+// deploymentColumns follow these if a result has a delay, several connections, embedded clients, callbacks, event loops or a way of writing.
+var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end relay_round_trip_us wal_writes`)
 
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
@@ -184,7 +184,7 @@ func WriteCSV(w io.Writer, results []Result) error {
 		all = slices.Concat(columns, overloadColumns)
 	}
 	if slices.ContainsFunc(results, func(r Result) bool {
-		return r.Delay > 0 || r.Connections > 0 || r.Embedded || r.Callbacks || r.FrontEnd != ""
+		return r.Delay > 0 || r.Connections > 0 || r.Embedded || r.Callbacks || r.FrontEnd != "" || r.WALWrites != ""
 	}) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns)
 	}

@@ -156,6 +156,9 @@ type Result struct {
 	WALSyncs        uint64  `json:"wal_syncs"`
 	Frames          uint64  `json:"frames"`
 	EntriesPerFrame float64 `json:"entries_per_frame"`
+	// WALDirectSyncs are the syncs of this engine's logs that write past the page cache, and WALRingSyncs those through io_uring.
+	WALDirectSyncs uint64 `json:"wal_direct_syncs,omitempty"`
+	WALRingSyncs   uint64 `json:"wal_ring_syncs,omitempty"`
 	// LoopRounds and LoopWakes count the passes and the wakes of this engine's loops; 0 for other targets.
 	LoopRounds uint64 `json:"loop_rounds,omitempty"`
 	LoopWakes  uint64 `json:"loop_wakes,omitempty"`

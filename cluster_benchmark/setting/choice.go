@@ -105,6 +105,12 @@ var choices = map[string][]Choice{
 		{Name: string(wal.BackendDirect), About: "the engine's own, in preallocated segments"},
 		{Name: string(wal.BackendTidwall), About: "github.com/tidwall/wal, in files that grow by zeros written ahead"},
 	},
+	"wal-writes": {
+		{Name: string(wal.WritesAuto), About: "the engine's choice"},
+		{Name: string(wal.WritesDirect), About: "past the page cache, on ext4 and XFS"},
+		{Name: string(wal.WritesBuffered), About: "through the page cache"},
+		{Name: string(wal.WritesNoIOUring), About: "as auto, without io_uring"},
+	},
 	"net": {
 		{Name: NetInproc, About: "no sockets: messages stay within the process"},
 		{Name: NetTCP, About: "TCP over loopback, the engine's default; at present the same as plain"},

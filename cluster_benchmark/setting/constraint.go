@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/safety"
+	"github.com/millrace/millrace/wal"
 )
 
 // constraint is a combination that is not supported if wrong is true.
@@ -69,6 +70,10 @@ func (p *Plan) check() error {
 		{slices.Max(p.Attempts) > 1 && p.Deadline == 0, "attempts", slices.Max(p.Attempts), "a deadline beside it, which is 0s"},
 		{!slices.Equal(p.Read, defaults.Read) && slices.Max(p.ReadRatio) == 0, "read", strings.Join(p.Read, ","), "a read-ratio beside it, which is 0"},
 		{p.Store != StoreWAL && p.WALBackend != defaults.WALBackend, "wal-backend", p.WALBackend, "store " + StoreWAL + " beside it, which is " + p.Store},
+		{!slices.Equal(p.WALWrites, defaults.WALWrites) && p.Store != StoreWAL, "wal-writes", strings.Join(p.WALWrites, ","),
+			"store " + StoreWAL + " beside it, which is " + p.Store},
+		{slices.Contains(p.WALWrites, string(wal.WritesDirect)) && p.WALBackend != defaults.WALBackend, "wal-writes", strings.Join(p.WALWrites, ","),
+			"wal-backend " + defaults.WALBackend + " beside it, which is " + p.WALBackend},
 	}
 	for _, event := range p.Event {
 		least := eventDurations[event]

@@ -39,6 +39,7 @@ type Plan struct {
 	CeilingWarmup   time.Duration   `name:"ceiling-warmup" only:"profile" from:"0s" about:"warm-up of a ceiling, at most warmup"`
 	Store           string          `name:"store" about:"where the log is kept"`
 	WALBackend      string          `name:"wal-backend" about:"log implementation, with store wal"`
+	WALWrites       []string        `name:"wal-writes" about:"how the engine's log writes to the disk, with store wal"`
 	Net             string          `name:"net" about:"network between nodes"`
 	Delay           []time.Duration `name:"delay" from:"0s" to:"500ms" about:"round trip that a relay adds between nodes, half of it each way; 0s: no relay"`
 	Processes       []bool          `name:"processes" words:"false,true" about:"whether each node runs in its own process, reached over TCP"`
@@ -70,7 +71,7 @@ func Defaults() Plan {
 		Callbacks: []bool{false}, Rate: []int{0}, Arrivals: ArrivalsPoisson, Capacity: []int{0}, Attempts: []int{1},
 		ReadRatio: []float64{0}, Read: []string{ReadLinearizable}, Event: []string{EventNone},
 		Duration: 10 * time.Second, Warmup: 2 * time.Second, CeilingDuration: 24 * time.Hour, CeilingWarmup: 24 * time.Hour,
-		Store: StoreWAL, WALBackend: string(wal.BackendDirect), Net: NetTCP, Delay: []time.Duration{0},
+		Store: StoreWAL, WALBackend: string(wal.BackendDirect), WALWrites: []string{string(wal.WritesAuto)}, Net: NetTCP, Delay: []time.Duration{0},
 		Processes: []bool{false}, Connections: []int{1}, FrontEnd: []string{FrontEndAuto}, Procs: []int{0}, Rounds: 1,
 	}
 }
@@ -153,6 +154,9 @@ func (s *Scenario) simplify() {
 	if s.Store != StoreWAL {
 		s.WALBackend = ""
 	}
+	if s.Store != StoreWAL || s.WALWrites == string(wal.WritesAuto) { // as in results from before the setting
+		s.WALWrites = ""
+	}
 	s.Embedded = s.Apart() && s.Connections == 0
 	s.Connections = min(s.Connections, s.Callers())
 	if !s.Apart() || s.Connections == 1 { // as in results from before the setting
@@ -174,6 +178,7 @@ func (s *Scenario) suitsGnet() bool {
 func (p *Plan) Only(s Scenario) Plan {
 	one := *p.PartOf(s)
 	s.Attempts = max(1, s.Attempts)
+	s.WALWrites = cmp.Or(s.WALWrites, string(wal.WritesAuto))
 	if !s.Embedded {
 		s.Connections = max(1, s.Connections)
 	}

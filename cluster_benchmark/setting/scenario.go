@@ -27,7 +27,8 @@ type Scenario struct {
 	Deadline   Seconds `json:"deadline_s,omitempty"` // of each attempt of a write, 0 for none
 	Attempts   int     `json:"attempts,omitempty"`   // with a deadline
 	Store      string  `json:"store"`
-	WALBackend string  `json:"wal_backend"` // of this engine, or another library's; "" without a log in files
+	WALBackend string  `json:"wal_backend"`          // of this engine, or another library's; "" without a log in files
+	WALWrites  string  `json:"wal_writes,omitempty"` // how this engine's log was asked to write; "" for auto
 	Net        string  `json:"net"`
 	Delay      Seconds `json:"delay_s,omitempty"` // round trip that is added between nodes
 	Processes  bool    `json:"processes"`         // each node in its own process, on this machine
@@ -99,7 +100,7 @@ const goroutines = "goroutines"
 
 // Dimensions lists them in the order in which they are said.
 var Dimensions = []Dimension{
-	{"nodes", "% nodes", "no nodes", "Nodes"}, {"groups", "% groups", "no groups", "Groups"}, {"store", "store %", "no store", "Store WALBackend"},
+	{"nodes", "% nodes", "no nodes", "Nodes"}, {"groups", "% groups", "no groups", "Groups"}, {"store", "store %", "no store", "Store WALBackend WALWrites"},
 	{"net", "net %", "no net", "Net"}, {"delay", "% between nodes", "no delay", "Delay"},
 	{TitleWhere, "%", "one process", "Processes Connect Connections Embedded FrontEnd"}, {"clients", "% clients", "no clients", "Clients"},
 	{"driven by", "clients driven by %", "", "Callbacks"},
@@ -107,6 +108,7 @@ var Dimensions = []Dimension{
 	{"due/s", "% put/s due", "no due/s", "Rate Arrivals"}, {"arrivals", "% arrivals", "no arrivals", "Arrivals"}, {"reads", "% reads", "no reads", "ReadRatio Read"},
 	{"capacity", "capacity % put/s", "no capacity", "Capacity"}, {"deadline", "deadline %", "no deadline", "Deadline"}, {"attempts", "% attempts", "no attempts", "Attempts"},
 	{"event", "event %", "no event", "Event"}, {"profiling", "profiling %", "no profiling", "Profiling"}, {"GOMAXPROCS", "GOMAXPROCS %", "GOMAXPROCS by default", "Procs"},
+	{"wal-writes", "wal-writes %", "wal-writes auto", "WALWrites"},
 	{TitleWALBackend, "wal-backend %", "no wal-backend", "WALBackend"}, {TitleTarget, "%", "", "Target WALBackend"},
 }
 

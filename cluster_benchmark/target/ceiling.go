@@ -19,15 +19,17 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
 // counts is the part of a ceiling that is the same for all: there are no replicas.
-type counts struct{ frames, entries, bytes, syncs atomic.Uint64 }
+type counts struct{ frames, entries, bytes, syncs, directSyncs atomic.Uint64 }
 
 // Counters counts the writes that were taken together as a frame.
 func (c *counts) Counters() Counters {
-	return Counters{Frames: c.frames.Load(), Entries: c.entries.Load(), WALBytes: c.bytes.Load(), WALSyncs: c.syncs.Load()}
+	return Counters{Frames: c.frames.Load(), Entries: c.entries.Load(), WALBytes: c.bytes.Load(), WALSyncs: c.syncs.Load(),
+		WALDirectSyncs: c.directSyncs.Load()}
 }
 
 // Settle has nothing to wait for.
@@ -209,6 +211,8 @@ const (
 	// diskFileBytes is the size of each preallocated file. Writing wraps around at its end: the blocks stay the same, so a sync writes no
 	// metadata.
 	diskFileBytes = 64 << 20
+	// directBytesMax is the size of the largest direct write.
+	directBytesMax = 8 << 20
 	// groupsMax is how many groups of batches a file may lag behind the majority before it holds up all of them.
 	groupsMax = 1 << 14
 )
@@ -224,6 +228,7 @@ type diskFile struct {
 	vfs.File
 	name   string
 	offset int
+	pages  []byte     // buffer for direct writes; nil if they go through the page cache
 	groups chan group // to be written; closed at the end
 }
 
@@ -233,7 +238,7 @@ type group struct {
 	synced chan error // with capacity for the answer of each file
 }
 
-func openDisk(files int, dir string) (*ceiling, error) {
+func openDisk(files int, dir string, writes wal.WriteMode) (*ceiling, error) {
 	c, err := newCeiling()
 	if err != nil {
 		return nil, err
@@ -261,7 +266,10 @@ func openDisk(files int, dir string) (*ceiling, error) {
 		for range diskFileBytes / len(zeros) {
 			err = cmp.Or(err, f.append(zeros))
 		}
-		if err = cmp.Or(err, f.Sync()); err != nil {
+		if err = cmp.Or(err, f.Sync()); err == nil && writes == wal.WritesDirect {
+			err = f.bypassCache()
+		}
+		if err != nil {
 			return nil, errors.Join(fmt.Errorf("preallocate %d bytes: %w", diskFileBytes, err), c.end())
 		}
 		// Goroutine: writes and syncs one file; ended and awaited by Close.
@@ -292,18 +300,56 @@ func (k *disk) write(f *diskFile) {
 		for len(f.groups) > 0 {
 			taken = append(taken, <-f.groups)
 		}
+		var frames [][]byte
 		for _, g := range taken {
-			for _, frame := range g.frames {
-				err = cmp.Or(err, f.append(frame))
-				k.bytes.Add(uint64(len(frame)))
-			}
+			frames = append(frames, g.frames...)
+		}
+		for _, frame := range frames {
+			k.bytes.Add(uint64(len(frame)))
 		}
 		k.syncs.Add(1)
-		err = cmp.Or(err, f.Sync())
+		if f.pages != nil {
+			k.directSyncs.Add(1)
+		}
+		err = cmp.Or(err, f.appendAll(frames), f.Sync())
 		for _, g := range taken {
 			g.synced <- err
 		}
 	}
+}
+
+// bypassCache opens the file again for direct writes, where the file system has them.
+func (f *diskFile) bypassCache() error {
+	if vfs.CheckDirect(vfs.OS{}, f.name) != nil {
+		return nil
+	}
+	direct, err := vfs.OS{}.OpenFile(f.name, os.O_RDWR|vfs.Direct, 0)
+	if err != nil {
+		return err
+	}
+	err = f.Close()
+	f.File, f.pages = direct, vfs.Aligned(directBytesMax)
+	return err
+}
+
+// appendAll writes frames. Direct writes end with a whole page.
+func (f *diskFile) appendAll(frames [][]byte) (err error) {
+	filled := 0
+	for _, frame := range frames {
+		if f.pages == nil {
+			err = cmp.Or(err, f.append(frame))
+			continue
+		}
+		for len(frame) > 0 {
+			n := copy(f.pages[filled:], frame)
+			frame = frame[n:]
+			if filled += n; filled == len(f.pages) {
+				err, filled = cmp.Or(err, f.append(f.pages)), 0
+			}
+		}
+	}
+	whole := (filled + vfs.PageBytes - 1) / vfs.PageBytes * vfs.PageBytes
+	return cmp.Or(err, f.append(f.pages[:whole]))
 }
 
 func (f *diskFile) append(data []byte) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/trust"
 	"github.com/millrace/millrace/netio"
+	"github.com/millrace/millrace/wal"
 )
 
 const clusterID = "benchmark"
@@ -93,6 +94,7 @@ func (c *cluster) open(id codec.NodeID) (member, error) {
 func (c *cluster) configure(id codec.NodeID) (engine.Config, error) {
 	s := c.scenario
 	cfg := engine.Config{NodeID: id, ClusterID: clusterID, LeaseReads: s.Read == setting.ReadLease}
+	cfg.WALWrites = wal.WriteMode(s.WALWrites)
 	if err := OpenLog(&cfg, s.Store, c.site.NodeDir(id), s.WALBackend); err != nil {
 		return cfg, err
 	}

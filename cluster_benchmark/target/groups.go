@@ -162,9 +162,7 @@ func (h *hosts) Reader(client int) (load.Reader, error) { return h.Groups[0].Rea
 
 // Counters returns the sum over all nodes and groups, which share the nodes' logs.
 func (h *hosts) Counters() Counters {
-	sum, one := h.Groups.Counters(), h.Groups[0].Counters()
-	sum.WALBytes, sum.WALSyncs = one.WALBytes, one.WALSyncs
-	return sum
+	return h.Groups.Counters().WithLogOf(h.Groups[0].Counters())
 }
 
 // Close closes all hosts.

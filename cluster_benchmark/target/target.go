@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/wal"
 )
 
 // Target accepts writes and answers them.
@@ -31,6 +32,8 @@ type Counters struct {
 	Entries  uint64 // puts in them
 	WALBytes uint64 // written to logs
 	WALSyncs uint64 // of logs
+	// WALDirectSyncs are the syncs of logs that write past the page cache, and WALRingSyncs those through io_uring.
+	WALDirectSyncs, WALRingSyncs uint64
 	// Rounds and Wakes are those of the engine's loops, see [engine.LoopCounts]; 0 for other targets.
 	Rounds, Wakes uint64
 	// CPU (seconds) and Alloc (bytes of heap, including freed ones) are those of nodes in other processes; PeakRSS is the sum of their
@@ -60,6 +63,8 @@ func (c *Counters) Add(other Counters) {
 	c.Entries += other.Entries
 	c.WALBytes += other.WALBytes
 	c.WALSyncs += other.WALSyncs
+	c.WALDirectSyncs += other.WALDirectSyncs
+	c.WALRingSyncs += other.WALRingSyncs
 	c.Rounds += other.Rounds
 	c.Wakes += other.Wakes
 	c.CPU += other.CPU
@@ -67,11 +72,19 @@ func (c *Counters) Add(other Counters) {
 	c.PeakRSS += other.PeakRSS
 }
 
+// WithLogOf returns the counters with the counts of another's log.
+func (c Counters) WithLogOf(other Counters) Counters {
+	c.WALBytes, c.WALSyncs = other.WALBytes, other.WALSyncs
+	c.WALDirectSyncs, c.WALRingSyncs = other.WALDirectSyncs, other.WALRingSyncs
+	return c
+}
+
 // Sub returns the difference to an earlier reading. The peak stays as it is.
 func (c Counters) Sub(before Counters) Counters {
 	return Counters{
 		Frames: c.Frames - before.Frames, Entries: c.Entries - before.Entries,
 		WALBytes: c.WALBytes - before.WALBytes, WALSyncs: c.WALSyncs - before.WALSyncs,
+		WALDirectSyncs: c.WALDirectSyncs - before.WALDirectSyncs, WALRingSyncs: c.WALRingSyncs - before.WALRingSyncs,
 		Rounds: c.Rounds - before.Rounds, Wakes: c.Wakes - before.Wakes,
 		CPU: c.CPU - before.CPU, Alloc: c.Alloc - before.Alloc, PeakRSS: c.PeakRSS,
 	}
@@ -99,7 +112,7 @@ func Open(ctx context.Context, name string, s setting.Scenario, site Site) (Targ
 	case setting.CeilingWake:
 		t = openWake()
 	case setting.CeilingDisk:
-		t, err = openDisk(s.Nodes, site.Dir)
+		t, err = openDisk(s.Nodes, site.Dir, wal.WriteMode(s.WALWrites))
 	case setting.CeilingNet:
 		t, err = openNet()
 	default:
