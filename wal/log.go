@@ -144,7 +144,6 @@ func open(cfg Config, on Simulation, openTidwall func(*Log, *scan) (appender, er
 		return nil, errors.Join(err, l.release())
 	}
 	_ = l.writer.reserveOpening() // the first write tries again
-	cfg.Logger.Debug("the log is open", "dir", cfg.Dir, "backend", cfg.Backend, "direct_writes", l.direct, "io_uring_allowed", !l.syncer.beside.NoRing)
 	l.fsys.Start(nil)
 	if !l.manual {
 		// Goroutine: the writer; ends when a write fails, or by Close.
@@ -158,6 +157,13 @@ func open(cfg Config, on Simulation, openTidwall func(*Log, *scan) (appender, er
 
 func (l *Log) openAppender(s *scan, openTidwall func(*Log, *scan) (appender, error)) error {
 	l.syncer.beside.NoRing = l.cfg.Writes == WritesNoIOUring
+	switch l.cfg.Writes {
+	case WritesDirect: // writeDirectly logs the outcome
+	case WritesNoIOUring:
+		l.cfg.Logger.Debug("the log writes through the page cache, without io_uring", "dir", l.cfg.Dir)
+	default:
+		l.cfg.Logger.Debug("the log writes through the page cache", "dir", l.cfg.Dir)
+	}
 	if l.cfg.Backend == BackendTidwall {
 		a, err := openTidwall(l, s)
 		if err == nil {
