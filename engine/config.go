@@ -428,7 +428,7 @@ type Config struct {
 	// --- Tests and special cases ---
 	//
 	// Log replaces the write-ahead log in Dir. The node closes it. Package engine/storagetest tests
-	// an implementation.
+	// an implementation. The package documentation lists its optional methods, and a Transport's.
 	Log Log
 	// Transport replaces TCP. The node starts and closes it. To peers it must present the
 	// incarnation of the Log, which it gets from [codec.Link] when it starts.

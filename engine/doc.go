@@ -29,6 +29,47 @@
 // cluster with command engine/millrace, and docs/design.md how the protocol differs from the Raft
 // paper.
 //
+// # Optional methods of logs and transports
+//
+// A custom [Log], [GroupLog] or [Transport] may have the methods below. Each must behave like the
+// method of that name of [wal.Log], [wal.Group] or [netio.TCP]. Methods that are listed together
+// count only together, and are followed by what happens without them.
+//
+//	Log
+//	  Groups() []codec.GroupID
+//	  GroupsRemoved() []codec.GroupID
+//	      groups that are not open are unknown, and a removal is not finished at the next start
+//	  HasGroup(codec.GroupID) (bool, bool)
+//	      a host searches the list of all groups to find one
+//	  AskSnapshots(int64, func(codec.GroupID, bool) bool)
+//	  FreeSpares() bool
+//	  OnFullDisk(func() bool)
+//	      log and snapshots make no room for each other, and LogBytesMax has no effect
+//	  AwaitReclaim(context.Context)
+//	  OnDamage(func(codec.GroupID, codec.Index, error))
+//	      damaged entries are not purged, nor are kept entries when a snapshot needs room
+//	  Stats() wal.Stats
+//	      the metrics have no counters of the log
+//	GroupLog
+//	  Close() error
+//	      a host can't tell the log that a group is closed, so it may fail to open it again
+//	  Trim()
+//	      the frames of a burst stay in memory until the next write
+//	  Release(codec.Index)
+//	      frames that won't be read again stay in memory longer
+//	Transport
+//	  Connected(codec.NodeID, codec.Lane) bool
+//	      every peer counts as connected, so packets are prepared for peers that are down
+//	  CheckAddress(string) error
+//	      addresses in a membership are not checked, and a node's missing one is not filled in
+//	  Where(codec.Node, string) (string, string)
+//	      the addresses of members that have moved are neither stored nor passed on
+//	  Stats() netio.Stats
+//	      the metrics have no counters of the transport
+//
+// A wrapper that embeds one of the three interfaces has none of these methods, whatever it wraps.
+// It must pass them on, or embed the concrete type.
+//
 // # Guarantees
 //
 //   - A write returns a result only after a quorum has flushed its entry to disk, and this node has

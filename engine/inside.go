@@ -110,7 +110,7 @@ package engine
 // What users call:
 //
 //   - types.go, config.go, errors.go: what all calls share. raft.go: opening and closing a node; nearmiss.go: state machines
-//     that miss an interface. join.go: joining a cluster;
+//     that miss an interface; optional.go: the optional methods of logs and transports. join.go: joining a cluster;
 //     repair.go: again, with a damaged or lost log. storage.go: where a node's files are; space.go: what gives way on a full disk.
 //     damage.go: entries that a host's log can't read.
 //   - write.go, read.go, session.go, entrytime.go.

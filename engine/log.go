@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/fault"
+	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -241,14 +242,14 @@ func (w watchedLog) Progress() (flushed, others uint64) {
 // Trim implements [replica.Log] for logs that free memory only at the next write, unless they are
 // asked to.
 func (w watchedLog) Trim() {
-	if log, ok := w.GroupLog.(interface{ Trim() }); ok {
+	if log, ok := w.GroupLog.(optional.Trimmer); ok {
 		log.Trim()
 	}
 }
 
 // Release implements [replica.Log] for logs that can keep fewer frames in memory.
 func (w watchedLog) Release(upTo Index) {
-	if log, ok := w.GroupLog.(interface{ Release(upTo Index) }); ok {
+	if log, ok := w.GroupLog.(optional.Releaser); ok {
 		log.Release(upTo)
 	}
 }

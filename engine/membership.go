@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
@@ -151,7 +152,7 @@ func (r *Raft) change(c *caller, changes []Change) replica.Change {
 // fillOwnAddress gives this node its address if it began alone without one, and now gets peers
 // that must dial it.
 func (r *Raft) fillOwnAddress(m *codec.Membership) {
-	_, dialed := r.wholeTransport().(interface{ CheckAddress(address string) error })
+	_, dialed := r.wholeTransport().(optional.AddressChecker)
 	if n, member := m.Node(r.cfg.NodeID); dialed && member && n.Address == "" && len(m.Nodes) > 1 {
 		n.Address = r.Addr()
 		replica.SetNode(m, n)
@@ -174,7 +175,7 @@ func (r *Raft) WaitCaughtUp(ctx context.Context, ids ...NodeID) error {
 // takes effect before it is committed, so a wrong address could keep the group from ever correcting
 // it.
 func checkAddresses(transport any, now, m *codec.Membership) error {
-	t, ok := transport.(interface{ CheckAddress(address string) error })
+	t, ok := transport.(optional.AddressChecker)
 	if !ok {
 		return nil
 	}

@@ -14,8 +14,8 @@ import (
 // A state machine gets a feature by implementing an interface, so one wrong signature turns the feature off, and the
 // compiler does not notice. Open looks for such near misses.
 
-// optional is an interface that a state machine may implement.
-type optional struct {
+// feature is an interface that a state machine, a log or a transport may implement.
+type feature struct {
 	name    string
 	is      reflect.Type
 	methods []string // as they must be declared; those of the interface that it embeds are not among them
@@ -23,28 +23,28 @@ type optional struct {
 }
 
 var (
-	optionalSnapshots = optional{"Snapshotter", reflect.TypeFor[Snapshotter](),
+	optionalSnapshots = feature{"Snapshotter", reflect.TypeFor[Snapshotter](),
 		[]string{"Snapshot() (engine.SnapshotSource, error)", "Restore(io.Reader) error"}, "the log is never purged"}
-	optionalDisk = optional{"OnDisk", reflect.TypeFor[OnDisk](),
+	optionalDisk = feature{"OnDisk", reflect.TypeFor[OnDisk](),
 		[]string{"Applied() (engine.LogID, error)", "Sync() (engine.LogID, error)"}, "entries are applied again at each start"}
-	optionalAdopt = optional{"Adopter", reflect.TypeFor[Adopter](),
+	optionalAdopt = feature{"Adopter", reflect.TypeFor[Adopter](),
 		[]string{"Adopt(io.Reader, engine.LogID) error"}, "no export can be imported or restored"}
-	optionalCheck = optional{"StateChecker", reflect.TypeFor[StateChecker](),
+	optionalCheck = feature{"StateChecker", reflect.TypeFor[StateChecker](),
 		[]string{"CheckState(io.Reader) error"}, "it is not asked before a restore"}
-	optionalTicks = optional{"Ticker", reflect.TypeFor[Ticker](),
+	optionalTicks = feature{"Ticker", reflect.TypeFor[Ticker](),
 		[]string{"Tick(engine.Entry) error"}, "it gets no ticks"}
 )
 
 // nearMiss is an interface that a state machine does not implement, although it has methods of that name.
 type nearMiss struct {
-	optional
+	feature
 	named, right int // methods with the right name, and those of them with the right signature
 	problems     []string
 }
 
 // missedBy returns how a type misses the interface; named is 0 if it implements it, or does not try to.
-func (o optional) missedBy(t reflect.Type) nearMiss {
-	miss := nearMiss{optional: o}
+func (o feature) missedBy(t reflect.Type) nearMiss {
+	miss := nearMiss{feature: o}
 	if t.Implements(o.is) {
 		return miss
 	}
@@ -75,7 +75,7 @@ func (o optional) missedBy(t reflect.Type) nearMiss {
 }
 
 // embedded names the methods of the interface that this one embeds.
-func (o optional) embedded() string {
+func (o feature) embedded() string {
 	if o.is == optionalAdopt.is {
 		return strings.Join(optionalDisk.methods, " and ")
 	}
@@ -117,7 +117,7 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 		return fault.Config("StateMachine", t.String(), fmt.Sprintf("all methods of OnDisk, or other names for Applied and Sync; it is %v", disk))
 	}
 	var misses []string
-	for _, o := range []optional{optionalSnapshots, optionalDisk, optionalAdopt, optionalCheck, optionalTicks} {
+	for _, o := range []feature{optionalSnapshots, optionalDisk, optionalAdopt, optionalCheck, optionalTicks} {
 		if miss := o.missedBy(t); miss.suspicious(c) {
 			misses = append(misses, miss.String())
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/node"
+	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
@@ -145,9 +146,7 @@ func (t located) Addr() string { return t.PeerAddr() }
 // newRegistry returns the registry of peers. It records their addresses if the transport knows them.
 func newRegistry(id codec.NodeID, log pipeline.Log, transport pipeline.Transport) *identity.Registry {
 	r := identity.NewRegistry(id, log)
-	if t, ok := transport.(interface {
-		Where(n codec.Node, last string) (reached, named string)
-	}); ok {
+	if t, ok := transport.(optional.Locator); ok {
 		r.SetLocator(t.Where)
 	}
 	return r
@@ -232,9 +231,7 @@ type watchedTransport struct {
 
 // Connected returns the transport's answer, or true if it has none.
 func (w watchedTransport) Connected(id codec.NodeID, lane codec.Lane) bool {
-	t, knows := w.l.raft.wholeTransport().(interface {
-		Connected(codec.NodeID, codec.Lane) bool
-	})
+	t, knows := w.l.raft.wholeTransport().(optional.ConnectionReporter)
 	return !knows || t.Connected(id, lane)
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/space"
@@ -37,23 +38,9 @@ func (t Trigger) FreeSpace(ctx context.Context) (enough bool, err error) {
 	return enough, r.logCall("Trigger.FreeSpace", err)
 }
 
-// diskLog is a log in files, such as [wal.Log], which shares its disk with snapshots.
-type diskLog interface {
-	FreeSpares() bool
-	OnFullDisk(giveWay func() bool)
-	AskSnapshots(liveBytesMax int64, ask func(id GroupID, urgent bool) bool)
-}
-
-// reclaimingLog is a [diskLog] that deletes files after a purge. It is apart, since a program's log
-// may have only those methods.
-type reclaimingLog interface {
-	AwaitReclaim(context.Context)
-	OnDamage(purge func(id GroupID, upTo Index, cause error))
-}
-
 var (
-	_ diskLog       = fileLog{}
-	_ reclaimingLog = fileLog{}
+	_ optional.DiskSharer = fileLog{}
+	_ optional.Reclaimer  = fileLog{}
 )
 
 // connectLog lets a node's own log ask its snapshots for help when the disk is full or damaged. A
@@ -63,7 +50,7 @@ func (r *Raft) connectLog() {
 		r.healKnown()
 		return
 	}
-	if log, ok := r.log.(diskLog); ok {
+	if log, ok := r.log.(optional.DiskSharer); ok {
 		log.OnFullDisk(r.spaceOrder().ForLog)
 		log.AskSnapshots(math.MaxInt64, func(_ GroupID, urgent bool) bool { // only while the disk is nearly full
 			if !urgent {
@@ -73,7 +60,7 @@ func (r *Raft) connectLog() {
 			return r.box.RunInRound(func() { r.loop.snapshots.Shrink(s) })
 		})
 	}
-	if log, ok := r.log.(reclaimingLog); ok {
+	if log, ok := r.log.(optional.Reclaimer); ok {
 		log.OnDamage(func(_ GroupID, upTo Index, cause error) { r.heal(upTo, cause) })
 	}
 }
@@ -84,7 +71,7 @@ func (h *Host) connectLog(c *Config, logBytesMax int64) {
 	if logBytesMax < 0 {
 		logBytesMax = math.MaxInt64
 	}
-	if log, ok := h.log.(diskLog); ok {
+	if log, ok := h.log.(optional.DiskSharer); ok {
 		log.OnFullDisk(func() bool { return h.spaceOrder(c).ForLog() })
 		log.AskSnapshots(logBytesMax, func(id GroupID, urgent bool) bool {
 			s := snapshots.Shortage{Keep: int64(c.SegmentBytes / keptOfFile), ForPeers: math.MaxInt64, Urgent: urgent}
@@ -94,7 +81,7 @@ func (h *Host) connectLog(c *Config, logBytesMax int64) {
 			return h.shrink(id, s)
 		})
 	}
-	if log, ok := h.log.(reclaimingLog); ok {
+	if log, ok := h.log.(optional.Reclaimer); ok {
 		log.OnDamage(h.damageHandler(c))
 	}
 }
@@ -179,10 +166,10 @@ func newSpaceOrder(c *Config, s *storage, log Log, members []*Raft) *space.Order
 	for _, r := range members {
 		o.Groups = append(o.Groups, r.loop.snapshots)
 	}
-	if disk, ok := log.(diskLog); ok {
+	if disk, ok := log.(optional.DiskSharer); ok {
 		o.FreeSpares = disk.FreeSpares
 	}
-	if disk, ok := log.(reclaimingLog); ok {
+	if disk, ok := log.(optional.Reclaimer); ok {
 		o.PurgeKept = func() bool { return purgeKept(members, disk) }
 	}
 	return o
@@ -194,7 +181,7 @@ const purgeWait = 10 * time.Second
 
 // purgeKept purges all entries that the groups' snapshots contain, even those that peers need, and
 // waits for their space. It reports whether there were any.
-func purgeKept(members []*Raft, log reclaimingLog) (purged bool) {
+func purgeKept(members []*Raft, log optional.Reclaimer) (purged bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), purgeWait)
 	defer cancel()
 	callers := map[*Raft]*caller{}

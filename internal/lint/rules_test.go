@@ -80,6 +80,7 @@ var pureLayer = layer{
 		"engine/internal/join/search": "asks other nodes over the network",
 		"engine/internal/node":        "runs a member on a goroutine",
 		"engine/internal/offline":     "reads and writes the files of stopped nodes",
+		"engine/internal/optional":    "names methods of logs and transports",
 		"engine/internal/repair":      "moves files",
 		"engine/internal/slots":       "is shared by the groups of a host, under a lock",
 		"engine/internal/space":       "deletes files",

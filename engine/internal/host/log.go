@@ -6,15 +6,13 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/identity"
+	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/pipeline"
 )
 
 // Groups returns the groups in a log, and which of them were removed. A log of the program's own may not know them.
 func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
-	if l, ok := log.(interface {
-		Groups() []codec.GroupID
-		GroupsRemoved() []codec.GroupID
-	}); ok {
+	if l, ok := log.(optional.GroupLister); ok {
 		return l.Groups(), l.GroupsRemoved()
 	}
 	return nil, nil
@@ -22,9 +20,7 @@ func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
 
 // Has is [Groups] for one group. With the engine's own logs, it does not visit the others.
 func Has(log pipeline.Log, group codec.GroupID) (has, removed bool) {
-	if l, ok := log.(interface {
-		HasGroup(codec.GroupID) (has, removed bool)
-	}); ok {
+	if l, ok := log.(optional.GroupFinder); ok {
 		return l.HasGroup(group)
 	}
 	all, gone := Groups(log)
@@ -62,7 +58,7 @@ func Remove(log pipeline.Log, registry *identity.Registry, group codec.GroupID, 
 		g.Submit(&codec.LogWrite{Seq: 1, Remove: true})
 		err = <-durable
 	}
-	if c, ok := g.(interface{ Close() error }); ok {
+	if c, ok := g.(optional.GroupCloser); ok {
 		err = errors.Join(err, c.Close())
 	}
 	return err
@@ -96,7 +92,7 @@ func (l *Log) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.Gro
 func (l *Log) Close() error {
 	group := l.group
 	l.group = nil
-	if c, ok := group.(interface{ Close() error }); ok {
+	if c, ok := group.(optional.GroupCloser); ok {
 		return c.Close()
 	}
 	return nil
