@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -46,7 +47,7 @@ func (h *Host) damageHandler(c *Config) func(GroupID, Index, error) {
 
 // damage returns the entries that the log can't read and still needs.
 func (h *Host) damage() []wal.Damage {
-	if log, ok := h.log.(fileLog); ok {
+	if log, ok := h.log.(optional.DamageReporter); ok {
 		return log.Damage()
 	}
 	return nil

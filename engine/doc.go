@@ -48,6 +48,10 @@
 //	  AwaitReclaim(context.Context)
 //	  OnDamage(func(codec.GroupID, codec.Index, error))
 //	      damaged entries are not purged, nor are kept entries when a snapshot needs room
+//	  Purged(codec.GroupID) codec.Index
+//	      on a host's full disk, groups that are not open give up fewer snapshots
+//	  Damage() []wal.Damage
+//	      a host's health does not show damage that no group is going to purge
 //	  Stats() wal.Stats
 //	      the metrics have no counters of the log
 //	GroupLog
@@ -64,6 +68,8 @@
 //	      addresses in a membership are not checked, and a node's missing one is not filled in
 //	  Where(codec.Node, string) (string, string)
 //	      the addresses of members that have moved are neither stored nor passed on
+//	  Alive() error
+//	      a node counts as alive although its listener has failed
 //	  Stats() netio.Stats
 //	      the metrics have no counters of the transport
 //

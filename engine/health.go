@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -99,10 +99,7 @@ func (r *Raft) askObstacle(ctx context.Context) (obstacle, err error) {
 
 // transportAlive returns the transport's error if peers can't reach it until a restart.
 func transportAlive(transport pipeline.Transport) error {
-	switch t := transport.(type) {
-	case located:
-		return t.Alive()
-	case *netio.TCP:
+	if t, ok := transport.(optional.LivenessReporter); ok {
 		return t.Alive()
 	}
 	return nil

@@ -21,6 +21,8 @@ var (
 		featureOf[optional.GroupFinder]("a host searches the list of all groups to find one"),
 		featureOf[optional.DiskSharer]("log and snapshots make no room for each other, and LogBytesMax has no effect"),
 		featureOf[optional.Reclaimer]("damaged entries are not purged, nor are kept entries when a snapshot needs room"),
+		featureOf[optional.PurgeReporter]("on a host's full disk, groups that are not open give up fewer snapshots"),
+		featureOf[optional.DamageReporter]("a host's health does not show damage that no group is going to purge"),
 		featureOf[LogCounter]("the metrics have no counters of the log"),
 	}}
 	groupLogPart = part{is: reflect.TypeFor[GroupLog](), features: []feature{
@@ -32,6 +34,7 @@ var (
 		featureOf[optional.ConnectionReporter]("every peer counts as connected, so packets are prepared for peers that are down"),
 		featureOf[optional.AddressChecker]("addresses in a membership are not checked, and a node's missing one is not filled in"),
 		featureOf[optional.Locator]("the addresses of members that have moved are neither stored nor passed on"),
+		featureOf[optional.LivenessReporter]("a node counts as alive although its listener has failed"),
 		featureOf[TransportCounter]("the metrics have no counters of the transport"),
 	}}
 )

@@ -1,12 +1,16 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 	"go/ast"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/wal"
 )
 
 var parts = []part{logPart, groupLogPart, transportPart}
@@ -51,5 +55,33 @@ func TestOptionalMethodsAreListed(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// TestOptionalMethodsOfTheDefaults notices a signature that changes in only one place.
+func TestOptionalMethodsOfTheDefaults(t *testing.T) {
+	for i, own := range []any{fileLog{}, &wal.Group{}, located{}} {
+		for _, f := range parts[i].features {
+			if !reflect.TypeOf(own).Implements(f.is) {
+				t.Errorf("%T lacks %v", own, f.methods)
+			}
+		}
+	}
+}
+
+type (
+	logWithDamage struct{ Log }
+	deadTransport struct{ Transport }
+)
+
+func (logWithDamage) Damage() []wal.Damage { return []wal.Damage{{Group: 7}} }
+func (deadTransport) Alive() error         { return os.ErrClosed }
+
+func TestOptionalMethodsReportHealth(t *testing.T) {
+	if got := (&Host{log: logWithDamage{}}).damage(); len(got) != 1 {
+		t.Errorf("damage %v, want that of the custom log", got)
+	}
+	if err := transportAlive(deadTransport{}); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("%v, want the error of the custom transport", err)
 	}
 }

@@ -104,7 +104,7 @@ func (r *Raft) spaceOrder() *space.Order {
 func (h *Host) spaceOrder(c *Config) *space.Order {
 	o := newSpaceOrder(c, &h.storage, h.log, h.open())
 	o.Closed = &space.Closed{Cluster: c.ClusterID, Base: unknownBase, WhileClosed: h.whileClosed}
-	if log, ok := h.log.(fileLog); ok {
+	if log, ok := h.log.(optional.PurgeReporter); ok {
 		o.Closed.Base = log.Purged
 	}
 	return o

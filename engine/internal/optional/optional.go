@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/wal"
 )
 
 // Interfaces of a log. Their contracts are those of wal.Log.
@@ -31,6 +32,14 @@ type (
 		AwaitReclaim(context.Context)
 		OnDamage(purge func(id codec.GroupID, upTo codec.Index, cause error))
 	}
+
+	// PurgeReporter knows how far a group has purged, also while the group is not open.
+	PurgeReporter interface {
+		Purged(codec.GroupID) codec.Index
+	}
+
+	// DamageReporter knows the entries that it can't read and still needs.
+	DamageReporter interface{ Damage() []wal.Damage }
 )
 
 // Interfaces of a group's log. Their contracts are those of wal.Group.
@@ -59,4 +68,7 @@ type (
 	Locator interface {
 		Where(n codec.Node, last string) (reached, named string)
 	}
+
+	// LivenessReporter knows when peers can't reach it until a restart.
+	LivenessReporter interface{ Alive() error }
 )
