@@ -140,7 +140,6 @@ func (r *Replica) HoldChanges() { r.members.heldUntil = r.now.Add(r.cfg.Election
 // writeIncarnations adds the members' incarnations to the membership once a leader knows them all. Otherwise members
 // that never met one's data directory could accept another in its place, and lose entries.
 func (m *members) writeIncarnations() {
-	m.moves.round()
 	r := m.r
 	now := r.core.Membership()
 	m.incomplete = m.incomplete && r.status.Role == consensus.Leader && now != nil // that is this node's task when it becomes the leader

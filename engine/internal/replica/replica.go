@@ -125,45 +125,123 @@ func (r *Replica) Start(applier *pipeline.Applier, from codec.Index) {
 
 // Round processes the mail, does what is due, and leaves the rest in work. It never blocks. After a failure the member
 // sends nothing more: what a step promised may depend on a write that was never made.
+//
+// Each phase says why it stands where it does. Even an order that no rule needs decides the order
+// of messages and notices, and so the simulator's hashes.
 func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.now, r.work = now, work
+	r.beginRound()
+	r.read(mail)
+	r.prepareWrites()
+	r.takeCalls()
+	r.tickIfDue()
+	r.checkProgress()
+	r.applyAndAnswer()
+	r.maintain()
+	r.endRound()
+}
+
+// beginRound accounts for the time since the last round. It comes first because that may have been
+// a pause, which later phases must not take for a silent peer or for time that entries may show.
+func (r *Replica) beginRound() {
 	r.wake()
 	r.times.beginRound()
-	r.read(mail)
+}
+
+// prepareWrites settles which writes are in the intake, and what must be in the log before them.
+// It follows the mail, which may have changed the leader.
+func (r *Replica) prepareWrites() {
+	// A new leader must know that it has yet to learn the time before it appends a proposal.
 	r.times.refresh()
 	r.proposals.endTransfer()
+
+	// These two change the intake before it is emptied: the first withdraws expired proposals of
+	// peers, and the second adds those that waited for a leader, if that is now this member.
 	r.serving.round()
 	r.forwarding.round()
+
+	// A member that was added again forgets its removal here, or its reads would be refused below.
 	r.removal.round()
+
+	// Proposals get a time only after the entry that raises the level.
 	r.levels.round()
+}
+
+// takeCalls passes the waiting writes and reads to the core. It follows the mail, so that all that
+// came with it can share a frame or a question.
+func (r *Replica) takeCalls() {
 	r.admitting.round()
+	// Proposals bring the time with them, so it is written alone only if it is still due.
 	r.times.round()
+	// Reads have no order with the writes above, none of which has been answered.
 	r.reads.take()
-	if now >= max(r.deadline, r.tickNotBefore) {
+}
+
+// tickIfDue lets the core's timers expire. It follows the mail, since a heartbeat that has arrived
+// must count before the election timeout does.
+func (r *Replica) tickIfDue() {
+	if r.now >= r.tickDeadline() {
 		r.Step(consensus.Input{Kind: consensus.InputTick})
 	}
+}
+
+func (r *Replica) tickDeadline() consensus.Instant { return max(r.deadline, r.tickNotBefore) }
+
+// checkProgress notes what is durable and committed by now, and what has stalled.
+func (r *Replica) checkProgress() {
+	// A fast log may have flushed the writes of this round already. They can then be committed and
+	// applied without another round, and don't count as waiting for the disk.
 	r.noteFlushed()
+
+	// The order of these three does not matter.
 	r.disk.round()
 	r.silence.round()
 	r.members.noteCommitted()
+}
+
+// applyAndAnswer gives committed entries to the applier, and then serves those who wait for that:
+// the other three all look at how far the applier was fed. Requests also follow the proposals,
+// since they must find earlier proposals in the log.
+func (r *Replica) applyAndAnswer() {
 	r.apply.round()
 	r.applyWatch.round()
 	r.reads.round()
 	r.requests.round()
+}
+
+// maintain does the background work of a member.
+func (r *Replica) maintain() {
 	r.snapshots.Round()
+
+	// Only one change of the membership can be under way, so the order is their priority. Those of
+	// callers have had their chance in the phase before. Any order would be safe.
 	r.members.data.round()
+	r.members.moves.round()
 	r.members.writeIncarnations()
+
+	// These three don't need each other's results.
 	r.table.Round()
 	r.compare.round()
 	r.unreadable.round()
+}
+
+// endRound draws the conclusions that a later step would outdate.
+func (r *Replica) endRound() {
+	// Any step may have ended a stream for lack of a frame. Reporting that takes the last steps.
 	r.reportLost()
+
+	// Commits since the writes were taken may have made room for those that still wait.
 	r.admitting.watch()
 	r.Standing() // time alone may have changed it
+
+	// Replies that waited for the disk leave only now, when no step can fail any more.
 	if r.failure == nil {
 		r.commits.Release(func(lane codec.Lane, p codec.Packet) { r.streams.Send(lane, p, codec.FrameMeta{}) })
 	}
-	work.Deadline, work.Idle = r.nextRound(), r.idle()
-	r.expected = max(work.Deadline, now)
+
+	// This is last because any part may have set a timer, or asked for another round.
+	r.work.Deadline, r.work.Idle = r.nextRound(), r.idle()
+	r.expected = max(r.work.Deadline, r.now)
 }
 
 // Send flushes this round's messages to the transport. Call it after the round's work, so that local callers never see
@@ -200,7 +278,7 @@ func (r *Replica) nextRound() consensus.Instant {
 		r.again = false
 		return r.now
 	}
-	at := min(max(r.deadline, r.tickNotBefore), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(), r.shutdown.deadline(), r.requests.deadline(),
+	at := min(r.tickDeadline(), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(), r.shutdown.deadline(), r.requests.deadline(),
 		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline(), r.levels.deadline(), r.serving.deadline())
 	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.forwarding.pausedUntil, r.forwarding.deadline(), r.unreadable.retryAt} {
 		if until != 0 {
@@ -210,18 +288,45 @@ func (r *Replica) nextRound() consensus.Instant {
 	return at
 }
 
+// read processes the mail. The mail keeps no order between its kinds of news, so the order here has
+// to be right however they arrived.
 func (r *Replica) read(m *Mail) {
-	for _, read := range m.Reads { // even after a failure: nobody else knows their callers
+	// Reads are taken even after a failure, because nobody else knows their callers.
+	for _, read := range m.Reads {
 		r.reads.add(read)
 	}
 	if m.Failure != nil {
 		r.Fail(m.Failure)
 		return
 	}
+
+	// Trust comes before the packets, since the table admits only those of trusted nodes.
 	for _, id := range m.Trusted {
 		r.members.incomplete = r.table.RefreshTrust(id) || r.members.incomplete
 	}
 	r.noteFlushed()
+	r.resetConnections(m)
+
+	// Held packets are older than those in the mail.
+	r.receiveAll(r.table.TakeHeld())
+	r.receiveAll(m.Packets)
+
+	r.giveUpOnPeers(m)
+	r.readResults(m)
+	r.noteRefusals(m)
+
+	// Requests come last, so that they are judged by the newest leader and membership.
+	if len(m.Asks) > 0 {
+		r.proposals.delay.release()
+	}
+	for _, ask := range m.Asks {
+		ask.begin(r)
+	}
+}
+
+// resetConnections forgets what was on its way over broken connections. It precedes the packets,
+// since it would also drop what is queued in answer to them.
+func (r *Replica) resetConnections(m *Mail) {
 	for _, id := range m.Downs {
 		r.streams.Reset(id)
 		r.members.moves.hurry()
@@ -233,23 +338,36 @@ func (r *Replica) read(m *Mail) {
 	for _, id := range m.Broken {
 		r.snapshots.Broken(id)
 	}
-	for _, packets := range [...][]codec.Packet{r.table.TakeHeld(), m.Packets, nil} {
-		for i := range packets {
-			r.receive(&packets[i])
-		}
+}
+
+func (r *Replica) receiveAll(packets []codec.Packet) {
+	for i := range packets {
+		r.receive(&packets[i])
 	}
-	for _, id := range m.Ended { // after the packets, the last ones of that process among them
+}
+
+// giveUpOnPeers stops waiting for peers that have ended or lost their connection. It follows the
+// packets, among which may be the last ones of such a peer.
+func (r *Replica) giveUpOnPeers(m *Mail) {
+	for _, id := range m.Ended {
 		if r.table.LeaderHasNoLease() {
 			r.Step(consensus.Input{Kind: consensus.InputPeerEnded, Peer: id})
 		}
 	}
-	for _, id := range m.Downs { // after the packets, which may contain the answer
+	// The packets may have answered a forwarded proposal, whose outcome is otherwise unknown.
+	for _, id := range m.Downs {
 		r.forwarding.lose(ErrLaneBroke, func(f *Forward) bool { return f.to == id })
 		r.forwarding.noteDown(id)
 	}
-	if len(m.Downs) > 0 { // after the packets, which may commit what such a peer has acknowledged
+	// They may also have committed what such a peer has acknowledged.
+	if len(m.Downs) > 0 {
 		r.table.RecordProgress()
 	}
+}
+
+// readResults passes the results of background work to the parts that started it. They could have
+// come in different rounds, so their order does not matter.
+func (r *Replica) readResults(m *Mail) {
 	for _, cold := range m.Cold {
 		if err := r.streams.Loaded(cold); err != nil {
 			r.unreadable.handle(&cold, err)
@@ -262,17 +380,14 @@ func (r *Replica) read(m *Mail) {
 	if m.Apply != nil {
 		r.apply.loaded(m.Apply)
 	}
+}
+
+func (r *Replica) noteRefusals(m *Mail) {
 	for _, p := range m.Refused {
 		r.table.NoteRefused(p.Peer, p.Cause)
 		if p.Other != 0 {
 			r.wrongNode = fmt.Sprintf("node %d answers at the address of node %d; Config.PeerAddress can return the right address of each", p.Other, p.Peer)
 		}
-	}
-	if len(m.Asks) > 0 {
-		r.proposals.delay.release()
-	}
-	for _, ask := range m.Asks {
-		ask.begin(r)
 	}
 }
 
