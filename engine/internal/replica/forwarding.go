@@ -83,11 +83,15 @@ func (w *forwarding) noteDown(peer codec.NodeID) {
 	}
 }
 
-// deadline returns when a window without answers is given up, 0 if no proposal waits for that. A leader drops packets
-// for which it has no room.
 func (w *forwarding) deadline() consensus.Instant {
+	return min(orNever(w.until), orNever(w.pausedUntil), w.windowDeadline())
+}
+
+// windowDeadline returns when a window without answers is given up, if a proposal waits for that.
+// A leader drops packets for which it has no room.
+func (w *forwarding) windowDeadline() consensus.Instant {
 	if w.lineBytes == 0 || w.window.Next() == 0 {
-		return 0
+		return consensus.Never
 	}
 	return w.movedAt.Add(2 * w.r.cfg.ElectionTimeoutMax)
 }
@@ -183,7 +187,7 @@ func (w *forwarding) lineUp(f *Forward) {
 // advance sends the waiting proposals that have room. The last one may exceed the limit, so its size is no disadvantage.
 func (w *forwarding) advance() {
 	r := w.r
-	if at := w.deadline(); at != 0 && r.now >= at {
+	if r.now >= w.windowDeadline() {
 		w.window = newForwardWindow()
 	}
 	w.updateWindow()

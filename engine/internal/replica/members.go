@@ -63,6 +63,8 @@ func (m *members) noteCommitted() {
 	}
 }
 
+func (m *members) deadline() consensus.Instant { return orNever(m.partAt) }
+
 func (m *members) noteCommit() {
 	status := m.r.core.Status()
 	if m.uncommitted = status.MemberAt.Index > status.Commit; m.uncommitted {

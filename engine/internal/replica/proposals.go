@@ -169,6 +169,10 @@ func (p *proposals) awaitLeader() {
 	r.again = true
 }
 
+func (p *proposals) deadline() consensus.Instant {
+	return min(orNever(p.transferEnd), orNever(p.delay.until))
+}
+
 func (p *proposals) endTransfer() {
 	if p.transferEnd == 0 || p.r.now < p.transferEnd {
 		return

@@ -77,15 +77,7 @@ func (x *removal) learn(at codec.LogID, from codec.NodeID) {
 	x.r.again = true // callers no longer wait for a leader
 }
 
-func (x *removal) deadline() consensus.Instant {
-	at := consensus.Never
-	for _, due := range [...]consensus.Instant{x.next, x.r.members.partAt} {
-		if due != 0 {
-			at = min(at, due)
-		}
-	}
-	return at
-}
+func (x *removal) deadline() consensus.Instant { return orNever(x.next) }
 
 // handleRemovalQuery tells a peer that a committed membership does not contain it. It reports whether it did.
 func (x *removal) handleRemovalQuery(q control.RemovalQuery) bool {

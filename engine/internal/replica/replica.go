@@ -278,14 +278,21 @@ func (r *Replica) nextRound() consensus.Instant {
 		r.again = false
 		return r.now
 	}
-	at := min(r.tickDeadline(), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(), r.shutdown.deadline(), r.requests.deadline(),
-		r.silence.deadline(), r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline(), r.levels.deadline(), r.serving.deadline())
-	for _, until := range [...]consensus.Instant{r.proposals.transferEnd, r.proposals.delay.until, r.forwarding.until, r.forwarding.pausedUntil, r.forwarding.deadline(), r.unreadable.retryAt} {
-		if until != 0 {
-			at = min(at, until)
-		}
+	return min(
+		r.tickDeadline(), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(),
+		r.members.deadline(), r.shutdown.deadline(), r.requests.deadline(), r.silence.deadline(),
+		r.compare.deadline(), r.applyWatch.deadline(), r.times.deadline(), r.levels.deadline(),
+		r.serving.deadline(), r.proposals.deadline(), r.forwarding.deadline(),
+		r.unreadable.deadline(),
+	)
+}
+
+// orNever returns the deadline of a timer that is 0 while it is not set.
+func orNever(timer consensus.Instant) consensus.Instant {
+	if timer == 0 {
+		return consensus.Never
 	}
-	return at
+	return timer
 }
 
 // read processes the mail. The mail keeps no order between its kinds of news, so the order here has

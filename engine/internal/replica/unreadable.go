@@ -55,6 +55,8 @@ func (u *unreadable) handle(cold *pipeline.ColdFrame, err error) {
 	}
 }
 
+func (u *unreadable) deadline() consensus.Instant { return orNever(u.retryAt) }
+
 func (u *unreadable) round() {
 	if u.retryAt == 0 || u.r.now < u.retryAt {
 		return
