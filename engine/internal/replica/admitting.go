@@ -153,7 +153,7 @@ func (a *admitting) round() {
 			more = r.proposals.take() && r.failure == nil
 			a.cover(0)
 		default:
-			if !r.proposals.delay.holds(r.intake.Bytes()) {
+			if !r.proposals.delay.hold(r.intake.Bytes()) {
 				r.proposals.take()
 			}
 			more = false

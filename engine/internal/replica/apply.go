@@ -49,7 +49,14 @@ func (a *applying) skip() {
 // feed gives the applier whole frames until it is full. A member whose log starts after its state waits for a snapshot.
 func (a *applying) feed() {
 	r := a.r
-	for r.failure == nil && !a.loading && !r.status.WantsSnapshot && a.to < a.end() && !a.full() {
+	for r.failure == nil && !a.loading && !r.status.WantsSnapshot && a.to < a.end() {
+		if limit := a.queueBytesMax(); r.applier.QueuedBytes() > limit {
+			// The applier may have made room before it saw the request, and would then bring no round.
+			r.applier.AwaitRoom()
+			if r.applier.QueuedBytes() > limit {
+				break
+			}
+		}
 		f, ok := r.proposals.frame(a.to + 1)
 		if !ok {
 			f, ok = r.log.Frame(a.to + 1)
@@ -78,14 +85,13 @@ const (
 	behindBytesMin = 64 << 10
 )
 
-// full reports whether the applier has enough to do. If so, it requests a round when it has room.
-func (a *applying) full() bool {
+// queueBytesMax returns the size of the applier's queue beyond which it has enough to do.
+func (a *applying) queueBytesMax() int {
 	r := a.r
 	if r.status.Apply == consensus.ApplyCurrent || r.status.Role == consensus.Leader {
-		return r.crowded(0)
+		return r.unappliedMax()
 	}
-	limit := max(behindBytesMin, r.cfg.UnappliedBytesMax/behindPart)
-	return r.crowded(max(0, r.unappliedMax()-limit))
+	return min(r.unappliedMax(), max(behindBytesMin, r.cfg.UnappliedBytesMax/behindPart))
 }
 
 func (a *applying) load() {

@@ -52,9 +52,9 @@ func (d *batchDelay) noteTaken(bytes int) {
 	d.lastBytes, d.lastTaken, d.returnBy = bytes, d.r.now, 0
 }
 
-// inFlight reports whether proposals are unanswered. Once all of them are committed, the applier requests a round when
-// it has answered.
-func (d *batchDelay) inFlight() bool {
+// awaitAnswers reports whether proposals are unanswered. If all of them are committed, it has the
+// applier request a round when it has answered.
+func (d *batchDelay) awaitAnswers() bool {
 	if len(d.r.proposals.open) > 0 {
 		return true
 	}
@@ -64,22 +64,23 @@ func (d *batchDelay) inFlight() bool {
 	return d.r.applier.QueuedBytes() > 0
 }
 
-// holds reports whether proposals of so many bytes must keep waiting. It is called once per round.
-func (d *batchDelay) holds(waits int) bool {
+// hold starts, continues or ends the wait of proposals of so many bytes, and reports whether they
+// must keep waiting. It is called once per round.
+func (d *batchDelay) hold(waits int) bool {
 	if d.expired {
 		d.expired, d.until = false, 0
 		return false
 	}
-	d.until = d.waitUntil(waits)
+	d.until = d.planWait(waits)
 	return d.until != 0
 }
 
-// expires reports, at the end of a round in which proposals waited, whether they can go now.
-func (d *batchDelay) expires() bool {
+// endIfOver ends the wait if the proposals can go at the end of a round, and reports that.
+func (d *batchDelay) endIfOver() bool {
 	if d.until == 0 {
 		return false
 	}
-	d.until = d.waitUntil(d.r.intake.Bytes())
+	d.until = d.planWait(d.r.intake.Bytes())
 	d.expired = d.until == 0
 	return d.expired
 }
@@ -89,13 +90,15 @@ func (d *batchDelay) release() { d.expired = true }
 
 func (d *batchDelay) reset() { d.until, d.expired = 0, false }
 
-func (d *batchDelay) waitUntil(waits int) consensus.Instant {
+// planWait returns until when proposals of so many bytes wait, 0 if they don't. It arranges for a
+// round if the reason ends sooner.
+func (d *batchDelay) planWait(waits int) consensus.Instant {
 	r := d.r
 	most := min(r.cfg.FrameBytesMax, r.intake.BytesMax()/2, batchDelayBytesMax) // callers must not wait for room in the intake either
 	if !d.logSyncs || waits == 0 || waits >= most || r.status.Role != consensus.Leader || r.shutdown.draining || r.SingleProposer() {
 		return 0
 	}
-	if d.inFlight() {
+	if d.awaitAnswers() {
 		return d.limit()
 	}
 	return d.awaitReturning(waits)

@@ -81,7 +81,7 @@ func (r *Replica) End(work *Work) {
 	if r.core.Leads() {
 		r.table.StoreHeld()
 	}
-	r.Standing()
+	r.updateStanding()
 	cause := r.StopCause()
 	r.admitting.end(cause)
 	r.proposals.lose(cause, func(*codec.FrameMeta) bool { return true })

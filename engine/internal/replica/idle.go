@@ -18,12 +18,10 @@ func Wakes(idle consensus.Idle, packets []codec.Packet) bool {
 // idle returns what needs no round of its own; see [Work].Idle. The core knows that for itself. Requests wait for peers
 // and for the disk too, and so may proposals.
 func (r *Replica) idle() consensus.Idle {
-	r.disk.unwatched = false
 	if r.status.Role != consensus.Leader || r.failure != nil || len(r.requests.open) > 0 || r.shutdown.draining || r.status.Blocked {
 		return consensus.Idle{}
 	}
 	idle := r.core.Idle()
 	idle.Flush = idle.Flush && !r.disk.wantsTime() && r.commits.HoldsNothing() && r.admitting.waitReason() != waitDisk
-	r.disk.unwatched = idle.Flush
 	return idle
 }

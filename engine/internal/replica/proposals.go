@@ -91,17 +91,6 @@ func (p *proposals) count(bytes int) {
 
 func (r *Replica) unappliedMax() int { return r.cfg.Shared.Unapplied.Max(r.cfg.UnappliedBytesMax) }
 
-// crowded reports whether the applier's queue plus beside bytes exceed the limit. If so, the applier requests a round
-// when it has room.
-func (r *Replica) crowded(beside int) bool {
-	limit := r.unappliedMax()
-	if beside+r.applier.QueuedBytes() <= limit {
-		return false
-	}
-	r.applier.AwaitRoom()
-	return beside+r.applier.QueuedBytes() > limit
-}
-
 // propose appends a batch to the log, or refuses it if this node does not lead. It returns false if the batch must wait
 // for a transfer that just started.
 func (p *proposals) propose(b *pipeline.Batch) bool {

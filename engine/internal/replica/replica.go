@@ -232,7 +232,7 @@ func (r *Replica) endRound() {
 
 	// Commits since the writes were taken may have made room for those that still wait.
 	r.admitting.watch()
-	r.Standing() // time alone may have changed it
+	r.updateStanding() // time alone may have changed it
 
 	// Replies that waited for the disk leave only now, when no step can fail any more.
 	if r.failure == nil {
@@ -240,8 +240,20 @@ func (r *Replica) endRound() {
 	}
 
 	// This is last because any part may have set a timer, or asked for another round.
-	r.work.Deadline, r.work.Idle = r.nextRound(), r.idle()
-	r.expected = max(r.work.Deadline, r.now)
+	r.planNextRound()
+}
+
+// planNextRound tells the caller when the next round is due, and what needs none before that.
+func (r *Replica) planNextRound() {
+	work := r.work
+	if r.again || r.proposals.delay.endIfOver() {
+		r.again, work.Deadline = false, r.now
+	} else {
+		work.Deadline = r.nextRound()
+	}
+	r.expected = max(work.Deadline, r.now)
+	work.Idle = r.idle()
+	r.disk.noteIdle(work.Idle)
 }
 
 // Send flushes this round's messages to the transport. Call it after the round's work, so that local callers never see
@@ -273,11 +285,9 @@ func (r *Replica) wake() {
 	}
 }
 
+// nextRound returns the earliest deadline of all parts. A part that has none returns
+// [consensus.Never].
 func (r *Replica) nextRound() consensus.Instant {
-	if r.again || r.proposals.delay.expires() {
-		r.again = false
-		return r.now
-	}
 	return min(
 		r.tickDeadline(), r.snapshots.Deadline(), r.reads.deadline(), r.removal.deadline(),
 		r.members.deadline(), r.shutdown.deadline(), r.requests.deadline(), r.silence.deadline(),
@@ -429,7 +439,7 @@ func (r *Replica) receive(p *codec.Packet) {
 		r.forwarding.replied(p)
 		return
 	case codec.MessageTransfer:
-		if r.defers(p) {
+		if r.deferCampaign(p) {
 			return
 		}
 	}

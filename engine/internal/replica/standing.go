@@ -106,7 +106,8 @@ func floorBlocks(f peers.Floor) string {
 type LiftFloor struct{ Caller Caller }
 
 func (l LiftFloor) begin(r *Replica) {
-	if r.Standing().BelowFloor {
+	r.updateStanding()
+	if r.standing.BelowFloor {
 		r.table.LiftFloor()
 	}
 	r.answerDone(l.Caller, codec.LogID{})
@@ -144,8 +145,30 @@ func (s *Standing) Awaits() string {
 	return "a leader of " + Name(s.cfg.Node, s.cfg.GroupInErrors)
 }
 
-// Standing returns this member's standing, and publishes it if it is new.
+// Standing returns this member's current standing. It publishes nothing; rounds do that.
 func (r *Replica) Standing() *Standing {
+	now := r.standingWith(r.currentFacts())
+	return &now
+}
+
+// updateStanding publishes this member's standing if it is new.
+func (r *Replica) updateStanding() {
+	known := r.currentFacts()
+	// This runs after every step, and while a leader is heard nothing but the facts can change.
+	if known.leader != 0 && known == r.standing.facts {
+		return
+	}
+	if known.leader != 0 {
+		r.wrongNode = ""
+	}
+	if before, now := r.standing, r.standingWith(known); now != *before {
+		r.reads.retry = 0
+		r.setStanding(now)
+		r.noteNewLeader(before)
+	}
+}
+
+func (r *Replica) currentFacts() facts {
 	known := facts{
 		Silent: r.silentLeader(), Vote: r.status.Vote, Cluster: r.table.Fingerprint(), MemberAt: r.status.MemberAt, Committed: !r.members.uncommitted,
 		Removed: r.removal.removed,
@@ -153,12 +176,14 @@ func (r *Replica) Standing() *Standing {
 	if !r.shutdown.over && known.Silent == 0 {
 		known.Leads, known.leader = r.status.Role == consensus.Leader, r.status.Leader
 	}
-	if known.leader != 0 && known == r.standing.facts {
-		return r.standing
-	}
+	return known
+}
+
+// standingWith adds the leader to the facts, or the reasons why there is none.
+func (r *Replica) standingWith(known facts) Standing {
 	now := Standing{facts: known, Membership: r.core.Membership(), cfg: &r.cfg}
 	if known.leader != 0 {
-		now.Leader, r.wrongNode = r.Leader(), ""
+		now.Leader = r.Leader()
 	} else {
 		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
 		now.Floor, now.BelowFloor = r.table.Floor()
@@ -172,12 +197,7 @@ func (r *Replica) Standing() *Standing {
 				"start a voter that has them, such as node %d, which wrote them", witness, last, last.Leader.Node)
 		}
 	}
-	if before := r.standing; now != *before {
-		r.reads.retry = 0
-		r.setStanding(now)
-		r.noteNewLeader(before)
-	}
-	return r.standing
+	return now
 }
 
 func (r *Replica) noteNewLeader(before *Standing) {

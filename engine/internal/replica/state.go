@@ -93,7 +93,8 @@ func (r *Replica) NotLeading() error {
 	if err := r.intake.Err(); err != nil { // the node is closing
 		return err
 	}
-	return r.Standing().NotLeading()
+	r.updateStanding() // the caller must not find an older standing than its error shows
+	return r.standing.NotLeading()
 }
 
 // StartsAnew reports whether a log belongs to a member whose group was removed from this node before, and which has no

@@ -58,7 +58,7 @@ func (r *Replica) carryOut(came codec.Frame) {
 	}
 	r.reads.answered(out.Reads)
 	r.noteEvents()
-	r.Standing()
+	r.updateStanding()
 	if r.observer != nil {
 		r.observer.Stepped(&r.in, out)
 	}
@@ -94,8 +94,8 @@ func (r *Replica) write(w *consensus.Write, came codec.Frame) bool {
 }
 
 func (r *Replica) noteFlushed() {
-	seq, again := r.disk.flushes()
-	if !again {
+	seq, news := r.disk.takeProgress()
+	if !news {
 		return
 	}
 	r.commits.Flushed(seq)

@@ -62,10 +62,11 @@ func (t *transfer) abandon(r *Replica, cause error) {
 	r.answerFailed(t.Caller, &TransferError{Target: t.Target, Leader: t.leader, Cause: cause})
 }
 
-// defers reports whether a leader's request to campaign has to wait, because this member's state machine has not applied
-// what is committed: no caller would get an answer before that. The request returns then. If even that is far off, it is
-// dropped, since the leader repeats it, and may ask others.
-func (r *Replica) defers(request *codec.Packet) bool {
+// deferCampaign holds back a leader's request to campaign, and reports whether it did, if this
+// member's state machine has not applied what is committed: no caller would get an answer before
+// that. The request returns then. If even that is far off, it is dropped, since the leader repeats
+// it, and may ask others.
+func (r *Replica) deferCampaign(request *codec.Packet) bool {
 	if r.apply.round(); r.applier.Applied() >= r.out.Commit {
 		return false
 	}

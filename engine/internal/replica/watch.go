@@ -23,6 +23,10 @@ type diskWatch struct {
 // wantsTime reports whether the next flush should be timed, for a leader's admission.
 func (d *diskWatch) wantsTime() bool { return d.r.now >= d.timed.Add(d.r.cfg.HeartbeatInterval) }
 
+// noteIdle notes whether the next flush will bring a round. If not, it is noticed late, and timing
+// it would make the disk seem slow.
+func (d *diskWatch) noteIdle(idle consensus.Idle) { d.unwatched = idle.Flush }
+
 func (d *diskWatch) submits(seq uint64) {
 	if d.flushed == d.submitted {
 		d.waiting = d.r.now
@@ -30,8 +34,9 @@ func (d *diskWatch) submits(seq uint64) {
 	d.submitted = seq
 }
 
-// flushes returns the Seq up to which the log is durable, and whether the disk has made any progress.
-func (d *diskWatch) flushes() (seq uint64, news bool) {
+// takeProgress returns the Seq up to which the log is durable, and whether the disk has made any
+// progress since the last call.
+func (d *diskWatch) takeProgress() (seq uint64, news bool) {
 	seq, others := d.r.log.Progress()
 	if seq == d.flushed && others == d.others {
 		return seq, false
