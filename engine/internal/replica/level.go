@@ -153,14 +153,15 @@ func (l *levels) round() {
 		l.earlyAt = r.now
 		return
 	}
-	o, now := l.obstacles(timeLevel), r.core.Membership()
+	o := l.obstacles(timeLevel)
 	missing := o.Missing()
 	switch {
-	case len(missing) == 0 && r.members.settled(now):
-		next := now.Clone()
-		next.Level = timeLevel
-		// Without incarnations the entry would be the same in every cluster that began alike; see [peers.SharedEntries].
-		if r.book.Complete(&next) == nil && r.members.changeUnasked(&next) {
+	case len(missing) == 0:
+		raised := r.members.changeUnasked(forLevel, func(next *codec.Membership) bool {
+			next.Level = timeLevel
+			return true
+		})
+		if raised {
 			r.notice(event.Notice{Kind: event.LevelRaised, Entry: r.status.MemberAt})
 		}
 	case len(missing) > 0 && r.now >= l.waitEnd() && r.applier.Time() == 0 && l.reportedIn != r.status.Vote:

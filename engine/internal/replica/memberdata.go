@@ -92,7 +92,7 @@ func (d *memberData) write() {
 	}
 	maps.DeleteFunc(d.wanted, func(_ codec.NodeID, q dataRequest) bool { return r.now > q.expires })
 	now := r.core.Membership()
-	if len(d.wanted) == 0 || !r.status.Established || !r.members.mayChange(now) {
+	if len(d.wanted) == 0 || !r.status.Established || !r.members.mayChange(forData) {
 		return
 	}
 	if !r.levels.reached(dataLevel) {
@@ -107,19 +107,20 @@ func (d *memberData) write() {
 			return
 		}
 	}
-	next, before := now.Clone(), now.RequiredLevel()
-	for i := range next.Nodes {
-		if q, wanted := d.wanted[next.Nodes[i].ID]; wanted {
-			next.Nodes[i].Data = q.data
+	raises := false
+	written := r.members.changeUnasked(forData, func(next *codec.Membership) bool {
+		for i := range next.Nodes {
+			if q, wanted := d.wanted[next.Nodes[i].ID]; wanted {
+				next.Nodes[i].Data = q.data
+			}
 		}
-	}
-	d.wanted = nil
-	next.RaiseLevelForData()
-	// Without incarnations the entry would be the same in every cluster that began alike; see [peers.SharedEntries].
-	if !sameMembership(now, &next) && r.book.Complete(&next) == nil && r.members.changeUnasked(&next) {
-		if next.RequiredLevel() > before {
-			r.notice(event.Notice{Kind: event.LevelRaisedForData, Entry: r.status.MemberAt})
-		}
+		d.wanted = nil
+		next.RaiseLevelForData()
+		raises = next.RequiredLevel() > now.RequiredLevel()
+		return !sameMembership(now, next)
+	})
+	if written && raises {
+		r.notice(event.Notice{Kind: event.LevelRaisedForData, Entry: r.status.MemberAt})
 	}
 }
 

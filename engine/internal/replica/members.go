@@ -113,17 +113,46 @@ func (m *members) settled(now *codec.Membership) bool {
 	return !now.Transient && !r.status.Blocked && r.committed(r.status.MemberAt)
 }
 
-// mayChange reports whether this leader may change the membership by itself now.
-func (m *members) mayChange(now *codec.Membership) bool {
-	return m.settled(now) && !m.r.levels.imminent()
+// unaskedChange is a reason for which a leader changes the membership by itself.
+type unaskedChange uint8
+
+const (
+	forLevel unaskedChange = iota
+	forData
+	forAddresses
+	forIncarnations
+)
+
+// mayChange reports whether this member may change the membership by itself now. An imminent level
+// comes first, since proposals wait for it and another change would hold it up.
+func (m *members) mayChange(why unaskedChange) bool {
+	r := m.r
+	if r.status.Role != consensus.Leader || !m.settled(r.core.Membership()) {
+		return false
+	}
+	return why == forLevel || !r.levels.imminent()
 }
 
-// changeUnasked appends a membership that no caller has asked for, and reports whether it did. The
-// open changes of callers wait for it, and their conditions don't fail because of it.
-func (m *members) changeUnasked(next *codec.Membership) bool {
+// changeUnasked makes every change of the membership that no caller has asked for, and reports
+// whether it did. If a change is allowed now, edit gets a copy of the membership, and reports
+// whether that is to be appended. The open changes of callers wait for it, and their conditions
+// don't fail because of it.
+func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Membership) bool) bool {
 	r := m.r
+	if !m.mayChange(why) {
+		return false
+	}
+	next := r.core.Membership().Clone()
+	if !edit(&next) {
+		return false
+	}
+	// Without incarnations these entries would be the same in every cluster that began alike; see
+	// [peers.SharedEntries].
+	if (why == forLevel || why == forData) && r.book.Complete(&next) != nil {
+		return false
+	}
 	before := r.status.MemberAt
-	if !r.changeTo(next, nil) {
+	if !r.changeTo(&next, nil) {
 		return false
 	}
 	m.ownChange = r.status.MemberAt
@@ -145,14 +174,17 @@ func (m *members) writeIncarnations() {
 	r := m.r
 	now := r.core.Membership()
 	m.incomplete = m.incomplete && r.status.Role == consensus.Leader && now != nil // that is this node's task when it becomes the leader
-	if !m.incomplete || !m.mayChange(now) {
+	if !m.incomplete {
 		return
 	}
-	full := now.Clone()
-	err := r.book.Complete(&full)
-	unknown := slices.ContainsFunc(full.Nodes, func(n codec.Node) bool { return n.Incarnation.IsZero() }) // its first contact sets incomplete again
-	m.incomplete = err == nil && !unknown && !sameMembership(now, &full)
-	if m.incomplete && m.changeUnasked(&full) {
+	written := m.changeUnasked(forIncarnations, func(next *codec.Membership) bool {
+		err := r.book.Complete(next)
+		// The first contact with an unknown member sets incomplete again.
+		unknown := slices.ContainsFunc(next.Nodes, func(n codec.Node) bool { return n.Incarnation.IsZero() })
+		m.incomplete = err == nil && !unknown && !sameMembership(now, next)
+		return m.incomplete
+	})
+	if written {
 		m.incomplete = false
 	}
 }

@@ -35,8 +35,8 @@ func (m *moves) round() {
 	if now == nil {
 		return
 	}
-	var next codec.Membership
-	for i, n := range now.Nodes {
+	var corrected []codec.Node
+	for _, n := range now.Nodes {
 		place, moved := r.book.Registry().Locate(n)
 		if place == "" {
 			continue
@@ -48,15 +48,20 @@ func (m *moves) round() {
 			continue // the caller's change would put its own address back
 		}
 		if moved || slices.ContainsFunc(now.Nodes, func(o codec.Node) bool { return o.ID != n.ID && o.Address == n.Address }) {
-			if next.Nodes == nil {
-				next = now.Clone()
-			}
-			next.Nodes[i].Address = place
+			n.Address = place
+			corrected = append(corrected, n)
 		}
 	}
-	if next.Nodes != nil && r.status.Role == consensus.Leader && r.members.mayChange(now) {
-		r.members.changeUnasked(&next)
+	if len(corrected) == 0 {
+		return
 	}
+	r.members.changeUnasked(forAddresses, func(next *codec.Membership) bool {
+		for _, n := range corrected {
+			i := slices.IndexFunc(next.Nodes, func(o codec.Node) bool { return o.ID == n.ID })
+			next.Nodes[i].Address = n.Address
+		}
+		return true
+	})
 }
 
 // tell sends a member's address to the leader, or to all voters if there is none: nodes that moved while one of them
