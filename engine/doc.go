@@ -63,7 +63,7 @@
 //	      frames that won't be read again stay in memory longer
 //	Transport
 //	  Connected(codec.NodeID, codec.Lane) bool
-//	      every peer counts as connected, so packets are prepared for peers that are down
+//	      writes are forwarded to a leader that is down, which leaves their outcome unknown
 //	  CheckAddress(string) error
 //	      addresses in a membership are not checked, and a node's missing one is not filled in
 //	  Where(codec.Node, string) (string, string)
@@ -74,7 +74,9 @@
 //	      the metrics have no counters of the transport
 //
 // A wrapper that embeds one of the three interfaces has none of these methods, whatever it wraps.
-// It must pass them on, or embed the concrete type.
+// It must pass them on, or embed the concrete type. [Open] and [OpenHost] log a warning, even
+// without a [Config].Logger, if a type hides the methods of a value in one of its fields, has only
+// some of those that count together, or has one with another signature or a pointer receiver.
 //
 // # Guarantees
 //

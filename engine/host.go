@@ -151,6 +151,7 @@ type Host struct {
 	leaving      atomic.Pointer[leaders] // set before Close closes the groups
 	opening      sync.WaitGroup          // groups that are nil; none is added once closed is set
 	machineTypes sync.Map                // of the groups that were opened
+	logTypes     sync.Map                // of their logs
 	failure      atomic.Pointer[error]   // why the host stops by itself; set before any group gets that error
 
 	running  context.Context // until Close is called
@@ -318,6 +319,12 @@ func (h *Host) Open(group GroupID, g GroupConfig, sm StateMachine) (*Raft, error
 // firstOfType reports whether no group was opened with a state machine of this type before, so that a warning is given once.
 func (h *Host) firstOfType(sm StateMachine) bool {
 	_, known := h.machineTypes.LoadOrStore(reflect.TypeOf(sm), true)
+	return !known
+}
+
+// firstGroupLog is [Host.firstOfType] for a group's log.
+func (h *Host) firstGroupLog(log GroupLog) bool {
+	_, known := h.logTypes.LoadOrStore(reflect.TypeOf(log), true)
 	return !known
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 // A state machine gets a feature by implementing an interface, so one wrong signature turns the feature off, and the
-// compiler does not notice. Open looks for such near misses.
+// compiler does not notice. Open looks for such near misses, and optional.go for those of logs and transports.
 
 // feature is an interface that a state machine, a log or a transport may implement.
 type feature struct {
@@ -104,6 +104,15 @@ func (m nearMiss) String() string {
 	return fmt.Sprintf("no %s, so %s: %s", m.name, m.without, strings.Join(m.problems, "; "))
 }
 
+// joinMisses returns the text of one warning about all of them.
+func joinMisses(misses []nearMiss) string {
+	var texts []string
+	for _, miss := range misses {
+		texts = append(texts, miss.String())
+	}
+	return strings.Join(texts, ". It is ")
+}
+
 // checkNearMisses refuses a state machine that is clearly meant to be OnDisk, since its state would be corrupted. Of other
 // near misses it warns: such names may be there for other purposes.
 func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
@@ -116,24 +125,24 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 	if disk.right > 0 || bothNamed {
 		return fault.Config("StateMachine", t.String(), fmt.Sprintf("all methods of OnDisk, or other names for Applied and Sync; it is %v", disk))
 	}
-	var misses []string
+	var misses []nearMiss
 	for _, o := range []feature{optionalSnapshots, optionalDisk, optionalAdopt, optionalCheck, optionalTicks} {
 		if miss := o.missedBy(t); miss.suspicious(c) {
-			misses = append(misses, miss.String())
+			misses = append(misses, miss)
 		}
 	}
 	if len(misses) > 0 && warns {
-		c.urgentLogger().Warn("the state machine nearly implements an interface of package engine", "state_machine", t.String(), "error", strings.Join(misses, ". It is "))
+		c.urgentLogger(ComponentStateMachine).Warn("the state machine nearly implements an interface of package engine", "state_machine", t.String(), "error", joinMisses(misses))
 	}
 	return nil
 }
 
-// urgentLogger returns the logger for mistakes in a state machine that could lose its state.
-func (c *Config) urgentLogger() *slog.Logger {
+// urgentLogger returns the logger for mistakes in a program that it must hear of even without a logger.
+func (c *Config) urgentLogger(component Component) *slog.Logger {
 	if !c.Logger.Enabled(context.Background(), slog.LevelError) { // the program has no logger
 		return slog.Default()
 	}
-	return c.logger(ComponentStateMachine)
+	return c.logger(component)
 }
 
 // suspicious reports whether the methods are probably meant for the interface. A single Applied or Tick is common in

@@ -1,22 +1,27 @@
 package engine
 
 import (
+	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/engine/internal/optional"
+	"github.com/millrace/millrace/wal"
 )
 
 // part is an interface that a program may implement in place of the engine's own log or transport.
 type part struct {
-	is       reflect.Type
-	features []feature
+	is        reflect.Type
+	component Component      // under which a near miss is logged
+	adapted   []reflect.Type // types that are made for wrapping, and don't implement it themselves
+	features  []feature
 }
 
 // These list every optional method that the engine looks for. A test compares them with the table
 // in doc.go.
 var (
-	logPart = part{is: reflect.TypeFor[Log](), features: []feature{
+	logPart = part{is: reflect.TypeFor[Log](), component: ComponentLog, adapted: walLogs, features: []feature{
 		featureOf[optional.GroupLister]("groups that are not open are unknown, and a removal is not finished at the next start"),
 		featureOf[optional.GroupFinder]("a host searches the list of all groups to find one"),
 		featureOf[optional.DiskSharer]("log and snapshots make no room for each other, and LogBytesMax has no effect"),
@@ -25,19 +30,22 @@ var (
 		featureOf[optional.DamageReporter]("a host's health does not show damage that no group is going to purge"),
 		featureOf[LogCounter]("the metrics have no counters of the log"),
 	}}
-	groupLogPart = part{is: reflect.TypeFor[GroupLog](), features: []feature{
+	groupLogPart = part{is: reflect.TypeFor[GroupLog](), component: ComponentLog, features: []feature{
 		featureOf[optional.GroupCloser]("a host can't tell the log that a group is closed, so it may fail to open it again"),
 		featureOf[optional.Trimmer]("the frames of a burst stay in memory until the next write"),
 		featureOf[optional.Releaser]("frames that won't be read again stay in memory longer"),
 	}}
-	transportPart = part{is: reflect.TypeFor[Transport](), features: []feature{
-		featureOf[optional.ConnectionReporter]("every peer counts as connected, so packets are prepared for peers that are down"),
+	transportPart = part{is: reflect.TypeFor[Transport](), component: ComponentNetwork, features: []feature{
+		featureOf[optional.ConnectionReporter]("writes are forwarded to a leader that is down, which leaves their outcome unknown"),
 		featureOf[optional.AddressChecker]("addresses in a membership are not checked, and a node's missing one is not filled in"),
 		featureOf[optional.Locator]("the addresses of members that have moved are neither stored nor passed on"),
 		featureOf[optional.LivenessReporter]("a node counts as alive although its listener has failed"),
 		featureOf[TransportCounter]("the metrics have no counters of the transport"),
 	}}
 )
+
+// walLogs differ from a [Log] only in the type of Group's result.
+var walLogs = []reflect.Type{reflect.TypeFor[*wal.Log](), reflect.TypeFor[*wal.Memory]()}
 
 // featureOf describes an optional interface of a [part]. Programs can't import most of them, so it
 // goes by the names of its methods.
@@ -48,6 +56,59 @@ func featureOf[I any](without string) feature {
 		names = append(names, m.Name)
 		f.methods = append(f.methods, m.Name+strings.TrimPrefix(m.Type.String(), "func"))
 	}
-	f.name = strings.Join(names, "/")
+	f.name = "implementation of " + strings.Join(names, ", ")
 	return f
+}
+
+// warnOfPart logs one warning with all near misses of a log, a group's log or a transport. It
+// refuses none, because the node works without every optional method.
+func (c *Config) warnOfPart(p part, value any) {
+	if value == nil {
+		return
+	}
+	t, wrapped := reflect.TypeOf(value), p.wrappedBy(reflect.ValueOf(value), wrapDepthMax)
+	var misses []nearMiss
+	for _, f := range p.features {
+		if t.Implements(f.is) {
+			continue
+		}
+		miss := f.missedBy(t)
+		hidden := slices.IndexFunc(wrapped, func(w reflect.Type) bool { return w.Implements(f.is) })
+		if hidden >= 0 {
+			miss.problems = append(miss.problems, fmt.Sprintf("the %v that it wraps has what is needed", wrapped[hidden]))
+		}
+		if miss.named > 0 || hidden >= 0 {
+			misses = append(misses, miss)
+		}
+	}
+	if len(misses) > 0 {
+		c.urgentLogger(p.component).Warn("a custom log or transport hides or nearly implements optional methods",
+			"type", t.String(), "error", joinMisses(misses))
+	}
+}
+
+// wrapDepthMax bounds the search for wrapped values, which may refer to each other.
+const wrapDepthMax = 4
+
+// wrappedBy returns the types of the values of this kind that v embeds or holds in a field, and of
+// those that they wrap in turn. It reads no other field, since the program may be writing to it.
+func (p part) wrappedBy(v reflect.Value, depth int) (wrapped []reflect.Type) {
+	if v = reflect.Indirect(v); v.Kind() != reflect.Struct || depth == 0 {
+		return nil
+	}
+	for _, field := range v.Fields() {
+		t := field.Type()
+		switch {
+		case slices.Contains(p.adapted, t):
+			wrapped = append(wrapped, t)
+		case t.Implements(p.is):
+			if t.Kind() == reflect.Interface && !field.IsNil() {
+				field = field.Elem()
+			}
+			wrapped = append(append(wrapped, field.Type()), p.wrappedBy(field, depth-1)...)
+		case t.Kind() == reflect.Struct:
+			wrapped = append(wrapped, p.wrappedBy(field, depth-1)...)
+		}
+	}
+	return wrapped
 }

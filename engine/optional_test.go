@@ -1,15 +1,19 @@
 package engine
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"go/ast"
+	"log/slog"
 	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -83,5 +87,102 @@ func TestOptionalMethodsReportHealth(t *testing.T) {
 	}
 	if err := transportAlive(deadTransport{}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("%v, want the error of the custom transport", err)
+	}
+}
+
+type (
+	embedsLog       struct{ Log }
+	embedsGroupLog  struct{ GroupLog }
+	embedsTransport struct{ Transport }
+	embedsFiles     struct{ fileLog }
+	listsHalf       struct{ Log }
+	trimsOnPointer  struct{ GroupLog }
+	connectsWrongly struct{ Transport }
+	holdsFiles      struct {
+		Log
+		Held struct{ Files *wal.Log }
+	}
+)
+
+func (listsHalf) Groups() []GroupID           { return nil }
+func (*trimsOnPointer) Trim()                 {}
+func (connectsWrongly) Connected(NodeID) bool { return true }
+
+func (l embedsLog) Group(id GroupID, flushed func(uint64, error)) (GroupLog, codec.LogState, error) {
+	group, state, err := l.Log.Group(id, flushed)
+	return embedsGroupLog{group}, state, err
+}
+
+func TestOptionalMethodsNearlyMissed(t *testing.T) {
+	inproc := netio.NewNetwork().Transport(1, "test", codec.Incarnation{1})
+	defer inproc.Close()
+	cycle := &embedsTransport{}
+	cycle.Transport = cycle
+	for _, c := range []struct {
+		part   part
+		value  any
+		warned string
+	}{
+		{logPart, nil, ""},
+		{logPart, MemoryLog(), ""},
+		{logPart, embedsFiles{}, ""},
+		{logPart, embedsLog{embedsLog{}}, ""}, // has the required methods only
+		{groupLogPart, &wal.Group{}, ""},
+		{groupLogPart, &wal.MemoryGroup{}, ""},
+		{groupLogPart, &trimsOnPointer{}, ""},
+		{transportPart, inproc, ""},
+		{transportPart, &netio.TCP{}, ""},
+		{transportPart, cycle, ""},
+		{logPart, embedsLog{MemoryLog()}, "there is no HasGroup(codec.GroupID) (bool, bool); the engine.memoryLog that it wraps"},
+		{logPart, &embedsLog{embedsLog{fileLog{}}}, "there is no FreeSpares() bool"},
+		{logPart, holdsFiles{}, "the *wal.Log that it wraps"},
+		{logPart, listsHalf{}, "there is no GroupsRemoved() []codec.GroupID"},
+		{groupLogPart, trimsOnPointer{}, "Trim has a pointer receiver"},
+		{transportPart, connectsWrongly{}, "Connected has another signature than Connected(codec.NodeID, codec.Lane) bool"},
+		{transportPart, embedsTransport{inproc}, "the metrics have no counters of the transport"},
+	} {
+		var said bytes.Buffer
+		cfg := Config{Logger: slog.New(slog.NewTextHandler(&said, nil))}
+		cfg.warnOfPart(c.part, c.value)
+		if strings.Count(said.String(), "\n") != min(len(c.warned), 1) || !strings.Contains(said.String(), c.warned) {
+			t.Errorf("%T: logged %q, want %q", c.value, &said, c.warned)
+		}
+	}
+}
+
+// TestOptionalMethodsAtOpen wants one warning for each wrapper, also from a host with two groups.
+func TestOptionalMethodsAtOpen(t *testing.T) {
+	for name, openAndClose := range map[string]func(Config) error{
+		"node": func(cfg Config) error {
+			r, err := Open(cfg, applies{})
+			if err != nil {
+				return err
+			}
+			return r.Close()
+		},
+		"host": func(cfg Config) error {
+			h, err := OpenHost(HostConfig{Config: cfg})
+			if err != nil {
+				return err
+			}
+			_, first := h.Open(1, GroupConfig{}, applies{})
+			_, second := h.Open(2, GroupConfig{}, applies{})
+			return errors.Join(first, second, h.Close())
+		},
+	} {
+		var said bytes.Buffer
+		log := MemoryLog()
+		err := openAndClose(Config{
+			NodeID: 1, ClusterID: "test", Logger: slog.New(slog.NewTextHandler(&said, nil)), Log: embedsLog{log},
+			Transport: embedsTransport{netio.NewNetwork().Transport(1, "test", log.Incarnation())},
+		})
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		for _, wrapper := range []string{"embedsLog", "embedsGroupLog", "embedsTransport"} {
+			if n := strings.Count(said.String(), "type=engine."+wrapper); n != 1 {
+				t.Errorf("%s: %d warnings of %s, want 1:\n%s", name, n, wrapper, &said)
+			}
+		}
 	}
 }

@@ -186,6 +186,8 @@ func (c *Config) openParts(manyGroups bool) (log pipeline.Log, transport pipelin
 		return nil, nil, err
 	}
 	c.warnOfKey()
+	c.warnOfPart(logPart, c.Log)
+	c.warnOfPart(transportPart, c.Transport)
 	if log = c.Log; log == nil {
 		if log, err = openLog(c, manyGroups); err != nil {
 			return nil, nil, logNotOpened{err}
@@ -221,6 +223,9 @@ func (r *Raft) start(sm StateMachine) error {
 	})
 	if err != nil {
 		return err
+	}
+	if r.hosted == nil || r.hosted.host.firstGroupLog(groupLog) {
+		r.cfg.warnOfPart(groupLogPart, groupLog)
 	}
 	if replica.StartsAnew(&state) {
 		if err := r.deleteFormer(); err != nil {

@@ -345,7 +345,7 @@ func (c *Config) target() *offline.Target {
 			FS: fsys, Dir: dir, Cluster: c.ClusterID, Keep: c.SnapshotsKept, Compression: c.SnapshotCompression, ChunkBytes: c.SnapshotChunkBytes,
 			Logger: c.logger(ComponentSnapshots),
 		},
-		Apart: c.SnapshotDir != "", Urgent: c.urgentLogger(),
+		Apart: c.SnapshotDir != "", Urgent: c.urgentLogger(ComponentStateMachine),
 	}
 }
 

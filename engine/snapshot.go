@@ -155,7 +155,7 @@ func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 			jobs.Go(running.Wait) // a sender ends once it has read its chunk; Close waits for it
 			return running
 		},
-		Wake: l.box.Call, Now: time.Now, Tell: l.report, Logger: l.logs.snapshots, Urgent: l.cfg.urgentLogger(),
+		Wake: l.box.Call, Now: time.Now, Tell: l.report, Logger: l.logs.snapshots, Urgent: l.cfg.urgentLogger(ComponentStateMachine),
 	}
 }
 

@@ -42,13 +42,13 @@ func (l hastyLog) Group(id codec.GroupID, flushed func(uint64, error)) (engine.G
 }
 
 type hastyGroup struct {
-	engine.GroupLog
+	*wal.Group
 	flushed func(uint64, error)
 }
 
 // Submit implements [engine.GroupLog].
 func (g hastyGroup) Submit(w *codec.LogWrite) {
 	seq := w.Seq // which is the log's from here on
-	g.GroupLog.Submit(w)
+	g.Group.Submit(w)
 	g.flushed(seq, nil)
 }

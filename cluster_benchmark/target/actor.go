@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/wal"
 )
 
 // Act is a step of an event that a node performs or waits for.
@@ -59,8 +58,8 @@ func OpenActor(cfg engine.Config, machine *safety.Machine, event, snapshots stri
 		cfg.Snapshot.Bytes = -1 // taken when the event says so, not by policy
 		cfg.SnapshotDir, machine.Ballast = snapshots, ballastBytes
 	case setting.EventSlowFollower:
-		a.disk = &slowDisk{Log: cfg.Log}
-		cfg.Log = a.disk
+		a.disk = &slowDisk{}
+		cfg.Log = a.disk.under(cfg.Log)
 	}
 	a.node, err = engine.Open(cfg, machine)
 	return a, err
@@ -109,25 +108,53 @@ func (a Actor) Act(ctx context.Context, act Act) (Standing, error) {
 // slowSync is added to each sync of a slow disk.
 const slowSync = 100 * time.Millisecond
 
-// slowDisk is a node's log on a disk that may become slow. While the log waits with a report, it does nothing else, as during a sync; the next one
+// slowDisk is the disk of a node's log, and may become slow. While the log waits with a report, it does nothing else, as during a sync; the next one
 // covers everything that was submitted meanwhile.
 type slowDisk struct {
-	engine.Log
 	slow atomic.Bool
 	held atomic.Uint64 // syncs reported late
 }
 
-// Stats implements [engine.LogCounter].
-func (d *slowDisk) Stats() (stats wal.Stats) {
-	if counter, ok := d.Log.(engine.LogCounter); ok {
-		stats = counter.Stats()
+// under returns the log on this disk. It keeps the optional methods of a log from [OpenLog], so
+// that the node differs from the others only in its disk.
+func (d *slowDisk) under(log engine.Log) engine.Log {
+	if files, ok := log.(fileLog); ok {
+		return slowFileLog{files, d}
 	}
-	return stats
+	return slowMemoryLog{log.(memoryLog), d}
 }
 
-// Group opens a group of the log, whose reports are late while the disk is slow.
-func (d *slowDisk) Group(g codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
-	return d.Log.Group(g, func(seq uint64, err error) {
+type slowFileLog struct {
+	fileLog
+	disk *slowDisk
+}
+
+// Group implements [engine.Log].
+func (l slowFileLog) Group(g codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
+	return l.disk.group(l.fileLog, g, flushed)
+}
+
+// memoryLog has the methods of [engine.MemoryLog].
+type memoryLog interface {
+	engine.Log
+	Groups() []codec.GroupID
+	GroupsRemoved() []codec.GroupID
+	HasGroup(codec.GroupID) (has, removed bool)
+}
+
+type slowMemoryLog struct {
+	memoryLog
+	disk *slowDisk
+}
+
+// Group implements [engine.Log].
+func (l slowMemoryLog) Group(g codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
+	return l.disk.group(l.memoryLog, g, flushed)
+}
+
+// group opens a group of the log, whose reports are late while the disk is slow.
+func (d *slowDisk) group(log engine.Log, g codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
+	return log.Group(g, func(seq uint64, err error) {
 		if d.slow.Load() {
 			d.held.Add(1)
 			time.Sleep(slowSync)
