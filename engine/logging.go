@@ -186,6 +186,7 @@ func (l *loop) emit(e Event) { l.raft.events.emit(e) }
 // report passes a notice on, to event streams and to the log. The attributes of its record are the
 // fields of the notice.
 func (l *loop) report(n event.Notice) {
+	l.noteEnd(&n)
 	level, msg, e := l.describe(&n)
 	if e != nil {
 		l.emit(e)
@@ -223,6 +224,24 @@ func (l *loop) report(n event.Notice) {
 		log = l.logs.snapshots
 	}
 	log.Log(context.Background(), level, msg, args...)
+}
+
+// noteEnd records why the node stops, or what its Close waits for, if the notice says so.
+func (l *loop) noteEnd(n *event.Notice) {
+	switch n.Kind {
+	case event.NodeFailed:
+		// The member answers its waiting calls after this notice, and their callers may ask
+		// [Raft.Err] at once. So the error is stored now, and not when the loop ends.
+		err := n.Err
+		l.raft.failure.Store(&err)
+		l.reportFailure(n.Err)
+	case event.NodeCloses:
+		h := &closeWait{what: "accepted proposals to complete", bounded: true}
+		if n.Peer != 0 {
+			h = &closeWait{what: "the peer to take over the leadership", peer: n.Peer, bounded: true}
+		}
+		l.raft.closeWait.Store(h)
+	}
 }
 
 // describe returns the log level and message for a notice, and its event. The message may be empty,
@@ -269,14 +288,7 @@ func (l *loop) describe(n *event.Notice) (level slog.Level, msg string, e Event)
 		return slog.LevelWarn, "this node was removed from its cluster", Removed{n.Entry}
 	case event.NodePaused:
 		return slog.LevelWarn, "node was paused: its process or machine was suspended or got no CPU time, or a callback blocked it", nil
-	case event.NodeFailed:
-		l.reportFailure(n.Err)
-	case event.NodeCloses:
-		h := &closeWait{what: "accepted proposals to complete", bounded: true}
-		if n.Peer != 0 {
-			h = &closeWait{what: "the peer to take over the leadership", peer: n.Peer, bounded: true}
-		}
-		l.raft.closeWait.Store(h)
+	case event.NodeFailed, event.NodeCloses: // see [loop.noteEnd]
 	case event.NodeWentBack:
 		return slog.LevelError, "data directory of this node was replaced by an older copy: the node can't vote or lead until it has caught up",
 			DiskWentBack{l.cfg.NodeID, n.Last, n.Index}
@@ -371,7 +383,6 @@ func (l *loop) logMembership(m *codec.Membership, at codec.LogID) {
 
 // reportFailure reports the error that stops the node.
 func (l *loop) reportFailure(err error) {
-	l.raft.failure.Store(&err)
 	log := l.logs.consensus
 	switch {
 	case errors.As(err, new(*StateMachineError)), errors.As(err, new(*DivergedError)):
