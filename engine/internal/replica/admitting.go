@@ -112,6 +112,12 @@ func (a *admitting) flushForRemoval() pipeline.Mark {
 	return a.flushTo
 }
 
+// flushForClose lets all writes ignore the window from now on.
+func (a *admitting) flushForClose() { a.closing = true }
+
+// resetWindow forgets the measurements of a leadership.
+func (a *admitting) resetWindow() { a.window = admission.Window{} }
+
 // paceBulk limits an allowance during a transfer, so that an import is appended only as fast as it
 // is committed. If its backlog is too long for the link, the transfer times out, and later writes
 // would otherwise wait behind all of that backlog.

@@ -16,6 +16,9 @@ type applying struct {
 	since    uint64      // number of log truncations when that read began
 }
 
+// continueAfter notes that the applier gets the entries up to an index as part of a state.
+func (a *applying) continueAfter(last codec.Index) { a.to = last }
+
 // end returns the last index that may be applied now. An on-disk state machine gets only entries that are durable here,
 // so that a crash can't leave it ahead of the log.
 func (a *applying) end() codec.Index {

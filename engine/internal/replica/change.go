@@ -277,7 +277,8 @@ func (c *change) stage(r *Replica, now *codec.Membership, learners []codec.Node)
 		c.learners, c.added = nil, nil
 		return c.refuse(r)
 	}
-	c.staged, r.members.ownChange = r.status.MemberAt, r.status.MemberAt
+	c.staged = r.status.MemberAt
+	r.members.noteOwnChange()
 	if c.expected != nil {
 		c.expected = &c.staged
 	}

@@ -40,7 +40,7 @@ type closing struct {
 
 func (c Close) begin(r *Replica) {
 	x := &closing{end: r.now.Add(min(c.Timeout, time.Duration(consensus.Never-r.now))), choose: c.Choose}
-	r.admitting.closing = true
+	r.admitting.flushForClose()
 	if r.status.Role == consensus.Leader && !r.cfg.NoTransferOnClose {
 		r.requests.add(x) // after the proposals made before
 	} else {
@@ -64,7 +64,7 @@ func (c *closing) advance(r *Replica) (done, stepped bool) {
 			return false, true
 		}
 	} else if (r.status.Transferee != 0 || r.proposals.paused()) && r.now < c.end {
-		r.proposals.transferEnd = min(r.proposals.transferEnd, c.end)
+		r.proposals.limitTransfer(c.end)
 		return false, false
 	}
 	r.drain(c.end)

@@ -73,6 +73,13 @@ func newForwardWindow() admission.Window {
 	return admission.Window{StartBytes: 4 << 20, StartLatency: 100 * time.Millisecond}
 }
 
+// takeNumber returns an unused number. Removal queries take theirs here too, because they are
+// answered by the same kind of message as proposals.
+func (w *forwarding) takeNumber() uint64 {
+	w.number++
+	return w.number
+}
+
 // position returns the place of a proposal's number in this life.
 func (w *forwarding) position(number uint64) codec.Index { return codec.Index(number - w.r.cfg.Life) }
 
@@ -270,8 +277,7 @@ func (w *forwarding) send(f *Forward) {
 		w.propose(f)
 		return
 	}
-	w.number++
-	f.number, f.to = w.number, to
+	f.number, f.to = w.takeNumber(), to
 	w.sent[f.number] = f
 	w.countSent(f.cost)
 	if wait { // round continues with it

@@ -155,7 +155,7 @@ func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Members
 	if !r.changeTo(&next, nil) {
 		return false
 	}
-	m.ownChange = r.status.MemberAt
+	m.noteOwnChange()
 	for _, q := range r.requests.open {
 		if c, is := q.(*change); is {
 			c.noteUnasked(before, m.ownChange)
@@ -164,9 +164,15 @@ func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Members
 	return true
 }
 
+// noteOwnChange makes other changes wait for the membership that was just appended, and not fail.
+func (m *members) noteOwnChange() { m.ownChange = m.r.status.MemberAt }
+
 // HoldChanges lets the membership changes of callers wait for an election timeout. A peer that gets a log without a state
 // acknowledges entries before it reports that it lacks the state, and a change in between could remove all who have it.
 func (r *Replica) HoldChanges() { r.members.heldUntil = r.now.Add(r.cfg.ElectionTimeoutMax) }
+
+// recheckIncarnations makes [members.writeIncarnations] look at the membership again.
+func (m *members) recheckIncarnations() { m.incomplete = true }
 
 // writeIncarnations adds the members' incarnations to the membership once a leader knows them all. Otherwise members
 // that never met one's data directory could accept another in its place, and lose entries.

@@ -145,6 +145,15 @@ func (r *Replica) refuse(proposals int) error {
 	return err
 }
 
+// noteLostLeadership sets the error for abandoned proposals. cause is nil unless this leader
+// stepped down by itself.
+func (p *proposals) noteLostLeadership(cause error) {
+	p.lostCause = ErrLostLeadership
+	if cause != nil {
+		p.lostCause = fmt.Errorf("%w: %w", ErrLostLeadership, cause)
+	}
+}
+
 // awaitLeader lets proposals wait for the next leader, to which this node transferred its leadership: it holds and can commit
 // those in the log. A node that has committed its own removal hears of no next leader.
 func (p *proposals) awaitLeader() {
@@ -157,6 +166,9 @@ func (p *proposals) awaitLeader() {
 	}
 	r.again = true
 }
+
+// limitTransfer ends the wait for the next leader no later than end.
+func (p *proposals) limitTransfer(end consensus.Instant) { p.transferEnd = min(p.transferEnd, end) }
 
 func (p *proposals) deadline() consensus.Instant {
 	return min(orNever(p.transferEnd), orNever(p.delay.until))

@@ -164,6 +164,9 @@ func (d *reads) askAgain(q *question) {
 	}
 }
 
+// retryNow ends the wait after a failed question.
+func (d *reads) retryNow() { d.retry = 0 }
+
 func (d *reads) round() {
 	if len(d.unapplied) == 0 {
 		return

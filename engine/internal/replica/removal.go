@@ -45,8 +45,7 @@ func (x *removal) round() {
 		return
 	}
 	x.next = r.now.Add(r.cfg.ElectionTimeoutMin)
-	r.forwarding.number++
-	x.number, x.gone = r.forwarding.number, nil
+	x.number, x.gone = r.forwarding.takeNumber(), nil
 	committed, _ := r.core.LogIDAt(r.status.Commit)
 	query := control.RemovalQuery{
 		Query: control.Query{Number: x.number, SentAt: int64(r.now)}, Sender: r.cfg.Node, Vote: r.status.Vote, Committed: committed,

@@ -120,7 +120,8 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 
 // Start sets the applier and the last entry that it already has.
 func (r *Replica) Start(applier *pipeline.Applier, from codec.Index) {
-	r.applier, r.apply.to = applier, from
+	r.applier = applier
+	r.apply.continueAfter(from)
 }
 
 // Round processes the mail, does what is due, and leaves the rest in work. It never blocks. After a failure the member
@@ -319,7 +320,9 @@ func (r *Replica) read(m *Mail) {
 
 	// Trust comes before the packets, since the table admits only those of trusted nodes.
 	for _, id := range m.Trusted {
-		r.members.incomplete = r.table.RefreshTrust(id) || r.members.incomplete
+		if r.table.RefreshTrust(id) {
+			r.members.recheckIncarnations()
+		}
 	}
 	r.noteFlushed()
 	r.resetConnections(m)

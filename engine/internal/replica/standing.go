@@ -162,7 +162,7 @@ func (r *Replica) updateStanding() {
 		r.wrongNode = ""
 	}
 	if before, now := r.standing, r.standingWith(known); now != *before {
-		r.reads.retry = 0
+		r.reads.retryNow()
 		r.setStanding(now)
 		r.noteNewLeader(before)
 	}

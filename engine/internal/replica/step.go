@@ -5,7 +5,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
@@ -34,7 +33,7 @@ func (r *Replica) carryOut(came codec.Frame) {
 	}
 	if out.Install != nil {
 		r.proposals.loseUpTo(out.Install.ID.Index)
-		r.apply.to = out.Install.ID.Index
+		r.apply.continueAfter(out.Install.ID.Index)
 		r.applyWatch.noteInstall(r.apply.to)
 		r.snapshots.Install(out.Install)
 	}
@@ -112,7 +111,7 @@ func (r *Replica) noteEvents() {
 	r.core.StatusTo(&r.status)
 	for i := range r.out.Events {
 		r.noteEvent(&r.out.Events[i])
-		r.members.incomplete = true // if this node leads now
+		r.members.recheckIncarnations() // if this node leads now
 	}
 	r.members.enforceWitness()
 	r.silence.noteHeard()
@@ -146,13 +145,11 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 
 // noteRole returns why this leader stepped down by itself, nil if it did not.
 func (r *Replica) noteRole(e *consensus.Event) (cause error) {
-	r.admitting.window = admission.Window{}
+	r.admitting.resetWindow()
 	if e.Before == consensus.Leader {
 		r.table.StoreHeld()
-		r.proposals.lostCause = ErrLostLeadership
-		if cause = r.endedBy(r.status.Ended); cause != nil {
-			r.proposals.lostCause = fmt.Errorf("%w: %w", ErrLostLeadership, cause)
-		}
+		cause = r.endedBy(r.status.Ended)
+		r.proposals.noteLostLeadership(cause)
 		if e.Blocked {
 			r.proposals.awaitLeader()
 		} else {
