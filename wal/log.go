@@ -178,17 +178,17 @@ func (l *Log) openAppender(s *scan, openTidwall func(*Log, *scan) (appender, err
 	}
 	l.writer.appender = a
 	if l.cfg.Writes == WritesDirect {
-		l.writeDirectly(a)
+		l.writeDirectly(a, s.tailSegment().name)
 	}
 	l.spares.prepare(int64(l.cfg.PreparedBytes))
 	return nil
 }
 
 // writeDirectly makes the appender bypass the page cache if the file system can, and logs the outcome.
-func (l *Log) writeDirectly(a *directAppender) {
-	err := vfs.CheckDirect(l.fsys.FS, a.name)
+func (l *Log) writeDirectly(a *directAppender, tail string) {
+	err := vfs.CheckDirect(l.fsys.FS, tail)
 	if err == nil {
-		err = a.writeDirectly()
+		err = a.writeDirectly(tail)
 	}
 	if l.direct = err == nil; l.direct {
 		l.cfg.Logger.Info("the log writes past the page cache", "dir", l.cfg.Dir)
