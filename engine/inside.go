@@ -32,7 +32,7 @@ package engine
 //     and accepted writes are waited for. Then loop.shutdown in raft.go ends all parts; a node that fails begins there. On a host, that ends
 //     only the group's part of the log and the transport. [Host.Close] in host.go closes all groups and then what they share, and
 //     [Host.Remove] in host_groups.go also deletes a group's data.
-//   - An event or a log line is written: logging.go, from what the member notices in internal/event/notice.go.
+//   - An event or a log line is written: notice.go, from what the member notices in internal/event/notice.go.
 //   - A cluster gets a higher protocol level: internal/replica/level.go, once internal/peers/level.go knows that of each member.
 //   - A peer's packet is refused: internal/peers/admit.go.
 //   - A peer is looked for: netio/addresses.go has the sources of its address, in their order. [Config].PeerAddress is asked in network.go,
@@ -117,7 +117,7 @@ package engine
 //   - membership.go, leadership.go.
 //   - snapshot.go, log.go: snapshots, and the log before them. backup.go, importstate.go, recover.go: export, import and recovery.
 //   - host.go, host_groups.go: several groups.
-//   - metrics.go, watch.go, health.go, event.go, logging.go, trace.go: observability.
+//   - metrics.go, watch.go, health.go, event.go, notice.go, logging.go, trace.go: observability.
 //
 // Behind them are loop.go, which drives the member, and network.go, which connects it to its peers.
 //

@@ -79,7 +79,7 @@ func (k *snapshotFiles) Chunk(p *codec.Packet) {
 }
 
 // checkSendEnded checks that a peer calls a snapshot damaged only if a disk may have damaged it.
-func (k *snapshotFiles) checkSendEnded(e *notice.Notice) {
+func (k *snapshotFiles) checkSendEnded(e notice.SnapshotSendEnded) {
 	n := k.n
 	if errors.Is(e.Err, shipment.ErrDamaged) && !k.rotten[e.Snapshot] && !n.disk.damaged && !n.disk.flipped && !n.fromEarlierCluster {
 		n.s.violate("node %d refuses the intact snapshot %v of node %d: %v", e.Peer, e.Snapshot, n.id, e.Err)

@@ -81,16 +81,16 @@ func (n *node) diverged(err error) bool {
 }
 
 // checkDivergenceReport compares a report of different states with the versions that have run.
-func (s *run) checkDivergenceReport(n *node, x notice.Notice) {
+func (s *run) checkDivergenceReport(n *node, x notice.StatesDiverged) {
 	// A node with the files of an earlier cluster has another state, too.
-	known := x.Peer != 0 && (s.node(x.Peer).program.before || s.node(x.Peer).fromEarlierCluster)
+	known := x.Alone != 0 && (s.node(x.Alone).program.before || s.node(x.Alone).fromEarlierCluster)
 	for _, o := range s.nodes {
-		known = known || x.Peer == 0 && o.program.before
+		known = known || x.Alone == 0 && o.program.before
 	}
 	if !known {
 		s.violate("node %d reports different states, %+v, but all nodes run the same state machine", n.id, x)
 	}
-	if x.Peer == 0 {
+	if x.Alone == 0 {
 		n.program.split, n.program.life = true, n.life
 	}
 }

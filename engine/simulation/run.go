@@ -359,14 +359,14 @@ func (s *cluster) within(d time.Duration, so func() bool) {
 
 func (s *run) checkNotice(n *node, x notice.Notice) {
 	if n.fromEarlierCluster {
-		if x.Kind == notice.NodeRemoved {
-			s.check.toldOfRemoval(n, x.Peer)
+		if x, ok := x.(notice.NodeRemoved); ok {
+			s.check.toldOfRemoval(n, x.ToldBy)
 		}
 		return
 	}
-	switch x.Kind {
+	switch x := x.(type) {
 	case notice.PeerUnreadable:
-		s.violate("node %d: %s: %v", n.id, x.Msg, x.Err)
+		s.violate("node %d: %s: %v", n.id, x.What, x.Err)
 	case notice.PeerOtherCluster:
 		s.foreign++
 		o := s.node(x.Peer)
@@ -380,11 +380,11 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 		n.informed = true
 		s.informed++
 		if !n.wentBack {
-			s.violate("node %d is told by node %d that its disk is an older copy: it ends with %v and had %v", n.id, x.Peer, x.Last, x.Index)
+			s.violate("node %d is told by node %d that its disk is an older copy: it ends with %v and had %v", n.id, x.ToldBy, x.Last, x.Known)
 		}
 	case notice.PeerWentBack:
 		if !s.node(x.Peer).wentBack {
-			s.violate("node %d considers the disk of node %d, which ends with %v, an older copy of one that had %v", n.id, x.Peer, x.Last, x.Index)
+			s.violate("node %d considers the disk of node %d, which ends with %v, an older copy of one that had %v", n.id, x.Peer, x.Last, x.Known)
 		}
 	case notice.StatesDiverged:
 		s.checkDivergenceReport(n, x)
@@ -392,7 +392,7 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 		s.replaced++
 	case notice.NodeRemoved:
 		s.removals++
-		s.check.removed(n, x.Entry)
+		s.check.removed(n, x.Membership)
 	}
 }
 

@@ -173,8 +173,8 @@ func (k *snapshotFiles) send(packets []codec.Packet) {
 
 func (k *snapshotFiles) tell(e notice.Notice) {
 	s, n := k.n.s, k.n
-	s.tracef("node %d: %+v", n.id, e)
-	switch e.Kind {
+	s.tracef("node %d: %T%+v", n.id, e, e)
+	switch e := e.(type) {
 	case notice.SnapshotTaken:
 		s.snapshots++
 		k.replaces(e.Snapshot)
@@ -188,7 +188,7 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 	case notice.SnapshotSendStarted:
 		s.transfersBegun++
 	case notice.SnapshotSendEnded:
-		k.checkSendEnded(&e)
+		k.checkSendEnded(e)
 	case notice.StateRestored:
 		k.replaces(e.Snapshot)
 	}

@@ -146,7 +146,7 @@ func (t *Table) accept(p *peer, in *codec.Packet, frame *codec.FrameMeta) (forCo
 	}
 	if p.hello.disconnected {
 		p.hello.disconnected = false
-		t.member.Notice(event.Notice{Kind: event.PeerHeard, Peer: p.id})
+		t.member.Notice(event.PeerHeard{Peer: p.id})
 		p.hello.schedule()
 	}
 	if m.Kind == codec.MessageAppend {

@@ -49,7 +49,7 @@ func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bo
 	err := &OtherClusterError{Node: p.id, ClusterID: t.clusterID, Want: t.clusterID, Entry: divergedAt}
 	t.member.Refused(p.id, err)
 	isNew = p.conflict.raise(kind, err)
-	t.member.Notice(event.Notice{Kind: event.PeerOtherCluster, Peer: p.id, Err: err, Repeated: !isNew})
+	t.member.Notice(event.PeerOtherCluster{Peer: p.id, Err: err, Repeated: !isNew})
 	if kind == Diverged {
 		p.conflict.divergedAt = divergedAt
 	}

@@ -179,7 +179,7 @@ func (t *Table) handleProbeReply(p *peer, info control.VoteInfo) {
 		t.member.Refused(n.ID, err)
 		if !p.cluster.wrongKind {
 			p.cluster.wrongKind = true
-			t.member.Notice(event.Notice{Kind: event.PeerWrongKind, Peer: n.ID, Err: err})
+			t.member.Notice(event.PeerWrongKind{Peer: n.ID, Err: err})
 		}
 		return
 	}

@@ -144,7 +144,7 @@ func (t *Table) handleHelloAck(p *peer, m control.HelloAck) {
 // handleRolledBack lets a leader fill the log of a peer that has confirmed its rollback, and so has a floor.
 func (t *Table) handleRolledBack(p *peer, m control.RolledBack) {
 	t.member.Step(consensus.Input{Kind: consensus.InputAllowReversion, Peer: p.id})
-	t.member.Notice(event.Notice{Kind: event.PeerWentBack, Peer: p.id, Last: m.Epoch.Index, Index: t.store.Epoch(p.id).Index})
+	t.member.Notice(event.PeerWentBack{Peer: p.id, Last: m.Epoch.Index, Known: t.store.Epoch(p.id).Index})
 }
 
 func (t *Table) sendStaleDisk(to codec.NodeID, remembered control.Epoch) {

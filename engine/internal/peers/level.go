@@ -175,7 +175,7 @@ func (t *Table) refusesLevel(p *peer) bool {
 	t.member.Refused(p.id, err)
 	if !p.level.reported {
 		p.level.reported = true
-		t.member.Notice(event.Notice{Kind: event.PeerTooOld, Peer: p.id, Err: err})
+		t.member.Notice(event.PeerTooOld{Peer: p.id, Err: err})
 	}
 	return true
 }

@@ -115,7 +115,7 @@ func (t *Table) handleStaleDisk(p *peer, m control.StaleDisk) {
 	}
 	t.member.SendControl(p.id, control.RolledBack{Epoch: own, DivergedAt: p.conflict.divergedAt})
 	if isNew {
-		t.member.Notice(event.Notice{Kind: event.NodeWentBack, Peer: p.id, Last: own.Index, Index: m.Remembered.Index})
+		t.member.Notice(event.NodeWentBack{ToldBy: p.id, Last: own.Index, Known: m.Remembered.Index})
 	}
 }
 
@@ -125,7 +125,7 @@ func (t *Table) checkOwnDisk() {
 	if d.epoch.Number == 0 {
 		t.beginEpoch(t.nextEpoch())
 		if t.core.BelowFloor() && !d.floor.IsZero() {
-			t.member.Notice(event.Notice{Kind: event.NodeWentBack, Last: status.LastLog.Index, Index: d.floor.Index})
+			t.member.Notice(event.NodeWentBack{Last: status.LastLog.Index, Known: d.floor.Index})
 		}
 	}
 	if d.health != diskCurrent {

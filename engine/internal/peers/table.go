@@ -155,7 +155,7 @@ func (t *Table) SetMembership() {
 		t.noteFirstMembership(&codec.MembershipRecord{ID: t.core.Status().MemberAt, Membership: *now})
 	}
 	for _, id := range t.store.SetMembers(now) {
-		t.member.Notice(event.Notice{Kind: event.PeerWrongDisk, Peer: id})
+		t.member.Notice(event.PeerWrongDisk{Peer: id})
 	}
 	t.refreshAll()
 }
@@ -190,7 +190,7 @@ func (t *Table) BeforeWrite(w *consensus.Write) {
 		status := t.member.Status()
 		replacesOwnData := isFirst(status.LastLog) || w.Jump.ID.Index <= status.Commit
 		if replacesOwnData && status.LastLog != w.Jump.ID {
-			t.member.Notice(event.Notice{Kind: event.DataReplaced, Entry: status.LastLog, Snapshot: w.Jump.ID})
+			t.member.Notice(event.DataReplaced{OldLast: status.LastLog, Snapshot: w.Jump.ID})
 		}
 		t.fingerprint = 0
 		t.noteFirstMembership(&w.Jump.Membership)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -43,8 +44,8 @@ func TestLeaderWithAHungStateMachineTransfers(t *testing.T) {
 	}
 	g.until("another member leads", func() bool { return g.newLeader(leader) != nil })
 	var stall *ApplyStallError
-	for _, n := range noticesOf(leader, consensus.RoleChanged) {
-		errors.As(n.Err, &stall)
+	for _, n := range noticesOf[event.RoleChanged](leader) {
+		errors.As(n.Cause, &stall)
 	}
 	if stall == nil || stall.Node != leader.id || stall.Waits < 3*timeout {
 		t.Errorf("the leader steps down because of %v, want an ApplyStallError of %v or more", stall, 3*timeout)

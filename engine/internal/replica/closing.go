@@ -50,7 +50,7 @@ func (c Close) begin(r *Replica) {
 
 func (r *Replica) drain(end consensus.Instant) {
 	r.shutdown = shutdown{draining: true, until: end}
-	r.notice(event.Notice{Kind: event.NodeCloses})
+	r.notice(event.NodeCloses{})
 }
 
 func (*closing) caller() Caller { return nil }
@@ -59,7 +59,7 @@ func (c *closing) advance(r *Replica) (done, stepped bool) {
 	if !c.began {
 		c.began = true
 		if to := c.choose.of(r.core.Successors()); to != 0 {
-			r.notice(event.Notice{Kind: event.NodeCloses, Peer: to})
+			r.notice(event.NodeCloses{Successor: to})
 			r.Step(consensus.Input{Kind: consensus.InputTransfer, Peer: to, Any: true, Timeout: max(1, min(r.cfg.ElectionTimeoutMin, time.Duration(c.end-r.now)))})
 			return false, true
 		}

@@ -290,7 +290,7 @@ func (c *comparing) evaluate(m *mark) {
 func (c *comparing) noteAlone(a *stateAnswer, m *mark) {
 	if p := c.peers[a.node]; a.node != c.r.cfg.Node && !a.told && !p.alone {
 		c.peers[a.node] = comparedPeer{p.agreed, true}
-		c.r.notice(event.Notice{Kind: event.StatesDiverged, Peer: a.node, First: m.divergedSince(p.agreed), Last: m.at})
+		c.r.notice(event.StatesDiverged{Alone: a.node, First: m.divergedSince(p.agreed), Last: m.at})
 	}
 }
 
@@ -303,7 +303,7 @@ func (c *comparing) learn(m *mark, step control.StateStep, others uint64) {
 		c.r.Fail(&DivergedError{Node: c.r.cfg.Node, First: m.divergedSince(c.agreed), Last: m.at})
 	case step == control.StateSplit && !c.split:
 		c.split = true
-		c.r.notice(event.Notice{Kind: event.StatesDiverged, First: m.divergedSince(c.agreed), Last: m.at})
+		c.r.notice(event.StatesDiverged{First: m.divergedSince(c.agreed), Last: m.at})
 	}
 }
 

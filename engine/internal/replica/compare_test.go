@@ -51,8 +51,8 @@ func TestStatesAreCompared(t *testing.T) {
 				g.pass(2 * interval)
 				before := leader.Status().LastLog.Index
 				for _, m := range g.members {
-					if len(noticesOf(m, event.StatesDiverged)) > 0 || m.Failure() != nil {
-						t.Fatalf("member %d reports %v and stops with %v before anything differs", m.id, noticesOf(m, event.StatesDiverged), m.Failure())
+					if len(noticesOf[event.StatesDiverged](m)) > 0 || m.Failure() != nil {
+						t.Fatalf("member %d reports %v and stops with %v before anything differs", m.id, noticesOf[event.StatesDiverged](m), m.Failure())
 					}
 					m.odd = c.odd(m, leader)
 				}
@@ -68,7 +68,7 @@ func TestStatesAreCompared(t *testing.T) {
 							t.Errorf("member %d stops with %+v, the states diverged at %d", m.id, diverged, after)
 						}
 					}
-					news := noticesOf(m, event.StatesDiverged)
+					news := noticesOf[event.StatesDiverged](m)
 					if len(news) > 0 {
 						told++
 					}
@@ -76,7 +76,7 @@ func TestStatesAreCompared(t *testing.T) {
 					if m == leader && c.stops > 1 {
 						want = c.stops
 					}
-					if len(news) > want || len(news) > 0 && (news[0].Last != after || news[0].First != before+1 || (news[0].Peer != 0) != (c.stops > 0)) {
+					if len(news) > want || len(news) > 0 && (news[0].Last != after || news[0].First != before+1 || (news[0].Alone != 0) != (c.stops > 0)) {
 						t.Errorf("member %d reports %+v, the states diverged at %d", m.id, news, after)
 					}
 				}

@@ -244,7 +244,7 @@ func TestMemberAddedAgainIsChecked(t *testing.T) {
 		m.Configs = []codec.VoterConfig{codec.MajorityConfig(idsOf(m.Nodes)...)}
 	})
 	change(func(m *codec.Membership) { SetNode(m, codec.Node{ID: again.id, Address: "again", Witness: true}) })
-	g.until("the leader to notice it", func() bool { return len(noticesOf(leader, event.PeerWrongKind)) > 0 })
+	g.until("the leader to notice it", func() bool { return len(noticesOf[event.PeerWrongKind](leader)) > 0 })
 	if err := again.Failure(); err != nil {
 		t.Errorf("the member has stopped: %v", err)
 	}

@@ -98,10 +98,19 @@ type leaderClock struct {
 
 // clockWarning spaces the reports about a clock that stays wrong.
 type clockWarning struct {
-	kind     event.Kind // 0 if the clock is right
+	fault    clockFault
 	next     consensus.Instant
 	interval time.Duration
 }
+
+// clockFault is how this node's clock differs from the time in the log. It is 0 if they agree.
+type clockFault uint8
+
+const (
+	clockAhead clockFault = iota + 1
+	clockBehind
+	clockFarBehind
+)
 
 func newTimekeeper(r *Replica, clock func() int64) timekeeper {
 	return timekeeper{r: r, clock: clock, uptime: r.now, lastRound: r.now}
@@ -169,7 +178,7 @@ func (k *timekeeper) check(written int64) {
 	k.checked, k.expected = true, reading{written, k.uptime}
 	switch {
 	case ahead > ClockLeadMax:
-		k.warn(event.ClockAhead, ahead)
+		k.warn(clockAhead, ahead)
 	case behind > ClockLeadMax:
 		k.warnBehind(behind)
 	default:
@@ -214,7 +223,7 @@ func (k *timekeeper) next() uint64 {
 	k.checked = true
 	switch behind := between(clock, k.floor.millis); {
 	case refused:
-		k.warn(event.ClockAhead, -behind)
+		k.warn(clockAhead, -behind)
 	case behind >= time.Second:
 		k.warnBehind(behind)
 	case behind <= 0:
@@ -255,7 +264,7 @@ func (k *timekeeper) leapTo(millis int64) bool {
 	case ahead > OutageMax:
 		return false
 	case ahead >= leapReportedMin:
-		k.r.notice(event.Notice{Kind: event.TimeLeapt, Waited: ahead})
+		k.r.notice(event.TimeLeapt{By: ahead})
 	}
 	k.expected.raise(millis, k.uptime)
 	return true
@@ -268,21 +277,28 @@ func (k *timekeeper) onlyVoter() bool {
 
 func (k *timekeeper) warnBehind(behind time.Duration) {
 	if behind > catchUpMax {
-		k.warn(event.TimeFarAhead, behind)
+		k.warn(clockFarBehind, behind)
 	} else {
-		k.warn(event.ClockBehind, behind)
+		k.warn(clockBehind, behind)
 	}
 }
 
 // warn reports a wrong clock at once, after a minute, and then at doubling intervals.
-func (k *timekeeper) warn(kind event.Kind, by time.Duration) {
+func (k *timekeeper) warn(fault clockFault, by time.Duration) {
 	w := &k.warning
-	if w.kind != kind {
-		*w = clockWarning{kind: kind, next: k.uptime, interval: time.Minute}
+	if w.fault != fault {
+		*w = clockWarning{fault: fault, next: k.uptime, interval: time.Minute}
 	}
 	if k.uptime < w.next {
 		return
 	}
 	w.next, w.interval = k.uptime.Add(w.interval), 2*w.interval
-	k.r.notice(event.Notice{Kind: kind, Waited: by})
+	switch fault {
+	case clockAhead:
+		k.r.notice(event.ClockAhead{By: by})
+	case clockBehind:
+		k.r.notice(event.ClockBehind{By: by})
+	case clockFarBehind:
+		k.r.notice(event.TimeFarAhead{By: by})
+	}
 }

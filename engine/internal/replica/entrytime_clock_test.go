@@ -96,10 +96,10 @@ func (g *timedGroup) wantTime(ahead time.Duration) {
 	}
 }
 
-func (g *timedGroup) wantNotices(id codec.NodeID, kind event.Kind, want bool) {
+func wantNotices[N event.Notice](g *timedGroup, id codec.NodeID, want bool) {
 	g.t.Helper()
-	if found := noticesOf(g.members[id], kind); (len(found) > 0) != want {
-		g.t.Errorf("member %d has notices %+v of kind %d, want some: %v", id, found, kind, want)
+	if found := noticesOf[N](g.members[id]); (len(found) > 0) != want {
+		g.t.Errorf("member %d has notices %#v, want some: %v", id, found, want)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestTimeDoesNotLeapToOneClock(t *testing.T) {
 			g.offsets[2] = ahead
 			g.restart(2)
 			g.pass(timeout)
-			g.wantNotices(2, event.ClockAhead, true) // before it leads
+			wantNotices[event.ClockAhead](g, 2, true) // before it leads
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -125,8 +125,8 @@ func TestTimeDoesNotLeapToOneClock(t *testing.T) {
 				g.wantTime(0)
 				g.pass(time.Second)
 				g.wantTime(0)
-				g.wantNotices(2, event.ClockAhead, true)
-				g.wantNotices(1, event.ClockAhead, false)
+				wantNotices[event.ClockAhead](g, 2, true)
+				wantNotices[event.ClockAhead](g, 1, false)
 				g.offsets[2] = 0
 				g.wantTime(0)
 			}
@@ -148,15 +148,15 @@ func TestTimeAfterAllMembersWereDown(t *testing.T) {
 				if got := time.UnixMilli(int64(leader.machine.Time())); got.After(g.start.Add(time.Minute)) {
 					t.Errorf("%d members: the time has leapt to %v", size, got)
 				}
-				g.wantNotices(leader.id, event.ClockAhead, true)
+				wantNotices[event.ClockAhead](g, leader.id, true)
 				continue
 			}
 			g.wantTime(off)
-			g.wantNotices(leader.id, event.TimeLeapt, true)
+			wantNotices[event.TimeLeapt](g, leader.id, true)
 			g.transfer(leader.id%codec.NodeID(size) + 1)
 			g.wantTime(off)
 			for id := range g.members {
-				g.wantNotices(id, event.ClockAhead, false)
+				wantNotices[event.ClockAhead](g, id, false)
 			}
 		}
 	}
@@ -166,10 +166,10 @@ func TestOnlyVoterFollowsItsClock(t *testing.T) {
 	g := newTimedGroup(t, 1, 0)
 	g.offsets[1] = 30 * day
 	g.wantTime(30 * day)
-	g.wantNotices(1, event.TimeLeapt, true)
+	wantNotices[event.TimeLeapt](g, 1, true)
 	g.offsets[1] = decade
 	g.wantTime(30 * day)
-	g.wantNotices(1, event.ClockAhead, true)
+	wantNotices[event.ClockAhead](g, 1, true)
 }
 
 func TestFirstTimeFromClocksThatWereNeverSet(t *testing.T) {
@@ -186,10 +186,10 @@ func TestLeaderThatIsBehindWritesTheAgreedTime(t *testing.T) {
 	g.offsets[1] = -time.Hour
 	g.pass(time.Second)
 	g.wantTime(0)
-	g.wantNotices(1, event.ClockBehind, true)
+	wantNotices[event.ClockBehind](g, 1, true)
 	g.transfer(2)
 	g.wantTime(0)
-	g.wantNotices(2, event.ClockAhead, false)
+	wantNotices[event.ClockAhead](g, 2, false)
 }
 
 // TestTimeFarAheadPassesAtItsFullRate also shows that it counts from the election, without any write.
@@ -197,11 +197,11 @@ func TestTimeFarAheadPassesAtItsFullRate(t *testing.T) {
 	g := newTimedGroup(t, 3, decade, decade, decade)
 	clear(g.offsets)
 	g.wantTime(decade)
-	g.wantNotices(2, event.TimeFarAhead, true)
+	wantNotices[event.TimeFarAhead](g, 2, true)
 	leader := g.transfer(2)
 	g.pass(2 * time.Second)
 	g.wantTime(decade)
-	if found := noticesOf(leader, event.TimeFarAhead); len(found) != 2 {
+	if found := noticesOf[event.TimeFarAhead](leader); len(found) != 2 {
 		t.Errorf("got %+v, want one notice as a follower and one as the leader", found)
 	}
 }
@@ -280,7 +280,7 @@ func TestPausedFollowerCountsItsPause(t *testing.T) {
 	g.pass(timeout)
 	g.transfer(3)
 	g.wantTime(0)
-	g.wantNotices(3, event.ClockAhead, false)
+	wantNotices[event.ClockAhead](g, 3, false)
 }
 
 func TestTimeAfterAllMembersWereSuspended(t *testing.T) {

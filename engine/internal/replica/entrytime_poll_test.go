@@ -46,7 +46,7 @@ func TestOneWrongClockAfterAnOutage(t *testing.T) {
 				g.offsets[faulty] += wrong
 				g.restartUnder(2)
 				g.wantTime(outage)
-				g.wantNotices(2, event.TimeLeapt, true)
+				wantNotices[event.TimeLeapt](g, 2, true)
 			})
 		}
 	}
@@ -82,7 +82,7 @@ func TestSmallStepsOfOneClockDoNotAddUp(t *testing.T) {
 	if ahead := time.UnixMilli(int64(g.members[1].machine.Time())).Sub(now); ahead > ClockLeadMax {
 		t.Errorf("the time is %v ahead", ahead)
 	}
-	g.wantNotices(1, event.ClockAhead, true)
+	wantNotices[event.ClockAhead](g, 1, true)
 }
 
 func TestTimeFollowsAllClocksWhenTheyAreSet(t *testing.T) {

@@ -52,7 +52,7 @@ func TestTimeUnderClocksThatDiffer(t *testing.T) {
 	newest = max(newest, follower.machine.Time())
 	check(follower, 200*time.Millisecond, 100*time.Millisecond)
 	check(follower, 3*time.Second, 1900*time.Millisecond) // the other 1.1 s took twice as long
-	if found := noticesOf(follower, event.ClockBehind); len(found) != 1 || (found[0].Waited-behind).Abs() > 20*time.Millisecond || len(noticesOf(leader, event.ClockBehind)) > 0 {
+	if found := noticesOf[event.ClockBehind](follower); len(found) != 1 || (found[0].By-behind).Abs() > 20*time.Millisecond || len(noticesOf[event.ClockBehind](leader)) > 0 {
 		t.Errorf("the operator hears of %+v", found)
 	}
 	if off := clock(follower).UnixMilli() - int64(newest); off < 0 || off > 20 {

@@ -286,9 +286,9 @@ func (a *answers) Answer(r pipeline.Result, err error) {
 }
 
 // noticesOf returns the notices of a kind.
-func noticesOf(m *member, kind event.Kind) (found []event.Notice) {
+func noticesOf[N event.Notice](m *member) (found []N) {
 	for _, n := range m.notices {
-		if n.Kind == kind {
+		if n, ok := n.(N); ok {
 			found = append(found, n)
 		}
 	}

@@ -162,12 +162,12 @@ func (l *levels) round() {
 			return true
 		})
 		if raised {
-			r.notice(event.Notice{Kind: event.LevelRaised, Entry: r.status.MemberAt})
+			r.notice(event.LevelRaised{Membership: r.status.MemberAt})
 		}
 	case len(missing) > 0 && r.now >= l.waitEnd() && r.applier.Time() == 0 && l.reportedIn != r.status.Vote:
 		l.reportedIn = r.status.Vote
 		err := fmt.Errorf("nodes %v are not known to have protocol level %d", missing, timeLevel)
-		r.notice(event.Notice{Kind: event.LevelAwaited, Err: err})
+		r.notice(event.LevelAwaited{Err: err})
 	}
 }
 

@@ -62,7 +62,7 @@ func TestTimeWaitsForAllMembers(t *testing.T) {
 		return false
 	}
 	g.pass(5 * timeout)
-	if leader.machine.Time() != 0 || leader.Level(3) != codec.Level1 || len(noticesOf(leader, event.LevelAwaited)) != 1 {
+	if leader.machine.Time() != 0 || leader.Level(3) != codec.Level1 || len(noticesOf[event.LevelAwaited](leader)) != 1 {
 		t.Fatalf("time %d, level of the old node %d, notices %+v", leader.machine.Time(), leader.Level(3), leader.notices)
 	}
 	g.lost = nil
@@ -90,8 +90,8 @@ func TestOldMemberIsRefused(t *testing.T) {
 	leader.mail.Asks = []Ask{CaughtUp{waiting, []codec.NodeID{3}}}
 	g.until("the caller is answered", func() bool { return len(waiting.errs) > 0 })
 	var refused *LevelError
-	if !errors.As(waiting.errs[0], &refused) || refused.Node != 3 || len(noticesOf(leader, event.PeerTooOld)) != 1 {
-		t.Fatalf("the caller gets %v, and the operator %d notices", waiting.errs[0], len(noticesOf(leader, event.PeerTooOld)))
+	if !errors.As(waiting.errs[0], &refused) || refused.Node != 3 || len(noticesOf[event.PeerTooOld](leader)) != 1 {
+		t.Fatalf("the caller gets %v, and the operator %d notices", waiting.errs[0], len(noticesOf[event.PeerTooOld](leader)))
 	}
 	g.lost = nil
 	old.restartWith(nil)
@@ -156,8 +156,8 @@ func TestLevelEntryTellsClustersApart(t *testing.T) {
 	leader := g.members[1]
 	leader.restartWith(withTime)
 	g.lead()
-	g.until("the level is raised", func() bool { return len(noticesOf(leader, event.LevelRaised)) > 0 })
-	frame, _ := leader.MemoryGroup.Frame(noticesOf(leader, event.LevelRaised)[0].Entry.Index)
+	g.until("the level is raised", func() bool { return len(noticesOf[event.LevelRaised](leader)) > 0 })
+	frame, _ := leader.MemoryGroup.Frame(noticesOf[event.LevelRaised](leader)[0].Membership.Index)
 	raised, err := ReadMembership(frame)
 	if err != nil {
 		t.Fatal(err)

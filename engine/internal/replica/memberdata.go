@@ -120,7 +120,7 @@ func (d *memberData) write() {
 		return !sameMembership(now, next)
 	})
 	if written && raises {
-		r.notice(event.Notice{Kind: event.LevelRaisedForData, Entry: r.status.MemberAt})
+		r.notice(event.LevelRaisedForData{Membership: r.status.MemberAt})
 	}
 }
 
@@ -130,6 +130,6 @@ func (d *memberData) report(missing []codec.NodeID) {
 	if d.reportedIn != r.status.Vote {
 		d.reportedIn = r.status.Vote
 		err := fmt.Errorf("nodes %v are not known to have protocol level %d", missing, dataLevel)
-		r.notice(event.Notice{Kind: event.MemberDataAwaited, Err: err})
+		r.notice(event.MemberDataAwaited{Err: err})
 	}
 }

@@ -351,7 +351,7 @@ func (r *Replica) resetConnections(m *Mail) {
 		r.streams.Reset(id)
 		r.members.moves.hurry()
 		if r.table.NoteDisconnected(id) {
-			r.notice(event.Notice{Kind: event.PeerFailed, Peer: id})
+			r.notice(event.PeerFailed{Peer: id})
 		}
 		r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: id})
 	}
@@ -475,8 +475,8 @@ func (r *Replica) receive(p *codec.Packet) {
 }
 
 func (r *Replica) notice(n event.Notice) {
-	if n.Kind == event.PeerHeard {
-		r.times.noteReturned(n.Peer)
+	if heard, ok := n.(event.PeerHeard); ok {
+		r.times.noteReturned(heard.Peer)
 	}
 	r.work.Notices = append(r.work.Notices, n)
 }
@@ -484,14 +484,14 @@ func (r *Replica) notice(n event.Notice) {
 // Drop counts and reports a message that can't be decoded.
 func (r *Replica) Drop(peer codec.NodeID, what string, err error) {
 	r.malformed++
-	r.notice(event.Notice{Kind: event.PeerUnreadable, Peer: peer, Msg: what, Err: err})
+	r.notice(event.PeerUnreadable{Peer: peer, What: what, Err: err})
 }
 
 // Fail stops the member; the first error counts.
 func (r *Replica) Fail(err error) {
 	if r.failure == nil {
 		r.failure = err
-		r.notice(event.Notice{Kind: event.NodeFailed, Err: err})
+		r.notice(event.NodeFailed{Err: err})
 	}
 }
 

@@ -60,14 +60,14 @@ func TestPausedFollowerWaitsForItsLeader(t *testing.T) {
 		g.now = follower.work.Deadline.Add(late)
 		follower.mail = Mail{}
 		follower.round()
-		campaigns := len(noticesOf(follower, consensus.ElectionStarted)) > 0 || follower.Status().Role != consensus.Follower
+		campaigns := len(noticesOf[event.ElectionStarted](follower)) > 0 || follower.Status().Role != consensus.Follower
 		for _, m := range g.members {
 			campaigns = campaigns || slices.ContainsFunc(m.mail.Packets, func(p codec.Packet) bool { return p.Node == follower.id && p.Message.Kind == codec.MessageVote })
 		}
 		if campaigns != (late == 0) {
 			t.Errorf("%v late: campaigns %v", late, campaigns)
 		}
-		if still := noticesOf(follower, event.NodePaused); (len(still) == 1) != (late > 0) {
+		if still := noticesOf[event.NodePaused](follower); (len(still) == 1) != (late > 0) {
 			t.Errorf("%v late: %v", late, still)
 		}
 	}
@@ -144,7 +144,7 @@ func TestSilentLeaderIsForgotten(t *testing.T) {
 	}
 	known := func() codec.NodeID { return follower.Leader().ID }
 	changes := func() (told []codec.NodeID) {
-		for _, n := range noticesOf(follower, event.LeaderChanged) {
+		for _, n := range noticesOf[event.LeaderChanged](follower) {
 			told = append(told, n.Leader.ID)
 		}
 		follower.notices = nil

@@ -50,7 +50,7 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 	g.pass(timeout / 10) // it learns where the candidate's log ends
 	candidate.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(timeout / 10)
-	if len(noticesOf(back, event.NodeWentBack)) != 1 {
+	if len(noticesOf[event.NodeWentBack](back)) != 1 {
 		t.Error("the node did not learn that it was rolled back")
 	}
 	if role := candidate.Status().Role; role == consensus.Leader {
@@ -65,7 +65,7 @@ func TestLateWordOfAnOldRun(t *testing.T) {
 	follower.restart(func(*codec.LogState) {})
 	follower.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 1, Nonce: 1}})
 	follower.round()
-	if told := noticesOf(follower, event.NodeWentBack); len(told) != 0 {
+	if told := noticesOf[event.NodeWentBack](follower); len(told) != 0 {
 		t.Errorf("it believes that its disk was rolled back: %+v", told)
 	}
 }
@@ -90,7 +90,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	forget := func(state *codec.LogState) { state.Commit = min(state.Commit, kept.Index) }
 	back.restart(forget)
 	leader.mail.Downs = []codec.NodeID{back.id}
-	g.until("the node is told", func() bool { return len(noticesOf(back, event.NodeWentBack)) > 0 })
+	g.until("the node is told", func() bool { return len(noticesOf[event.NodeWentBack](back)) > 0 })
 
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
 	for range 2 {
@@ -100,7 +100,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 		if back.Status().Role == consensus.Leader || other.Status().Role == consensus.Leader {
 			t.Fatalf("a node leads without %v", entry)
 		}
-		if !back.Status().WentBack || len(noticesOf(back, event.NodeWentBack)) == 0 {
+		if !back.Status().WentBack || len(noticesOf[event.NodeWentBack](back)) == 0 {
 			t.Fatal("after a restart, the node does not say why it gives no vote")
 		}
 	}

@@ -205,7 +205,7 @@ func (r *Replica) noteNewLeader(before *Standing) {
 	if r.shutdown.over || now.Leader.ID == before.Leader.ID && (now.Leader.ID == 0 || now.Vote == before.Vote) {
 		return
 	}
-	r.notice(event.Notice{Kind: event.LeaderChanged, Leader: now.Leader, Role: r.status.Role, Vote: now.Vote})
+	r.notice(event.LeaderChanged{Leader: now.Leader, Role: r.status.Role, Vote: now.Vote})
 }
 
 func (r *Replica) setStanding(now Standing) {

@@ -118,29 +118,41 @@ func (r *Replica) noteEvents() {
 	r.forwarding.noteLeader(r.status.Leader)
 }
 
+// noteEvent acts on an event of the core, and reports it.
 func (r *Replica) noteEvent(e *consensus.Event) {
-	n := event.Notice{Kind: e.Kind, Peer: e.Peer, Before: e.Before, Role: r.status.Role, Vote: e.Vote}
 	switch e.Kind {
 	case consensus.ElectionStarted:
-		n.Peer, n.Leader.ID, n.Ended, n.Entry = 0, e.Peer, e.Ended, r.status.LastLog
+		r.notice(event.ElectionStarted{Vote: e.Vote, LastLog: r.status.LastLog, LostLeader: e.Peer, LeaderEnded: e.Ended})
+	case consensus.ElectionWon:
+		r.notice(event.ElectionWon{Vote: e.Vote})
+	case consensus.ElectionLost:
+		r.notice(event.ElectionLost{Vote: e.Vote})
 	case consensus.RoleChanged:
-		n.Vote, n.Err = r.status.Vote, r.noteRole(e)
+		changed := event.RoleChanged{Before: e.Before, Now: r.status.Role, Vote: r.status.Vote}
+		changed.Cause = r.noteRole(e)
+		r.notice(changed)
 	case consensus.TransferStarted:
 		if !r.status.Blocked {
 			r.admitting.flushForTransfer()
 		}
+		r.notice(event.TransferStarted{Target: e.Peer})
 	case consensus.TransferEnded:
 		r.again = true // to take the proposals that waited
+		r.notice(event.TransferEnded{Target: e.Peer, StillLeads: r.status.Role == consensus.Leader})
 	case consensus.MembershipChanged:
 		r.members.changed()
-		return
 	case consensus.PeerLost:
+		lost := event.PeerLost{Peer: e.Peer}
 		if p := r.peer(e.Peer); p != nil {
-			n.Index = p.Match
+			lost.Match = p.Match
 		}
 		r.table.RecordProgress() // and so tells the peer
+		r.notice(lost)
+	case consensus.PeerDisagrees:
+		r.notice(event.PeerDisagrees{Peer: e.Peer})
+	default:
+		panic(fmt.Sprintf("BUG: unknown event %d of the core", e.Kind))
 	}
-	r.notice(n)
 }
 
 // noteRole returns why this leader stepped down by itself, nil if it did not.

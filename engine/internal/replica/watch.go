@@ -63,10 +63,10 @@ func (d *diskWatch) round() {
 	switch {
 	case !d.stalled && waits >= d.r.cfg.ElectionTimeoutMin:
 		d.stalled, d.since = true, now.Add(-waits)
-		d.r.notice(event.Notice{Kind: event.DiskStalled, Waited: waits})
+		d.r.notice(event.DiskStalled{Waited: waits})
 	case d.stalled && waits < time.Duration(now-d.since):
 		d.stalled = false
-		d.r.notice(event.Notice{Kind: event.DiskRecovered, Waited: time.Duration(now - d.since)})
+		d.r.notice(event.DiskRecovered{Stalled: time.Duration(now - d.since)})
 	}
 }
 
@@ -124,10 +124,10 @@ func (s *silenceWatch) checkPeers() {
 				s.peers = map[codec.NodeID]bool{}
 			}
 			s.peers[p.Node] = true
-			r.notice(event.Notice{Kind: event.PeerSilent, Peer: p.Node, Waited: waited})
+			r.notice(event.PeerSilent{Peer: p.Node, Waited: waited})
 		case told && !silent:
 			delete(s.peers, p.Node)
-			r.notice(event.Notice{Kind: event.PeerAnswers, Peer: p.Node})
+			r.notice(event.PeerAnswers{Peer: p.Node})
 		}
 	}
 }
@@ -136,7 +136,7 @@ func (s *silenceWatch) checkLeader() {
 	r := s.r
 	if r.core.Membership() == nil || r.core.HearsLeader(r.now) {
 		if s.warned {
-			r.notice(event.Notice{Kind: event.LeaderHeard, Leader: codec.Node{ID: r.status.Leader}, Waited: time.Duration(r.now - s.leaderlessSince)})
+			r.notice(event.LeaderHeard{Leader: r.status.Leader, Waited: time.Duration(r.now - s.leaderlessSince)})
 		}
 		s.leaderlessSince, s.warned, s.lostLeader = 0, false, codec.Vote{}
 		return
@@ -152,7 +152,7 @@ func (s *silenceWatch) checkLeader() {
 	}
 	waited := time.Duration(r.now - s.leaderlessSince)
 	s.warned, s.warnAt = true, r.now.Add(waited)
-	r.notice(event.Notice{Kind: event.Leaderless, Waited: waited})
+	r.notice(event.Leaderless{Waited: waited})
 }
 
 // noteLeaderMessage notes that the leader from before the restart still leads.
@@ -172,6 +172,6 @@ func (s *silenceWatch) noteHeard() {
 // notePause reports a pause of this member, which others may have taken for dead. It restarts the checks, since the
 // peers' silence meanwhile is unknown.
 func (s *silenceWatch) notePause(waited time.Duration) {
-	s.r.notice(event.Notice{Kind: event.NodePaused, Waited: waited})
+	s.r.notice(event.NodePaused{Late: waited})
 	s.nextCheck = s.r.now.Add(silentTimeouts * s.r.cfg.ElectionTimeoutMax)
 }

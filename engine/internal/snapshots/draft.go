@@ -61,7 +61,7 @@ func (g *Group) useDraft(s *sending, sc *shipment.SenderConfig) {
 // checkDraftLevel stops a sender whose peer has reconnected, and may run a version before 0.6 by now. The next one continues.
 func (g *Group) checkDraftLevel(s *sending) {
 	if s.sender != nil && s.draft != nil && !g.member.Understands(s.to.To, draftLevel) {
-		g.env.Tell(event.Notice{Kind: event.SnapshotSendEnded, Peer: s.to.To, Snapshot: s.info.Base.ID, Err: errReconnected})
+		g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: errReconnected})
 		s.stop()
 	}
 }

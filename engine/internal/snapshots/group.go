@@ -255,7 +255,7 @@ func (g *Group) purgeWitness() {
 func (g *Group) Purged(base codec.LogID) {
 	g.sizes.forget(base.Index)
 	g.reportOutpaced()
-	g.env.Tell(event.Notice{Kind: event.LogPurged, Entry: base, Snapshot: g.newest.Base.ID})
+	g.env.Tell(event.LogPurged{Purged: base, Snapshot: g.newest.Base.ID})
 }
 
 // freeRound frees the space of a deleted snapshot, at the rate for writing a new one but at least one step per second.

@@ -98,7 +98,7 @@ func (g *Group) Install(base *codec.LogBase) {
 		panic("BUG: the core installs a snapshot that was not offered")
 	}
 	g.installed++
-	g.env.Tell(event.Notice{Kind: event.SnapshotInstalled, Snapshot: base.ID, Bytes: a.Info.Size, Peer: a.Peer})
+	g.env.Tell(event.SnapshotInstalled{Snapshot: base.ID, Bytes: a.Info.Size, Peer: a.Peer})
 	g.newest, g.newestAt, g.full = a.Info, g.member.Now(), a.Info.Size
 	g.measureUpTo(base.ID.Index)
 	g.restore(a.Info, a.sessions, a.release)

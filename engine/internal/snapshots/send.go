@@ -140,7 +140,7 @@ func (g *Group) sent(s *sending) {
 		p := s.sender.Progress()
 		g.log.Info("snapshot sending finished", "peer", s.to.To, "snapshot", s.info.Base.ID, "bytes", p.Size, "held", p.Held, "sent", p.Sent,
 			"resent", p.Again, "waited", g.env.Now().Sub(p.Began))
-		g.env.Tell(event.Notice{Kind: event.SnapshotSendEnded, Peer: s.to.To, Snapshot: s.info.Base.ID})
+		g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID})
 	}
 	s.stop()
 }
@@ -205,7 +205,7 @@ func (g *Group) takeTurn() bool {
 	s := g.sends[i]
 	g.log.Info("snapshot sending postponed: the peer is making no progress, and another one is waiting", "peer", s.to.To, "snapshot", s.info.Base.ID,
 		"held", s.sender.Progress().Held)
-	g.env.Tell(event.Notice{Kind: event.SnapshotSendEnded, Peer: s.to.To, Snapshot: s.info.Base.ID, Err: shipment.ErrSilent})
+	g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: shipment.ErrSilent})
 	s.stop()
 	s.asked = g.member.Now()
 	return true
@@ -266,14 +266,14 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 	g.member.SendSnapshotDigest(to, info.Base.ID, past)
 	sender = shipment.NewSender(sc, s.to.Stream)
 	s.sender, s.told = sender, g.member.Now()
-	g.env.Tell(event.Notice{Kind: event.SnapshotSendStarted, Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
+	g.env.Tell(event.SnapshotSendStarted{Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
 }
 
 // sendFailed handles a sender that ended early. The core decides when the peer gets another snapshot.
 func (g *Group) sendFailed(s *sending, err error) {
 	to, info := s.to.To, s.info
 	g.log.Warn("snapshot sending failed", "peer", to, "snapshot", info.Base.ID, "held", s.sender.Progress().Held, "error", err)
-	g.env.Tell(event.Notice{Kind: event.SnapshotSendEnded, Peer: to, Snapshot: info.Base.ID, Err: err})
+	g.env.Tell(event.SnapshotSendEnded{Peer: to, Snapshot: info.Base.ID, Err: err})
 	s.stop()
 	s.backoff = min(max(2*s.backoff, sendRetryMin), sendRetryMax)
 	s.retry = g.member.Now().Add(s.backoff)

@@ -301,7 +301,7 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 			g.restores--
 			g.installing = g.restores > 0
 			if err == nil {
-				g.env.Tell(event.Notice{Kind: event.StateRestored, Snapshot: info.Base.ID, Bytes: info.Size})
+				g.env.Tell(event.StateRestored{Snapshot: info.Base.ID, Bytes: info.Size})
 			}
 		})
 	})

@@ -125,7 +125,7 @@ func (g *Group) takeRound() {
 	}
 	run := &take{at: g.member.Given(), marked: g.sizes.total, full: full || !g.onDisk, past: g.member.DigestAt(g.member.Given()), turn: t.turn, began: g.member.Now()}
 	t.running, t.turn = run, nil
-	g.env.Tell(event.Notice{Kind: event.SnapshotStarted, Index: run.at})
+	g.env.Tell(event.SnapshotStarted{AtLeast: run.at})
 	if run.full {
 		g.applier.CaptureShare(func(c pipeline.CapturedShare, err error) { g.captured(run, c, err) })
 	} else {
@@ -319,7 +319,7 @@ func (g *Group) takeEnded(run *take, info snapshot.Info, err error) {
 		g.taken++
 		g.failure = nil
 		t.retry, t.backoff = 0, 0
-		g.env.Tell(event.Notice{Kind: event.SnapshotTaken, Snapshot: info.Base.ID, Bytes: info.Size})
+		g.env.Tell(event.SnapshotTaken{Snapshot: info.Base.ID, Bytes: info.Size})
 		g.noteWritten(info.Size, time.Duration(g.member.Now()-run.began))
 		g.noteDurable(info, run.marked)
 		return
@@ -333,7 +333,7 @@ func (g *Group) takeEnded(run *take, info snapshot.Info, err error) {
 		why = append(why, StackOf(err)...)
 	}
 	g.log.Warn("taking a snapshot failed and will be retried; the log grows until then", why...)
-	g.env.Tell(event.Notice{Kind: event.SnapshotFailed, Err: err})
+	g.env.Tell(event.SnapshotFailed{Err: err})
 	t.asks = slices.DeleteFunc(t.asks, func(a ask) bool {
 		failed := a.at <= run.at && (run.full || !a.full)
 		if failed {

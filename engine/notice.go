@@ -1,0 +1,261 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/millrace/millrace/engine/internal/event"
+)
+
+// report passes a notice on: first to the event streams, and then to the log. The logger omits
+// attributes that are nil, node 0, or a zero log ID or vote.
+func (l *loop) report(n event.Notice) {
+	switch n.Topic() {
+	case event.AboutLeadership:
+		l.reportLeadership(n)
+	case event.AboutNode:
+		l.reportNode(n)
+	case event.AboutClock:
+		l.reportClock(n)
+	case event.AboutLevel:
+		l.reportLevel(n)
+	case event.AboutPeer:
+		l.reportPeer(n)
+	case event.AboutSnapshot:
+		l.reportSnapshot(n)
+	default:
+		unknownNotice(n)
+	}
+}
+
+func unknownNotice(n event.Notice) { panic(fmt.Sprintf("BUG: no report for %T", n)) }
+
+// unlessZero returns a number for a log line, or nil for 0, so that the logger omits it.
+func unlessZero[N ~int64 | ~uint64](n N) any {
+	if n == 0 {
+		return nil
+	}
+	return n
+}
+
+func (l *loop) reportLeadership(n event.Notice) {
+	log := l.logs.consensus
+	switch n := n.(type) {
+	case event.LeaderChanged:
+		l.emit(LeaderChanged{n.Leader, n.Vote})
+		args := []any{"leader", n.Leader.ID, "vote", n.Vote, "role", n.Role}
+		switch n.Leader.ID {
+		case 0: // as in every election
+			log.Debug("no leader is known", args...)
+		case l.cfg.NodeID:
+			log.Info("node became the leader", args...)
+		default:
+			log.Info("leader is known", args...)
+		}
+	case event.RoleChanged:
+		l.emit(RoleChanged{n.Before, n.Now, n.Vote, n.Cause})
+		if n.Cause != nil {
+			log.Warn("leader steps down", "vote", n.Vote, "error", n.Cause, "role", n.Now)
+		} else {
+			log.Debug("role changed", "vote", n.Vote, "role", n.Now)
+		}
+	case event.ElectionStarted:
+		l.emit(ElectionStarted{n.Vote, n.LeaderEnded})
+		args := []any{"leader", n.LostLeader, "vote", n.Vote, "entry", n.LastLog}
+		switch {
+		case n.LeaderEnded:
+			log.Warn("the leader's process has ended, starting an election", args...)
+		case n.LostLeader != 0:
+			log.Warn("leader is not responding, starting an election: check whether it is down, paused or unreachable", args...)
+		default:
+			log.Debug("election started", args...)
+		}
+	case event.ElectionWon:
+		l.emit(ElectionWon{n.Vote})
+	case event.ElectionLost:
+		l.emit(ElectionLost{n.Vote})
+		log.Debug("election lost", "vote", n.Vote)
+	case event.TransferStarted:
+		l.emit(TransferStarted{n.Target})
+		log.Info("transferring the leadership", "peer", n.Target)
+	case event.TransferEnded:
+		l.emit(TransferEnded{n.Target, n.StillLeads})
+	case event.Leaderless:
+		log.Warn("no contact with a leader; writes are failing",
+			"waited", unlessZero(n.Waited), "awaits", l.member.Standing().Awaits())
+	case event.LeaderHeard:
+		log.Info("contact with a leader restored", "leader", n.Leader, "waited", unlessZero(n.Waited))
+	default:
+		unknownNotice(n)
+	}
+}
+
+func (l *loop) reportNode(n event.Notice) {
+	log := l.logs.consensus
+	switch n := n.(type) {
+	case event.NodeRemoved:
+		l.emit(Removed{n.Membership})
+		log.Warn("this node was removed from its cluster", "peer", n.ToldBy, "entry", n.Membership)
+	case event.NodePaused:
+		log.Warn("node was paused: its process or machine was suspended or got no CPU time, or a callback blocked it",
+			"waited", n.Late)
+	case event.NodeFailed:
+		l.noteFailure(n.Err)
+		l.reportFailure(n.Err)
+	case event.NodeCloses:
+		l.noteCloseWait(n.Successor)
+	case event.NodeWentBack:
+		l.emit(DiskWentBack{l.cfg.NodeID, n.Last, n.Known})
+		log.Error("data directory of this node was replaced by an older copy: the node can't vote or lead until it has caught up",
+			"peer", n.ToldBy, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
+	case event.DataReplaced:
+		log.Warn("this node's data was replaced by the cluster's: the cluster started from a different imported state, or was "+
+			"recovered again", "entry", n.OldLast, "snapshot", n.Snapshot)
+	case event.DiskStalled:
+		l.emit(DiskStalled{n.Waited})
+		log.Warn("disk has stalled: it has flushed nothing", "waited", n.Waited)
+	case event.DiskRecovered:
+		l.emit(DiskRecovered{n.Stalled})
+		log.Info("disk has recovered", "waited", unlessZero(n.Stalled))
+	case event.StatesDiverged:
+		l.emit(StatesDiverged{n.Alone, n.First, n.Last})
+		args := []any{"peer", n.Alone, "first", n.First, "last", unlessZero(n.Last)}
+		if n.Alone != 0 {
+			l.logs.stateMachine.Error("peer's state differs from all other nodes: the peer is stopping; replace it", args...)
+		} else {
+			l.logs.stateMachine.Error("node states have diverged, and it is unknown which is right: check that all nodes run the same program", args...)
+		}
+	default:
+		unknownNotice(n)
+	}
+}
+
+// noteFailure stores the error for [Raft.Err]. The member answers its waiting calls after it has
+// reported the failure, and their callers may ask at once, so this can't wait until the loop ends.
+func (l *loop) noteFailure(err error) { l.raft.failure.Store(&err) }
+
+// noteCloseWait records what Close waits for: a successor, or the accepted proposals if that is 0.
+func (l *loop) noteCloseWait(successor NodeID) {
+	h := &closeWait{what: "accepted proposals to complete", bounded: true}
+	if successor != 0 {
+		h = &closeWait{what: "the peer to take over the leadership", peer: successor, bounded: true}
+	}
+	l.raft.closeWait.Store(h)
+}
+
+func (l *loop) reportClock(n event.Notice) {
+	log := l.logs.consensus
+	switch n := n.(type) {
+	case event.ClockBehind:
+		log.Warn("clock of this node is behind the entry time: check the clocks of all nodes", "waited", n.By)
+	case event.ClockAhead:
+		log.Warn("clock of this node is ahead of the entry time, which is not following it: "+
+			"check the clocks of all nodes, and if they are right, run millrace trust-clock", "waited", n.By)
+	case event.TimeFarAhead:
+		log.Warn("entry time is more than a day ahead of the clock of this node: "+
+			"check the clocks of all nodes, and if they are right, import a backup with --reset-time", "waited", n.By)
+	case event.TimeLeapt:
+		log.Warn("entry time jumped forward: "+
+			"check the clocks of all nodes, unless the cluster was stopped or idle for that long", "waited", n.By)
+	default:
+		unknownNotice(n)
+	}
+}
+
+func (l *loop) reportLevel(n event.Notice) {
+	log := l.logs.consensus
+	switch n := n.(type) {
+	case event.LevelRaised:
+		log.Info("raised the cluster's protocol level to enable entry time; older versions are now rejected",
+			"entry", n.Membership)
+	case event.LevelAwaited:
+		log.Warn("entry time is off until all members support the required protocol level: upgrade, start or remove the others",
+			"error", n.Err)
+	case event.LevelRaisedForData:
+		log.Info("raised the cluster's protocol level to publish Config.MemberData; versions before 0.6 are now rejected",
+			"entry", n.Membership)
+	case event.MemberDataAwaited:
+		log.Warn("Config.MemberData is not published until all members support the required protocol level: upgrade, start or remove the others",
+			"error", n.Err)
+	default:
+		unknownNotice(n)
+	}
+}
+
+var errOtherMode = errors.New("it was initialized in another cluster of the same name, and must be set up again")
+
+func (l *loop) reportPeer(n event.Notice) {
+	log := l.logs.consensus
+	switch n := n.(type) {
+	case event.PeerHeard:
+		l.emit(PeerConnected{n.Peer})
+		log.Debug("peer is reachable", "peer", n.Peer)
+	case event.PeerFailed:
+		l.emit(PeerFailed{n.Peer})
+		log.Debug("packets to peer may have been lost", "peer", n.Peer)
+	case event.PeerLost:
+		l.emit(PeerLost{n.Peer, n.Match})
+		log.Error("peer lost entries that it had acknowledged: its disk lost durable data; it receives nothing more, unless it reports an older "+
+			"copy of its data directory", "peer", n.Peer, "index", unlessZero(n.Match))
+	case event.PeerWentBack:
+		l.emit(DiskWentBack{n.Peer, n.Last, n.Known})
+		log.Error("peer has an older copy of its data directory: it can't vote or lead until it has caught up",
+			"peer", n.Peer, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
+	case event.PeerSilent:
+		log.Warn("peer is connected but not responding: check whether its process is paused or hung",
+			"peer", n.Peer, "waited", n.Waited)
+	case event.PeerAnswers:
+		log.Info("peer is responding again", "peer", n.Peer)
+	case event.PeerWrongDisk:
+		log.Error("peer's node ID is bound to a different data directory: open it with the original one, or add it under a new ID",
+			"peer", n.Peer)
+	case event.PeerDisagrees:
+		l.logs.warnRarely(log, "dropping messages of a peer with another vote mode", n.Peer, errOtherMode)
+	case event.PeerOtherCluster:
+		l.emit(PeerRefused{n.Peer, n.Err})
+		if !n.Repeated {
+			log.Error("peer belongs to another cluster of the same name", "peer", n.Peer, "error", n.Err)
+		}
+	case event.PeerWrongKind:
+		l.emit(PeerRefused{n.Peer, n.Err})
+		log.Error("peer's Config.Witness does not match the membership: correct it, or remove the peer",
+			"peer", n.Peer, "error", n.Err)
+	case event.PeerTooOld:
+		l.emit(PeerRefused{n.Peer, n.Err})
+		log.Error("peer has a lower protocol level than the cluster, and receives nothing: upgrade it",
+			"peer", n.Peer, "error", n.Err)
+	case event.PeerUnreadable:
+		l.logs.warnRarely(log, n.What, n.Peer, n.Err)
+	default:
+		unknownNotice(n)
+	}
+}
+
+func (l *loop) reportSnapshot(n event.Notice) {
+	log := l.logs.snapshots
+	switch n := n.(type) {
+	case event.SnapshotStarted:
+		l.emit(SnapshotStarted{n.AtLeast})
+	case event.SnapshotTaken:
+		l.emit(SnapshotTaken{n.Snapshot, n.Bytes})
+		log.Info("snapshot taken", "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
+	case event.SnapshotFailed:
+		l.emit(SnapshotFailed{n.Err})
+	case event.SnapshotSendStarted:
+		l.emit(SnapshotSendStarted{n.Peer, n.Snapshot, n.Bytes})
+		log.Info("snapshot sending started", "peer", n.Peer, "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
+	case event.SnapshotSendEnded:
+		l.emit(SnapshotSendEnded{n.Peer, n.Snapshot, n.Err})
+	case event.SnapshotInstalled:
+		l.emit(SnapshotInstalled{n.Snapshot, n.Bytes, n.Peer})
+		log.Info("snapshot installed", "peer", n.Peer, "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
+	case event.StateRestored:
+		l.emit(StateRestored{n.Snapshot, n.Bytes})
+		log.Info("state restored", "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
+	case event.LogPurged:
+		l.emit(LogPurged{n.Purged})
+		log.Info("log purged", "entry", n.Purged, "snapshot", n.Snapshot)
+	default:
+		unknownNotice(n)
+	}
+}
