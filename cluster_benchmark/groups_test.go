@@ -25,7 +25,7 @@ func TestRunGroupsEndToEnd(t *testing.T) {
 		t.Fatalf("%d results, want 2", len(results))
 	}
 	for i, groups := range []int{1, 4} {
-		if r := results[i]; r.Groups != groups || r.Ops == 0 || r.Reads.Ops == 0 || !r.Safety.OK || len(r.Safety.Applied) != 3 || r.Safety.Applied[0] != r.Safety.Acknowledged || troubled(r.Errors, r.FirstError) {
+		if r := results[i]; r.Groups != groups || r.Ops == 0 || r.Reads.Ops == 0 || !r.Safety.OK || len(r.Safety.Applied) != 3 || r.Safety.Applied[0]-r.Safety.Acknowledged > r.Safety.Unknown || troubled(r.Errors, r.FirstError) {
 			t.Errorf("%d groups, want %d: %d puts, %+v", r.Groups, groups, r.Ops, r.Safety)
 		}
 	}

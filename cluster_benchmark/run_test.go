@@ -124,9 +124,13 @@ func troubled(errors uint64, first string) bool {
 	return errors > 0 && !strings.Contains(first, "lead")
 }
 
-// counted reports whether the resource usage covers most of the measured time. On a busy machine its reader may get no CPU
-// time before the end.
-func counted(r *result.Result) bool { return r.Counted > r.Duration/2 }
+// counted reports whether the counters cover most of the measured time, and whole writes. On a
+// busy machine their reader may get no CPU time before the end, and the only answers may be those
+// to writes that were in flight at the start.
+func counted(r *result.Result) bool {
+	inFlight := uint64(r.Clients * r.Inflight * r.Batch)
+	return r.Counted > r.Duration/2 && r.Ops > 2*inFlight
+}
 
 func checkResult(t *testing.T, r *result.Result, wal bool) {
 	t.Helper()

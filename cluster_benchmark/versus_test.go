@@ -20,11 +20,12 @@ func TestVersus(t *testing.T) {
 	if out, err := exec.Command("git", "rev-parse", "--verify", "HEAD").CombinedOutput(); err != nil {
 		t.Skipf("no git checkout: %s", bytes.TrimSpace(out))
 	}
-	dir := t.TempDir()
-	args := strings.Fields("versus HEAD quick --rounds 2 --clients 8 --duration 200ms --warmup 0s --store memory --net inproc --out " + dir)
-	profiles := t.TempDir()
-	args = append(args, "--cpuprofile", profiles)
-	code, stdout, stderr := try(args...)
+	dir, profiles := "", ""
+	code, stdout, stderr := measured(func() (int, string, string) {
+		dir, profiles = t.TempDir(), t.TempDir()
+		args := strings.Fields("versus HEAD quick --rounds 2 --clients 8 --duration 200ms --warmup 0s --store memory --net inproc --out " + dir)
+		return try(append(args, "--cpuprofile", profiles)...)
+	})
 	if code != exitOK || stderr != "" {
 		t.Fatalf("exit code %d: %s\n%s", code, stderr, stdout)
 	}

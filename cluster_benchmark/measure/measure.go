@@ -57,6 +57,9 @@ type Job struct {
 	Machine result.Machine
 	// Progress shows the state of the measurement.
 	Progress *Progress
+	// Settled, if set, is called once every replica has applied every write, before the target is
+	// closed. The target's counters then cover whole writes, unlike those of the measured time.
+	Settled func(target.Target)
 }
 
 // Run measures. It returns an error if the target could not be opened or driven. If ctx ends, it returns the result until then; without
@@ -104,7 +107,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	readErr := j.observe(ctx, begun, t, one)
 	release(t, s)
 	j.Progress.Say(j.Label() + "  checking")
-	finished, err := finish(begun, t, one)
+	finished, err := j.finish(begun, t, one)
 	if err != nil {
 		return nil, errors.Join(readErr, err)
 	}
@@ -231,7 +234,7 @@ func (j *Job) startProfiles(t target.Target) (stop func(*result.Result) error, e
 
 // finish waits until everything outstanding is answered and applied, then closes and checks the target. If a part of that fails, it
 // returns false, and the failure is in the safety verdict, or for a ceiling in the error.
-func finish(begun *load.Run, t target.Target, one *result.Result) (finished bool, err error) {
+func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (finished bool, err error) {
 	draining, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	drained := begun.Drain(draining)
@@ -239,7 +242,11 @@ func finish(begun *load.Run, t target.Target, one *result.Result) (finished bool
 	if drained {
 		settling, cancel := context.WithTimeout(context.Background(), settleTimeout)
 		defer cancel()
-		failures = append(failures, t.Settle(settling))
+		unsettled := t.Settle(settling)
+		if unsettled == nil && j.Settled != nil {
+			j.Settled(t)
+		}
+		failures = append(failures, unsettled)
 	} else {
 		failures = append(failures, fmt.Errorf("puts were not answered within %v after the end", drainTimeout))
 	}

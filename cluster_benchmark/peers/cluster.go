@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
@@ -26,6 +27,8 @@ type Cluster[N Node] struct {
 	Nodes []N
 	// Log returns the bytes and syncs written to the logs of all nodes; nil if they are not counted.
 	Log func() (bytes, syncs uint64)
+
+	led leaderCounts
 }
 
 // Leader returns the node that leads. Errors: as [target.Leader].
@@ -34,13 +37,43 @@ func (c *Cluster[N]) Leader() (N, error) { return target.Leader(c.Nodes) }
 // Proposer returns the leader.
 func (c *Cluster[N]) Proposer() (load.Proposer, error) { return c.Leader() }
 
-// Counters reports the batches of the first node's state machine as frames.
+// Counters reports the batches of the leader's state machine as frames.
 func (c *Cluster[N]) Counters() (sum target.Counters) {
-	sum.Frames, sum.Entries = c.Nodes[0].Counts()
+	for i, n := range c.Nodes {
+		sum.Frames, sum.Entries = c.led.update(i, n)
+	}
 	if c.Log != nil {
 		sum.WALBytes, sum.WALSyncs = c.Log()
 	}
 	return sum
+}
+
+// leaderCounts adds up the batches that leaders apply. Those of a follower would not do: it may
+// lag behind the answers, and it batches differently.
+type leaderCounts struct {
+	mu              sync.Mutex // any goroutine may ask a target for its counters
+	seen            map[int]applied
+	batches, writes uint64
+}
+
+type applied struct{ batches, writes uint64 }
+
+// update adds what node i has applied since its last update if it leads now, and returns the
+// totals. Unlike the counts of whichever node leads, they never decrease.
+func (c *leaderCounts) update(i int, n Node) (batches, writes uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var now applied
+	now.batches, now.writes = n.Counts()
+	if n.Leads() {
+		c.batches += now.batches - c.seen[i].batches
+		c.writes += now.writes - c.seen[i].writes
+	}
+	if c.seen == nil {
+		c.seen = map[int]applied{}
+	}
+	c.seen[i] = now
+	return c.batches, c.writes
 }
 
 // Settle waits until a node leads, and all have applied its log.

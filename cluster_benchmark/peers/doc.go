@@ -19,6 +19,6 @@
 //   - Errors distinguish writes that were certainly not proposed from those with an unknown outcome.
 //   - A caller with a deadline leaves when it has passed. Each library gets that deadline where its API takes one, and keeps its usual limits: none
 //     is fitted to the capacity or the deadline of a scenario, and neither is any of this engine's.
-//   - Frames are the batches passed to the first node's state machine.
+//   - Frames are the batches passed to the leader's state machine.
 //   - Close refuses new requests, answers all others and leaves no goroutine.
 package peers

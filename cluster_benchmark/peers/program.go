@@ -72,7 +72,7 @@ func (l Library) forNodes() node.Library {
 			if err != nil {
 				return nil, err
 			}
-			return replica{n, cfg.Node}, nil
+			return replica{n, cfg.Node, &leaderCounts{}}, nil
 		},
 	}
 }

@@ -58,7 +58,7 @@ func (p program) measureRemote(t *testing.T, open opener, change func(s *setting
 		if err != nil {
 			t.Fatal(err)
 		}
-		if (one.Ops == 0 || one.Frames == 0) && duration < 30 {
+		if tooShort(one) && duration < 30 {
 			continue
 		}
 		if s := one.Safety; s == nil || !s.OK || s.Acknowledged < one.Ops || len(s.Applied) != q.Scenario.Nodes {

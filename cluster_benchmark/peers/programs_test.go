@@ -195,7 +195,7 @@ func (p program) measure(t *testing.T, q measure.Request) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if (one.Ops == 0 || one.Frames == 0) && q.Duration < 30 { // an unoptimized build on a busy machine needs longer for one write
+	if tooShort(one) && q.Duration < 30 { // an unoptimized build on a busy machine needs longer for one write
 		q.Duration, q.Dir = 4*q.Duration, t.TempDir()
 		p.measure(t, q)
 		return
@@ -204,6 +204,13 @@ func (p program) measure(t *testing.T, q measure.Request) {
 	if len(said) < 2 || !strings.HasPrefix(said[0], p.name+"  ") {
 		t.Errorf("progress is %q", said)
 	}
+}
+
+// tooShort reports whether the measured time missed a step of a write. Each counter advances at
+// another step, so one answer does not imply that all of them have advanced.
+func tooShort(one *result.Result) bool {
+	unwritten := one.Store == setting.StoreWAL && (one.WALSyncs == 0 || one.WALBytes == 0)
+	return one.Ops == 0 || one.EntriesPerFrame < 1 || unwritten
 }
 
 // check looks for all that a result must have, and whether its parts agree.

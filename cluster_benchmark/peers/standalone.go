@@ -56,7 +56,8 @@ type Standalone interface {
 // replica implements [node.Replica].
 type replica struct {
 	Standalone
-	id codec.NodeID
+	id  codec.NodeID
+	led *leaderCounts
 }
 
 // Status calls a node the leader only if it can read. Its state machine then has every committed write, and the others must
@@ -72,11 +73,9 @@ func (r replica) Status(ctx context.Context) member.Status {
 	return s
 }
 
-// Counters reports frames at the first node alone, as [Cluster.Counters] does.
+// Counters reports frames at the leader alone, as [Cluster.Counters] does.
 func (r replica) Counters() (c target.Counters) {
 	c.WALBytes, c.WALSyncs = r.Written()
-	if r.id == 1 {
-		c.Frames, c.Entries = r.Counts()
-	}
+	c.Frames, c.Entries = r.led.update(0, r)
 	return c
 }

@@ -20,24 +20,51 @@ import (
 // Open opens a target.
 type Open func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error)
 
-// Form briefly measures a scenario. The safety check must find every write on every replica, and the counters must agree with it. logCounts
-// says that those of the log count something.
+// Form briefly measures a scenario. The safety check must find every write on every replica, and
+// the counters must agree with it. logCounts says that those of the log count something.
+//
+// It checks the totals of the whole run. On a slow machine the measured time holds only parts of a
+// few writes, so any of its counters may be zero.
 func Form(t *testing.T, open Open, s setting.Scenario, logCounts bool) {
 	t.Helper()
-	j := measure.Job{Request: measure.Request{Scenario: s, GOGC: measure.GCPercent, Duration: 0.2}, Target: measure.Target{Open: open}, Progress: &measure.Progress{}}
+	j := measure.Job{Request: measure.Request{Scenario: s, GOGC: measure.GCPercent}, Progress: &measure.Progress{}}
+	var before, total target.Counters
+	j.Open = func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+		opened, err := open(ctx, s, site)
+		if err == nil {
+			before = opened.Counters() // etcd's log counts for the whole process
+		}
+		return opened, err
+	}
+	j.Settled = func(settled target.Target) {
+		// A node in another process that answers late counts with what it said before.
+		for range 5 {
+			if total = settled.Counters().Sub(before); total.Frames > 0 {
+				return
+			}
+		}
+	}
 	var one *result.Result
-	for ; one == nil || one.Ops == 0 && j.Duration < 60; j.Duration *= 4 { // on a busy machine, a large write takes long
-		j.Dir = t.TempDir()
+	for j.Duration = 0.2; j.Duration < 60; j.Duration *= 4 {
+		j.Dir, total = t.TempDir(), target.Counters{}
 		var err error
 		if one, err = j.Run(t.Context()); err != nil {
 			t.Fatal(err)
+		}
+		if len(one.Safety.Reasons) > 0 {
+			t.Fatalf("%+v", one.Safety)
+		}
+		// A busy machine may answer no write or no read in time, or cause an election, during
+		// which no leader counts frames.
+		if one.Invalid == "" && (one.Errors == 0 || total.Frames > 0) {
+			break
 		}
 	}
 	if problem := one.Problem(); problem != "" || len(one.Safety.Applied) != s.Nodes {
 		t.Errorf("%s; %+v, want ok on %d replicas", problem, one.Safety, s.Nodes)
 	}
-	if one.Frames == 0 || one.EntriesPerFrame < 1 || (one.WALSyncs > 0) != logCounts || (one.WALBytes > one.Ops*uint64(s.Payload)) != logCounts {
-		t.Errorf("%d frames of %v entries, %d bytes, %d syncs for %d writes", one.Frames, one.EntriesPerFrame, one.WALBytes, one.WALSyncs, one.Ops)
+	if total.Frames == 0 || total.Entries < total.Frames || (total.WALSyncs > 0) != logCounts || (total.WALBytes > one.Ops*uint64(s.Payload)) != logCounts {
+		t.Errorf("%d frames with %d entries, %d bytes, %d syncs for %d writes", total.Frames, total.Entries, total.WALBytes, total.WALSyncs, one.Safety.Acknowledged)
 	}
 	t.Logf("%.0f put/s, %+v, %.0f puts a frame, %d syncs; %d errors, the first: %s", // a machine that stalls for a second triggers an election
 		one.PutPerS, one.Latency, one.EntriesPerFrame, one.WALSyncs, one.Errors, one.FirstError)
