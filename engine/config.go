@@ -460,6 +460,10 @@ type Config struct {
 	// receives nothing more and its metrics show Lost, until it acknowledges the loss. Versions
 	// before 0.3 never do.
 	AllowLogReversion bool
+
+	// fs replaces the operating system's file system for Dir, so that tests can watch and fail the
+	// file operations of a node or a host. It is nil outside tests.
+	fs vfs.FS
 }
 
 // TLS configures the certificates by which nodes authenticate each other; see [Config]. [netio.TLS]

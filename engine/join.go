@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -66,9 +65,21 @@ func (c *Config) setNodeID() error {
 	if err := c.checkJoin(); err != nil {
 		return err
 	}
-	id, err := wal.NodeOf(c.Dir)
+	id, err := c.storedNodeID()
 	c.NodeID = cmp.Or(id, drawNodeID())
 	return err
+}
+
+// storedNodeID returns the ID in the data directory, or 0 if it has no log.
+func (c *Config) storedNodeID() (codec.NodeID, error) {
+	if c.fs == nil {
+		return wal.NodeOf(c.Dir)
+	}
+	owner, err := wal.ReadOwner(c.fs, c.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	return owner.Node, err
 }
 
 func drawNodeID() codec.NodeID { return codec.NodeID(drawnIDMin + rand.Uint64N(drawnIDEnd-drawnIDMin)) }
@@ -111,6 +122,7 @@ func (r *Raft) newJoiner(l *loop) (*search.Joiner, error) {
 		Create:  r.askInitialize,
 		Learner: r.cfg.JoinAsLearner,
 		Shared:  r.hosted.joiners(),
+		FS:      r.cfg.fs,
 	})
 }
 
@@ -179,7 +191,7 @@ func (h *Host) memberOf(group codec.GroupID) (r *Raft, data bool) {
 		return nil, true // for all that others need to know
 	}
 	logged, _ := host.Has(h.log, group)
-	_, err := os.Stat(h.cfg.joinFile(group))
+	_, err := h.cfg.plainFS().Stat(h.cfg.joinFile(group))
 	return nil, logged || !errors.Is(err, fs.ErrNotExist)
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"iter"
 
@@ -42,7 +43,13 @@ func MemoryLog() Log { return memoryLog{wal.NewMemory()} }
 
 // openLog opens the log in files. manyGroups says that it is for a [Host].
 func openLog(c *Config, manyGroups bool) (pipeline.Log, error) {
-	l, err := wal.Open(wal.Config{
+	open := wal.Open
+	if c.fs != nil {
+		open = func(cfg wal.Config) (*wal.Log, error) {
+			return wal.OpenSimulation(cfg, wal.Simulation{FS: c.fs, Random: rand.Reader})
+		}
+	}
+	l, err := open(wal.Config{
 		Dir: c.Dir, ClusterID: c.ClusterID, Node: c.NodeID,
 		Backend: c.WALBackend, Writes: c.WALWrites, SegmentBytes: c.SegmentBytes, SpareBytes: c.SpareBytes, PreparedBytes: c.PreparedBytes,
 		RecentBytesMax: c.RecentBytesMax, RecentShared: manyGroups, Logger: c.logger(ComponentLog),

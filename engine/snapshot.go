@@ -94,6 +94,9 @@ func (c *Config) snapshotPlace() (vfs.FS, string) {
 	fs, dir, own := c.SnapshotFS, c.SnapshotDir, c.SnapshotDir
 	if dir == "" && c.Dir != "" {
 		dir, own = filepath.Join(c.Dir, offline.SnapshotFolder), c.Dir
+		if fs == nil {
+			fs = c.fs
+		}
 	}
 	if fs == nil {
 		fs = vfs.NewOwned(own, c.logger(ComponentSnapshots))

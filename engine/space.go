@@ -244,7 +244,7 @@ const nearlyFullBatches = 4
 
 // freeForLog returns the free bytes of the log's volume, or [math.MaxInt64] if they are unknown.
 func (c *Config) freeForLog() int64 {
-	free, known := vfs.FreeBytes(vfs.OS{}, filepath.Join(c.Dir, datadir.LogFolder))
+	free, known := vfs.FreeBytes(c.plainFS(), filepath.Join(c.Dir, datadir.LogFolder))
 	if !known || c.Dir == "" {
 		return math.MaxInt64
 	}

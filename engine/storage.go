@@ -17,7 +17,20 @@ type storage struct {
 }
 
 // dataFS returns the file system of the data directory. It logs nothing: the log warns of loose permissions.
-func (c *Config) dataFS() vfs.FS { return vfs.NewOwned(c.Dir, nil) }
+func (c *Config) dataFS() vfs.FS {
+	if c.fs != nil {
+		return c.fs
+	}
+	return vfs.NewOwned(c.Dir, nil)
+}
+
+// plainFS is [Config.dataFS] without its checks of owners and links, for questions that open no file.
+func (c *Config) plainFS() vfs.FS {
+	if c.fs != nil {
+		return c.fs
+	}
+	return vfs.OS{}
+}
 
 // places returns the directories of a node, without reading them.
 func (c *Config) places() (s storage) {

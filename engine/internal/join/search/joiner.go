@@ -32,6 +32,7 @@ type Config struct {
 	Expect  int           // Config.JoinExpect
 	Group   codec.GroupID // in questions
 	File    string        // keeps what the node has promised to others
+	FS      vfs.FS        // contains File; nil for that of the operating system
 	Ask     Ask
 	Log     *slog.Logger
 
@@ -60,7 +61,10 @@ type Joiner struct {
 
 // New returns a joiner that goes on with what the node has promised before. A nil one can be started, stopped and told.
 func New(cfg Config) (*Joiner, error) {
-	j := &Joiner{cfg: cfg, fs: vfs.NewOwned(filepath.Dir(cfg.File), cfg.Log), began: time.Now(), done: make(chan struct{})}
+	j := &Joiner{cfg: cfg, fs: cfg.FS, began: time.Now(), done: make(chan struct{})}
+	if j.fs == nil {
+		j.fs = vfs.NewOwned(filepath.Dir(cfg.File), cfg.Log)
+	}
 	if cfg.Shared == nil {
 		j.cfg.Shared = NewShared()
 	}
