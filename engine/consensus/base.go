@@ -21,7 +21,7 @@ func (c *Core) beganDifferently(in *Input) bool {
 		return c.logObsolete
 	}
 	at := in.Message.Log
-	if at.Index == 1 && at != c.log.base || at.Index == 0 && in.Message.Kind == codec.MessageAppend {
+	if (at.Index == 1 && at != c.log.base) || (at.Index == 0 && in.Message.Kind == codec.MessageAppend) {
 		c.logObsolete = true
 	}
 	return c.logObsolete

@@ -211,6 +211,10 @@ func (c *Core) appendMembership(next *codec.Membership) {
 // leadership of a node that is no longer a voter. It returns false if the leadership ended.
 func (c *Core) advanceMembership() bool {
 	m := c.members.membership
+	// Until a joint membership is committed, the old voters can still elect a leader by
+	// themselves. If the new voters decided alone by then, there could be two quorums with no node
+	// in common. A step also writes at most one frame, so one that has a frame leaves this to the
+	// next.
 	if c.commit < c.members.at.Index || c.commit < c.lead.first || !c.out.Write.Frame.IsZero() {
 		return true
 	}

@@ -22,8 +22,13 @@ func (c *Core) committableWith(flushed codec.Index) codec.Index {
 		l.matches[i] = l.peers[i].holds()
 	}
 	if c.members.self >= 0 {
+		// The leader sends entries before its own disk has them. If it counted those, its crash
+		// could leave a committed entry on less than a quorum.
 		l.matches[c.members.self] = flushed
 	}
+	// An entry from before l.first is not safe even on a quorum: a candidate whose log ends in an
+	// entry of a later leader can still win and overwrite it (Raft, figure 8). Once a quorum has
+	// an entry of this leadership, it refuses such a candidate.
 	if index := reached(&c.members, l.matches, l.matchesScratch); index >= l.first && index > c.commit {
 		return index
 	}

@@ -208,6 +208,7 @@ func (c *Core) Step(now Instant, in *Input, out *Output) {
 	}
 	out.Events, c.events = c.events, c.events[:0]
 	if c.fatal != nil {
+		// The step may have failed halfway, so its write and its messages must not be carried out.
 		out.reset()
 		out.Fatal = c.fatal
 		out.Refused, out.Reason = in.Kind.asks(), c.fatal
@@ -239,6 +240,7 @@ func (c *Core) refreshMembers() {
 	}
 	c.members = newElectorate(c.cfg.Node, m, at)
 	c.tell(Event{Kind: MembershipChanged})
+	// These are indexed by position in the membership, and a position may now be another node's.
 	c.election.granted = make([]bool, len(c.members.voter))
 	c.election.asked = make([]bool, len(c.members.voter))
 	c.election.unanswered = make([]uint8, len(c.members.voter))
@@ -297,7 +299,7 @@ func (c *Core) covers(v codec.Vote) bool {
 		return v.Covers(c.vote, m.Mode)
 	}
 	return v.Covers(c.vote, codec.SeveralLeadersPerTerm) &&
-		(v.Covers(c.vote, codec.OneLeaderPerTerm) || v.Committed && c.vote.Committed)
+		(v.Covers(c.vote, codec.OneLeaderPerTerm) || (v.Committed && c.vote.Committed))
 }
 
 func (c *Core) setVote(v codec.Vote) {
@@ -314,6 +316,8 @@ func (c *Core) moveVote(v codec.Vote, spent bool) {
 		c.tell(Event{Kind: ElectionLost, Vote: c.vote})
 	}
 	c.vote, c.voteSeq, c.spent, c.resume = v, w.Seq, spent, false
+	// What was compared with the last leader's log says nothing about the next one's. Only the
+	// committed entries are certain to be in both.
 	c.verified, c.logObsolete = c.commit, false
 	c.election.newVote(v)
 	c.updateRole()

@@ -207,7 +207,7 @@ func (c *Core) wellFormedSender(in *Input) bool {
 // itself.
 func (c *Core) wellFormed(in *Input) bool {
 	m := &in.Message
-	if !c.wellFormedSender(in) || m.Kind != codec.MessageAppend && !in.Frame.IsZero() {
+	if !c.wellFormedSender(in) || (m.Kind != codec.MessageAppend && !in.Frame.IsZero()) {
 		return false
 	}
 	switch m.Kind {

@@ -153,9 +153,12 @@ func (c *Core) isVoter() bool { return c.members.self >= 0 && c.members.voter[c.
 // electable reports whether this node can be elected: an ordinary voter, or one that is needed.
 func (c *Core) electable() bool {
 	if c.BelowFloor() {
+		// This log may lack entries that were committed with its acknowledgement. The node would
+		// count its own vote for that log, and could win without them.
 		return false
 	}
 	if c.isVoter() {
+		// A witness has no commands, so it could not bring any follower up to date.
 		return !c.members.witness[c.members.self]
 	}
 	return c.needed()
@@ -283,6 +286,7 @@ func (c *Core) campaign(transfer bool) {
 	c.setVote(started.Vote)
 	c.tell(started)
 	c.election.behind, c.election.hurry = false, 0
+	// The votes of the last campaign were granted for another term and must not add up with these.
 	clear(c.election.granted)
 	c.election.reset(c)
 	c.askVoters(codec.Message{Vote: c.vote, Transfer: transfer}, c.voteSeq)
@@ -351,24 +355,34 @@ func (c *Core) voteRequest(in *Input) {
 	switch {
 	case !c.grants(in.Peer, m):
 		if !c.leaseRuns(in.Peer) {
+			// The term of a pre-vote is only a proposal, so there is no need to get above it.
 			if !m.PreVote && c.members.isVoter(in.Peer) {
 				c.election.termSeen = max(c.election.termSeen, m.Vote.Leader.Term)
 			}
 			c.letLearnerCampaign(m)
 			c.noteRefusal(c.cfg.Node, c.log.last, m.Log)
 		}
+		// A refusal promises nothing, so it does not wait for the disk. It carries this node's
+		// vote, which tells the candidate what term it has to exceed.
 		reply.Status, reply.Vote = codec.StatusRefused, c.vote
 		c.sendNow(in.Peer, codec.LaneControl, reply, codec.FrameMeta{})
 		return
 	case m.PreVote:
+		// Nothing is stored. A higher vote would make this node refuse its leader, which is the
+		// disruption that pre-votes are there to prevent.
 		c.sendNow(in.Peer, codec.LaneControl, reply, codec.FrameMeta{})
 		return
 	case c.vote != m.Vote:
+		// The candidate gets a whole timeout to win before this node competes with it. A repeated
+		// request skips this, so that it can't keep postponing this node's campaign.
 		c.setVote(m.Vote)
 		c.election.hurry = 0
 		c.endLearnerCampaign()
 		c.election.reset(c)
 	}
+	// The grant leaves only once the vote is durable, also if the request is a repeated one. A
+	// node that forgot its vote in a crash could vote for a rival, or acknowledge entries of the
+	// old leader that the new one lacks.
 	c.sendDurable(in.Peer, codec.LaneControl, reply, c.voteSeq)
 }
 
@@ -379,15 +393,28 @@ func (c *Core) grants(candidate codec.NodeID, m *codec.Message) bool {
 	newer := m.Log.Compare(c.log.last)
 	switch {
 	case c.members.membership != nil && newer <= 0 && !c.members.isVoter(candidate) && !c.wasVoter(candidate):
+		// Such a node may have been removed without hearing of it. Its campaigns must not raise
+		// the votes of the members (thesis 4.2.3).
 		return false
 	case !m.Transfer && c.leaseRuns(candidate):
+		// The leader may be answering reads on the promise that no other node is elected yet. In a
+		// transfer it has given up that lease itself.
 		return false
-	case !c.covers(m.Vote), m.Log.Compare(c.floor) < 0:
+	case !c.covers(m.Vote):
+		// This node has promised its vote to a rival or to a later leadership.
+		return false
+	case m.Log.Compare(c.floor) < 0:
+		// This node has lost entries that it may have acknowledged. Comparing with what is left of
+		// its log would let a candidate win without them.
 		return false
 	case m.Log.Compare(c.committedElsewhere) < 0:
+		// The candidate lacks a committed entry. This log may lack it too, if the disk was
+		// restored without any peer being able to prove that.
 		return false
 	}
-	return newer >= 0 // Raft 5.4.1
+	// Every election quorum shares a voter with the write quorum of each committed entry. That
+	// voter refuses an older log here, so the winner has all committed entries (Raft 5.4.1).
+	return newer >= 0
 }
 
 func (c *Core) voteReply(in *Input) {
@@ -403,11 +430,15 @@ func (c *Core) voteReply(in *Input) {
 	}
 	switch {
 	case m.Status == codec.StatusOK:
+		// A grant may be a late answer to an earlier campaign. The voter has promised nothing for
+		// this one then.
 		if m.Vote == c.vote {
 			e.granted[position] = true
 			c.countVotes()
 		}
 	case uncommitted(m.Vote) != c.vote && c.covers(uncommitted(m.Vote)):
+		// The voter is past this campaign and will never grant it. Resigning draws a new timeout,
+		// so the timeout can only be shortened afterwards.
 		refusedForTerm := e.refusedForTerm(c, m)
 		c.resign(m.Vote)
 		if refusedForTerm {
@@ -455,6 +486,9 @@ func (c *Core) flushedAsCandidate(in *Input) {
 }
 
 func (c *Core) countVotes() {
+	// No node leads before its own vote is durable, not even a sole voter, which waits for no
+	// answers. After a crash it could otherwise win under the same leader ID again, and give other
+	// entries the log IDs that it has already sent.
 	if c.members.self >= 0 {
 		c.election.granted[c.members.self] = c.voteSeq <= c.flushedSeq
 	}

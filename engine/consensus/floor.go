@@ -38,9 +38,17 @@ func (c *Core) wentBack(in *Input) {
 	c.floor = c.cfg.floorAt(in.Log)
 	lacks := c.BelowFloor()
 	if lacked && !lacks {
+		// The deadline may have passed while the node could not be elected. Without a new timeout
+		// it would campaign at once.
 		c.election.reset(c)
 	}
-	if c.resume = c.resume && !lacks; c.role == Candidate && lacks {
+	if !lacks {
+		return
+	}
+	// A campaign, or an attempt to resume a leadership, may have begun before the loss was known.
+	// Neither checks the floor again, so the answers could still make this node the leader.
+	c.resume = false
+	if c.role == Candidate {
 		c.stepDown()
 	}
 }
@@ -68,6 +76,8 @@ func (c *Core) Held() []Held {
 func (c *Core) held() (held []Held) {
 	for i := range c.lead.peers {
 		if p := &c.lead.peers[i]; p.node != c.cfg.Node {
+			// Only committed entries count. A later leader may truncate the others, and the peer
+			// would then be mistaken for a node whose disk was restored.
 			held = append(held, Held{Node: p.node, Term: c.lead.term, Index: min(p.match, c.commit)})
 		}
 	}

@@ -41,7 +41,7 @@ func (c *Core) checkInvariants() {
 		c.broken("snapshot of %v, commit %d", c.snapshot, c.commit)
 	case c.flushedSeq < b.flushedSeq || c.flushedSeq > c.seq || c.seq < b.seq || c.seq > b.seq+1:
 		c.broken("writes %d flushed of %d after %d of %d", c.flushedSeq, c.seq, b.flushedSeq, b.seq)
-	case c.log.flushed > last || c.log.flushed < c.log.base.Index && c.log.flushed > 0:
+	case c.log.flushed > last || (c.log.flushed < c.log.base.Index && c.log.flushed > 0):
 		c.broken("flushed %d, log from %v to %v", c.log.flushed, c.log.base, c.log.last)
 	case c.verified < c.commit || c.verified > last:
 		c.broken("verified %d, commit %d, last entry %v", c.verified, c.commit, c.log.last)

@@ -8,7 +8,7 @@ func (c *Core) checkCostly() {
 	c.checkLog()
 	c.checkPending()
 	for i := range c.reads.n {
-		if r := c.reads.at(i); r.after > c.now || i > 0 && r.after < c.reads.at(i-1).after {
+		if r := c.reads.at(i); r.after > c.now || (i > 0 && r.after < c.reads.at(i-1).after) {
 			c.broken("read %d of %d counts what is sent after %d, at %d", i, c.reads.n, r.after, c.now)
 		}
 	}
@@ -43,17 +43,17 @@ func (c *Core) checkLog() {
 	next, run := l.base.Index+1, 0
 	leader := l.base.Leader
 	for i, m := range l.memberships {
-		if i > 0 && m.id.Index <= max(l.memberships[i-1].id.Index, l.base.Index) || m.id.Index > l.last.Index {
+		if (i > 0 && m.id.Index <= max(l.memberships[i-1].id.Index, l.base.Index)) || m.id.Index > l.last.Index {
 			c.broken("membership %d of entry %v, log from %v to %v", i, m.id, l.base, l.last)
 		}
 	}
 	for i := range l.frames.Len() {
 		ref := l.frames.At(i)
-		if i == 0 && ref.first != l.base.Index+1 || i > 0 && ref.first <= l.frames.At(i-1).first || ref.first > l.last.Index {
+		if (i == 0 && ref.first != l.base.Index+1) || (i > 0 && ref.first <= l.frames.At(i-1).first) || ref.first > l.last.Index {
 			c.broken("frame %d starts at %d, last entry %v", i, ref.first, l.last)
 		}
 		if run < len(l.runs) && l.runs[run].first == ref.first {
-			if order := l.runs[run].leader.Compare(leader); order < 0 || order == 0 && run > 0 {
+			if order := l.runs[run].leader.Compare(leader); order < 0 || (order == 0 && run > 0) {
 				c.broken("run of %v after %v", l.runs[run].leader, leader)
 			}
 			leader = l.runs[run].leader

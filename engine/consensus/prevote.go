@@ -19,6 +19,8 @@ func (c *Core) preVote() {
 	if c.members.self >= 0 {
 		e.asked[c.members.self] = true
 	}
+	// A node that is a quorum by itself may have nobody to ask, and no reply would start its
+	// campaign.
 	if c.members.elected(e.asked) {
 		c.campaign(false)
 		return
@@ -35,6 +37,8 @@ func (c *Core) preVoteReply(in *Input) {
 	if !m.PreVote || e.asking.IsZero() || position < 0 || !c.members.voter[position] {
 		return
 	}
+	// A node that asks to resume its leadership uses pre-votes as its question. Counting the
+	// answers here would start an election instead; see restore.go.
 	if c.resume {
 		c.resumeReply(position, m)
 		return

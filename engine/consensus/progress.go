@@ -73,12 +73,14 @@ type progress struct {
 // follows reports whether the peer accepts appends: it streams, or did and has answered since messages were last lost.
 // The second case covers streams that broke only because an answer was late, as on a busy machine.
 func (p *progress) follows() bool {
-	return p.state == stateStream || p.state == stateProbe && p.match > 0 && p.answered > p.downAt
+	return p.state == stateStream || (p.state == stateProbe && p.match > 0 && p.answered > p.downAt)
 }
 
 // holds returns the index up to which the peer's copies count.
 func (p *progress) holds() codec.Index {
 	if p.lost {
+		// The peer has denied entries that it had acknowledged, so its match no longer says what
+		// is on its disk.
 		return 0
 	}
 	return p.match
@@ -86,7 +88,7 @@ func (p *progress) holds() codec.Index {
 
 // roomFor reports whether the window has room for a frame. One frame may always be in flight.
 func (p *progress) roomFor(size int, cfg *Config) bool {
-	if p.inflight.n == 0 || p.inflight.n < cfg.WindowFramesMax && p.inflightBytes+size <= p.window.bytes {
+	if p.inflight.n == 0 || (p.inflight.n < cfg.WindowFramesMax && p.inflightBytes+size <= p.window.bytes) {
 		return true
 	}
 	p.window.limits = true

@@ -44,6 +44,9 @@ func (c *Core) readRequest(in *Input) {
 }
 
 func (c *Core) awaitRead(r waitingRead) {
+	// A new leader's commit index may be behind what its predecessor has acknowledged to clients.
+	// All of that lies before this leader's first entry, so the read waits at least for that
+	// entry.
 	r.index, r.after = max(c.commit, c.lead.first), max(c.lead.sentAt, c.now-1)
 	c.reads.push(r)
 }

@@ -10,7 +10,7 @@ import (
 // current leader is alive.
 func (c *Core) follow(from codec.NodeID, m *codec.Message) bool {
 	unknownSender := c.members.membership != nil && c.members.position(from) < 0
-	if !c.covers(m.Vote) || unknownSender && m.Vote != c.vote && c.leaderIsAlive() {
+	if !c.covers(m.Vote) || (unknownSender && m.Vote != c.vote && c.leaderIsAlive()) {
 		return false
 	}
 	if m.Vote != c.vote {
@@ -81,7 +81,8 @@ func (c *Core) ExcludesCommitted(id codec.LogID) bool { return !id.IsZero() && c
 // here. Passing it to Step would end in [ErrCommittedConflict]. It returns false for a log that began with a recovery,
 // which becomes obsolete instead.
 func (c *Core) Contradicts(m *codec.Message) bool {
-	if m.Kind != codec.MessageAppend && m.Kind != codec.MessageSnapshot || !c.contradicts(m.Log) || !m.Vote.Committed || m.Vote.Compare(c.vote) < 0 {
+	extendsLog := m.Kind == codec.MessageAppend || m.Kind == codec.MessageSnapshot
+	if !extendsLog || !c.contradicts(m.Log) || !m.Vote.Committed || m.Vote.Compare(c.vote) < 0 {
 		return false
 	}
 	_, recovered := c.log.recovered()
@@ -112,6 +113,9 @@ func (c *Core) appendRequest(in *Input) {
 		return
 	}
 	if !c.log.matches(m.Log) {
+		// A frame may only follow the entry that it follows in the leader's log, or equal log IDs
+		// would no longer mean equal logs. The hint lets the leader skip a whole leadership with
+		// its next probe; see probe.go.
 		reply.Status, reply.Log = codec.StatusConflict, c.log.lastNotAbove(m.Log.Index, m.Log.Leader)
 		c.sendDurable(in.Peer, codec.LaneAppend, reply, c.voteSeq)
 		return
@@ -131,6 +135,8 @@ func (c *Core) appendRequest(in *Input) {
 func (c *Core) acknowledge(to codec.NodeID, reply codec.Message, last codec.Index) {
 	reply.Status = codec.StatusOK
 	reply.Log, _ = c.log.idAt(last)
+	// The leader counts this answer towards a commit, so a crash must not take back what it says.
+	// Entries that are not flushed yet may be in any pending write, so it waits for the newest.
 	rests := c.voteSeq
 	if c.log.flushed < last {
 		rests = c.seq
@@ -147,6 +153,8 @@ func (c *Core) takeFrame(in *Input) bool {
 	}
 	first := c.log.firstDifference(&f)
 	if first > f.Last() {
+		// The append is a late or repeated one. Entries after the frame may have been acknowledged
+		// since, and truncating them could lose committed ones.
 		return true
 	}
 	if first <= c.log.last.Index {
@@ -159,6 +167,8 @@ func (c *Core) takeFrame(in *Input) bool {
 		w := c.write()
 		w.HasTruncate, w.Truncate = true, first-1
 		c.verified = min(c.verified, first-1)
+		// A membership is in effect from when it is appended. If it stayed after its entry is
+		// gone, this node would count votes by a membership that the cluster never adopted.
 		if c.log.truncate(first - 1) {
 			c.refreshMembers()
 		}
@@ -186,6 +196,9 @@ func (c *Core) noteAnswered(in *Input) {
 func (c *Core) verify(index, leaderCommit codec.Index) {
 	c.verified = max(c.verified, index)
 	before := c.commit
+	// The leader's commit index refers to the leader's log. Beyond verified, this log may have
+	// other entries at those indexes, which must never be applied. A late message or a new leader
+	// may also report less than this node knows.
 	c.commit = max(c.commit, min(leaderCommit, c.verified))
 	if before < c.members.at.Index && c.commit >= c.members.at.Index {
 		c.updateRole() // a voter of only the previous membership is no longer needed

@@ -73,6 +73,8 @@ func (c *Core) becomeLeader() {
 	c.election.hasCampaigned, c.election.learnerMayCampaign = false, false
 	clear(c.election.unanswered)
 	c.updatePeers()
+	// Entries of earlier leaders are committed only along with one of this leadership. Without the
+	// blank entry they, and all reads and membership changes, would wait for a proposal.
 	c.appendBlank()
 	c.heartbeats(true)
 	for i := range l.peers {
@@ -113,6 +115,8 @@ func (c *Core) updatePeers() {
 			c.probe(p)
 		}
 	}
+	// Only removed peers still have a request here. They may yet campaign with votes that ignore
+	// leases, and their progress, which records that, is about to be dropped.
 	for i := range before {
 		l.leaseWaived = l.leaseWaived || before[i].campaignRequest != 0
 	}
@@ -270,6 +274,8 @@ func (c *Core) appendReply(in *Input) {
 
 // answers reports whether an answer belongs to this leadership, and notes when the answered message was sent.
 func (c *Core) answers(p *progress, m *codec.Message) bool {
+	// A leader that resumes after a restart has the same vote as before, so only the stream number
+	// tells that an answer was meant for its earlier life.
 	if m.Stream < c.lead.base || m.Stream > c.lead.streams {
 		return false
 	}
@@ -277,14 +283,18 @@ func (c *Core) answers(p *progress, m *codec.Message) bool {
 		c.refusedBy(p, m)
 		return false
 	}
+	// An answer under another vote does not show that the peer follows this leadership.
 	if m.Vote != c.vote {
 		return false
 	}
-	// Another entry with such a log id exists, so this leadership must end.
+	// The peer has entries of this leadership that this log has lost. Further proposals would give
+	// other entries the same log IDs, so the leadership must end.
 	if c.Outlived(m) {
 		c.stepDown()
 		return false
 	}
+	// Leases and reads count from when the message was sent, not from when its answer arrived. The
+	// answer may have been delayed for so long that the peer has voted for another node since.
 	if stamp := Instant(m.Stamp); stamp >= c.lead.since && stamp <= c.now {
 		if stamp >= p.answered {
 			p.apply = applyOf(m)
@@ -307,7 +317,10 @@ func (c *Core) refusedBy(p *progress, m *codec.Message) {
 		c.lead.learnerTerm = max(c.lead.learnerTerm, m.Vote.Leader.Term)
 		return
 	}
-	if m.Vote.Compare(c.vote) <= 0 || !c.covers(uncommitted(m.Vote)) && Instant(m.Stamp) < c.lead.since {
+	if m.Vote.Compare(c.vote) <= 0 {
+		return
+	}
+	if !c.covers(uncommitted(m.Vote)) && Instant(m.Stamp) < c.lead.since {
 		return
 	}
 	switch {
@@ -343,6 +356,8 @@ func (c *Core) campaignAboveLearner() bool {
 
 // handleAck handles an acknowledgement: the peer's log is durable and matches this one up to the entry in m.
 func (c *Core) handleAck(p *progress, m *codec.Message) {
+	// The index alone is not enough. If the peer has another entry there, counting it would commit
+	// an entry that the peer does not hold.
 	if !c.log.matches(m.Log) {
 		c.malformed++
 		c.probeMissing(p, m.Log)

@@ -15,7 +15,7 @@ import (
 // its log is obsolete. Such a node votes and accepts appends, but can't apply anything. It campaigns after all others
 // and transfers any leadership that it gets. A witness never needs a state.
 func (c *Core) wantsSnapshot() bool {
-	return c.logObsolete || c.snapshot.Index < c.log.base.Index && !c.members.isWitness(c.members.self)
+	return c.logObsolete || (c.snapshot.Index < c.log.base.Index && !c.members.isWitness(c.members.self))
 }
 
 func (c *Core) install(in *Input) {
@@ -111,6 +111,8 @@ func (c *Core) take(in *Input) {
 		return
 	case id.Index <= c.commit:
 	case c.log.holds(id):
+		// The log stays. Its entries after the snapshot may have been acknowledged, and the leader
+		// may have committed them with this copy.
 		c.verify(id.Index, id.Index)
 	default:
 		c.jumpTo(cloneBase(in.Base))

@@ -36,7 +36,7 @@ func (c *Core) beforeRecovery(in *Input) (before codec.LogID, ask bool) {
 	at := in.Message.Log
 	own, recovered := c.log.recovered()
 	if !recovered || own.Index > c.commit || own.Index <= c.log.base.Index+1 || !in.Frame.IsZero() || c.logObsolete ||
-		in.Message.Vote.Leader.Term <= own.Leader.Term || at.Index > c.commit || at.Index >= own.Index && c.log.holds(at) {
+		in.Message.Vote.Leader.Term <= own.Leader.Term || at.Index > c.commit || (at.Index >= own.Index && c.log.holds(at)) {
 		return codec.LogID{}, false
 	}
 	before, _ = c.log.idAt(own.Index - 1)

@@ -86,7 +86,7 @@ func (c *Core) setTarget(to codec.NodeID) {
 // its voters.
 func (c *Core) remainsVoter(id codec.NodeID) bool {
 	m := c.members.membership
-	return m.Stays(id) || !m.Transient && m.IsVoter(id)
+	return m.Stays(id) || (!m.Transient && m.IsVoter(id))
 }
 
 // checkTarget returns the reason why a node can't take over the leadership. A new transfer replaces one whose target is

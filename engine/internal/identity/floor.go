@@ -70,6 +70,8 @@ func (r *Registry) Leave(group codec.GroupID, state *codec.LogState, done func(e
 	last, removals := lastOf(state), uint32(1)
 	if state.Removed != nil {
 		removals += state.Removed.Lives
+		// The group may be removed again before it has caught up. The floor of the earlier removal
+		// is then beyond this log, and must not be lowered.
 		if former, _ := b.former(state); former.Compare(last) > 0 {
 			last = former
 		}
@@ -127,6 +129,8 @@ func lastEntry(end uint64, vote codec.LeaderID) codec.LogID {
 
 // endOf is the reverse of lastEntry.
 func endOf(last codec.LogID, vote codec.LeaderID) uint64 {
+	// Where the exact ID does not fit, it is rounded up. A floor that is too high only withholds a
+	// vote, but one that is too low could elect a node that lacks committed entries.
 	switch {
 	case last.IsZero():
 		return endEmpty

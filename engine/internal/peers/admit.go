@@ -55,6 +55,8 @@ func (t *Table) isRaft(m *codec.Message) bool { return m.Group == t.cfg.Group &&
 func (t *Table) judge(p *peer, in *codec.Packet, frame *codec.FrameMeta) verdict {
 	m := &in.Message
 	if !p.trust.trusted {
+		// If a vote or an acknowledgement counted before the peer's disk is durably recorded, a
+		// crash could erase the record, and this node would accept the same ID with an empty disk.
 		_, saving := t.store.Trusts(p.id)
 		return verdict{refusedBy: ruleDisk, later: saving}
 	}
@@ -76,6 +78,8 @@ func (t *Table) judge(p *peer, in *codec.Packet, frame *codec.FrameMeta) verdict
 	case m.Kind == codec.MessageRead && t.core.Unproven(p.id): // with a diverged log, the peer could serve an old state
 		return verdict{refusedBy: ruleDigest, later: true}
 	case t.core.Contradicts(m):
+		// The core would stop with ErrCommittedConflict. Refusing the leader here keeps this node
+		// and its committed entries available.
 		return verdict{refusedBy: ruleCommitted, divergedAt: m.Log}
 	}
 	if at := t.history.compare(frame, in.Frame); !at.IsZero() {

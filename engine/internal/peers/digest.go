@@ -53,7 +53,7 @@ func (t *Table) DigestAt(index codec.Index) control.LogDigest {
 // matchesUpTo reports whether a peer has just shown that its log is the same as this one up to an entry.
 func (t *Table) matchesUpTo(p *peer, entry codec.LogID) bool {
 	ours := t.history.at(entry)
-	return ours.Origin != 0 && p.digest.sumAt(entry) == ours
+	return isKnown(ours) && p.digest.sumAt(entry) == ours
 }
 
 // handleDigest compares a peer's digest with this log's.
@@ -61,7 +61,7 @@ func (t *Table) handleDigest(p *peer, m control.Digest) {
 	h := &t.history
 	if h.witness { // it has no entries to compare, and repeats its leader's digest with each vote
 		if p.id == t.member.Status().Leader {
-			h.known, h.knownSum = m.Entry, m.Sum
+			h.repeated = control.Digest{Entry: m.Entry, Sum: m.Sum}
 		}
 		return
 	}
@@ -72,6 +72,8 @@ func (t *Table) handleDigest(p *peer, m control.Digest) {
 			t.sendOtherCommitted(p, m.Entry)
 		}
 		if m.WithAppends && t.core.Leads() {
+			// This leader may write an entry with that log ID before the peer's reply arrives; see
+			// [Table.compareAhead].
 			p.digest.ahead = m
 		}
 		return
@@ -101,20 +103,34 @@ func (t *Table) compareDigest(p *peer, m control.Digest) (answer bool) {
 	framesDiffer := !endsFrame && sameOrigin && h.splitsFrame(m.Entry.Index)
 	switch {
 	case !endsFrame && !framesDiffer:
+		// This log has no sum at that entry, so it can neither compare the digest nor adopt it.
 		return false
 	case endsFrame && theirs == ours:
+		// The logs are the same up to the entry. That ends a conflict only if it covers the place
+		// where they differed, since diverged logs still share their beginning.
 		p.digest.matched = max(p.digest.matched, m.Entry.Index)
 		if p.conflict.kind == Diverged && m.Entry.Index >= p.conflict.divergedAt.Index {
 			p.conflict.clear()
 		}
-		return m.WithAppends // a leader that has rejected this node hears nothing else from it
+		// A leader that has rejected this node drops its replies, so only a digest can show it
+		// that the logs match again. Answers are not answered, or the exchange would never end.
+		return m.WithAppends
 	case sameOrigin:
+		// The digests are comparable and differ, or the frames do: one log ID stands for two
+		// different logs. Only a new conflict is answered, or two diverged nodes would send each
+		// other their digests for ever.
 		return t.reject(p, Diverged, m.Entry)
-	case ours.Origin == fromBeginning: // no other origin is better, so the peer should take this one
+	case ours.Origin == fromBeginning:
+		// From here on the origins differ, so nothing can be compared until one node adopts the
+		// other's. This digest covers the whole log and is never given up; the answer offers it.
 		return true
-	case t.acceptsDigestFrom(p.id, theirs.Origin == fromBeginning || ours.Origin == 0):
+	case t.acceptsDigestFrom(p.id, theirs.Origin == fromBeginning || !isKnown(ours)):
+		// This node has no digest or one of a random origin, and takes the peer's on trust. That
+		// can't reveal a difference up to this entry, but it reveals every later one.
 		h.adopt(mark, theirs)
-		for _, other := range t.peers { // they got a digest of the old origin
+		// The peers got a digest of the old origin. Forgetting their streams sends each the new
+		// one before its next append.
+		for _, other := range t.peers {
 			other.digest.stream = 0
 		}
 	}
@@ -140,7 +156,8 @@ func (t *Table) handleDiverged(p *peer, m control.Diverged) {
 // proveDiverged sends a rejected peer the digest that differs. Its answer shows whether the logs match again.
 func (t *Table) proveDiverged(p *peer) {
 	at := p.conflict.divergedAt
-	if t.history.at(at).Origin == 0 {
+	if !isKnown(t.history.at(at)) {
+		// There is no proof to send, but the peer can at least tell its callers why it is ignored.
 		t.member.SendControl(p.id, control.Diverged{Node: p.id, Entry: at})
 		return
 	}
@@ -158,7 +175,7 @@ func (t *Table) SendSnapshotDigest(to codec.NodeID, entry codec.LogID, sum contr
 }
 
 func (t *Table) sendDigest(to codec.NodeID, m control.Digest) {
-	if m.Sum.Origin != 0 {
+	if isKnown(m.Sum) {
 		t.member.SendControl(to, m)
 	}
 }
@@ -178,7 +195,10 @@ func (t *Table) sendDigestBefore(p *peer, s *consensus.Send) {
 		return
 	}
 	p.digest.stream = m.Stream
-	if h.origin == 0 && !h.witness { // no peer has sent a digest, so perhaps none knows one
+	if !h.hasDigests() && !h.witness {
+		// No peer has sent a digest, so perhaps none knows one, and logs would never be compared.
+		// The leader makes one up. Its origin is random, so that it is not compared with one that
+		// another leader made up, and even, so that it is not fromBeginning.
 		origin := mix(t.cfg.Life^uint64(m.Vote.Leader.Term)) &^ 1
 		h.adopt(h.last(), control.LogDigest{Origin: origin, Digest: mix(uint64(t.member.Now()))})
 	}

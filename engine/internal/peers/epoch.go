@@ -17,6 +17,11 @@ func epochAfter(e control.Epoch, nonce uint16) control.Epoch {
 	return next
 }
 
+// endsRollback reports whether a node began an epoch because it had caught up after a rollback. It
+// has forgotten some earlier epochs, so [Table.endRollback] names none. The only other epoch
+// without predecessors is a disk's first.
+func endsRollback(e control.Epoch) bool { return e.Previous == 0 && e.Number != 1 }
+
 // removedSince reports whether the group was removed from a node after its known epoch. The node has lost its log since, by
 // design, and kept its vote.
 func removedSince(known, now control.Epoch) bool { return known.Number < now.Since }
@@ -27,12 +32,17 @@ func rolledBack(known, now control.Epoch) bool {
 		return false
 	}
 	if now.Number == known.Number {
+		// Another nonce means that two boots have counted up from the same state of the disk. A
+		// lower index means that the disk has lost committed entries within the epoch.
 		return now.Nonce != known.Nonce || now.Index < known.Index
 	}
-	epochsAgo := uint64(now.Number - known.Number) // wraps around if now is older, and then finds no mark
+	// A copy that was started often enough has a greater number than the known epoch, so numbers
+	// alone would miss it. But it does not have that epoch among its predecessors. If now is older
+	// or too far ahead, the shift leaves no mark, and the numbers decide.
+	epochsAgo := uint64(now.Number - known.Number)
 	mark := now.Previous >> (8 * (epochsAgo - 1)) & 0xff
 	if mark != 0 && mark != markOf(known) {
-		return true // the known epoch is none of this copy's
+		return true
 	}
 	return now.Number < known.Number || now.Term < known.Term || now.Index < known.Index
 }

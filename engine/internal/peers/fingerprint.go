@@ -140,7 +140,10 @@ func (t *Table) AddVoteInfo(to codec.NodeID, m *codec.Message) {
 		return
 	}
 	if t.cfg.Witness && m.Kind == codec.MessageVoteReply {
-		t.sendDigest(to, control.Digest{Entry: t.history.known, Sum: t.history.knownSum})
+		// A witness compares only log IDs, so it would also vote for a candidate whose log has
+		// diverged. The digest goes first, so that such a candidate rejects the witness before it
+		// counts the vote.
+		t.sendDigest(to, t.history.repeated)
 	}
 	control.VoteInfo{Fingerprint: t.fingerprint, Kind: control.KindOf(t.cfg.Witness)}.AddTo(m)
 }

@@ -82,6 +82,8 @@ func (t *Table) NoteDisconnected(id codec.NodeID) (wasReachable bool) {
 func (t *Table) sendHellos() {
 	now := t.member.Now()
 	for _, p := range t.peers {
+		// If a peer remembered an epoch that a crash then erased here, it would take this disk for
+		// an older copy at the next start.
 		if p.hello.attempts == 0 || now < p.hello.sendAt || t.store.DurableEpoch() != t.disk.epoch.Number {
 			continue
 		}
@@ -103,8 +105,10 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 		known = control.Epoch{Term: known.Term}
 		t.member.Step(consensus.Input{Kind: consensus.InputAllowReversion, Peer: p.id})
 	}
-	// An epoch without predecessors, other than the first, only says that the peer has caught up after a rollback.
-	logMayDiffer := !sameEpoch(known, m.Epoch) && (m.Epoch.Previous != 0 || m.Epoch.Number == 1)
+	// A peer begins an epoch when it starts or a leader replaces its entries, so what was found
+	// out about its log may be outdated. If the logs still differ, the digests show that again.
+	// The epoch that ends a rollback only says that the peer has caught up.
+	logMayDiffer := !sameEpoch(known, m.Epoch) && !endsRollback(m.Epoch)
 	if logMayDiffer {
 		p.hello.otherCommitted = codec.LogID{}
 	}
@@ -116,7 +120,9 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 	case rolledBack(known, m.Epoch):
 		t.sendStaleDisk(p.id, known)
 	case p.trust.wasMember:
-		known.Number, known.Nonce = m.Epoch.Number, m.Epoch.Nonce // its term and index may not be durable or committed there
+		// The term and index in a Hello may not be durable or committed at the peer. If they were
+		// stored, an ordinary crash or truncation there would look like a rollback.
+		known.Number, known.Nonce = m.Epoch.Number, m.Epoch.Nonce
 		t.store.SaveEpoch(p.id, known)
 	default:
 		p.hello.earlyEpoch, p.hello.earlyDisk = m.Epoch, t.store.Disk(p.id)

@@ -16,13 +16,21 @@ import (
 // A witness has no frames. With each vote it repeats the newest digest that its leader has sent, so that a candidate with another
 // log does not count the vote.
 type history struct {
-	core     *consensus.Core
-	witness  bool
-	origin   uint64
-	offset   uint64                  // digest = offset + sum
-	marks    blocks.List[digestMark] // ascending: the entry before the first one in the log, then one per frame
-	known    codec.LogID             // the last entry of this node's snapshot; on a witness, the entry whose digest its leader has sent
-	knownSum control.LogDigest       // that digest
+	core    *consensus.Core
+	witness bool
+	// origin says where the digests come from: [fromBeginning], a leader's random choice, or
+	// [noOrigin] while there are none. Only digests of one origin can be compared.
+	origin uint64
+	// offset turns the sum of a mark into its digest: digest = offset + sum.
+	offset uint64
+	// marks ascend. The first is the entry from which the sums count, then each frame has one.
+	marks blocks.List[digestMark]
+	// snapshot is the last entry of the snapshot with which this node started, and snapshotSum
+	// the digest that was stored with it.
+	snapshot    codec.LogID
+	snapshotSum control.LogDigest
+	// repeated is the digest that a witness sends with its votes: the newest from its leader.
+	repeated control.Digest
 }
 
 // digestMark is the sum up to the last entry of a frame.
@@ -31,21 +39,34 @@ type digestMark struct {
 	sum  uint64
 }
 
-// fromBeginning is the origin of digests over whole logs. Random origins are even.
-const fromBeginning = 1
+const (
+	// noOrigin is the origin of a digest that is unknown.
+	noOrigin = 0
+	// fromBeginning is the origin of digests over whole logs. Random origins are even.
+	fromBeginning = 1
+)
+
+// isKnown reports whether a digest says anything about a log.
+func isKnown(d control.LogDigest) bool { return d.Origin != noOrigin }
+
+// hasDigests reports whether the digests of this log's frames are known.
+func (h *history) hasDigests() bool { return h.origin != noOrigin }
 
 // newHistory reads the log of a member.
 func newHistory(core *consensus.Core, witness bool, state *codec.LogState) history {
-	h := history{core: core, witness: witness, known: state.Snapshot.ID, knownSum: state.Past}
+	h := history{core: core, witness: witness, snapshot: state.Snapshot.ID, snapshotSum: state.Past}
 	if witness {
+		h.repeated = control.Digest{Entry: state.Snapshot.ID, Sum: state.Past}
 		return h
 	}
 	h.reset(state.Base.ID, control.LogDigest{})
 	for f, sum := range state.All() {
 		h.add(f, sum)
 	}
-	if m, ok := h.find(h.known.Index); ok && h.origin == 0 {
-		h.adopt(m, h.knownSum)
+	// The frames of a purged log give only the differences between its digests. The one that was
+	// stored with the snapshot fixes all of them.
+	if m, ok := h.find(h.snapshot.Index); ok && !h.hasDigests() {
+		h.adopt(m, h.snapshotSum)
 	}
 	return h
 }
@@ -60,8 +81,8 @@ func (h *history) reset(id codec.LogID, told control.LogDigest) {
 		h.origin, h.offset = fromBeginning, 0
 	case isFirst(id):
 		h.origin, h.offset = fromBeginning, firstDigest(id)
-	case id == h.known: // the log begins with this node's own snapshot
-		h.origin, h.offset = h.knownSum.Origin, h.knownSum.Digest
+	case id == h.snapshot:
+		h.origin, h.offset = h.snapshotSum.Origin, h.snapshotSum.Digest
 	}
 }
 
@@ -96,16 +117,20 @@ func (h *history) add(f *codec.FrameMeta, checksum uint32) {
 		return
 	}
 	if checksum == 0 && !isFirst(codec.LogID{Leader: f.Leader, Index: f.First}) {
+		// Every later digest would include this frame. No digest is better than a wrong one, which
+		// would make an equal log look diverged. [Table.compareDigest] gets one from a peer again.
 		h.reset(f.LastID(), control.LogDigest{})
 		return
 	}
 	h.marks.Push(digestMark{last: f.Last(), sum: h.last().sum + frameDigest(f, checksum)})
 }
 
+// adopt takes over the digest of one frame's end, and with it those of all the others.
 func (h *history) adopt(at digestMark, known control.LogDigest) {
 	h.origin, h.offset = known.Origin, known.Digest-at.sum
 }
 
+// find returns the mark at an index, or false if no known frame ends there.
 func (h *history) find(index codec.Index) (digestMark, bool) {
 	i := h.marks.FindLast(func(m *digestMark) bool { return m.last <= index })
 	if i < 0 || h.marks.At(i).last != index {
@@ -116,7 +141,7 @@ func (h *history) find(index codec.Index) (digestMark, bool) {
 
 // at returns the digest of an entry, zero if unknown.
 func (h *history) at(id codec.LogID) control.LogDigest {
-	if h.witness || h.origin == 0 || id.Index == 0 || !h.core.Holds(id) {
+	if h.witness || !h.hasDigests() || id.Index == 0 || !h.core.Holds(id) {
 		return control.LogDigest{}
 	}
 	m, ok := h.find(id.Index)
@@ -135,13 +160,20 @@ func (h *history) wrote(w *codec.LogWrite, meta *codec.FrameMeta, came codec.Fra
 		if _, ends := h.find(w.Truncate); ends {
 			h.marks.Cut(h.marks.FindLast(func(m *digestMark) bool { return m.last <= w.Truncate }) + 1)
 		} else {
-			h.reset(codec.LogID{Index: w.Truncate, Leader: codec.LeaderID{Term: 1}}, control.LogDigest{})
+			// No sum is known where the log now ends, as when a frame is cut in two, so the
+			// digests are lost. Only the index of this ID is real. Its leader is made up so that
+			// reset can't take it for an entry whose digest it knows: a cluster's first entry has
+			// term 0, and a real leader of term 1 has a node ID.
+			unknownEntry := codec.LogID{Index: w.Truncate, Leader: codec.LeaderID{Term: 1}}
+			h.reset(unknownEntry, control.LogDigest{})
 		}
 	}
 	if !w.Frame.IsZero() {
 		sum := w.Frame.Checksum()
 		if !came.IsZero() && len(came.Bytes()) != len(w.Frame.Bytes()) {
-			sum = 0 // a part of a frame has a checksum of its own
+			// Only the part of the frame that this log lacked was written. Its checksum is not
+			// that of the leader's frame, so it counts as unknown.
+			sum = 0
 		}
 		h.add(meta, sum)
 	}
@@ -169,12 +201,16 @@ func (h *history) compare(meta *codec.FrameMeta, frame codec.Frame) codec.LogID 
 		return codec.LogID{}
 	}
 	if base := (codec.LogID{Leader: meta.Leader, Index: h.marks.At(0).last}); meta.First <= base.Index {
-		if meta.Last() > base.Index && h.origin != 0 && h.core.Holds(base) { // only ends of frames have a digest, and so another frame ends here
+		// There is no sum to compare before the first mark. But only the end of a frame has a
+		// digest, so a frame that runs past that entry is not the one that this log had.
+		if meta.Last() > base.Index && h.hasDigests() && h.core.Holds(base) {
 			return base
 		}
 		return codec.LogID{}
 	}
 	if !h.core.Holds(codec.LogID{Leader: meta.Leader, Index: meta.First}) {
+		// The frame is new, or conflicts by its log ID, which the core resolves. Only equal log
+		// IDs can hide different entries.
 		return codec.LogID{}
 	}
 	before := h.marks.FindLast(func(m *digestMark) bool { return m.last < meta.First })

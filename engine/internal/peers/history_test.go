@@ -59,7 +59,7 @@ func TestDigestAfterRestart(t *testing.T) {
 // TestLogBeginsWithOwnSnapshot: a log that is replaced by the node's own snapshot goes on with the digest saved there.
 func TestLogBeginsWithOwnSnapshot(t *testing.T) {
 	id, saved := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 2}, Index: 29}, codec.Past{Origin: fromBeginning, Digest: 7}
-	h := history{known: id, knownSum: saved}
+	h := history{snapshot: id, snapshotSum: saved}
 	if h.reset(id, codec.Past{}); h.origin != saved.Origin || h.offset != saved.Digest {
 		t.Errorf("digest %d from %d, want %+v", h.offset, h.origin, saved)
 	}

@@ -92,6 +92,8 @@ func (t *Table) ownProgress() control.Epoch {
 // provesRollback reports whether a StaleDisk is about the current epoch. It may be a late answer to a Hello of the last process.
 func (t *Table) provesRollback(m control.StaleDisk) bool {
 	own := t.ownProgress()
+	// Hellos wait until the epoch is durable, so before that no peer can be answering one of this
+	// epoch.
 	wasTold := own.Number > 0 && own.Number == t.store.DurableEpoch()
 	return wasTold && rolledBack(m.Remembered, own)
 }
@@ -106,13 +108,19 @@ func (t *Table) handleStaleDisk(p *peer, m control.StaleDisk) {
 	isNew := d.resumeAt <= m.Remembered.Number
 	d.resumeAt = max(d.resumeAt, m.Remembered.Number+1)
 	d.reportedAgain = true
-	p.hello.raiseLogEnd(m.Committed) // the peer's HelloAck may come later, or never
+	// The floor must cover what this peer knows to be committed, and its HelloAck may come later
+	// or never.
+	p.hello.raiseLogEnd(m.Committed)
 	if d.health == diskCurrent {
+		// It is too late for a floor; see the top of this file. The node still needs an epoch
+		// above the remembered one, or the peer would report the same rollback after each Hello.
 		t.endRollback()
 	} else {
 		d.health = diskRolledBack
 		t.updateFloor()
 	}
+	// This lets a leader forget what the node had acknowledged, and refill its log. That is safe
+	// only now that the floor, if one is needed, is set.
 	t.member.SendControl(p.id, control.RolledBack{Epoch: own, DivergedAt: p.conflict.divergedAt})
 	if isNew {
 		t.member.Notice(event.NodeWentBack{ToldBy: p.id, Last: own.Index, Known: m.Remembered.Index})
@@ -128,6 +136,7 @@ func (t *Table) checkOwnDisk() {
 			t.member.Notice(event.NodeWentBack{Last: status.LastLog.Index, Known: d.floor.Index})
 		}
 	}
+	// This comes before caughtUp, which would otherwise wait for the end of an abandoned log.
 	if d.health != diskCurrent {
 		t.checkAbandoned()
 	}
@@ -140,7 +149,9 @@ func (t *Table) checkOwnDisk() {
 		t.updateFloor()
 	case wasRolledBack:
 		t.endRollback()
-	case !d.floor.IsZero() && status.Flushed.Compare(d.floor) >= 0: // a crash can't take the entries away any more
+	case !d.floor.IsZero() && status.Flushed.Compare(d.floor) >= 0:
+		// The stored floor goes only once the entries are flushed. Before that, a crash could take
+		// them away again, and the node would restart with neither the entries nor a floor.
 		t.storeFloor(codec.LogID{})
 	}
 	if !d.committedElsewhere.IsZero() {
@@ -152,9 +163,12 @@ func (t *Table) checkOwnDisk() {
 func (t *Table) caughtUp() bool {
 	status := t.member.Status()
 	if status.Role == consensus.Leader || t.soleVoter {
+		// A leader takes entries from no other node, and a sole voter has no leader to wait for.
 		return true
 	}
-	// Reports of other peers are not enough, since those may have been restored as well.
+	// Reports of other peers are not enough without a leader, since those may have been restored
+	// as well. With five voters, restored nodes could confirm each other before they hear the one
+	// that remembers more, take its warning as too late, and elect one of themselves.
 	return t.hearsLeader() && t.enoughReported() && status.LastLog.Compare(t.highestLogEnd()) >= 0
 }
 
@@ -194,6 +208,9 @@ func (t *Table) hearsLeader() bool {
 // updateFloor gives the core the floor of a rolled-back node. While that is unknown, the node votes for nobody.
 func (t *Table) updateFloor() {
 	d, floor := &t.disk, consensus.MoreThanAny
+	// The highest reported end is a safe floor only if the voters that are still silent can't have
+	// committed anything later with this node. A stored floor has passed that test in an earlier
+	// process, and holds unless the disk may have been restored once more.
 	inheritedHolds := !d.inherited.IsZero() && !d.reportedAgain
 	if inheritedHolds || t.enoughReported() {
 		floor = t.highestLogEnd()
@@ -206,8 +223,12 @@ func (t *Table) updateFloor() {
 func (t *Table) endRollback() {
 	d := &t.disk
 	if !d.floor.IsZero() {
-		t.storeFloor(t.highestLogEnd()) // until those entries are durable
+		// The log has caught up, but perhaps only in memory. The floor stays on disk in case of a
+		// crash, until [Table.checkOwnDisk] finds those entries flushed.
+		t.storeFloor(t.highestLogEnd())
 	}
+	// Peers would see another rollback in a number that they have seen before, or in predecessors
+	// that differ from the ones they remember. So the number is higher, and the epoch names none.
 	t.beginEpoch(control.Epoch{Number: max(d.resumeAt, d.epoch.Number+1), Nonce: t.nonce()})
 	d.resumeAt = 0
 	t.member.Step(consensus.Input{Kind: consensus.InputWentBack})
@@ -245,6 +266,8 @@ func (t *Table) LiftFloor() {
 	d := &t.disk
 	wasRolledBack := d.health == diskRolledBack
 	d.health = diskCurrent
+	// The floor is cleared first. endRollback would otherwise store one for the entries that are
+	// being given up, and it would be back after a restart.
 	t.storeFloor(codec.LogID{})
 	if wasRolledBack {
 		t.endRollback()
@@ -289,6 +312,8 @@ func (t *Table) handleCommitted(p *peer, m control.Committed) {
 func (t *Table) updateCommitted() {
 	var required codec.LogID
 	for _, p := range t.peers {
+		// This node will never get the entries of a rejected peer or an abandoned log. Requiring
+		// them would make it refuse the candidates of its own cluster.
 		counts := t.disk.health != diskCurrent && p.conflict.kind == NoConflict && !t.abandoned(p)
 		if counts && p.hello.committed.Compare(required) > 0 && t.store.IsMember(p.id) {
 			required = p.hello.committed
