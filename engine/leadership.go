@@ -30,7 +30,7 @@ func (r *Raft) Leader() (Node, bool) {
 func (r *Raft) WaitLeader(ctx context.Context) (Node, error) {
 	for {
 		now := r.standing.Load()
-		if err := now.Hopeless(); err != nil {
+		if err := now.RemovedOrExcluded(); err != nil {
 			return codec.Node{}, err
 		}
 		if n := now.Reachable(); n.ID != 0 {

@@ -56,8 +56,8 @@ func (s *Standing) Reachable() codec.Node {
 	return codec.Node{}
 }
 
-// Hopeless returns why this member will never have a leader, nil if it may.
-func (s *Standing) Hopeless() error {
+// RemovedOrExcluded returns why this member will never have a leader, nil if it may.
+func (s *Standing) RemovedOrExcluded() error {
 	if s.Removed != nil {
 		return s.Removed // even if it knows a leader: a removed learner keeps its last one
 	}
@@ -68,8 +68,8 @@ func (s *Standing) Hopeless() error {
 func (s *Standing) Why() string {
 	var why string
 	switch {
-	case s.Hopeless() != nil:
-		return s.Hopeless().Error()
+	case s.RemovedOrExcluded() != nil:
+		return s.RemovedOrExcluded().Error()
 	case s.Leader.ID != 0:
 		return ""
 	case s.Membership == nil:
@@ -119,20 +119,21 @@ func (s *Standing) NotLeading() error {
 	if !s.Leads {
 		e.Leader = s.Leader
 	}
-	if cause := s.Hopeless(); cause != nil {
-		return &hopelessError{cause, e}
+	if cause := s.RemovedOrExcluded(); cause != nil {
+		return &removedOrExcludedError{cause, e}
 	}
 	e.Why = s.Why()
 	return e
 }
 
-// hopelessError is a [NotLeaderError] of a member that will never have a leader. Its text is only the cause.
-type hopelessError struct {
+// removedOrExcludedError is a [NotLeaderError] of a member that will never have a leader.
+// Its text is only the cause.
+type removedOrExcludedError struct {
 	error
 	notLeader *NotLeaderError
 }
 
-func (e *hopelessError) Unwrap() []error { return []error{e.error, e.notLeader} }
+func (e *removedOrExcludedError) Unwrap() []error { return []error{e.error, e.notLeader} }
 
 // Awaits completes "waiting for ..." in the error of a call that waits for the leader.
 func (s *Standing) Awaits() string {
