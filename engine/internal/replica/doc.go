@@ -23,4 +23,5 @@
 //   - watch.go, applywatch.go: stalled disks, peers and state machines
 //   - control.go, level.go, compare.go: what peers tell each other besides Raft's messages, comparing states with them
 //   - write.go: what a step writes to the log
+//   - invariants.go: the counts that are checked after each round
 package replica

@@ -24,13 +24,13 @@ type forwarding struct {
 	r         *Replica
 	number    uint64 // of the newest one sent; starts at a random value, so that answers from before a restart never match
 	sent      map[uint64]*Forward
-	sentBytes int
+	sentBytes int // Invariant: the cost of sent
 	// line has the proposals that wait for room among the sent ones, oldest first. Those that the leader refused for a lack
 	// of room come before them. Nothing is sent before pausedUntil; 0 for no pause.
 	line, refused []*Forward
 	// aside has those from the line whose callers are likely to hang up; see pipeline/admit.go.
 	aside       []*Forward
-	lineBytes   int // of line and refused
+	lineBytes   int // Invariant: the cost of line and refused
 	pausedUntil consensus.Instant
 	// window limits the sent proposals by time: the leader can't see those that wait for a slow link to it. A result shows
 	// that all earlier ones are done. answered is the position of the newest one with a result. movedAt is when the leader

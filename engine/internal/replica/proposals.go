@@ -18,7 +18,7 @@ type proposals struct {
 	r         *Replica
 	taken     []*pipeline.Batch // scratch space for [proposals.take]
 	open      []proposal        // in the log but not given to the state machine, oldest first
-	bytes     int               // of open, and of [admitting].covered
+	bytes     int               // Invariant: the cost of open, plus [admitting].covered
 	watched   []watchedFrame    // open frames whose commit is reported, oldest first
 	lostCause error             // why the newest leadership ended
 	delay     batchDelay

@@ -25,7 +25,8 @@ type reads struct {
 	unapplied []*read    // confirmed, but their index was not given to the applier yet
 	retry     consensus.Instant
 	confirmed uint64 // questions
-	open      int    // unconfirmed reads
+	// open counts reads. Invariant: it is the number of unconfirmed ones in waiting and asked.
+	open int
 }
 
 // read is a [Read] in progress.
@@ -56,6 +57,9 @@ func (d *reads) add(new Read) {
 	x := &read{Read: new}
 	d.waiting[x.kind()] = append(d.waiting[x.kind()], x)
 }
+
+// queued returns the number of reads that wait for a question, plus that of unanswered questions.
+func (d *reads) queued() int { return len(d.waiting[0]) + len(d.waiting[1]) + len(d.asked) }
 
 // take asks about the waiting reads. A lost question is repeated under another token, so that a late answer can't be
 // taken for the new one.

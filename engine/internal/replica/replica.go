@@ -140,6 +140,7 @@ func (r *Replica) Round(now consensus.Instant, mail *Mail, work *Work) {
 	r.applyAndAnswer()
 	r.maintain()
 	r.endRound()
+	r.checkInvariants()
 }
 
 // beginRound accounts for the time since the last round. It comes first because that may have been

@@ -22,6 +22,7 @@ const noticeMax = 20 * time.Millisecond
 type serving struct {
 	r *Replica
 	// bytes are those of the unanswered proposals. Each peer has a limit of its own, so that it can't keep others out.
+	// Invariant: bytes is the sum of byPeer, which has no entry of 0.
 	bytes  int
 	byPeer map[codec.NodeID]int
 	// inLine has the proposals that had to wait, until they are answered; expiring those of them with a deadline.

@@ -41,7 +41,7 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.forwarding.sentBytes, TakenBytes: r.serving.bytes,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
-		Questions: len(r.reads.waiting[0]) + len(r.reads.waiting[1]) + len(r.reads.asked),
+		Questions: r.reads.queued(),
 	}
 	g.ForwardsWaiting = len(r.forwarding.line) + len(r.forwarding.refused) + len(r.forwarding.aside)
 	a := &r.admitting

@@ -1,0 +1,32 @@
+package replica
+
+import "fmt"
+
+// checkInvariants panics if a round left a count that does not fit what it counts. A wrong count
+// would otherwise show much later, as a limit that never frees up or a Close that waits in vain.
+//
+// These checks cost a few comparisons and always run. The build tag "invariants" adds a recount.
+func (r *Replica) checkInvariants() {
+	p, f, s := &r.proposals, &r.forwarding, &r.serving
+	covered, inLine := r.admitting.covered, len(f.line)+len(f.refused)
+	switch {
+	case covered < 0 || !plausible(p.bytes-covered, len(p.open)):
+		r.broken("%d open proposals and %d covered bytes count as %d bytes", len(p.open), covered, p.bytes)
+	case !plausible(f.sentBytes, len(f.sent)):
+		r.broken("%d forwarded proposals count as %d bytes", len(f.sent), f.sentBytes)
+	case !plausible(f.lineBytes, inLine):
+		r.broken("%d proposals in line count as %d bytes", inLine, f.lineBytes)
+	case !plausible(s.bytes, len(s.byPeer)):
+		r.broken("the proposals of %d peers count as %d bytes", len(s.byPeer), s.bytes)
+	case r.reads.open < 0 || (r.reads.open > 0 && r.reads.queued() == 0):
+		r.broken("%d reads count as open, with %d reads and questions queued", r.reads.open, r.reads.queued())
+	}
+	r.checkCostly()
+}
+
+// plausible reports whether so many items, none of which is free, can add up to so many bytes.
+func plausible(bytes, items int) bool { return bytes >= items && (items > 0 || bytes == 0) }
+
+func (r *Replica) broken(format string, args ...any) {
+	panic(fmt.Sprintf("BUG: node %d, group %d: %s", r.cfg.Node, r.cfg.Group, fmt.Sprintf(format, args...)))
+}
