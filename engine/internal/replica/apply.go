@@ -122,7 +122,7 @@ func (a *applying) push(f codec.Frame) bool {
 	if meta.Last() >= r.applyWatch.skipTo {
 		r.SkipTo(0) // the snapshot could take the state back
 	}
-	r.applier.Push(f, r.proposals.committed(&meta))
+	r.applier.Push(f, r.proposals.takeCommitted(&meta))
 	a.to = meta.Last()
 	r.compare.reached()
 	r.snapshots.Applied(meta)

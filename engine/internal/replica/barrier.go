@@ -30,7 +30,7 @@ func (b *barrier) advance(r *Replica) (done, stepped bool) {
 		case r.failure != nil:
 			return false, false
 		case r.out.Refused:
-			r.answerFailed(b.Caller, r.refusal())
+			r.answerFailed(b.Caller, r.passOnRefusal())
 			return true, false
 		}
 		b.leader, b.id = s.Vote, r.out.Write.Frame.LastID()

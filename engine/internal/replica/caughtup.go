@@ -26,7 +26,7 @@ func (c *caughtUp) advance(r *Replica) (done, stepped bool) {
 		c.began, c.leader = true, r.status.Vote
 	}
 	if !r.LeadsUnder(c.leader) {
-		r.answerFailed(c.Caller, r.NotLeading())
+		r.answerFailed(c.Caller, r.RefuseAsNonLeader())
 		return true, false
 	}
 	for _, id := range c.Nodes {

@@ -67,7 +67,7 @@ func (c *change) advance(r *Replica) (done, stepped bool) {
 		c.began, c.leader, c.since = true, r.status.Vote, r.now
 	}
 	switch {
-	case c.finished(r):
+	case c.answerIfFinished(r):
 		return true, false
 	case r.committed(c.final):
 		return false, false // it waits to be given to the applier
@@ -78,7 +78,7 @@ func (c *change) advance(r *Replica) (done, stepped bool) {
 		return false, false
 	case c.failure != nil:
 		return c.removeLearners(r)
-	case c.waits(r):
+	case c.updateWait(r):
 		if !c.staged.IsZero() && !r.committed(c.staged) {
 			return false, false
 		}
@@ -90,9 +90,9 @@ func (c *change) advance(r *Replica) (done, stepped bool) {
 	return c.propose(r)
 }
 
-// finished answers the caller after the last entry that the state machine must apply first, unless this node may never
+// answerIfFinished answers the caller after the last entry that the state machine must apply first, unless this node may never
 // apply it.
-func (c *change) finished(r *Replica) bool {
+func (c *change) answerIfFinished(r *Replica) bool {
 	switch {
 	case !r.committed(c.final):
 		return false
@@ -108,7 +108,7 @@ func (c *change) finished(r *Replica) bool {
 
 func (c *change) leaderLost(r *Replica) {
 	if c.appended.IsZero() && c.final.IsZero() {
-		c.abandon(r, r.NotLeading())
+		c.abandon(r, r.RefuseAsNonLeader())
 	} else {
 		c.abandon(r, r.proposals.lostCause)
 	}
@@ -139,7 +139,8 @@ func (c *change) abandon(r *Replica, cause error) {
 	r.answerFailed(c.Caller, cause)
 }
 
-func (c *change) waits(r *Replica) bool {
+// updateWait notes how far the awaited node has got, and reports whether the change still waits.
+func (c *change) updateWait(r *Replica) bool {
 	if c.behind == nil {
 		return false
 	}
@@ -201,7 +202,7 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 	if sameMembership(now, want) {
 		return c.finishUnchanged(r)
 	}
-	if !want.IsVoter(r.cfg.Node) && !c.followsAcceptedWrites(r) {
+	if !want.IsVoter(r.cfg.Node) && !c.flushAcceptedWrites(r) {
 		return false, false
 	}
 	if r.changeTo(want, c.expected) {
@@ -217,9 +218,9 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 	return c.refuse(r)
 }
 
-// followsAcceptedWrites reports whether the writes that this leader had accepted are in the log, and
-// hurries them if not. A leader that has committed its own removal could only refuse them.
-func (c *change) followsAcceptedWrites(r *Replica) bool {
+// flushAcceptedWrites hurries the writes that this leader had accepted, and reports whether they
+// are in the log. A leader that has committed its own removal could only refuse them.
+func (c *change) flushAcceptedWrites(r *Replica) bool {
 	if c.after == 0 {
 		c.after = r.admitting.flushForRemoval()
 	}
@@ -324,7 +325,7 @@ func (c *change) refuse(r *Replica) (done, stepped bool) {
 	case errors.Is(reason, consensus.ErrChangeInProgress) && (!c.staged.IsZero() || r.status.MemberAt == r.members.ownChange):
 		return false, false // it waits for its own change, or for one that nobody requested
 	}
-	return c.fail(r, r.refusal())
+	return c.fail(r, r.passOnRefusal())
 }
 
 func (c *change) fail(r *Replica, err error) (done, stepped bool) {

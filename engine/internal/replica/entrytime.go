@@ -102,26 +102,28 @@ func (t *entryTimes) refresh() {
 		t.vote, t.written = codec.Vote{}, 0
 		return
 	}
-	if t.vote == r.status.Vote {
-		return
+	if t.vote != r.status.Vote {
+		t.vote, t.due, t.freshTo, t.tickAt, t.returned = r.status.Vote, true, 0, r.now, nil
+		t.unread = min(max(t.unread, r.status.Snapshot.Index), r.status.LastLog.Index)
+		t.beginLeadership()
 	}
-	t.vote, t.due, t.freshTo, t.tickAt, t.returned = r.status.Vote, true, 0, r.now, nil
-	t.unread = min(max(t.unread, r.status.Snapshot.Index), r.status.LastLog.Index)
-	t.beginLeadership()
+	t.awaitLog()
 }
 
 // waits reports whether this leader can't tell the time yet, so that proposals have to wait.
 func (t *entryTimes) waits() bool { return t.readsLog() || (t.needsPoll() && t.writes()) }
 
 // readsLog reports whether this leader has to apply more to learn whether the log has a time, and
-// which. The applier then brings another round.
-func (t *entryTimes) readsLog() bool {
-	applier := t.r.applier
-	if t.checked || applier.Applied() >= t.unread {
-		return false
+// which.
+func (t *entryTimes) readsLog() bool { return !t.checked && t.r.applier.Applied() < t.unread }
+
+// awaitLog has the applier bring another round while [entryTimes.readsLog] holds proposals back.
+// It must precede the decision to wait: afterwards, the applier may already have done its last
+// item, and would bring no round.
+func (t *entryTimes) awaitLog() {
+	if r := t.r; r.status.Role == consensus.Leader && !r.status.Blocked && t.readsLog() {
+		r.applier.AwaitRoom()
 	}
-	applier.AwaitRoom()
-	return applier.Applied() < t.unread
 }
 
 // pollRound asks for the voters' clocks at the start of a leadership and after a pause.
@@ -212,7 +214,7 @@ func (t *entryTimes) write() {
 		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0)) // for versions before 0.4
 		count++
 	}
-	e := session.Time(t.next(), tick)
+	e := session.Time(t.takeTime(), tick)
 	body = codec.AppendEntry(body, session.AppendEntry(nil, &e))
 	r.in = consensus.Input{Kind: consensus.InputPropose}
 	r.in.Frame = codec.FrameMeta{Group: r.cfg.Group, Kind: codec.EntrySession, Count: count, Size: len(body)}
@@ -250,7 +252,7 @@ func (c *trusting) advance(r *Replica) (done, stepped bool) {
 		r.answerDone(c.Caller, c.entry)
 		return true, false
 	case r.status.Role != consensus.Leader, written && r.status.Vote.Leader != c.entry.Leader:
-		cause := r.NotLeading()
+		cause := r.RefuseAsNonLeader()
 		if written {
 			cause = ErrLostLeadership
 		}

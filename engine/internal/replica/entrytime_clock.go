@@ -204,11 +204,11 @@ func (k *timekeeper) trust() {
 	k.expected.raise(k.clock(), k.uptime)
 }
 
-// next returns the time for new entries, in milliseconds since 1970.
-func (k *timekeeper) next() uint64 {
+// takeTime chooses the time for new entries, in milliseconds since 1970.
+func (k *timekeeper) takeTime() uint64 {
 	k.observe()
 	clock := k.clock()
-	millis, refused := k.limit(clock)
+	millis, refused := k.advanceLimit(clock)
 	step := 2 * time.Millisecond
 	if between(millis, k.floor.millis) > catchUpMax {
 		step = time.Millisecond
@@ -232,9 +232,10 @@ func (k *timekeeper) next() uint64 {
 	return uint64(max(k.floor.millis, 1)) // 0 means that there is none
 }
 
-// limit returns the time that this leader takes for the present: its wall clock, unless that is too
-// far ahead of the expected time or behind the agreed one.
-func (k *timekeeper) limit(clock int64) (millis int64, tooFarAhead bool) {
+// advanceLimit moves the expected time on, and returns the time that this leader takes for the
+// present: its wall clock, unless that is too far ahead of the expected time or behind the agreed
+// one.
+func (k *timekeeper) advanceLimit(clock int64) (millis int64, tooFarAhead bool) {
 	if k.expected.millis != 0 {
 		k.expected.advance(k.uptime, time.Millisecond)
 	}

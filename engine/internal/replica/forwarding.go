@@ -109,8 +109,8 @@ func (w *forwarding) hasRoom() bool {
 	return w.pausedUntil == 0 && w.sentBytes < w.r.cfg.Shared.Forwarded.Max(w.r.cfg.ForwardBytesMax) && w.window.Room() > 0
 }
 
-// refusesLate refuses a proposal that can't be answered in time behind so many bytes, and reports whether it did.
-func (w *forwarding) refusesLate(f *Forward, ahead int) bool {
+// refuseIfLate refuses a proposal that can't be answered in time behind so many bytes, and reports whether it did.
+func (w *forwarding) refuseIfLate(f *Forward, ahead int) bool {
 	r, needs := w.r, w.needs(ahead)
 	if f.deadline == 0 || f.abandoned != nil || needs <= f.left(r.now) {
 		return false
@@ -183,7 +183,7 @@ func (w *forwarding) lineUp(f *Forward) {
 		ahead = 0
 	}
 	switch {
-	case w.refusesLate(f, ahead):
+	case w.refuseIfLate(f, ahead):
 	case w.lineBytes == 0 && w.hasRoom():
 		w.sendOrSetAside(f)
 	default:
@@ -205,7 +205,7 @@ func (w *forwarding) advance() {
 	for len(w.aside) > 0 && (w.aside[0].abandoned != nil || (w.hasRoom() && w.endsWaitAside(w.aside[0]))) {
 		f := w.aside[0]
 		w.aside[0], w.aside = nil, w.aside[1:]
-		if !w.refusesLate(f, 0) {
+		if !w.refuseIfLate(f, 0) {
 			w.send(f)
 		}
 	}
@@ -214,7 +214,7 @@ func (w *forwarding) advance() {
 			f := (*line)[0]
 			(*line)[0], *line = nil, (*line)[1:]
 			w.lineBytes -= f.cost
-			if !w.refusesLate(f, 0) {
+			if !w.refuseIfLate(f, 0) {
 				w.sendOrSetAside(f)
 			}
 		}
@@ -271,7 +271,7 @@ func (w *forwarding) send(f *Forward) {
 		r.answerFailed(f.Caller, r.StopCause())
 		return
 	case to == 0 && !wait:
-		r.answerFailed(f.Caller, r.refuse(1))
+		r.answerFailed(f.Caller, r.refuseProposals(1))
 		return
 	case to == r.cfg.Node:
 		w.propose(f)

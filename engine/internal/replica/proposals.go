@@ -111,7 +111,7 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 		case p.paused():
 			return false
 		default:
-			r.applier.Refuse(b, r.refuse(b.Entries()))
+			r.applier.Refuse(b, r.refuseProposals(b.Entries()))
 		}
 		return true
 	}
@@ -137,8 +137,8 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 	return true
 }
 
-func (r *Replica) refuse(proposals int) error {
-	err := r.NotLeading()
+func (r *Replica) refuseProposals(proposals int) error {
+	err := r.RefuseAsNonLeader()
 	if _, counts := err.(*NotLeaderError); counts {
 		r.refusals.NotLeader += uint64(proposals)
 	}
@@ -192,8 +192,8 @@ func (p *proposals) frame(first codec.Index) (codec.Frame, bool) {
 	return p.open[0].frame, true
 }
 
-// committed returns the batch of a frame that is about to be applied, nil if it was not proposed here.
-func (p *proposals) committed(meta *codec.FrameMeta) *pipeline.Batch {
+// takeCommitted removes and returns the batch of a frame that is about to be applied, nil if it was not proposed here.
+func (p *proposals) takeCommitted(meta *codec.FrameMeta) *pipeline.Batch {
 	if len(p.open) == 0 || p.open[0].meta.First > meta.First {
 		return nil
 	}

@@ -251,6 +251,7 @@ func (r *Replica) planNextRound() {
 	if r.again || r.proposals.delay.endIfOver() {
 		r.again, work.Deadline = false, r.now
 	} else {
+		r.times.awaitLog() // the leadership may have begun after this round's writes were taken
 		work.Deadline = r.nextRound()
 	}
 	r.expected = max(work.Deadline, r.now)

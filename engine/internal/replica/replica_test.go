@@ -172,7 +172,7 @@ func TestSilentLeaderIsForgotten(t *testing.T) {
 	var refused *NotLeaderError
 	others := slices.DeleteFunc([]codec.NodeID{1, 2, 3}, func(id codec.NodeID) bool { return id == follower.id })
 	why := fmt.Sprintf("node %d, the last leader, does not respond; ", leader.id) + QuorumLacks(others)
-	if err := follower.NotLeading(); !errors.As(err, &refused) || refused.Leader.ID != 0 || refused.Why != why {
+	if err := follower.RefuseAsNonLeader(); !errors.As(err, &refused) || refused.Leader.ID != 0 || refused.Why != why {
 		t.Errorf("it refuses proposals with %v, want %s", err, why)
 	}
 	isolated = false

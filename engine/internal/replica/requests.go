@@ -144,7 +144,7 @@ func (c Command) begin(r *Replica) {
 	case r.failure != nil:
 		r.answerFailed(c.Caller, r.StopCause())
 	case r.out.Refused:
-		r.answerFailed(c.Caller, r.refusal())
+		r.answerFailed(c.Caller, r.passOnRefusal())
 	default:
 		r.answer(c.Caller, pipeline.Result{}, nil)
 	}
@@ -188,9 +188,10 @@ func (r *Replica) LeadsUnder(v codec.Vote) bool {
 	return r.status.Role == consensus.Leader && r.status.Vote == v
 }
 
-func (r *Replica) refusal() error {
+// passOnRefusal returns the error for a request that the newest step refused.
+func (r *Replica) passOnRefusal() error {
 	if r.out.Reason == nil || errors.Is(r.out.Reason, consensus.ErrNotLeader) {
-		return r.NotLeading()
+		return r.RefuseAsNonLeader()
 	}
 	return r.out.Reason
 }

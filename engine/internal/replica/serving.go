@@ -96,7 +96,7 @@ func (w *serving) handleForward(p *codec.Packet) {
 	case r.failure != nil:
 		err = r.StopCause()
 	case r.status.Leader != r.cfg.Node && !r.proposals.paused():
-		err = r.NotLeading()
+		err = r.RefuseAsNonLeader()
 	case !r.book.IsMember(p.Node): // it finds out whether it was removed
 		err = &NotLeaderError{Node: r.cfg.Node, Group: r.cfg.GroupInErrors}
 	case held >= limit:

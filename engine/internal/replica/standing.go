@@ -152,6 +152,16 @@ func (r *Replica) Standing() *Standing {
 	return &now
 }
 
+// RefuseAsNonLeader returns the error for a request that only a leader can serve. It publishes the
+// standing first, so that the caller doesn't find an older one than its error shows.
+func (r *Replica) RefuseAsNonLeader() error {
+	if err := r.intake.Err(); err != nil { // the node is closing
+		return err
+	}
+	r.updateStanding()
+	return r.standing.NotLeading()
+}
+
 // updateStanding publishes this member's standing if it is new.
 func (r *Replica) updateStanding() {
 	known := r.currentFacts()

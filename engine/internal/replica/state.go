@@ -88,15 +88,6 @@ func (r *Replica) Hears(peer codec.NodeID) bool {
 	return peer == r.cfg.Node || r.table.Reaches(peer) && !r.core.IgnoresVotes(peer)
 }
 
-// NotLeading returns the error for requests that only a leader can serve.
-func (r *Replica) NotLeading() error {
-	if err := r.intake.Err(); err != nil { // the node is closing
-		return err
-	}
-	r.updateStanding() // the caller must not find an older standing than its error shows
-	return r.standing.NotLeading()
-}
-
 // StartsAnew reports whether a log belongs to a member whose group was removed from this node before, and which has no
 // entries yet. What the former member left beside the log must then be deleted before the member is opened: the node may
 // have crashed during the removal.

@@ -30,7 +30,7 @@ func (t *transfer) advance(r *Replica) (done, stepped bool) {
 		}
 		r.Step(consensus.Input{Kind: consensus.InputTransfer, Peer: t.Target, Timeout: t.Timeout, Ready: true})
 		if r.failure == nil && r.out.Refused {
-			r.answerFailed(t.Caller, r.refusal())
+			r.answerFailed(t.Caller, r.passOnRefusal())
 			return true, false
 		}
 		return false, true

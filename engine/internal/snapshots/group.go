@@ -295,8 +295,8 @@ func (g *Group) Release() {
 	for _, s := range g.sends {
 		s.turn.End()
 	}
-	g.received()
-	g.keepsUp()
+	g.endReceiving()
+	g.endOutgrown()
 }
 
 // Close closes the files. All work of the group, and the applier, must have ended.

@@ -66,9 +66,9 @@ func (g *Group) SetAside(info snapshot.Info, reason error) error {
 	return err
 }
 
-// lacksNewest reports whether the snapshot from which the node would start was set aside, and has
-// no replacement yet.
-func (g *Group) lacksNewest() bool {
+// recheckNewest forgets a snapshot that was set aside once it needs no replacement. It reports
+// whether the one from which the node would start is still missing.
+func (g *Group) recheckNewest() (missing bool) {
 	if g.take.replaces {
 		_, held := g.find(g.newest.Base.ID.Index, false)
 		g.take.replaces = !held && g.newest.Size > 0

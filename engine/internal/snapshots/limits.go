@@ -58,8 +58,8 @@ func HostLimits(c *Config, now shipment.Clock) *Limits {
 	return l
 }
 
-// hasTurn reports whether the group may begin something that has slots. If not, it is in line, and a round follows soon.
-func (g *Group) hasTurn(t **slots.Turn, of *slots.Slots) bool {
+// askForSlot reports whether the group got one. If not, it is in line, and a round follows soon.
+func (g *Group) askForSlot(t **slots.Turn, of *slots.Slots) bool {
 	if *t == nil {
 		*t = of.Ask(g.env.Wake)
 	}
@@ -70,15 +70,16 @@ func (g *Group) hasTurn(t **slots.Turn, of *slots.Slots) bool {
 	return false
 }
 
-// mayReceive reports whether the next part of a snapshot may be written. Only the receiver's steps call it and received.
-func (g *Group) mayReceive() bool {
+// askToReceive asks for a slot, and reports whether the next part of a snapshot may be written.
+// Only the receiver's steps call it and [Group.endReceiving].
+func (g *Group) askToReceive() bool {
 	if g.receiving == nil {
 		g.receiving = g.limits.Receive.Ask(g.receiver.Wake)
 	}
 	return g.receiving.Has()
 }
 
-func (g *Group) received() {
+func (g *Group) endReceiving() {
 	g.receiving.End()
 	g.receiving = nil
 }
@@ -164,7 +165,7 @@ func (g *Group) noteOutgrown() {
 			"held", written)
 		g.outgrown = true
 	case !outgrown:
-		g.keepsUp()
+		g.endOutgrown()
 	}
 }
 
@@ -178,7 +179,7 @@ func (g *Group) dueBytes(grown, usual int64) int64 {
 	return int64(1.25 * share * float64(grown))
 }
 
-func (g *Group) keepsUp() {
+func (g *Group) endOutgrown() {
 	if g.outgrown {
 		g.limits.outgrown.Add(-1)
 		g.outgrown = false

@@ -20,7 +20,7 @@ import (
 func (g *Group) BeginRestore(token Token) (codec.LeaderID, error) {
 	switch {
 	case g.member.Status().Role != consensus.Leader:
-		return codec.LeaderID{}, g.member.NotLeading()
+		return codec.LeaderID{}, g.member.RefuseAsNonLeader()
 	case g.store == nil:
 		return codec.LeaderID{}, fmt.Errorf("the state machine of node %d is %w", g.cfg.Node, pipeline.ErrNotSnapshotter)
 	case g.onDisk && !g.adopts:

@@ -185,7 +185,7 @@ func (g *Group) startSending() {
 			}
 			running--
 		}
-		if !s.onlyBase() && !g.hasTurn(&s.turn, g.limits.Send) {
+		if !s.onlyBase() && !g.askForSlot(&s.turn, g.limits.Send) {
 			continue
 		}
 		running++

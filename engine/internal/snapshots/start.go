@@ -37,7 +37,7 @@ func Open(cfg Config, sm pipeline.StateMachine, outside Env) (*Group, error) {
 	if g.store != nil || cfg.Witness {
 		g.receiver = shipment.NewReceiver(shipment.ReceiverConfig{
 			Store: g.store, QueueBytesMax: 4 * cfg.WindowBytes, Send: outside.Send, Complete: g.Complete, Logger: g.log, Drive: outside.Drive, Now: outside.Now,
-			Admit: g.mayReceive, Ended: g.received, Pace: g.transferPace(), AcceptsBase: g.acceptsBase,
+			Admit: g.askToReceive, Ended: g.endReceiving, Pace: g.transferPace(), AcceptsBase: g.acceptsBase,
 		})
 	}
 	return g, nil

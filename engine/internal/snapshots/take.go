@@ -42,7 +42,7 @@ type taking struct {
 	retry   consensus.Instant // earliest retry after a failure
 	backoff consensus.Instant // wait after the next failure, as a duration
 
-	// replaces is set when a snapshot was set aside; see [Group.lacksNewest].
+	// replaces is set when a snapshot was set aside; see [Group.recheckNewest].
 	replaces bool
 }
 
@@ -111,7 +111,7 @@ func (g *Group) takeRound() {
 		}
 		// A snapshot lets the log drop the parts of a restored state.
 		replaced := codec.Index(g.collector.completed.Load()) > g.newest.Base.ID.Index
-		wanted = wanted || replaced || g.healWants() || g.lacksNewest() || g.due()
+		wanted = wanted || replaced || g.healWants() || g.recheckNewest() || g.due()
 	}
 	if !wanted {
 		t.leaveLine()
@@ -120,7 +120,7 @@ func (g *Group) takeRound() {
 	if t.turn == nil {
 		t.asked = g.sizes.total
 	}
-	if !g.hasTurn(&t.turn, g.limits.Write) {
+	if !g.askForSlot(&t.turn, g.limits.Write) {
 		return
 	}
 	run := &take{at: g.member.Given(), marked: g.sizes.total, full: full || !g.onDisk, past: g.member.DigestAt(g.member.Given()), turn: t.turn, began: g.member.Now()}
