@@ -102,7 +102,7 @@ func (a *admitting) leaves() bool {
 // flushForTransfer lets all writes that wait now ignore the window.
 func (a *admitting) flushForTransfer() {
 	a.flushTo = a.r.intake.Mark()
-	a.r.again = true
+	a.r.requestRound()
 }
 
 // flushForRemoval does the same before this node's removal, and returns the mark after them.
@@ -234,7 +234,7 @@ func (a *admitting) holdTransfer(backlog bool) {
 	needed := transfers || a.removing
 	if a.flushTo != 0 && (!needed || a.flushed(a.flushTo)) {
 		a.flushTo, a.removing = 0, false
-		r.again = true // the intake needs its usual allowance again
+		r.requestRound() // the intake needs its usual allowance again
 	}
 	if released := r.core.HoldTransfer(a.flushTo != 0 || (backlog && !transfers)); released {
 		r.Step(consensus.Input{Kind: consensus.InputTick})
@@ -253,10 +253,10 @@ func (a *admitting) watch() {
 	}
 	r.applier.AwaitRoom()
 	if a.window.Due(r.out.Commit, r.applier.Applied()) || (full && a.waitReason() != waitApplier) {
-		r.again = true
+		r.requestRound()
 	}
 	if a.holdsBulk && a.bulkRoom() > 0 {
-		r.again = true
+		r.requestRound()
 	}
 }
 

@@ -40,7 +40,7 @@ func (a *applyWatch) begin() {
 	if commit := r.core.Status().Commit; r.applier.Applied() < commit {
 		a.restoring, a.mark, a.markedAt = true, commit, r.now
 		a.report()
-		r.again = true
+		r.requestRound()
 	}
 }
 

@@ -35,7 +35,7 @@ type bootstrap struct {
 func (q Bootstrap) begin(r *Replica) {
 	x := &bootstrap{Bootstrap: q, wasEmpty: r.core.Membership() == nil, nextAsk: r.now, since: r.now, until: r.now.Add(r.cfg.ElectionTimeoutMin)}
 	if x.wasEmpty {
-		r.work.Peers = slices.DeleteFunc(slices.Clone(q.Membership.Nodes), func(n codec.Node) bool { return n.ID == r.cfg.Node })
+		r.connectTo(slices.DeleteFunc(slices.Clone(q.Membership.Nodes), func(n codec.Node) bool { return n.ID == r.cfg.Node }))
 	}
 	if len(q.Membership.Nodes) == 1 {
 		x.until = consensus.Instant(0).Add(min(redialMax, r.cfg.ElectionTimeoutMin))
@@ -63,7 +63,7 @@ func (x *bootstrap) advance(r *Replica) (done, stepped bool) {
 	}
 	switch {
 	case m == nil && x.failure != nil:
-		r.work.Peers = []codec.Node{}
+		r.connectTo(nil)
 		r.answerFailed(x.Caller, fmt.Errorf("node %d was not initialized: %w", r.cfg.Node, x.failure))
 		return true, false
 	case m != nil && x.wasEmpty && r.table.Fingerprint() == peers.FingerprintOf(x.Membership):

@@ -136,7 +136,9 @@ func (t *entryTimes) pollRound() {
 	if t.poll.open() {
 		t.continuePoll()
 	}
-	t.r.again = t.r.again || (waited && t.poll.settled) // to take the proposals that waited
+	if waited && t.poll.settled {
+		t.r.requestRound() // to take the proposals that waited
+	}
 }
 
 // writes reports whether this member leads a group whose entries have a time.

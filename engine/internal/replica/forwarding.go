@@ -42,6 +42,8 @@ type forwarding struct {
 	// one, which still come after a transfer; 0 if nothing waits.
 	leader codec.NodeID
 	until  consensus.Instant
+	// overloaded counts the proposals that were refused because they would have been late.
+	overloaded uint64
 }
 
 // Submitted is the outcome of a forwarded proposal in this member's own intake.
@@ -115,7 +117,7 @@ func (w *forwarding) refuseIfLate(f *Forward, ahead int) bool {
 	if f.deadline == 0 || f.abandoned != nil || needs <= f.left(r.now) {
 		return false
 	}
-	r.refusals.Overload++
+	w.overloaded++
 	r.answerFailed(f.Caller, &pipeline.OverloadError{Needs: needs, Left: f.left(r.now)})
 	return true
 }
@@ -271,7 +273,7 @@ func (w *forwarding) send(f *Forward) {
 		r.answerFailed(f.Caller, r.StopCause())
 		return
 	case to == 0 && !wait:
-		r.answerFailed(f.Caller, r.refuseProposals(1))
+		r.answerFailed(f.Caller, r.proposals.refuse(1))
 		return
 	case to == r.cfg.Node:
 		w.propose(f)
@@ -456,7 +458,7 @@ func (w *forwarding) replied(p *codec.Packet) {
 		return
 	}
 	if err != nil {
-		r.malformed++
+		r.countMalformed()
 		err = &pipeline.UnknownError{Cause: fmt.Errorf("answer from node %d: %w", p.Node, err)}
 	} else {
 		err = ErrorOf(p.Node, r.cfg.GroupInErrors, p.Message.Log, f.Proposal.IfLeader, &refusal)

@@ -90,7 +90,7 @@ func (m *members) setPeers(now *codec.Membership) {
 		}
 	}
 	m.connected = reached
-	m.r.work.Peers = append([]codec.Node{}, reached...)
+	m.r.connectTo(reached)
 }
 
 // peersOf returns the members that this one may need to talk to. Learners don't talk to each other unless one leads, so

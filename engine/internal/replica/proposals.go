@@ -26,6 +26,8 @@ type proposals struct {
 	// them; 0 if there was none.
 	transferEnd     consensus.Instant
 	frames, entries uint64
+	// notLeader and wrongLeadership count refused proposals; see [Refusals].
+	notLeader, wrongLeadership uint64
 }
 
 // proposal is a batch in the log.
@@ -52,7 +54,9 @@ func (p *proposals) take() bool {
 	if len(p.taken) == 0 {
 		return false
 	}
-	r.again = r.again || left
+	if left {
+		r.requestRound()
+	}
 	r.times.beforeProposals()
 	done := 0
 	for ; done < len(p.taken) && !p.paused(); done++ {
@@ -96,7 +100,7 @@ func (r *Replica) unappliedMax() int { return r.cfg.Shared.Unapplied.Max(r.cfg.U
 func (p *proposals) propose(b *pipeline.Batch) bool {
 	r := p.r
 	if want := b.IfLeader(); !want.IsZero() && !r.LeadsUnder(codec.Vote{Leader: want, Committed: true}) {
-		r.refusals.Leadership += uint64(b.Entries())
+		p.wrongLeadership += uint64(b.Entries())
 		r.applier.Refuse(b, &LeadershipError{Node: r.cfg.Node, Want: want, Vote: r.status.Vote, Group: r.cfg.GroupInErrors})
 		return true
 	}
@@ -111,7 +115,7 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 		case p.paused():
 			return false
 		default:
-			r.applier.Refuse(b, r.refuseProposals(b.Entries()))
+			r.applier.Refuse(b, p.refuse(b.Entries()))
 		}
 		return true
 	}
@@ -137,10 +141,11 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 	return true
 }
 
-func (r *Replica) refuseProposals(proposals int) error {
-	err := r.RefuseAsNonLeader()
+// refuse counts proposals that this member refuses because it does not lead, and returns the error.
+func (p *proposals) refuse(proposals int) error {
+	err := p.r.RefuseAsNonLeader()
 	if _, counts := err.(*NotLeaderError); counts {
-		r.refusals.NotLeader += uint64(proposals)
+		p.notLeader += uint64(proposals)
 	}
 	return err
 }
@@ -164,7 +169,7 @@ func (p *proposals) awaitLeader() {
 	} else {
 		p.transferEnd = r.now.Add(r.cfg.ElectionTimeoutMin)
 	}
-	r.again = true
+	r.requestRound()
 }
 
 // limitTransfer ends the wait for the next leader no later than end.
@@ -229,7 +234,7 @@ func (p *proposals) abandon() {
 	p.lose(r.proposals.lostCause, func(m *codec.FrameMeta) bool {
 		return m.Last() > r.out.Commit || !r.core.Holds(m.LastID()) || r.status.WantsSnapshot
 	})
-	r.again = true // refuse the proposals that wait for room
+	r.requestRound() // refuse the proposals that wait for room
 }
 
 func (p *proposals) loseAbove(last codec.Index) {

@@ -149,13 +149,11 @@ func (d *reads) answered(answers []consensus.Read) {
 				x.confirmed, x.index = true, a.Index
 				d.open--
 				d.unapplied = append(d.unapplied, x)
-				d.tell(ReadAnswer{Caller: x.Caller, Step: ReadConfirmed, Index: a.Index, At: q.at, Lease: a.Lease})
+				d.r.answerRead(ReadAnswer{Caller: x.Caller, Step: ReadConfirmed, Index: a.Index, At: q.at, Lease: a.Lease})
 			}
 		}
 	}
 }
-
-func (d *reads) tell(a ReadAnswer) { d.r.work.Reads = append(d.r.work.Reads, a) }
 
 // askAgain queues the reads of a failed question again, until the leader changes or a short time has passed.
 func (d *reads) askAgain(q *question) {
@@ -179,9 +177,9 @@ func (d *reads) round() {
 	d.unapplied = slices.DeleteFunc(d.unapplied, func(x *read) bool {
 		switch {
 		case x.index <= applied:
-			d.tell(ReadAnswer{Caller: x.Caller, Step: ReadApplied})
+			d.r.answerRead(ReadAnswer{Caller: x.Caller, Step: ReadApplied})
 		case x.index <= d.r.apply.to:
-			d.tell(ReadAnswer{Caller: x.Caller, Step: ReadApplying})
+			d.r.answerRead(ReadAnswer{Caller: x.Caller, Step: ReadApplying})
 		default:
 			return false
 		}
@@ -192,7 +190,7 @@ func (d *reads) round() {
 func (d *reads) end(why error) {
 	d.refuse(why)
 	for _, x := range d.unapplied {
-		d.tell(ReadAnswer{Caller: x.Caller, Step: ReadFailed, Err: why})
+		d.r.answerRead(ReadAnswer{Caller: x.Caller, Step: ReadFailed, Err: why})
 	}
 	d.asked, d.unapplied = nil, nil
 }
@@ -207,7 +205,7 @@ func (d *reads) refuse(why error) {
 		if !x.confirmed {
 			x.confirmed = true
 			d.open--
-			d.tell(ReadAnswer{Caller: x.Caller, Step: ReadFailed, Err: why})
+			d.r.answerRead(ReadAnswer{Caller: x.Caller, Step: ReadFailed, Err: why})
 		}
 	}
 	clear(d.waiting[:])

@@ -73,7 +73,7 @@ func (x *removal) leaderRefused() { x.refused, x.next = x.r.now, x.r.now }
 func (x *removal) learn(at codec.LogID, from codec.NodeID) {
 	x.removed = &RemovedError{Node: x.r.cfg.Node, LogID: at, Group: x.r.cfg.GroupInErrors}
 	x.r.notice(event.NodeRemoved{Membership: at, ToldBy: from})
-	x.r.again = true // callers no longer wait for a leader
+	x.r.requestRound() // callers no longer wait for a leader
 }
 
 func (x *removal) deadline() consensus.Instant { return orNever(x.next) }

@@ -39,9 +39,9 @@ type Replica struct {
 	status        consensus.Status  // after the newest step
 	standing      *Standing         // the newest one published
 	wrongNode     string            // see [Standing]
-	again         bool              // another round is needed at once
+	again         bool              // see [Replica.requestRound]
 	failure       error             // why the member stopped; it takes no further steps
-	work          *Work             // of this round
+	work          *Work             // of this round; the methods in work.go add to it
 
 	admitting  admitting
 	proposals  proposals
@@ -61,7 +61,6 @@ type Replica struct {
 	silence    silenceWatch
 	shutdown   shutdown
 
-	refusals  Refusals
 	malformed uint64
 
 	// Scratch space, reused by each step.
@@ -245,6 +244,10 @@ func (r *Replica) endRound() {
 	r.planNextRound()
 }
 
+// requestRound makes the next round follow at once. A part calls it when it has changed something
+// that an earlier phase looks at, since nothing else may wake the member.
+func (r *Replica) requestRound() { r.again = true }
+
 // planNextRound tells the caller when the next round is due, and what needs none before that.
 func (r *Replica) planNextRound() {
 	work := r.work
@@ -423,7 +426,7 @@ func (r *Replica) receive(p *codec.Packet) {
 		return
 	}
 	if control.GroupOf(&p.Message) != r.cfg.Group {
-		r.malformed++
+		r.countMalformed()
 		return
 	}
 	if control.Is(&p.Message) {
@@ -476,18 +479,13 @@ func (r *Replica) receive(p *codec.Packet) {
 	}
 }
 
-func (r *Replica) notice(n event.Notice) {
-	if heard, ok := n.(event.PeerHeard); ok {
-		r.times.noteReturned(heard.Peer)
-	}
-	r.work.Notices = append(r.work.Notices, n)
-}
-
 // Drop counts and reports a message that can't be decoded.
 func (r *Replica) Drop(peer codec.NodeID, what string, err error) {
-	r.malformed++
+	r.countMalformed()
 	r.notice(event.PeerUnreadable{Peer: peer, What: what, Err: err})
 }
+
+func (r *Replica) countMalformed() { r.malformed++ }
 
 // Fail stops the member; the first error counts.
 func (r *Replica) Fail(err error) {

@@ -40,21 +40,6 @@ type durable struct {
 	to  Caller
 }
 
-func (r *Replica) answer(to Caller, result pipeline.Result, err error) {
-	r.work.Answers = append(r.work.Answers, Answer{To: to, Result: result, Err: err})
-}
-
-func (r *Replica) answerDone(to Caller, id codec.LogID) {
-	r.answer(to, pipeline.Result{LogID: id}, nil)
-}
-
-// answerApplied answers once the state machine has applied everything that it was given so far.
-func (r *Replica) answerApplied(to Caller, id codec.LogID) {
-	r.work.Answers = append(r.work.Answers, Answer{To: to, Result: pipeline.Result{LogID: id}, Applied: true})
-}
-
-func (r *Replica) answerFailed(to Caller, err error) { r.answer(to, pipeline.Result{}, err) }
-
 // round advances every request, repeatedly as long as one of them takes a step.
 func (q *requests) round() {
 	if len(q.done) > 0 {

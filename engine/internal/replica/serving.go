@@ -30,6 +30,8 @@ type serving struct {
 	expiring expiring
 	late     []Submitted // answers for nodes to which there is no connection yet
 	traced   map[codec.NodeID]control.TraceContext
+	// full counts the proposals that were refused because their peer was at its limit.
+	full uint64
 }
 
 type servedID struct {
@@ -100,7 +102,7 @@ func (w *serving) handleForward(p *codec.Packet) {
 	case !r.book.IsMember(p.Node): // it finds out whether it was removed
 		err = &NotLeaderError{Node: r.cfg.Node, Group: r.cfg.GroupInErrors}
 	case held >= limit:
-		r.refusals.ForwardFull++
+		w.full++
 		err = &pipeline.BusyError{What: "proposals from other nodes", Bytes: held, Limit: limit}
 	default:
 		err = w.enqueue(p, &proposal, timeout, answer)

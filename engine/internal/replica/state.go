@@ -37,7 +37,10 @@ type Gauges struct {
 // Gauges returns them; waiting times last until now.
 func (r *Replica) Gauges(now consensus.Instant) Gauges {
 	g := Gauges{
-		Refusals:  r.refusals,
+		Refusals: Refusals{
+			NotLeader: r.proposals.notLeader, Leadership: r.proposals.wrongLeadership,
+			ForwardFull: r.serving.full, Overload: r.forwarding.overloaded,
+		},
 		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.forwarding.sentBytes, TakenBytes: r.serving.bytes,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),

@@ -137,7 +137,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		}
 		r.notice(event.TransferStarted{Target: e.Peer})
 	case consensus.TransferEnded:
-		r.again = true // to take the proposals that waited
+		r.requestRound() // to take the proposals that waited
 		r.notice(event.TransferEnded{Target: e.Peer, StillLeads: r.status.Role == consensus.Leader})
 	case consensus.MembershipChanged:
 		r.members.changed()

@@ -27,6 +27,36 @@ func (w *Work) Reset() {
 	*w = Work{Notices: w.Notices[:0], Answers: w.Answers[:0], Reads: w.Reads[:0]}
 }
 
+func (r *Replica) notice(n event.Notice) {
+	if heard, ok := n.(event.PeerHeard); ok {
+		r.times.noteReturned(heard.Peer)
+	}
+	r.work.Notices = append(r.work.Notices, n)
+}
+
+// connectTo replaces the peers to which the transport connects.
+func (r *Replica) connectTo(peers []codec.Node) {
+	// The copy is never nil, which would mean that nothing changes.
+	r.work.Peers = append([]codec.Node{}, peers...)
+}
+
+func (r *Replica) answer(to Caller, result pipeline.Result, err error) {
+	r.work.Answers = append(r.work.Answers, Answer{To: to, Result: result, Err: err})
+}
+
+func (r *Replica) answerDone(to Caller, id codec.LogID) {
+	r.answer(to, pipeline.Result{LogID: id}, nil)
+}
+
+// answerApplied answers once the state machine has applied everything that it was given so far.
+func (r *Replica) answerApplied(to Caller, id codec.LogID) {
+	r.work.Answers = append(r.work.Answers, Answer{To: to, Result: pipeline.Result{LogID: id}, Applied: true})
+}
+
+func (r *Replica) answerFailed(to Caller, err error) { r.answer(to, pipeline.Result{}, err) }
+
+func (r *Replica) answerRead(a ReadAnswer) { r.work.Reads = append(r.work.Reads, a) }
+
 // Answer is a result for a caller.
 type Answer struct {
 	To     Caller
