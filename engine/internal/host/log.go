@@ -75,9 +75,6 @@ type Log struct {
 // NewLog returns the part of a group that is not open.
 func NewLog(shared pipeline.Log) *Log { return &Log{Log: shared} }
 
-// Shared returns the shared log.
-func (l *Log) Shared() pipeline.Log { return l.Log }
-
 // Group implements [pipeline.Log].
 func (l *Log) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(id, flushed)

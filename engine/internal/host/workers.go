@@ -36,8 +36,7 @@ type Next struct {
 //
 // Members at rest have a queue of their own, so that a thousand heartbeats don't hold up a group that writes, nor the other way round.
 type Workers struct {
-	transport pipeline.Transport
-	timers    *Timers
+	timers *Timers
 
 	// mu guards the fields below. A lock, because members are called from many goroutines; it is held for a few instructions.
 	mu            sync.Mutex
@@ -64,7 +63,7 @@ type worker struct {
 
 // NewWorkers starts n workers, which send to the transport.
 func NewWorkers(n int, transport pipeline.Transport, timers *Timers) *Workers {
-	ws := &Workers{transport: transport, timers: timers}
+	ws := &Workers{timers: timers}
 	for range n {
 		w := &worker{all: ws, out: NewOutbox(transport), wake: make(chan struct{}, 1)}
 		// Goroutine: one worker; ended and awaited by Close.

@@ -222,7 +222,7 @@ func (t *entryTimes) write() {
 	r.in.Frame = codec.FrameMeta{Group: r.cfg.Group, Kind: codec.EntrySession, Count: count, Size: len(body)}
 	r.core.Step(r.now, &r.in, &r.out)
 	if r.out.Refused {
-		r.carryOut(codec.Frame{})
+		r.handleOutput(codec.Frame{})
 		return
 	}
 	t.freshTo = r.now.Add(time.Millisecond)
@@ -230,7 +230,7 @@ func (t *entryTimes) write() {
 	if err != nil {
 		panic("BUG: the time makes no frame: " + err.Error())
 	}
-	r.carryOut(f)
+	r.handleOutput(f)
 }
 
 // TrustClock asks a leader to advance the time of entries to its clock, however far ahead that is.

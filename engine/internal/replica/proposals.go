@@ -108,7 +108,7 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 	r.in.Frame = codec.FrameMeta{Group: r.cfg.Group, Kind: b.Kind(), Count: uint32(b.Entries()), Size: b.Bytes()}
 	r.core.Step(r.now, &r.in, &r.out)
 	if r.out.Refused {
-		r.carryOut(codec.Frame{})
+		r.handleOutput(codec.Frame{})
 		switch {
 		case r.failure != nil:
 			r.applier.Refuse(b, r.StopCause())
@@ -137,7 +137,7 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 	sent := proposal{meta, b, f}
 	p.open = append(p.open, sent)
 	p.count(sent.cost())
-	r.carryOut(f)
+	r.handleOutput(f)
 	return true
 }
 

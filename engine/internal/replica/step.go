@@ -11,24 +11,25 @@ import (
 // Step runs the core with an input that has no frame, and carries out the result.
 func (r *Replica) Step(in consensus.Input) { r.stepWith(in, codec.Frame{}) }
 
-func (r *Replica) stepWith(in consensus.Input, came codec.Frame) {
+func (r *Replica) stepWith(in consensus.Input, inputFrame codec.Frame) {
 	r.in = in
-	r.step(came)
+	r.step(inputFrame)
 }
 
 // step runs the core with r.in.
-func (r *Replica) step(came codec.Frame) {
+func (r *Replica) step(inputFrame codec.Frame) {
 	if r.failure == nil {
 		r.core.Step(r.now, &r.in, &r.out)
-		r.carryOut(came)
+		r.handleOutput(inputFrame)
 	}
 }
 
-// carryOut does what the newest step asked for. came is the frame that came with the step's input.
-func (r *Replica) carryOut(came codec.Frame) {
+// handleOutput does what the newest step asked for. The core sees only the header of the frame in
+// its input, so inputFrame has the entries, if there were any.
+func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	out := &r.out
 	r.deadline = out.Deadline
-	if out.Write.Seq != 0 && !r.write(&out.Write, came) {
+	if out.Write.Seq != 0 && !r.write(&out.Write, inputFrame) {
 		return
 	}
 	if out.Install != nil {
@@ -65,9 +66,9 @@ func (r *Replica) carryOut(came codec.Frame) {
 
 // write submits a step's writes. It returns false if the frame can't be built; the member has failed then, and none of
 // the step's messages may be sent.
-func (r *Replica) write(w *consensus.Write, came codec.Frame) bool {
+func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 	lw := &r.logWrite
-	if err := logWriteTo(lw, w, came); err != nil {
+	if err := logWriteTo(lw, w, inputFrame); err != nil {
 		r.Fail(err)
 		return false
 	}
@@ -84,7 +85,7 @@ func (r *Replica) write(w *consensus.Write, came codec.Frame) bool {
 	r.table.BeforeWrite(w)
 	r.commits.Submit(lw)
 	r.streams.Wrote(lw.Frame)
-	r.table.AfterWrite(lw, &w.Frame, came)
+	r.table.AfterWrite(lw, &w.Frame, inputFrame)
 	if w.Purge != nil {
 		r.streams.Truncated() // a frame that is being read may be gone
 		r.snapshots.Purged(w.Purge.ID)

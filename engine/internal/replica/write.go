@@ -7,9 +7,9 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// logWriteTo converts a step's writes for the log. came is the frame that came with the step's input, if any: an
-// append's, or the sealed frame of a proposal. Errors wrap [codec.ErrCorrupt] if that frame is damaged.
-func logWriteTo(out *codec.LogWrite, w *consensus.Write, came codec.Frame) (err error) {
+// logWriteTo converts a step's writes for the log. inputFrame is the frame of an append, the sealed
+// frame of a proposal, or zero. Errors wrap [codec.ErrCorrupt] if it is damaged.
+func logWriteTo(out *codec.LogWrite, w *consensus.Write, inputFrame codec.Frame) (err error) {
 	*out = codec.LogWrite{
 		Seq: w.Seq, HasVote: w.HasVote, Vote: w.Vote, HasTruncate: w.HasTruncate, Truncate: w.Truncate, Commit: w.Commit,
 		Jump: w.Jump, Purge: w.Purge,
@@ -17,7 +17,7 @@ func logWriteTo(out *codec.LogWrite, w *consensus.Write, came codec.Frame) (err 
 	if w.Frame.IsZero() {
 		return nil
 	}
-	if out.Frame, err = frameOf(w, came); err != nil {
+	if out.Frame, err = frameOf(w, inputFrame); err != nil {
 		return fmt.Errorf("frame at index %d: %w", w.Frame.First, err)
 	}
 	return nil
@@ -25,13 +25,13 @@ func logWriteTo(out *codec.LogWrite, w *consensus.Write, came codec.Frame) (err 
 
 // frameOf returns the frame of a write: the one that came, or its tail if the log already holds the start; else the
 // leader's own blank entry or membership.
-func frameOf(w *consensus.Write, came codec.Frame) (codec.Frame, error) {
+func frameOf(w *consensus.Write, inputFrame codec.Frame) (codec.Frame, error) {
 	meta := w.Frame
-	if brings(came, &meta) {
-		if came.Meta().First == meta.First {
-			return came, nil
+	if brings(inputFrame, &meta) {
+		if inputFrame.Meta().First == meta.First {
+			return inputFrame, nil
 		}
-		return codec.CutFrame(came, meta.First, meta.Last())
+		return codec.CutFrame(inputFrame, meta.First, meta.Last())
 	}
 	var data []byte
 	switch {
@@ -50,10 +50,10 @@ func frameOf(w *consensus.Write, came codec.Frame) (codec.Frame, error) {
 
 // brings reports whether the frame that came holds a write's entries. It need not: a leader that refuses a deposed
 // leader's append may append an entry of its own in the same step.
-func brings(came codec.Frame, meta *codec.FrameMeta) bool {
-	if came.IsZero() {
+func brings(inputFrame codec.Frame, meta *codec.FrameMeta) bool {
+	if inputFrame.IsZero() {
 		return false
 	}
-	got := came.Meta()
+	got := inputFrame.Meta()
 	return got.Leader == meta.Leader && got.Kind == meta.Kind && got.First <= meta.First && got.Last() == meta.Last()
 }

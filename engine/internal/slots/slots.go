@@ -12,14 +12,14 @@ import (
 // A group that gets nothing done for a while does not count: its state machine or peer may have blocked for ever, and must not keep others
 // out. It keeps its slot, and counts again when it goes on.
 //
-// Owner: none. mu guards turns, because groups ask independently of each other.
+// Owner: none. mu guards tickets, because groups ask independently of each other.
 type Slots struct {
 	max      int
 	patience time.Duration
 	now      func() time.Time
 
-	mu    sync.Mutex
-	turns []*Turn // in the order of asking
+	mu      sync.Mutex
+	tickets []*Ticket // in the order of asking
 }
 
 // New returns a number of slots. patience is how long a group counts after it got something done, by the clock now.
@@ -27,34 +27,35 @@ func New(max int, patience time.Duration, now func() time.Time) *Slots {
 	return &Slots{max: max, patience: patience, now: now}
 }
 
-// Turn is one group's slot, or its place in line. A nil Turn always has a slot.
+// Ticket is one group's slot, or its place in line. A nil Ticket always has a slot.
 //
 // Its methods may be called from any goroutine.
-type Turn struct {
+type Ticket struct {
 	of   *Slots
 	wake func()
 	has  bool      // guarded by mu of the slots
-	last time.Time // call of [Turn.Has]; guarded by the same
+	last time.Time // call of [Ticket.TryHold]; guarded by the same
 }
 
-// Ask gets in line for a slot. wake is called when the group may get one, and must not block. The caller calls [Turn.End] when it needs the
+// Ask gets in line for a slot. wake is called when the group may get one, and must not block. The caller calls [Ticket.End] when it needs the
 // slot no more. Nil Slots have no limit.
-func (s *Slots) Ask(wake func()) *Turn {
+func (s *Slots) Ask(wake func()) *Ticket {
 	if s == nil {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := &Turn{of: s, wake: wake, last: s.now()}
-	s.turns = append(s.turns, t)
+	t := &Ticket{of: s, wake: wake, last: s.now()}
+	s.tickets = append(s.tickets, t)
 	return t
 }
 
-// LookEvery is how often a group that waits calls [Turn.Has].
+// LookEvery is how often a group that waits calls [Ticket.TryHold].
 const LookEvery = time.Second
 
-// Has reports whether the group has a slot, which it keeps until [Turn.End]. It calls this whenever it got something done.
-func (t *Turn) Has() bool {
+// TryHold takes a slot if one is due, and reports whether the group has one, which it keeps until
+// [Ticket.End]. It calls this whenever it got something done.
+func (t *Ticket) TryHold() bool {
 	if t == nil {
 		return true
 	}
@@ -65,7 +66,7 @@ func (t *Turn) Has() bool {
 		return true
 	}
 	others, before := 0, true
-	for _, o := range s.turns {
+	for _, o := range s.tickets {
 		if before = before && o != t; (before || o.has) && t.last.Sub(o.last) < s.patience {
 			others++
 		}
@@ -75,21 +76,21 @@ func (t *Turn) Has() bool {
 }
 
 // End gives the slot back, or leaves the line.
-func (t *Turn) End() {
+func (t *Ticket) End() {
 	if t == nil {
 		return
 	}
 	s := t.of
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.turns = slices.DeleteFunc(s.turns, func(o *Turn) bool { return o == t })
-	if next := slices.IndexFunc(s.turns, func(o *Turn) bool { return !o.has }); next >= 0 {
-		s.turns[next].wake()
+	s.tickets = slices.DeleteFunc(s.tickets, func(o *Ticket) bool { return o == t })
+	if next := slices.IndexFunc(s.tickets, func(o *Ticket) bool { return !o.has }); next >= 0 {
+		s.tickets[next].wake()
 	}
 }
 
 // Wait asks for a slot and waits until the group has it. It returns the cause of the context's end.
-func (s *Slots) Wait(ctx context.Context) (*Turn, error) {
+func (s *Slots) Wait(ctx context.Context) (*Ticket, error) {
 	woken := make(chan struct{}, 1)
 	t := s.Ask(func() {
 		select {
@@ -99,7 +100,7 @@ func (s *Slots) Wait(ctx context.Context) (*Turn, error) {
 	})
 	timer := time.NewTicker(LookEvery)
 	defer timer.Stop()
-	for !t.Has() {
+	for !t.TryHold() {
 		select {
 		case <-woken:
 		case <-timer.C:

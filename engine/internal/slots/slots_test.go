@@ -10,11 +10,11 @@ import (
 
 const patience = 5 * time.Second
 
-func check(t *testing.T, when string, turns []*Turn, want string) {
+func check(t *testing.T, when string, tickets []*Ticket, want string) {
 	t.Helper()
 	got := ""
-	for _, turn := range turns {
-		if turn.has {
+	for _, ticket := range tickets {
+		if ticket.has {
 			got += "H"
 		} else {
 			got += "-"
@@ -28,34 +28,34 @@ func check(t *testing.T, when string, turns []*Turn, want string) {
 func TestOldestFirst(t *testing.T) {
 	t.Parallel()
 	s := New(2, patience, time.Now)
-	var turns []*Turn
+	var tickets []*Ticket
 	woken := make([]bool, 5)
 	for i := range woken {
-		turns = append(turns, s.Ask(func() { woken[i] = true }))
+		tickets = append(tickets, s.Ask(func() { woken[i] = true }))
 	}
 	look := func() {
-		for i := range turns {
-			turns[len(turns)-1-i].Has()
+		for i := range tickets {
+			tickets[len(tickets)-1-i].TryHold()
 		}
-		for _, turn := range turns {
-			turn.Has()
+		for _, ticket := range tickets {
+			ticket.TryHold()
 		}
 	}
 	look()
-	check(t, "at first", turns, "HH---")
-	if turns[1].End(); !woken[2] || woken[3] || woken[4] {
+	check(t, "at first", tickets, "HH---")
+	if tickets[1].End(); !woken[2] || woken[3] || woken[4] {
 		t.Errorf("woken: %v, want the next one", woken)
 	}
-	turns[3].End()
-	turns = []*Turn{turns[0], turns[2], turns[4]}
+	tickets[3].End()
+	tickets = []*Ticket{tickets[0], tickets[2], tickets[4]}
 	look()
-	check(t, "one ends, and one gives up", turns, "HH-")
+	check(t, "one ends, and one gives up", tickets, "HH-")
 	var without *Slots
-	turn := without.Ask(nil)
-	if !turn.Has() {
+	ticket := without.Ask(nil)
+	if !ticket.TryHold() {
 		t.Error("without slots, one waits")
 	}
-	turn.End()
+	ticket.End()
 }
 
 // A group that gets nothing done keeps its slot, and does not count meanwhile.
@@ -64,26 +64,26 @@ func TestBlockedHolders(t *testing.T) {
 		s := New(2, patience, time.Now)
 		wake := func() {}
 		blocked, working := s.Ask(wake), s.Ask(wake)
-		turns := []*Turn{blocked, working, s.Ask(wake), s.Ask(wake), s.Ask(wake)}
-		blocked.Has()
+		tickets := []*Ticket{blocked, working, s.Ask(wake), s.Ask(wake), s.Ask(wake)}
+		blocked.TryHold()
 		pass := func(seconds int) {
 			for range seconds {
 				time.Sleep(time.Second)
-				for _, turn := range turns[1:4] { // the last has given up
-					turn.Has()
+				for _, ticket := range tickets[1:4] { // the last has given up
+					ticket.TryHold()
 				}
 			}
 		}
 		pass(4)
-		check(t, "at first", turns, "HH---")
+		check(t, "at first", tickets, "HH---")
 		pass(2)
-		check(t, "one is blocked", turns, "HHH--")
-		blocked.Has()
+		check(t, "one is blocked", tickets, "HHH--")
+		blocked.TryHold()
 		working.End()
 		pass(1)
-		check(t, "it goes on", turns, "HHH--")
+		check(t, "it goes on", tickets, "HHH--")
 		pass(5)
-		check(t, "it is blocked again", turns, "HHHH-")
+		check(t, "it is blocked again", tickets, "HHHH-")
 	})
 }
 
@@ -103,8 +103,8 @@ func TestWait(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		over := errors.New("over")
 		time.AfterFunc(time.Millisecond, func() { cancel(over) })
-		if _, err := s.Wait(ctx); !errors.Is(err, over) || len(s.turns) != 1 {
-			t.Errorf("waiting ends with %v, want %v; %d turns are left", err, over, len(s.turns))
+		if _, err := s.Wait(ctx); !errors.Is(err, over) || len(s.tickets) != 1 {
+			t.Errorf("waiting ends with %v, want %v; %d tickets are left", err, over, len(s.tickets))
 		}
 		second.End()
 	})

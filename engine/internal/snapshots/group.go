@@ -88,7 +88,7 @@ type Group struct {
 	queued    *queuedRestore // the newest one, unless entries follow it
 	limits    *Limits
 	inLine    bool           // waits for a slot since this round
-	receiving *slots.Turn    // Owner: the receiver's steps
+	receiving *slots.Ticket  // Owner: the receiver's steps
 	outgrown  bool           // the log grows faster than a snapshot is written
 	readLimit *rate.Limiter  // for states being restored; nil for none
 	collector *collector     // nil without a store
@@ -288,12 +288,12 @@ func (g *Group) Stop(cause error) {
 
 // Release gives back what the group has of the host's [Limits]. Close does it too.
 func (g *Group) Release() {
-	g.take.turn.End()
+	g.take.ticket.End()
 	if run := g.take.running; run != nil {
-		run.turn.End()
+		run.ticket.End()
 	}
 	for _, s := range g.sends {
-		s.turn.End()
+		s.ticket.End()
 	}
 	g.endReceiving()
 	g.endOutgrown()

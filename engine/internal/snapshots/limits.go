@@ -59,11 +59,11 @@ func HostLimits(c *Config, now shipment.Clock) *Limits {
 }
 
 // askForSlot reports whether the group got one. If not, it is in line, and a round follows soon.
-func (g *Group) askForSlot(t **slots.Turn, of *slots.Slots) bool {
+func (g *Group) askForSlot(t **slots.Ticket, of *slots.Slots) bool {
 	if *t == nil {
 		*t = of.Ask(g.env.Wake)
 	}
-	if (*t).Has() {
+	if (*t).TryHold() {
 		return true
 	}
 	g.inLine = true
@@ -76,7 +76,7 @@ func (g *Group) askToReceive() bool {
 	if g.receiving == nil {
 		g.receiving = g.limits.Receive.Ask(g.receiver.Wake)
 	}
-	return g.receiving.Has()
+	return g.receiving.TryHold()
 }
 
 func (g *Group) endReceiving() {
@@ -151,7 +151,7 @@ func (g *Group) noteOutgrown() {
 	since, written := g.sizes.total, int64(0)
 	if run := g.take.running; run != nil {
 		since, written = run.marked, run.written.Load()
-	} else if g.take.turn != nil {
+	} else if g.take.ticket != nil {
 		since = g.take.asked
 	}
 	grown, usual := g.sizes.total-since, max(g.cfg.Policy.Bytes, g.cfg.Keep.Bytes, g.size())

@@ -38,12 +38,11 @@ type sending struct {
 	sender  *shipment.Sender       // nil while it waits for its turn, a snapshot or a retry
 	info    snapshot.Info          // what it sends; without size and hash while that is written
 	draft   *draft                 // of info, if the peer got its start while it was written
-	turn    *slots.Turn            // nil once the peer holds everything
+	ticket  *slots.Ticket          // nil once the peer holds everything
 	held    int64                  // by the peer, as of the last round
 	install consensus.Instant      // when it should have installed the whole file; 0 while it lacks some
 	retry   consensus.Instant      // not before this
 	backoff time.Duration
-	voter   bool
 	alive   bool              // the peer has recently answered
 	told    consensus.Instant // when its progress was last logged
 	// unblocks says that the peer gets a base without a state first; see unblock.go.
@@ -52,8 +51,8 @@ type sending struct {
 }
 
 func (s *sending) stop() {
-	s.turn.End()
-	s.turn, s.install = nil, 0
+	s.ticket.End()
+	s.ticket, s.install = nil, 0
 	if s.sender != nil {
 		s.sender.Stop()
 		s.sender = nil
@@ -108,7 +107,6 @@ func (g *Group) sendRound() {
 		}
 		g.checkDraftLevel(s)
 		g.unblock(s, &g.peers[i])
-		s.voter = g.peers[i].Voter
 		s.alive = g.peers[i].LastAnswer.Add(g.cfg.ElectionTimeoutMax) > now
 		g.noteHeld(s)
 		g.tellProgress(s)
@@ -127,11 +125,11 @@ func (g *Group) noteHeld(s *sending) {
 	}
 	switch held := s.sender.Progress().Held; {
 	case held >= s.info.Size && s.info.Size > 0:
-		s.turn.End()
-		s.turn, s.install = nil, g.member.Now().Add(installTimeouts*g.cfg.ElectionTimeoutMax)
+		s.ticket.End()
+		s.ticket, s.install = nil, g.member.Now().Add(installTimeouts*g.cfg.ElectionTimeoutMax)
 	case held != s.held:
 		s.held = held
-		s.turn.Has()
+		s.ticket.TryHold()
 	}
 }
 
@@ -180,12 +178,12 @@ func (g *Group) startSending() {
 			info = d.info
 		}
 		if running >= g.cfg.SentMax {
-			if !g.takeTurn() {
+			if !g.postponeStuckSender() {
 				return
 			}
 			running--
 		}
-		if !s.onlyBase() && !g.askForSlot(&s.turn, g.limits.Send) {
+		if !s.onlyBase() && !g.askForSlot(&s.ticket, g.limits.Send) {
 			continue
 		}
 		running++
@@ -193,9 +191,9 @@ func (g *Group) startSending() {
 	}
 }
 
-// takeTurn stops a sender whose peer no longer answers or does not install what it holds, if there is one, in favour
+// postponeStuckSender stops a sender whose peer no longer answers or does not install what it holds, if there is one, in favour
 // of a waiting peer. It continues once its peer answers and it has a turn again.
-func (g *Group) takeTurn() bool {
+func (g *Group) postponeStuckSender() bool {
 	i := slices.IndexFunc(g.sends, func(s *sending) bool {
 		return s.sender != nil && (!s.alive || s.install != 0 && g.member.Now() > s.install)
 	})

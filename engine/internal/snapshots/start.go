@@ -269,7 +269,7 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 	queued.from.Store(from)
 	g.queued = queued
 	g.restores++
-	var turn *slots.Turn
+	var ticket *slots.Ticket
 	var stopTimer func()
 	g.applier.RestoreChosen(func() (codec.LogBase, []byte) {
 		stopTimer = g.restoreTimer.start(g.env.Now)
@@ -278,7 +278,7 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 		return info.Base, chosen.sessions
 	}, func() (io.ReadCloser, error) {
 		var err error
-		if turn, err = g.limits.Restore.Wait(g.ending); err != nil || g.ending.Err() != nil {
+		if ticket, err = g.limits.Restore.Wait(g.ending); err != nil || g.ending.Err() != nil {
 			g.interrupted.Store(true)
 			return nil, context.Cause(g.ending)
 		}
@@ -292,10 +292,10 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 		if err != nil {
 			return nil, err
 		}
-		return &restoreReader{r, g, turn}, nil
+		return &restoreReader{r, g, ticket}, nil
 	}, func(err error) {
 		stopTimer()
-		turn.End()
+		ticket.End()
 		release()
 		g.env.Post(func() {
 			g.restores--
@@ -311,12 +311,12 @@ func (g *Group) restore(info snapshot.Info, sessions []byte, release func()) {
 // closes.
 type restoreReader struct {
 	io.ReadCloser
-	g    *Group
-	turn *slots.Turn
+	g      *Group
+	ticket *slots.Ticket
 }
 
 func (r *restoreReader) Read(p []byte) (int, error) {
-	r.turn.Has()
+	r.ticket.TryHold()
 	limit := r.g.readLimit
 	if limit != nil {
 		p = p[:min(len(p), limit.Burst())]

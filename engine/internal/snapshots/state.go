@@ -19,7 +19,6 @@ type State struct {
 	Received                    shipment.Intake
 	Dropped                     uint64
 	Sending                     []SendState // by peer, ascending
-	Waiting                     int         // callers waiting for a snapshot
 	Collecting                  bool        // a state is being restored through the log
 	Replaced                    codec.Index // entry that last completed such a state since startup
 	WriteRate                   int64       // current limit for writing one, in bytes per second; 0 for none
@@ -38,7 +37,7 @@ type SendState struct {
 func (g *Group) State() State {
 	s := State{
 		Newest: g.newest, LogBytes: g.sizes.total - g.marked, Taking: g.take.running != nil, Taken: g.taken, Failed: g.failed, Failure: g.failure,
-		Installed: g.installed, Installing: g.installing, RestoreBytes: g.restoreBytes, RestoredBytes: g.restored.Load(), Waiting: len(g.take.asks),
+		Installed: g.installed, Installing: g.installing, RestoreBytes: g.restoreBytes, RestoredBytes: g.restored.Load(),
 		Outgrown: g.outgrown, WriteRate: g.writeRate(),
 	}
 	if run := g.take.running; run != nil {

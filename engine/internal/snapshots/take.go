@@ -35,8 +35,8 @@ const writerSleepMax = 50 * time.Millisecond
 // Owner: the member's rounds.
 type taking struct {
 	running *take
-	turn    *slots.Turn // to take the next one
-	asked   int64       // bytes of the log when it got in line
+	ticket  *slots.Ticket // to take the next one
+	asked   int64         // bytes of the log when it got in line
 	asks    []ask
 	drafts  uint64            // number of the newest draft
 	retry   consensus.Instant // earliest retry after a failure
@@ -52,7 +52,7 @@ type take struct {
 	marked int64       // bytes of the log up to it
 	full   bool        // it holds the state
 	past   codec.Past  // log digest of that entry
-	turn   *slots.Turn
+	ticket *slots.Ticket
 	began  consensus.Instant
 	draft  *draft // nil until its file exists, and without the state
 
@@ -117,14 +117,14 @@ func (g *Group) takeRound() {
 		t.leaveLine()
 		return
 	}
-	if t.turn == nil {
+	if t.ticket == nil {
 		t.asked = g.sizes.total
 	}
-	if !g.askForSlot(&t.turn, g.limits.Write) {
+	if !g.askForSlot(&t.ticket, g.limits.Write) {
 		return
 	}
-	run := &take{at: g.member.Given(), marked: g.sizes.total, full: full || !g.onDisk, past: g.member.DigestAt(g.member.Given()), turn: t.turn, began: g.member.Now()}
-	t.running, t.turn = run, nil
+	run := &take{at: g.member.Given(), marked: g.sizes.total, full: full || !g.onDisk, past: g.member.DigestAt(g.member.Given()), ticket: t.ticket, began: g.member.Now()}
+	t.running, t.ticket = run, nil
 	g.env.Tell(event.SnapshotStarted{AtLeast: run.at})
 	if run.full {
 		g.applier.CaptureShare(func(c pipeline.CapturedShare, err error) { g.captured(run, c, err) })
@@ -134,8 +134,8 @@ func (g *Group) takeRound() {
 }
 
 func (t *taking) leaveLine() {
-	t.turn.End()
-	t.turn = nil
+	t.ticket.End()
+	t.ticket = nil
 }
 
 // stateless reports whether there is no state to take a snapshot of: none at all, or one that is still being restored.
@@ -272,7 +272,7 @@ type pacedWriter struct {
 func (w *pacedWriter) Write(p []byte) (written int, err error) {
 	step := w.throttle.StepBytes(w.g.cfg.ChunkBytes)
 	for len(p) > 0 && w.err == nil {
-		w.run.turn.Has()
+		w.run.ticket.TryHold()
 		if w.owed == step {
 			w.err, w.owed = w.pay(), 0
 		}
@@ -310,7 +310,7 @@ func (w *pacedWriter) end() {
 func (g *Group) takeEnded(run *take, info snapshot.Info, err error) {
 	t := &g.take
 	t.running = nil
-	run.turn.End()
+	run.ticket.End()
 	g.endDraft(run.draft, info, err)
 	if errors.Is(err, errRestoring) {
 		return
