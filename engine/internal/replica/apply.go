@@ -73,6 +73,8 @@ func (a *applying) feed() {
 		}
 	}
 	if a.to != a.released {
+		// A leader keeps applied entries in memory until every peer has them, or it would have to
+		// read them back from disk to send them.
 		a.released = min(a.to, r.core.Replicated())
 		r.log.Release(a.released)
 	}
@@ -112,6 +114,8 @@ func (a *applying) push(f codec.Frame) bool {
 	if meta.Last() > a.end() {
 		return false
 	}
+	// A snapshot may end in the middle of a frame. The entries up to there are in the state
+	// already, and must not be applied twice.
 	if meta.First != a.to+1 {
 		var err error
 		if f, err = codec.CutFrame(f, a.to+1, meta.Last()); err != nil {
@@ -124,6 +128,8 @@ func (a *applying) push(f codec.Frame) bool {
 	}
 	r.applier.Push(f, r.proposals.takeCommitted(&meta))
 	a.to = meta.Last()
+	// A checksum must be queued before the next frame is, or it would cover later entries than
+	// those of the other members.
 	r.compare.reached()
 	r.snapshots.Applied(meta)
 	return true

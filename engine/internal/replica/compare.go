@@ -106,6 +106,8 @@ func (c *comparing) round() {
 }
 
 func (c *comparing) follow() {
+	// A mark names an index that may not be committed yet. Under another leader that can be
+	// another entry, and nobody waits for the answers.
 	if leader := c.r.status.Vote.Leader; c.leader != leader {
 		c.leader, c.marks, c.next, c.behind, c.peers = leader, nil, 0, 0, map[codec.NodeID]comparedPeer{}
 	}
@@ -206,6 +208,8 @@ func (c *comparing) handleStateCheck(from codec.NodeID, m control.StateCheck) {
 		}
 	case from != c.leader.Node || s.Role == consensus.Leader: // the other steps come from the leader
 	case m.Step == control.StateMark:
+		// A state can't be summed as of an entry that the applier has passed. Such a member skips
+		// this mark, unless it has the value from an earlier one at the same entry.
 		if about.at >= c.r.apply.to {
 			c.add(mark{span: about})
 		} else if known != nil && known.known { // the answer may have been lost
@@ -231,6 +235,8 @@ func (c *comparing) stateMembers() (ids []codec.NodeID) {
 // answered records a member's answer. The leader waits for all of them, but not beyond the next mark.
 func (c *comparing) answered(from codec.NodeID, m *mark, step control.StateStep, value uint64) {
 	if step == control.StateLater {
+		// The member has started too recently to know all results in the span. Unless later marks
+		// begin after its start, it could not answer those either.
 		if since := min(codec.Index(value), m.at); since > c.behind {
 			c.behind, c.next = since, c.r.now
 		}
@@ -253,9 +259,13 @@ func (c *comparing) evaluate(m *mark) {
 	all := !slices.ContainsFunc(c.stateMembers(), func(id codec.NodeID) bool {
 		return !slices.ContainsFunc(m.answers, func(a stateAnswer) bool { return a.node == id })
 	})
+	// An early verdict could stop a member that the missing answers would have supported. But a
+	// member that is down must not prevent every comparison, so the wait has an end.
 	if len(m.answers) < 2 || !all && c.r.now < m.due {
 		return
 	}
+	// A member is stopped only on the word of a majority of the answers, and only if no other
+	// shares its value. Two that agree may be the ones with the right program.
 	right := count[most] >= 2 && 2*count[most] > len(m.answers)
 	alone := func(a stateAnswer) bool { return right && count[a.value] == 1 }
 	rest := 0

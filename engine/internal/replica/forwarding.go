@@ -428,11 +428,15 @@ func (w *forwarding) replied(p *codec.Packet) {
 			w.window.Forget(at)
 		}
 	}
+	// The number alone could match an answer to an earlier life of this node, and the caller would
+	// get the result of another command.
 	f := w.sent[p.Message.Stream]
 	if f == nil || f.to != p.Node || f.stamp != p.Message.Stamp {
 		return
 	}
 	if p.Message.Status == codec.StatusOK {
+		// A result proves that its entry is committed, so this member can apply it without waiting
+		// for the next heartbeat.
 		r.Step(consensus.Input{Kind: consensus.InputAnswered, Peer: p.Node, Message: codec.Message{Vote: p.Message.Vote}, Log: p.Message.Log})
 		w.end(f, pipeline.Result{LogID: p.Message.Log, Data: p.Data.Payload()}, nil)
 		return

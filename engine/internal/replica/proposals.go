@@ -99,6 +99,8 @@ func (r *Replica) unappliedMax() int { return r.cfg.Shared.Unapplied.Max(r.cfg.U
 // for a transfer that just started.
 func (p *proposals) propose(b *pipeline.Batch) bool {
 	r := p.r
+	// The condition is checked here, and not when the call arrives, because the leadership may
+	// change while the batch waits in the intake.
 	if want := b.IfLeader(); !want.IsZero() && !r.LeadsUnder(codec.Vote{Leader: want, Committed: true}) {
 		p.wrongLeadership += uint64(b.Entries())
 		r.applier.Refuse(b, &LeadershipError{Node: r.cfg.Node, Want: want, Vote: r.status.Vote, Group: r.cfg.GroupInErrors})
@@ -119,6 +121,8 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 		}
 		return true
 	}
+	// The frame can be sealed only now that the core has given it a leader and an index. That is
+	// why the step and its output are handled apart here.
 	meta := r.out.Write.Frame
 	f, err := b.Seal(meta.Group, meta.Leader, meta.First, r.cfg.Compression)
 	if err != nil {
@@ -202,6 +206,8 @@ func (p *proposals) takeCommitted(meta *codec.FrameMeta) *pipeline.Batch {
 	if len(p.open) == 0 || p.open[0].meta.First > meta.First {
 		return nil
 	}
+	// Proposals are ended when their entries are cut off or covered by a snapshot. So the oldest
+	// one must be this frame, or its callers would get the results of other commands.
 	o := p.open[0]
 	if o.meta.First != meta.First || o.meta.Leader != meta.Leader || o.meta.Count != meta.Count {
 		panic(fmt.Sprintf("BUG: frame %v is committed where %v was proposed", meta.LastID(), o.meta.LastID()))

@@ -144,6 +144,8 @@ func (d *reads) answered(answers []consensus.Read) {
 			continue
 		}
 		d.confirmed++
+		// Each question was asked after all of its reads had begun. So the first answer is good
+		// for a read, even if it has been asked about again since.
 		for _, x := range q.reads {
 			if !x.confirmed {
 				x.confirmed, x.index = true, a.Index

@@ -57,6 +57,8 @@ func (x *removal) round() {
 		if !m.IsVoter(r.cfg.Node) { // voters find out by their vote requests that a peer belongs to another cluster
 			r.table.Probe(n.ID)
 		}
+		// The digest lets a peer that never knew this node as a member check that both have the
+		// same log. Without that proof it does not confirm a removal.
 		r.table.SendDigest(n.ID, committed)
 		r.SendControl(n.ID, query)
 	}
@@ -81,6 +83,8 @@ func (x *removal) deadline() consensus.Instant { return orNever(x.next) }
 // handleRemovalQuery tells a peer that a committed membership does not contain it. It reports whether it did.
 func (x *removal) handleRemovalQuery(q control.RemovalQuery) bool {
 	r := x.r
+	// A membership that is not committed may still be replaced, and the sender would then have
+	// given up although it is a member.
 	if r.members.uncommitted || !r.table.MayConfirmRemoval(q) {
 		return false
 	}

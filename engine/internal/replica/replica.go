@@ -74,6 +74,9 @@ type Replica struct {
 // New makes a member from the state of its log and snapshots. It takes no step before the first round, and applies
 // nothing before [Replica.Start]. Errors are those of [consensus.New], and a [LevelError].
 func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Replica, error) {
+	// A node that was removed, or whose disk went back, may have acknowledged entries that its log
+	// lacks. The core must know that before its first vote, or it could elect a candidate without
+	// them.
 	floor := p.Peers.Floor(&state)
 	cfg.Former, cfg.Floor = floor.Removed, floor.RolledBack
 	cfg.LeaseKeepers = true
@@ -375,6 +378,8 @@ func (r *Replica) receiveAll(packets []codec.Packet) {
 // packets, among which may be the last ones of such a peer.
 func (r *Replica) giveUpOnPeers(m *Mail) {
 	for _, id := range m.Ended {
+		// An election before the timeout is safe only without a lease. A leader behind a firewall
+		// looks as if it had ended, and would go on serving reads from its lease.
 		if r.table.LeaderHasNoLease() {
 			r.Step(consensus.Input{Kind: consensus.InputPeerEnded, Peer: id})
 		}
@@ -473,6 +478,8 @@ func (r *Replica) receive(p *codec.Packet) {
 		r.admitting.noteHeartbeatReply(&p.Message)
 	}
 	replicates := p.Message.Kind == codec.MessageAppend || p.Message.Kind == codec.MessageHeartbeat
+	// This follows the step, which may have made the sender this member's leader. The time in a
+	// deposed leader's messages must not count.
 	if replicates && p.Message.Vote == r.status.Vote {
 		r.times.noteFrame(p.Frame, &frame)
 		r.times.noteLeaderMessage(&p.Message)

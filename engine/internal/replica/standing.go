@@ -107,6 +107,8 @@ type LiftFloor struct{ Caller Caller }
 
 func (l LiftFloor) begin(r *Replica) {
 	r.updateStanding()
+	// Lifting the floor may lose committed entries. A member that has a leader gets them back by
+	// itself, so the request counts only if it is still stuck at this moment.
 	if r.standing.BelowFloor {
 		r.table.LiftFloor()
 	}

@@ -29,10 +29,14 @@ func (r *Replica) step(inputFrame codec.Frame) {
 func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	out := &r.out
 	r.deadline = out.Deadline
+	// The write comes first. A held message waits for the writes that were submitted before it, so
+	// a vote or an acknowledgement would otherwise leave before it is durable.
 	if out.Write.Seq != 0 && !r.write(&out.Write, inputFrame) {
 		return
 	}
 	if out.Install != nil {
+		// The entries up to the snapshot are never applied here one by one, so their callers would
+		// wait for ever.
 		r.proposals.loseUpTo(out.Install.ID.Index)
 		r.apply.continueAfter(out.Install.ID.Index)
 		r.applyWatch.noteInstall(r.apply.to)
@@ -43,6 +47,8 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	}
 	for i := range out.Now {
 		s := &out.Now[i]
+		// The table withholds a leader's messages from a peer that may belong to another cluster
+		// or is too old. To the core that is a lost message, which it repeats.
 		if r.table.Outgoing(s) {
 			r.streams.Send(s.Lane, codec.Packet{Node: s.To, Message: s.Message}, s.Frame)
 		}
@@ -72,6 +78,8 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 		r.Fail(err)
 		return false
 	}
+	// Other entries will take the indexes of those that are cut off. A proposal that stayed open
+	// would be matched with one of them when that is committed.
 	if w.HasTruncate {
 		r.streams.Truncated()
 		r.proposals.loseAbove(w.Truncate)
@@ -82,6 +90,9 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 	}
 	r.disk.submits(w.Seq)
 	r.levels.noteFrame(&w.Frame)
+	// The table saves the cluster's fingerprint before a purge or a jump can remove the first
+	// membership, from which it is derived. It extends the digest of the log right after the
+	// write, because the messages of this step may need it.
 	r.table.BeforeWrite(w)
 	r.commits.Submit(lw)
 	r.streams.Wrote(lw.Frame)
@@ -99,6 +110,8 @@ func (r *Replica) noteFlushed() {
 		return
 	}
 	r.commits.Flushed(seq)
+	// Most flushes change only how far the log is durable, which the core can note without a step.
+	// It declines if more may follow, such as a commit or a message that waited.
 	if r.failure == nil && r.core.Flush(r.now, seq) {
 		r.status.Flushed = r.core.Flushed()
 	} else {
@@ -160,9 +173,13 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 func (r *Replica) noteRole(e *consensus.Event) (cause error) {
 	r.admitting.resetWindow()
 	if e.Before == consensus.Leader {
+		// Only this leader knows what its peers have acknowledged. Unless that is stored now, a
+		// peer could return with an older copy of its disk and go unnoticed.
 		r.table.StoreHeld()
 		cause = r.endedBy(r.status.Ended)
 		r.proposals.noteLostLeadership(cause)
+		// After a transfer the successor has the open proposals and is about to commit them, so
+		// their callers can still get results. Otherwise nobody may ever tell this node.
 		if e.Blocked {
 			r.proposals.awaitLeader()
 		} else {

@@ -229,6 +229,8 @@ func (g *Group) noteDurable(info snapshot.Info, marked int64) {
 	if !info.Stateless {
 		g.full = info.Size
 	}
+	// The core learns of a snapshot only once it is durable. Otherwise a crash after the purge
+	// could leave neither the entries nor a state that contains them.
 	g.member.Step(consensus.Input{Kind: consensus.InputSnapshot, Log: info.Base.ID})
 	g.purge()
 }

@@ -67,6 +67,8 @@ func (g *Group) Complete(a shipment.Arrival) bool {
 
 // install offers a snapshot to the core, which decides whether to install it.
 func (g *Group) install(a *arrival) {
+	// A snapshot whose file is gone is offered only if this member has committed its entries
+	// anyway. Otherwise the log would jump ahead with no state to restore.
 	if a.Peer != 0 && !g.member.AdmitSnapshot(a.Peer, &a.Base) {
 		g.putAside(a)
 	} else if !a.gone || a.Base.ID.Index <= g.member.Commit() {

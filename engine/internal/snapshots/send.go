@@ -257,6 +257,9 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 		sc.ID, sc.Base, sc.Open = codec.SnapshotID{Log: info.Base.ID}, &info.Base, nil
 	}
 	g.useDraft(s, &sc)
+	// The peer will lack the entries from which it could compute the digest of its log, so it
+	// continues from this one. It needs that when it installs the snapshot, so the digest goes
+	// first.
 	past := info.Past
 	if past.Origin == 0 {
 		past = g.member.DigestAt(info.Base.ID.Index)
