@@ -115,7 +115,7 @@ func (r *Raft) exportTo(ctx context.Context, write func(*snapshot.Store, snapsho
 		if err != nil {
 			return codec.LogID{}, asNotDone(err)
 		}
-		store := r.loop.snapshots.Store()
+		store := r.loop.Snapshots.Store()
 		begun, err := write(store, info)
 		switch {
 		case begun && !snapshots.Unreadable(err):
@@ -127,7 +127,7 @@ func (r *Raft) exportTo(ctx context.Context, write func(*snapshot.Store, snapsho
 			}
 			damaged++
 			r.loop.logs.snapshots.Error("snapshot is damaged and will not be exported", "snapshot", info.Base.ID, "error", err)
-			aside := r.loop.snapshots.SetAside(info, err)
+			aside := r.loop.Snapshots.SetAside(info, err)
 			if done := aside == nil || errors.Is(aside, snapshot.ErrNotHeld); done && !begun && damaged < exportTriesMax {
 				continue // the state itself is intact: take another snapshot
 			} else if !done {
@@ -326,7 +326,7 @@ func (r *Raft) restore(ctx context.Context, state io.Reader) (codec.LogID, error
 		return codec.LogID{}, err
 	}
 	// The loop discards an incomplete state once this call has ended.
-	defer r.box.RunInRound(func() { r.loop.snapshots.EndRestore(token) })
+	defer r.box.RunInRound(func() { r.loop.Snapshots.EndRestore(token) })
 	parts := snapshots.NewParts(token)
 	propose := func(data []byte) (codec.LogID, error) {
 		result, err := r.submitTraced(ctx, &Proposal{Data: data, IfLeader: leader}, codec.EntryRestore, nil) // a state has too many parts to trace
@@ -364,7 +364,7 @@ func (r *Raft) restore(ctx context.Context, state io.Reader) (codec.LogID, error
 func (r *Raft) tryRestore(ctx context.Context, token snapshots.Token) error {
 	reply := make(chan error, 1)
 	refusal, err := await(ctx, r, "the state to be validated", reply, func() bool {
-		return r.box.RunInRound(func() { r.loop.snapshots.TryRestore(token, func(err error) { reply <- err }) })
+		return r.box.RunInRound(func() { r.loop.Snapshots.TryRestore(token, func(err error) { reply <- err }) })
 	})
 	if refused := (*StateMachineError)(nil); errors.As(refusal, &refused) {
 		refusal = fmt.Errorf("the state machine rejects it: %w", refusal)
@@ -420,7 +420,7 @@ func (r *Raft) beginRestore(ctx context.Context) (token snapshots.Token, leader 
 	}
 	got, err := await(ctx, r, "the restore to begin", reply, func() bool {
 		return r.box.RunInRound(func() {
-			leader, err := r.loop.snapshots.BeginRestore(token)
+			leader, err := r.loop.Snapshots.BeginRestore(token)
 			reply <- answer{leader, err}
 		})
 	})

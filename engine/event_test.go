@@ -64,7 +64,7 @@ func TestHostEventsAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stream.Close()
-	h.link().Untrusted(7, ErrStopped)
+	h.refusals().Untrusted(7, ErrStopped)
 	for range hostEventsMax {
 		h.groups[2].events.emit(LogPurged{})
 	}

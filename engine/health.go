@@ -71,7 +71,7 @@ func (r *Raft) nameAbsent(err error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), r.cfg.HeartbeatInterval)
 	defer cancel()
 	reply := make(chan []NodeID, 1)
-	absent, _ := await(ctx, r, "", reply, func() bool { return r.afterRound(func(l *loop) { reply <- l.member.Absent() }) })
+	absent, _ := await(ctx, r, "", reply, func() bool { return r.afterRound(func(l *loop) { reply <- l.Member.Absent() }) })
 	return withAbsent(err, absent)
 }
 
@@ -92,7 +92,7 @@ func (r *Raft) askObstacle(ctx context.Context) (obstacle, err error) {
 		err = fmt.Errorf("%s does not answer: %w", r.name(), err)
 	}
 	if err == nil {
-		err = transportAlive(r.wholeTransport())
+		err = transportAlive(r.owner.transport)
 	}
 	return obstacle, err
 }
@@ -107,7 +107,7 @@ func transportAlive(transport pipeline.Transport) error {
 
 // obstacle returns what keeps this node from being ready, as far as it knows without asking others.
 func (l *loop) obstacle() error {
-	id, s, now, standing := l.cfg.NodeID, l.member.Status(), l.clock(), l.member.Standing()
+	id, s, now, standing := l.cfg.NodeID, l.Member.Status(), l.clock(), l.Member.Standing()
 	if err := l.intake.Err(); err != nil {
 		return err // the node is closing
 	}
@@ -117,17 +117,17 @@ func (l *loop) obstacle() error {
 	if !standing.Has(id) && standing.Excluded == nil {
 		return fmt.Errorf("%s is %w: %s", l.raft.name(), ErrNotMember, standing.Why())
 	}
-	if waits := l.member.DiskWaits(now); waits >= l.cfg.ElectionTimeoutMin {
+	if waits := l.Member.DiskWaits(now); waits >= l.cfg.ElectionTimeoutMin {
 		return &DiskStallError{Node: id, Waits: waits}
 	}
 	switch {
 	case standing.Leader.ID == 0:
 		return standing.NotLeading()
-	case !l.member.Core().HearsLeader(now):
-		return withAbsent(&QuorumError{Node: id, Leader: s.Leader, Waited: l.cfg.ElectionTimeoutMin, Group: l.raft.groupInErrors()}, l.member.Absent())
+	case !l.Member.Core().HearsLeader(now):
+		return withAbsent(&QuorumError{Node: id, Leader: s.Leader, Waited: l.cfg.ElectionTimeoutMin, Group: l.raft.groupInErrors()}, l.Member.Absent())
 	case s.WantsSnapshot:
 		return fmt.Errorf("%s waits for a snapshot from its leader: %w", l.raft.name(), ErrNoState)
-	case l.snapshots.State().Installing:
+	case l.Snapshots.State().Installing:
 		return fmt.Errorf("%s is loading a snapshot into its state machine: %w", l.raft.name(), ErrNoState)
 	}
 	return nil
@@ -183,8 +183,8 @@ func (h *Host) Ready(ctx context.Context) error {
 	if closed {
 		return h.stopped()
 	}
-	if err := h.checkDamage(); err != nil {
-		return err
+	if err := h.storage.CheckDamage(); err != nil {
+		return fmt.Errorf("host %d: its log frees no space, and would not open again: %w", h.cfg.NodeID, err)
 	}
 	slices.SortFunc(groups, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
 	waiting := notReady{of: len(groups)}

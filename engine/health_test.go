@@ -26,8 +26,8 @@ func TestHealthBeforeASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = r.Inspect(t.Context(), func(v *View) {
-		v.l.member.Status().WantsSnapshot = true
-		defer func() { v.l.member.Status().WantsSnapshot = false }()
+		v.l.Member.Status().WantsSnapshot = true
+		defer func() { v.l.Member.Status().WantsSnapshot = false }()
 		if err := v.l.obstacle(); !errors.Is(err, ErrNoState) || !strings.Contains(err.Error(), "waits for a snapshot") {
 			t.Errorf("a node that waits for a snapshot: %v", err)
 		}

@@ -16,10 +16,10 @@ import (
 
 // What the tests in package engine_test see of a node beyond its exported API.
 
-func (r *Raft) Book() *identity.Book        { return r.loop.book }
+func (r *Raft) Book() *identity.Book        { return r.loop.Book }
 func (r *Raft) Clock() *clock.Clock         { return r.loop.time }
 func (r *Raft) Mailbox() *node.Mailbox      { return r.box }
-func (r *Raft) Snapshots() *snapshots.Group { return r.loop.snapshots }
+func (r *Raft) Snapshots() *snapshots.Group { return r.loop.Snapshots }
 func (r *Raft) Stages() node.Stages         { return r.loop.stages }
 
 // SetDataFS makes [Open] and [OpenHost] look for [Config].Dir in a file system.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math"
 	"reflect"
@@ -16,20 +15,16 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/clock"
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/host"
-	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/join/search"
 	"github.com/millrace/millrace/engine/internal/node"
-	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/logging"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // GroupID identifies one of the Raft groups on a [Host]. The group of a node that was opened by
@@ -121,20 +116,12 @@ func (g *GroupConfig) apply(c *Config) {
 // groups for each processor are enough: writes to the same group share a batch, writes to different
 // groups share only the sync.
 type Host struct {
+	*owner
 	cfg      Config            // for the groups, which complete it
-	files    vfs.FS            // of the snapshots
-	folder   string            // that contains them; "" if they are in memory
-	lock     io.Closer         // of that folder; nil if it is in the log's
+	repaired *storage.Repair   // nil unless the host repaired itself at this start
 	turns    *snapshots.Limits // to write, restore, send and receive snapshots
-	log      pipeline.Log
-	storage  storage
-	listed   *repair.GroupList // nil without a data directory
-	repaired *repaired         // nil unless the host repaired itself at this start
 	network  *host.Network
-	registry *identity.Registry
-	finder   *search.Finder // nil without [Config].Join
 	joiners  *search.Shared
-	time     *clock.Clock
 	workers  *host.Workers
 	limits   *host.Limits
 	bounds   Bounds // those limits
@@ -146,13 +133,12 @@ type Host struct {
 	past   GroupWork         // for groups that have ended
 	closed bool
 
-	events       eventHub
-	caughtUp     atomic.Bool             // all groups have been ready
-	leaving      atomic.Pointer[leaders] // set before Close closes the groups
-	opening      sync.WaitGroup          // groups that are nil; none is added once closed is set
-	machineTypes sync.Map                // of the groups that were opened
-	logTypes     sync.Map                // of their logs
-	failure      atomic.Pointer[error]   // why the host stops by itself; set before any group gets that error
+	events   eventHub
+	caughtUp atomic.Bool             // all groups have been ready
+	leaving  atomic.Pointer[leaders] // set before Close closes the groups
+	opening  sync.WaitGroup          // groups that are nil; none is added once closed is set
+	types    sync.Map                // of the state machines and logs of the groups that were opened
+	failure  atomic.Pointer[error]   // why the host stops by itself; set before any group gets that error
 
 	running  context.Context // until Close is called
 	stop     context.CancelFunc
@@ -161,14 +147,12 @@ type Host struct {
 	done     chan struct{}
 }
 
-// hosted is what a member on a [Host] has in place of a log and a transport of its own.
+// hosted is what a [Host] knows of one member. The methods that a lone node calls accept nil.
 type hosted struct {
 	host     *Host
-	group    GroupID
 	work     workCounter
 	opened   time.Time
 	caughtUp atomic.Bool // the group has been ready; see [Host.Ready]
-	idle     bool        // the member applies nothing; see [Host.Remove]
 }
 
 // OpenHost opens the log and starts listening. The directory may come from a node that used [Open];
@@ -187,50 +171,44 @@ func OpenHost(cfg HostConfig) (*Host, error) {
 	if cfg.HeartbeatInterval == 0 {
 		cfg.HeartbeatInterval = cmp.Or(cfg.ElectionTimeoutMin, electionTimeoutMinDefault) / 5
 	}
-	h, err := openRepairing(repairer{cfg: cfg.Config, host: true}, func(done *repaired) (*Host, error) {
-		return openHost(cfg, done)
-	})
+	var h *Host
+	checked, err := cfg.checked()
+	if err == nil {
+		err = cfg.startStorage(&checked, cfg.rules(), func(done *storage.Repair) (err error) {
+			h, err = openHost(cfg, done)
+			return err
+		})
+	}
 	return h, brief.Error(err)
 }
 
-func openHost(hc HostConfig, done *repaired) (*Host, error) {
-	c := hc.Config
-	if err := c.setNodeID(); err != nil {
+// openHost is one attempt to start a host.
+func openHost(cfg HostConfig, done *storage.Repair) (*Host, error) {
+	if err := cfg.setNodeID(); err != nil {
 		return nil, err
 	}
-	full, err := c.withDefaults()
+	full, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	log, transport, err := full.openParts(true)
-	if err != nil {
+	h := &Host{
+		cfg: cfg.Config, repaired: done, joiners: search.NewShared(), bounds: full.bounds(),
+		groups: map[GroupID]*Raft{}, done: make(chan struct{}),
+	}
+	if h.owner, err = openOwner(&full, cfg.rules(), h); err != nil {
 		return nil, err
 	}
-	h := &Host{cfg: c, log: log, network: host.NewNetwork(transport), registry: newRegistry(c.NodeID, log, transport),
-		groups: map[GroupID]*Raft{}, repaired: done, joiners: search.NewShared(), done: make(chan struct{})}
-	h.listed = full.listGroups(log)
 	h.running, h.stop = context.WithCancel(context.Background())
-	h.bounds = full.bounds()
 	h.limits = host.NewLimits(h.bounds.IntakeBytesMax, h.bounds.ReceiveBytesMax, h.bounds.UnappliedBytesMax, h.bounds.ForwardBytesMax)
-	h.time = clock.New(c.Clock)
-	timers := host.NewTimers(func() time.Duration { return time.Duration(h.time.Now()) }, full.HeartbeatInterval/8)
-	h.workers = host.NewWorkers(cmp.Or(hc.Workers, runtime.GOMAXPROCS(0)), transport, timers)
-	h.storage, err = full.readStorage()
-	if err == nil {
-		err = h.shareSnapshots(&full, hc.LogBytesMax)
-	}
-	if err == nil {
-		full.claimForHost(log)
-		err = h.finishRemovals()
-	}
-	h.finder = full.newFinder(transport, func() bool { return slices.ContainsFunc(h.open(), (*Raft).lacksLeader) })
-	if err == nil {
-		h.network.Stray = h.answerStray
-		err = h.network.Start(h.link())
-	}
-	if err != nil {
+	rates := full.snapshots(theGroup)
+	h.turns = snapshots.HostLimits(&rates, time.Now)
+	timers := host.NewTimers(h.now, full.HeartbeatInterval/8)
+	h.workers = host.NewWorkers(cmp.Or(cfg.Workers, runtime.GOMAXPROCS(0)), h.transport, timers)
+	h.network = host.NewNetwork(h.transport)
+	h.network.Stray = h.answerStray
+	if err := h.network.Start(h.link(h.refusals())); err != nil {
 		h.workers.Close()
-		return nil, errors.Join(err, transport.Close(), h.log.Close(), h.unlock())
+		return nil, errors.Join(err, h.network.Close(), h.storage.Close())
 	}
 	h.finder.Start()
 	return h, nil
@@ -239,32 +217,26 @@ func openHost(hc HostConfig, done *repaired) (*Host, error) {
 // workersMax is the greatest [HostConfig].Workers.
 const workersMax = 1024
 
-// link returns the functions with which the transport decides about peers.
-func (h *Host) link() codec.Link {
+// refusals returns the functions through which the transport reports refusals, once for all groups.
+func (h *Host) refusals() codec.Link {
 	return codec.Link{
-		Incarnation: h.log.Incarnation(),
-		Knows:       h.registry.Knows,
-		Verify: func(id codec.NodeID, incarnation codec.Incarnation) error {
-			err := h.registry.Verify(id, incarnation)
-			if err == nil {
-				return nil
-			}
-			h.events.emit(PeerRefused{Peer: id, Cause: err})
-			for _, r := range h.open() {
-				r.reportRefused(replica.RefusedPeer{Peer: id, Cause: err})
-			}
-			return err
-		},
 		Refused: func(id codec.NodeID, answer codec.Handshake) {
 			if cause := h.cfg.wrongPeer(id, &answer); cause != nil {
 				h.events.emit(PeerRefused{Peer: id, Cause: cause})
 			}
 		},
 		Untrusted: func(id codec.NodeID, err error) { h.events.emit(PeerRefused{Peer: id, Cause: err}) },
-		Answer:    h.cfg.answerer(h.memberOf, h.joiners.Sought),
-		Sought:    h.joiners.Sought,
 	}
 }
+
+func (h *Host) refuse(peer NodeID, cause error) {
+	h.events.emit(PeerRefused{Peer: peer, Cause: cause})
+	for _, r := range h.open() {
+		r.reportRefused(replica.RefusedPeer{Peer: peer, Cause: cause})
+	}
+}
+
+func (h *Host) sought(address string) { h.joiners.Sought(address) }
 
 // answerStray answers hosts that ask whether they are still members of a group which this one has
 // left and deleted.
@@ -299,13 +271,7 @@ func (h *Host) Open(group GroupID, g GroupConfig, sm StateMachine) (*Raft, error
 	cfg := h.cfg
 	g.apply(&cfg)
 	cfg.Logger = logging.Plain(cfg.Logger).With("group", group)
-	var again *Rejoined
-	if h.repaired != nil {
-		if logged, _ := host.Has(h.log, group); !logged { // otherwise it has joined, and is opened once more
-			again = h.repaired.eventFor(group)
-		}
-	}
-	r, err := open(cfg, sm, &hosted{host: h, group: group, opened: time.Now()}, again)
+	r, err := h.start(cfg, sm, h.seat(group))
 	if errors.Is(err, wal.ErrPoisoned) {
 		h.fail(err) // it failed while no group was open
 	}
@@ -316,15 +282,46 @@ func (h *Host) Open(group GroupID, g GroupConfig, sm StateMachine) (*Raft, error
 	return r, nil
 }
 
-// firstOfType reports whether no group was opened with a state machine of this type before, so that a warning is given once.
-func (h *Host) firstOfType(sm StateMachine) bool {
-	_, known := h.machineTypes.LoadOrStore(reflect.TypeOf(sm), true)
-	return !known
+// seat returns the seat of a member that shares the log, the connections and the workers.
+func (h *Host) seat(group GroupID) seat {
+	transport := h.network.Group(group)
+	return seat{
+		owner: h.owner, group: group, transport: transport, connect: transport.Start,
+		drive: func(l *loop) (call, start func()) {
+			turn := h.workers.Join(l)
+			return turn.Call, turn.Start
+		},
+		leave: func() {},
+		parts: h.limits.Group(), snapshotTurns: h.turns, joiners: h.joiners,
+		hosted: &hosted{host: h, opened: time.Now()},
+	}
 }
 
-// firstGroupLog is [Host.firstOfType] for a group's log.
-func (h *Host) firstGroupLog(log GroupLog) bool {
-	_, known := h.logTypes.LoadOrStore(reflect.TypeOf(log), true)
+// start starts the member of a group that the caller has reserved.
+func (h *Host) start(cfg Config, sm StateMachine, at seat) (*Raft, error) {
+	r, err := newRaft(cfg, sm, at.hosted)
+	if err != nil {
+		return nil, err
+	}
+	r.events.group, r.events.host = at.group, &h.events
+	if h.repaired != nil {
+		if logged, _ := host.Has(h.log, at.group); !logged { // otherwise it has joined, and is opened once more
+			r.rejoined.Store(rejoined(h.repaired, at.group))
+		}
+	}
+	if err := r.start(sm, at); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// isFirstOfType reports whether no other group has used a state machine or a log of this type, so
+// that a warning is given once.
+func (on *hosted) isFirstOfType(value any) bool {
+	if on == nil {
+		return true
+	}
+	_, known := on.host.types.LoadOrStore(reflect.TypeOf(value), true)
 	return !known
 }
 
@@ -463,8 +460,7 @@ func (h *Host) Close() error {
 		}
 		closing.Wait()
 		h.workers.Close()
-		h.listed.Wait()
-		h.closeErr = errors.Join(append(errs, h.network.Close(), h.log.Close(), h.unlock())...)
+		h.closeErr = errors.Join(append(errs, h.network.Close(), h.storage.Close())...)
 		if failure := h.Err(); failure != nil {
 			h.closeErr = failure // which the groups have repeated
 		}
@@ -473,14 +469,6 @@ func (h *Host) Close() error {
 	})
 	<-h.done
 	return h.closeErr
-}
-
-// joiners returns what the groups of the host share while they join, nil for a single node.
-func (on *hosted) joiners() *search.Shared {
-	if on == nil {
-		return nil
-	}
-	return on.host.joiners
 }
 
 // nextLeader returns how a member that is closed chooses the next leader: while the whole host is,
@@ -494,28 +482,4 @@ func (on *hosted) nextLeader() replica.Choice {
 		return nil
 	}
 	return func(candidates []NodeID) NodeID { return counted.choose(candidates, math.MinInt) }
-}
-
-// unlock unlocks the folder of the snapshots.
-func (h *Host) unlock() error {
-	if h.lock == nil {
-		return nil
-	}
-	return h.lock.Close()
-}
-
-// wholeLog returns the log with all groups.
-func (r *Raft) wholeLog() pipeline.Log {
-	if r.hosted != nil {
-		return r.hosted.host.log
-	}
-	return r.log
-}
-
-// wholeTransport returns the transport of all groups.
-func (r *Raft) wholeTransport() pipeline.Transport {
-	if r.hosted != nil {
-		return r.hosted.host.network.Shared()
-	}
-	return r.transport
 }

@@ -9,11 +9,9 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/host"
-	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -50,11 +48,6 @@ func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 	defer h.mu.Unlock()
 	member = h.groups[group]
 	return member, member != nil
-}
-
-// otherGroups returns the groups in a log that [Open] would not open.
-func otherGroups(log pipeline.Log) []GroupID {
-	return slices.DeleteFunc(host.Held(log), func(id GroupID) bool { return id == theGroup })
 }
 
 // Remove closes this host's member of a group, and deletes its log and snapshots. First remove the
@@ -114,7 +107,7 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 	}
 	// The JOIN file goes first. Beside an empty log it would say that the host was added, and keep
 	// it from joining again.
-	err := h.cfg.forgetJoin(group)
+	err := h.settings.forgetJoin(group)
 	if err == nil {
 		err = host.Remove(h.log, h.registry, group, h.fail)
 	}
@@ -122,8 +115,7 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 		return fmt.Errorf("remove group %d: %w", group, err)
 	}
 	h.registry.Forget(group)
-	h.listed.Removed(group)
-	return h.removeSnapshots(group)
+	return h.storage.Removed(group)
 }
 
 // endFor closes a member that is about to be removed or abandoned.
@@ -184,7 +176,9 @@ func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 	if !witness {
 		sm = idleState{}
 	}
-	return open(cfg, sm, &hosted{host: h, group: group, opened: time.Now(), idle: true}, nil)
+	at := h.seat(group)
+	at.idle = true
+	return h.start(cfg, sm, at)
 }
 
 // idleState stands for the state machine of a member that applies nothing. It is never called.
@@ -195,26 +189,6 @@ var errIdle = errors.New("this member is open only to be removed")
 func (idleState) Apply([]Entry, []Result) error     { return errIdle }
 func (idleState) Snapshot() (SnapshotSource, error) { return nil, errIdle }
 func (idleState) Restore(io.Reader) error           { return errIdle }
-
-// removeSnapshots deletes the snapshots of a group that was removed from the log.
-func (h *Host) removeSnapshots(group GroupID) error {
-	if err := (&snapshots.Config{Group: group, FS: h.files, Dir: h.folder}).Remove(); err != nil {
-		return fmt.Errorf("remove the snapshots of group %d: %w", group, err)
-	}
-	return nil
-}
-
-// finishRemovals deletes the snapshots of groups whose removal was interrupted, which may never be
-// opened again.
-func (h *Host) finishRemovals() error {
-	_, removed := host.Groups(h.log)
-	for _, group := range removed {
-		if err := h.removeSnapshots(group); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // checkLeft returns an error if this host may still be a member of the group. Whatever it has
 // acknowledged before it left is also on others.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -12,12 +11,12 @@ import (
 func TestMemberWaitsUntilItIsListed(t *testing.T) {
 	t.Parallel()
 	cfg := Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
+	disk := vfs.NewFault(vfs.OS{})
+	cfg.fs = disk
 	h, err := OpenHost(HostConfig{Config: cfg, Workers: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	disk := vfs.NewFault(cfg.dataFS())
-	h.listed = repair.OpenGroupList(disk, cfg.Dir, nil, func(err error) { t.Error(err) })
 	open := func(group GroupID) *Raft {
 		r, err := h.Open(group, GroupConfig{Witness: true}, nil)
 		if err != nil {
@@ -28,8 +27,8 @@ func TestMemberWaitsUntilItIsListed(t *testing.T) {
 	listed := open(1)
 	listed.Metrics()
 	release := make(chan struct{})
-	disk.Before(func(op vfs.Op, _ string) {
-		if op == vfs.OpSyncDir {
+	disk.Before(func(op vfs.Op, name string) {
+		if op == vfs.OpSyncDir && name == cfg.Dir {
 			<-release
 		}
 	})

@@ -28,8 +28,10 @@ package engine
 //     once that is committed.
 //   - The reason in [NotLeaderError] is chosen: Standing.Why in internal/replica/standing.go. Health checks, logs and "millrace status"
 //     tell the same.
+//   - A node or a host is opened: Start in internal/storage/start.go deals with a damaged log and a full disk, and
+//     internal/node/start.go has the steps of each member. A lone node has the same owner as a host; see seat in owner.go.
 //   - A node, or one group of a host, is closed: [Raft.Close] in raft.go. In internal/replica/closing.go, a leader transfers its leadership,
-//     and accepted writes are waited for. Then loop.shutdown in raft.go ends all parts; a node that fails begins there. On a host, that ends
+//     and accepted writes are waited for. Then Life.Close in internal/node/close.go ends all parts; a node that fails begins there. On a host, that ends
 //     only the group's part of the log and the transport. [Host.Close] in host.go closes all groups and then what they share, and
 //     [Host.Remove] in host_groups.go also deletes a group's data.
 //   - An event or a log line is written: notice.go, from what the member notices in internal/event/notice.go.
@@ -110,21 +112,20 @@ package engine
 // What users call:
 //
 //   - types.go, config.go, errors.go: what all calls share. raft.go: opening and closing a node; nearmiss.go: state machines
-//     that miss an interface; optional.go: the optional methods of logs and transports. join.go: joining a cluster;
-//     repair.go: again, with a damaged or lost log. storage.go: where a node's files are; space.go: what gives way on a full disk.
-//     damage.go: entries that a host's log can't read.
+//     that miss an interface; optional.go: the optional methods of logs and transports. join.go: joining a cluster.
 //   - write.go, read.go, session.go, entrytime.go.
 //   - membership.go, leadership.go.
-//   - snapshot.go, log.go: snapshots, and the log before them. backup.go, importstate.go, recover.go: export, import and recovery.
+//   - snapshot.go, log.go, space.go: snapshots, the log before them, and their space. backup.go, importstate.go, recover.go: export, import and recovery.
 //   - host.go, host_groups.go: several groups.
 //   - metrics.go, watch.go, health.go, event.go, notice.go, logging.go, trace.go: observability.
 //
-// Behind them are loop.go, which drives the member, and network.go, which connects it to its peers.
+// Behind them are owner.go, which has what the members of a process share, and storage.go, which describes their files. life.go
+// starts and closes a member, loop.go drives it, and network.go connects it to its peers.
 //
 // In internal, from the member outwards: replica is a group's member, control has its messages beside Raft's, peers decides which nodes it may
 // work with, identity stores what it knows about them, snapshots has its
-// snapshots, and slots limits how many are made at a time. node and host bring rounds to one member or to many. join forms the first
-// cluster, repair sets the data of a damaged node aside, space has the order in which a full disk is freed,
+// snapshots, and slots limits how many are made at a time. node starts and closes a member, and with host
+// brings rounds to one or to many. join forms the first cluster. storage makes all decisions about files: repair sets the data of a damaged node aside, space has the order in which a full disk is freed,
 // offline reads and writes the files of stopped nodes, and clock, event, fault and watch are small helpers.
 //
 // # Tests

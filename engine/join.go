@@ -57,13 +57,10 @@ func (c *Config) checkJoin() error {
 // Drawn IDs lie above those that people choose, and are exact in JSON numbers.
 const drawnIDMin, drawnIDEnd = 1 << 32, 1 << 40
 
-// setNodeID sets the ID of a node that joins without one: that in its directory, or a new one, which [openLog] stores.
+// setNodeID sets the ID of a node that joins without one: that in its directory, or a new one, which the log stores.
 func (c *Config) setNodeID() error {
-	if c.NodeID != 0 || len(c.Join) == 0 {
+	if !c.repairsItself() {
 		return nil
-	}
-	if err := c.checkJoin(); err != nil {
-		return err
 	}
 	id, err := c.storedNodeID()
 	c.NodeID = cmp.Or(id, drawNodeID())
@@ -111,17 +108,17 @@ func (c *Config) forgetJoin(group codec.GroupID) error {
 
 // newJoiner returns nil for a node without [Config].Join, or one that belongs to a cluster.
 func (r *Raft) newJoiner(l *loop) (*search.Joiner, error) {
-	if len(r.cfg.Join) == 0 || l.member.Core().Membership() != nil {
+	if len(r.cfg.Join) == 0 || l.Member.Core().Membership() != nil {
 		return nil, nil
 	}
 	return search.New(search.Config{
-		Self:    codec.Node{ID: r.cfg.NodeID, Address: r.transport.Addr(), Incarnation: r.log.Incarnation()},
+		Self:    codec.Node{ID: r.cfg.NodeID, Address: r.transport.Addr(), Incarnation: r.owner.log.Incarnation()},
 		Witness: r.cfg.Witness, Entries: r.cfg.Join, Literal: r.cfg.Dial != nil, Expect: r.cfg.JoinExpect, Group: asked(r.group), File: r.cfg.joinFile(r.group),
-		Ask: r.wholeTransport().(located).Ask, Log: r.cfg.logger(ComponentConsensus),
+		Ask: r.owner.transport.(located).Ask, Log: r.cfg.logger(ComponentConsensus),
 		Belongs: func() bool { return r.standing.Load().Membership != nil },
 		Create:  r.askInitialize,
 		Learner: r.cfg.JoinAsLearner,
-		Shared:  r.hosted.joiners(),
+		Shared:  r.joiners,
 		FS:      r.cfg.fs,
 	})
 }
@@ -191,7 +188,7 @@ func (h *Host) memberOf(group codec.GroupID) (r *Raft, data bool) {
 		return nil, true // for all that others need to know
 	}
 	logged, _ := host.Has(h.log, group)
-	_, err := h.cfg.plainFS().Stat(h.cfg.joinFile(group))
+	_, err := h.settings.dataFS().Stat(h.cfg.joinFile(group))
 	return nil, logged || !errors.Is(err, fs.ErrNotExist)
 }
 

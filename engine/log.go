@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"iter"
 
@@ -14,18 +13,7 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// fileLog and memoryLog adapt the logs of package wal to [pipeline.Log]: only the type of Group's
-// result differs.
-type fileLog struct{ *wal.Log }
-
-func (l fileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
-	group, state, err := l.Log.OpenGroup(g, flushed)
-	if err != nil {
-		return nil, state, err
-	}
-	return group, state, nil
-}
-
+// memoryLog adapts a log of package wal to [pipeline.Log]: only the type of Group's result differs.
 type memoryLog struct{ *wal.Memory }
 
 func (l memoryLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
@@ -40,25 +28,6 @@ func (l memoryLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline
 // closed. Such a node has a new incarnation at each start, so peers that knew an earlier one reject
 // it.
 func MemoryLog() Log { return memoryLog{wal.NewMemory()} }
-
-// openLog opens the log in files. manyGroups says that it is for a [Host].
-func openLog(c *Config, manyGroups bool) (pipeline.Log, error) {
-	open := wal.Open
-	if c.fs != nil {
-		open = func(cfg wal.Config) (*wal.Log, error) {
-			return wal.OpenSimulation(cfg, wal.Simulation{FS: c.fs, Random: rand.Reader})
-		}
-	}
-	l, err := open(wal.Config{
-		Dir: c.Dir, ClusterID: c.ClusterID, Node: c.NodeID,
-		Backend: c.WALBackend, Writes: c.WALWrites, SegmentBytes: c.SegmentBytes, SpareBytes: c.SpareBytes, PreparedBytes: c.PreparedBytes,
-		RecentBytesMax: c.RecentBytesMax, RecentShared: manyGroups, Logger: c.logger(ComponentLog),
-	})
-	if err != nil {
-		return nil, err
-	}
-	return fileLog{l}, nil
-}
 
 // ReadLog returns the committed entries of all kinds in the inclusive range of indexes, in order,
 // as far as this node's log holds them. If to is 0, or beyond the last committed entry, the
@@ -162,7 +131,7 @@ func (r *Raft) readFrames(ctx context.Context, index codec.Index) (logRead, erro
 
 // readFrames runs in the loop.
 func (l *loop) readFrames(index codec.Index, reply chan<- logRead) {
-	commit, purged := l.member.Commit(), l.member.Status().Purged.Index
+	commit, purged := l.Member.Commit(), l.Member.Status().Purged.Index
 	switch {
 	case l.cfg.Witness:
 		reply <- logRead{err: fmt.Errorf("entry %d on a witness: %w", index, ErrHeaderOnly)}
@@ -176,7 +145,7 @@ func (l *loop) readFrames(index codec.Index, reply chan<- logRead) {
 	}
 	var frames []codec.Frame
 	for next, bytes := index, 0; next <= commit; {
-		f, ok := l.groupLog.Frame(next)
+		f, ok := l.GroupLog.Frame(next)
 		if bytes += len(f.Bytes()); !ok || next > index && bytes > readLogBytes {
 			break
 		}
@@ -186,8 +155,8 @@ func (l *loop) readFrames(index codec.Index, reply chan<- logRead) {
 		reply <- logRead{frames: frames, commit: commit}
 		return
 	}
-	before := l.member.Truncations()
-	l.groupLog.ReadFrame(index, func(f codec.Frame, err error) {
+	before := l.Member.Truncations()
+	l.GroupLog.ReadFrame(index, func(f codec.Frame, err error) {
 		if err == nil {
 			reply <- logRead{frames: []codec.Frame{f}, commit: commit}
 			return
@@ -195,7 +164,7 @@ func (l *loop) readFrames(index codec.Index, reply chan<- logRead) {
 		// Only the loop knows whether the log changed meanwhile. After its end there is no answer;
 		// the caller sees that by itself.
 		l.raft.afterRound(func(l *loop) {
-			reply <- logRead{err: err, again: l.member.Truncations() != before || index <= l.member.Status().Purged.Index}
+			reply <- logRead{err: err, again: l.Member.Truncations() != before || index <= l.Member.Status().Purged.Index}
 		})
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/engine/storagetest"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -17,7 +18,13 @@ func TestLogsConform(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return storagetest.LogPlace{Open: func() (pipeline.Log, error) { return openLog(&c, false) }}
+			return storagetest.LogPlace{Open: func() (pipeline.Log, error) {
+				files, err := storage.Open(c.storage((&HostConfig{}).rules()))
+				if err != nil {
+					return nil, err
+				}
+				return files.Log(), nil
+			}}
 		}})
 	})
 	t.Run("memory", func(t *testing.T) {

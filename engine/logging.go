@@ -83,7 +83,7 @@ func isRoutine(err error) bool {
 
 // logOpen logs the start of the node, with its identity and the extent of its log.
 func (l *loop) logOpen() {
-	s, cfg := l.member.Core().Status(), l.cfg
+	s, cfg := l.Member.Core().Status(), l.cfg
 	first := s.Purged.Index + 1
 	if s.LastLog.Index < first {
 		first = 0
@@ -96,11 +96,11 @@ func (l *loop) logOpen() {
 	switch {
 	case l.raft.joiner != nil:
 		msg = "node is open and looking for its cluster"
-	case l.member.Core().Membership() == nil:
+	case l.Member.Core().Membership() == nil:
 		msg = "node is open: initialize it, or add it to a cluster"
 	}
 	l.logs.api.Info(msg, args...)
-	l.snapshots.NotePolicy(s.LastLog.Index, l.raft.policyGiven)
+	l.Snapshots.NotePolicy(s.LastLog.Index, l.raft.policyGiven)
 }
 
 // logClosed logs the end of the node.
@@ -117,8 +117,8 @@ func (l *loop) logClosed() {
 // finds a leader again. A leader that is only named in the log was not heard yet.
 func (r *Raft) warnWithoutLeader(call string) {
 	r.afterRound(func(l *loop) {
-		now := l.member.Status()
-		alone := !l.member.Core().HearsLeader(l.now) || now.Leader != 0 && !l.member.Hears(now.Leader)
+		now := l.Member.Status()
+		alone := !l.Member.Core().HearsLeader(l.now) || now.Leader != 0 && !l.Member.Hears(now.Leader)
 		if alone && !l.logs.warned[call] {
 			l.logs.api.Warn("no contact with a leader; the result may be missing committed entries",
 				"call", call, "index", now.Commit)

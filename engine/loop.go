@@ -10,10 +10,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/clock"
 	"github.com/millrace/millrace/engine/internal/host"
-	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/node"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -22,16 +20,12 @@ import (
 // Owner: the goroutine of its [node.Runner], or on a host the worker whose turn it is. Other goroutines reach it through the mailbox and
 // the Intake, and read what [Raft] publishes.
 type loop struct {
+	node.Life
 	raft      *Raft
 	cfg       *Config
 	logs      loggers
-	member    *replica.Replica
-	groupLog  pipeline.GroupLog
 	transport pipeline.Transport
-	applier   *pipeline.Applier
-	snapshots *snapshots.Group
 	jobs      sync.WaitGroup // goroutines of snapshots
-	book      *identity.Book
 	intake    *pipeline.Intake
 	box       *node.Mailbox
 	out       *host.Outbox // of the worker whose turn it is; nil for none
@@ -61,17 +55,17 @@ func (l *loop) Round(out *host.Outbox) {
 	l.counts.Rounds++
 	l.raft.hosted.countRound()
 	l.mail = l.box.Take(l.mail)
-	took := l.member.TakesReads()
+	took := l.Member.TakesReads()
 	if took {
 		l.raft.reads.take(&l.mail.Mail)
 	}
 	l.now = l.clock() // after the mail was taken, since a follower's promise to its leader counts from the arrival of a message
-	l.stages.Read(&l.mail.Mail, l.member.Status().Vote, l.now)
-	l.snapshots.Deliver(l.mail.InRound)
+	l.stages.Read(&l.mail.Mail, l.Member.Status().Vote, l.now)
+	l.Snapshots.Deliver(l.mail.InRound)
 	l.work.Reset()
-	l.member.Round(l.now, &l.mail.Mail, &l.work)
+	l.Member.Round(l.now, &l.mail.Mail, &l.work)
 	l.carryOut()
-	if !took && l.member.TakesReads() && l.raft.reads.waits() { // later reads call the loop themselves
+	if !took && l.Member.TakesReads() && l.raft.reads.waits() { // later reads call the loop themselves
 		l.box.Call()
 	}
 	l.raft.watch.Publish(l.watched)
@@ -84,7 +78,7 @@ func (l *loop) Round(out *host.Outbox) {
 // afterRound runs fn in the loop, after the next round. Callers must not wait for it once the node has ended.
 func (r *Raft) afterRound(fn func(*loop)) bool {
 	return r.box.RunAfterRound(func() {
-		if !r.loop.member.Ended() {
+		if !r.loop.Member.Ended() {
 			fn(r.loop)
 		}
 	})
@@ -100,18 +94,18 @@ func (l *loop) carryOut() {
 		l.transport.SetPeers(w.Peers)
 	}
 	for i := range w.Answers {
-		w.Answers[i].Give(l.applier)
+		w.Answers[i].Give(l.Applier)
 	}
 	for i := range w.Reads {
 		l.answerRead(&w.Reads[i])
 	}
-	l.member.Send()
+	l.Member.Send()
 }
 
 func (l *loop) clock() consensus.Instant { return l.time.Now() }
 
 // Stepped implements [replica.Observer].
-func (l *loop) Stepped(*consensus.Input, *consensus.Output) { l.publishLease(l.member.Status()) }
+func (l *loop) Stepped(*consensus.Input, *consensus.Output) { l.publishLease(l.Member.Status()) }
 
 // Proposed implements [replica.Observer].
 func (l *loop) Proposed(meta codec.FrameMeta, traces pipeline.Traces) {
@@ -176,7 +170,7 @@ func (l *loop) publish(known *replica.Standing) {
 
 // Proposals implements [host.Member].
 func (l *loop) Proposals() (waiting, frame int) {
-	if l.member.Status().Role != consensus.Leader || l.member.SingleProposer() {
+	if l.Member.Status().Role != consensus.Leader || l.Member.SingleProposer() {
 		return 0, 0
 	}
 	return l.intake.Bytes(), l.cfg.FrameBytesMax
@@ -184,14 +178,14 @@ func (l *loop) Proposals() (waiting, frame int) {
 
 // Next implements [host.Member].
 func (l *loop) Next() host.Next {
-	s := l.member.Status()
+	s := l.Member.Status()
 	rests := s.Commit == s.LastLog.Index && l.intake.Bytes() == 0
 	if !rests {
 		l.quiet = 0
 	} else if l.quiet++; l.quiet == restAfter && l.raft.hosted != nil {
-		l.applier.Rest()
+		l.Applier.Rest()
 	}
-	return host.Next{Now: time.Duration(l.now), At: time.Duration(l.work.Deadline), Rests: rests, Ended: l.member.Ended()}
+	return host.Next{Now: time.Duration(l.now), At: time.Duration(l.work.Deadline), Rests: rests, Ended: l.Member.Ended()}
 }
 
 // restAfter is how many rounds without work follow each other before a member on a host gives back what it needs only for work. With the
@@ -201,7 +195,7 @@ const restAfter = 8
 // Sleep implements [host.Member].
 func (l *loop) Sleep() bool {
 	l.counts.Wakes++
-	return l.box.Sleep(l.member.Flushed(), l.work.Idle)
+	return l.box.Sleep(l.Member.Flushed(), l.work.Idle)
 }
 
 // End implements [host.Member]. Shutting down waits for the disk.

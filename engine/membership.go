@@ -57,7 +57,7 @@ func (r *Raft) askInitialize(ctx context.Context, m codec.Membership) error {
 	if n, _ := m.Node(r.cfg.NodeID); n.Witness != r.cfg.Witness {
 		return fmt.Errorf("%w: node %d has Witness %t, but was opened with %t", ErrMembership, n.ID, n.Witness, r.cfg.Witness)
 	}
-	if err := checkAddresses(r.wholeTransport(), nil, &m); err != nil {
+	if err := checkAddresses(r.owner.transport, nil, &m); err != nil {
 		return err
 	}
 	m = m.Clone()
@@ -145,14 +145,14 @@ func (r *Raft) change(c *caller, changes []Change) replica.Change {
 			return replica.Wanted{}, err
 		}
 		r.fillOwnAddress(&e.membership)
-		return replica.Wanted{Membership: e.membership, Expected: e.expected, Added: e.added}, checkAddresses(r.wholeTransport(), now, &e.membership)
+		return replica.Wanted{Membership: e.membership, Expected: e.expected, Added: e.added}, checkAddresses(r.owner.transport, now, &e.membership)
 	}}
 }
 
 // fillOwnAddress gives this node its address if it began alone without one, and now gets peers
 // that must dial it.
 func (r *Raft) fillOwnAddress(m *codec.Membership) {
-	_, dialed := r.wholeTransport().(optional.AddressChecker)
+	_, dialed := r.owner.transport.(optional.AddressChecker)
 	if n, member := m.Node(r.cfg.NodeID); dialed && member && n.Address == "" && len(m.Nodes) > 1 {
 		n.Address = r.Addr()
 		replica.SetNode(m, n)

@@ -225,20 +225,20 @@ func (r *Raft) Metrics() Metrics {
 
 // collect makes the metrics. It runs in the loop.
 func (l *loop) collect() Metrics {
-	core, now := l.member.Core(), l.clock()
-	s, g := core.Status(), l.member.Gauges(now)
+	core, now := l.Member.Core(), l.clock()
+	s, g := core.Status(), l.Member.Gauges(now)
 	waiting, dropped := l.box.Packets()
 	m := Metrics{
 		Office: Office{
-			Role: s.Role, Term: s.Vote.Leader.Term, Vote: s.Vote, Leader: l.member.Leader().ID, Voter: s.Voter,
+			Role: s.Role, Term: s.Vote.Leader.Term, Vote: s.Vote, Leader: l.Member.Leader().ID, Voter: s.Voter,
 			Blocked: s.Blocked, Transferee: s.Transferee, Switches: s.Switches,
 		},
 		LogPointers: LogPointers{
-			Purged: s.Purged, Snapshot: s.Snapshot, Applied: l.applier.Applied(), Commit: s.Commit, Flushed: s.Flushed, Last: s.LastLog,
+			Purged: s.Purged, Snapshot: s.Snapshot, Applied: l.Applier.Applied(), Commit: s.Commit, Flushed: s.Flushed, Last: s.LastLog,
 		},
 		Queues: Queues{
 			IntakeBytes: l.intake.Bytes(), ReceiveBytes: waiting, UncommittedBytes: g.OpenBytes,
-			UnflushedBytes: g.UnflushedBytes, UnappliedBytes: g.OpenBytes + l.applier.QueuedBytes(),
+			UnflushedBytes: g.UnflushedBytes, UnappliedBytes: g.OpenBytes + l.Applier.QueuedBytes(),
 			ForwardedBytes: g.ForwardedBytes, TakenBytes: g.TakenBytes,
 		},
 		Counts: Counts{
@@ -249,7 +249,7 @@ func (l *loop) collect() Metrics {
 		Loop:       l.counts,
 		Refused:    l.raft.refused.read(l.intake.Refused(), &g.Refusals),
 		Bounds:     l.cfg.bounds(),
-		Membership: l.sharedMembership(), Snapshots: snapshotMetrics(&s, l.snapshots.State()),
+		Membership: l.sharedMembership(), Snapshots: snapshotMetrics(&s, l.Snapshots.State()),
 	}
 	line := l.intake.Line()
 	m.Admission = Admission{
@@ -257,26 +257,26 @@ func (l *loop) collect() Metrics {
 		Delayed: line.Admitted, Delay: line.Waited, DeferredBytes: g.DeferredBytes,
 	}
 	if m.LeaderHeard = m.Leader != 0 && core.HearsLeader(now); !m.LeaderHeard {
-		m.Absent = l.member.Absent()
+		m.Absent = l.Member.Absent()
 	}
-	m.Levels.Node = l.member.Level(l.cfg.NodeID)
+	m.Levels.Node = l.Member.Level(l.cfg.NodeID)
 	if members := core.Membership(); members != nil {
 		m.Levels.Cluster = members.RequiredLevel()
 	}
 	m.Lags = Lags{
 		UnflushedEntries: uint64(s.LastLog.Index - s.Flushed.Index), UnappliedEntries: uint64(s.Commit - min(m.Applied, s.Commit)),
-		DiskWaits: l.member.DiskWaits(now), ApplyWaits: g.ApplyWaits,
+		DiskWaits: l.Member.DiskWaits(now), ApplyWaits: g.ApplyWaits,
 	}
 	if s.Role == consensus.Leader {
 		m.Established = s.Established
 		m.QuorumAge = max(0, time.Duration(now-core.QuorumAnswered()))
 		m.Peers = l.peerMetrics(now)
 	}
-	if t, ok := l.raft.wholeTransport().(TransportCounter); ok {
+	if t, ok := l.raft.owner.transport.(TransportCounter); ok {
 		stats := t.Stats()
 		m.Transport = &stats
 	}
-	if c, ok := l.raft.wholeLog().(LogCounter); ok {
+	if c, ok := l.raft.owner.log.(LogCounter); ok {
 		stats := c.Stats()
 		m.WAL = &stats
 	}
@@ -284,7 +284,7 @@ func (l *loop) collect() Metrics {
 }
 
 func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
-	core := l.member.Core()
+	core := l.Member.Core()
 	l.peers = core.Peers(l.peers[:0])
 	for i := range l.peers {
 		p := &l.peers[i]
@@ -292,7 +292,7 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 		peers = append(peers, PeerMetrics{
 			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next, Streaming: p.Streaming, CaughtUp: p.CaughtUp && !applyBehind,
 			InflightBytes: p.InflightBytes, WindowBytes: p.WindowBytes, Lost: p.Lost, Snapshot: p.Snapshot,
-			Outpaced: p.Outpaced, ApplyBehind: applyBehind, Silent: p.Silent(now), Level: l.member.Level(p.Node),
+			Outpaced: p.Outpaced, ApplyBehind: applyBehind, Silent: p.Silent(now), Level: l.Member.Level(p.Node),
 		})
 	}
 	return peers
@@ -437,8 +437,13 @@ func (on *hosted) countWrite(f codec.Frame) {
 	}
 }
 
-// countApply counts the time of a call of Apply. The applier calls it.
-func (on *hosted) countApply(took time.Duration) { on.work.applyTime.Add(uint64(took)) }
+// countingApplies returns an observer of the time spent applying that also counts it for the host.
+func (on *hosted) countingApplies(observe func(time.Duration)) func(time.Duration) {
+	if on == nil {
+		return observe
+	}
+	return both(func(took time.Duration) { on.work.applyTime.Add(uint64(took)) }, observe)
+}
 
 // Metrics returns a copy of the host's state. It wakes no group, and takes less than a millisecond
 // for a thousand.
@@ -489,10 +494,12 @@ type EventTotal struct {
 
 // EventTotals returns a summary for every kind of event. It includes events during [Open], which no
 // subscription sees. It never waits, and also works after the node has ended.
-func (r *Raft) EventTotals() map[EventKind]EventTotal { return r.events.totals(r.storage.lastRepair) }
+func (r *Raft) EventTotals() map[EventKind]EventTotal {
+	return r.events.totals(r.owner.storage.LastRepair())
+}
 
 // EventTotals is [Raft.EventTotals] for all groups of the host together.
-func (h *Host) EventTotals() map[EventKind]EventTotal { return h.events.totals(h.storage.lastRepair) }
+func (h *Host) EventTotals() map[EventKind]EventTotal { return h.events.totals(h.storage.LastRepair()) }
 
 func (h *eventHub) totals(lastRepair time.Time) map[EventKind]EventTotal {
 	totals := make(map[EventKind]EventTotal, eventKindEnd)
@@ -516,19 +523,20 @@ type FreeSpace struct{ LogBytes, SnapshotBytes int64 }
 // FreeSpace asks the operating system for the free space of the node's volumes. It runs on the
 // caller's goroutine: a disk that hangs can block the caller, but not the node. It also works after
 // the node has ended.
-func (r *Raft) FreeSpace() FreeSpace { return r.storage.freeSpace() }
+func (r *Raft) FreeSpace() FreeSpace { return r.owner.freeSpace() }
 
 // FreeSpace is [Raft.FreeSpace] for a host.
-func (h *Host) FreeSpace() FreeSpace { return h.storage.freeSpace() }
+func (h *Host) FreeSpace() FreeSpace { return h.freeSpace() }
 
-func (s *storage) freeSpace() FreeSpace {
+func (o *owner) freeSpace() FreeSpace {
 	bytesAt := func(p space.Place) int64 {
 		if free, known := p.FreeBytes(); known {
 			return free
 		}
 		return -1
 	}
-	return FreeSpace{LogBytes: bytesAt(s.log), SnapshotBytes: bytesAt(s.snapshots)}
+	log, snapshots := o.storage.Places()
+	return FreeSpace{LogBytes: bytesAt(log), SnapshotBytes: bytesAt(snapshots)}
 }
 
 // View gives the callback of [Raft.Inspect] access to the node at one moment. It must not be used
@@ -591,15 +599,15 @@ func (v *View) loop() *loop {
 func (v *View) Metrics() Metrics { return v.loop().collect() }
 
 // Status returns the status of the Consensus Module.
-func (v *View) Status() consensus.Status { return v.loop().member.Core().Status() }
+func (v *View) Status() consensus.Status { return v.loop().Member.Core().Status() }
 
 // Holds reports whether the log has exactly this entry, durably or not.
-func (v *View) Holds(id LogID) bool { return v.loop().member.Core().Holds(id) }
+func (v *View) Holds(id LogID) bool { return v.loop().Member.Core().Holds(id) }
 
 // LogIDAt returns the log ID at an index, false if the log has no such entry.
-func (v *View) LogIDAt(index Index) (LogID, bool) { return v.loop().member.Core().LogIDAt(index) }
+func (v *View) LogIDAt(index Index) (LogID, bool) { return v.loop().Member.Core().LogIDAt(index) }
 
 // FrameAt describes the batch with the entry at an index, false if the log has no such entry.
 func (v *View) FrameAt(index Index) (codec.FrameMeta, bool) {
-	return v.loop().member.Core().FrameAt(index)
+	return v.loop().Member.Core().FrameAt(index)
 }

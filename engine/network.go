@@ -152,18 +152,9 @@ func newRegistry(id codec.NodeID, log pipeline.Log, transport pipeline.Transport
 	return r
 }
 
-// link returns the functions through which the transport reports.
-func (r *Raft) link(book *identity.Book) codec.Link {
+// link returns the functions through which the transport reports to this member.
+func (r *Raft) link() codec.Link {
 	return codec.Link{
-		Incarnation: r.log.Incarnation(),
-		Knows:       book.Registry().Knows,
-		Verify: func(id codec.NodeID, incarnation codec.Incarnation) error {
-			err := book.Registry().Verify(id, incarnation)
-			if err != nil {
-				r.reportRefused(replica.RefusedPeer{Peer: id, Cause: err})
-			}
-			return err
-		},
 		Deliver: r.box.Deliver,
 		Down: func(id codec.NodeID, lane codec.Lane) {
 			switch lane {
@@ -178,14 +169,7 @@ func (r *Raft) link(book *identity.Book) codec.Link {
 				r.box.Post(func(m *node.Mail) { m.Ended = append(m.Ended, id) })
 			}
 		},
-		Refused: r.refusedBy,
-		Answer: r.cfg.answerer(func(group codec.GroupID) (*Raft, bool) {
-			if group != r.group {
-				return nil, true // for all it knows
-			}
-			return r, true
-		}, r.joiner.Sought),
-		Sought:    r.joiner.Sought,
+		Refused:   r.refusedBy,
 		Untrusted: func(id codec.NodeID, err error) { r.reportRefused(replica.RefusedPeer{Peer: id, Cause: err}) },
 	}
 }
@@ -194,7 +178,7 @@ func (r *Raft) link(book *identity.Book) codec.Link {
 func (r *Raft) refusedBy(peer codec.NodeID, answer codec.Handshake) {
 	switch {
 	case answer.Status == codec.HandshakeWrongIncarnation:
-		disowned := &IncarnationError{Node: r.cfg.NodeID, Got: r.log.Incarnation()}
+		disowned := &IncarnationError{Node: r.cfg.NodeID, Got: r.owner.log.Incarnation()}
 		r.box.Post(func(m *node.Mail) { m.Refused = append(m.Refused, replica.RefusedPeer{Peer: peer, Cause: disowned}) })
 	case answer.Status == codec.HandshakeWrongCluster && answer.ClusterID != r.cfg.ClusterID: // versions before 0.4 may refuse a node until it is a member
 		r.reportRefused(replica.RefusedPeer{Peer: peer, Cause: r.cfg.wrongPeer(peer, &answer)})
@@ -231,7 +215,7 @@ type watchedTransport struct {
 
 // Connected returns the transport's answer, or true if it has none.
 func (w watchedTransport) Connected(id codec.NodeID, lane codec.Lane) bool {
-	t, knows := w.l.raft.wholeTransport().(optional.ConnectionReporter)
+	t, knows := w.l.raft.owner.transport.(optional.ConnectionReporter)
 	return !knows || t.Connected(id, lane)
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 )
@@ -64,7 +65,7 @@ func TestOptionalMethodsAreListed(t *testing.T) {
 
 // TestOptionalMethodsOfTheDefaults notices a signature that changes in only one place.
 func TestOptionalMethodsOfTheDefaults(t *testing.T) {
-	for i, own := range []any{fileLog{}, &wal.Group{}, located{}} {
+	for i, own := range []any{storage.FileLog{}, &wal.Group{}, located{}} {
 		for _, f := range parts[i].features {
 			if !reflect.TypeOf(own).Implements(f.is) {
 				t.Errorf("%T lacks %v", own, f.methods)
@@ -82,8 +83,13 @@ func (logWithDamage) Damage() []wal.Damage { return []wal.Damage{{Group: 7}} }
 func (deadTransport) Alive() error         { return os.ErrClosed }
 
 func TestOptionalMethodsReportHealth(t *testing.T) {
-	if got := (&Host{log: logWithDamage{}}).damage(); len(got) != 1 {
-		t.Errorf("damage %v, want that of the custom log", got)
+	files, err := storage.Open(storage.Config{Log: logWithDamage{MemoryLog()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer files.Close()
+	if files.CheckDamage() == nil {
+		t.Error("no damage, want that of the custom log")
 	}
 	if err := transportAlive(deadTransport{}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("%v, want the error of the custom transport", err)
@@ -94,7 +100,7 @@ type (
 	embedsLog       struct{ Log }
 	embedsGroupLog  struct{ GroupLog }
 	embedsTransport struct{ Transport }
-	embedsFiles     struct{ fileLog }
+	embedsFiles     struct{ storage.FileLog }
 	listsHalf       struct{ Log }
 	trimsOnPointer  struct{ GroupLog }
 	connectsWrongly struct{ Transport }
@@ -134,7 +140,7 @@ func TestOptionalMethodsNearlyMissed(t *testing.T) {
 		{transportPart, &netio.TCP{}, ""},
 		{transportPart, cycle, ""},
 		{logPart, embedsLog{MemoryLog()}, "there is no HasGroup(codec.GroupID) (bool, bool); the engine.memoryLog that it wraps"},
-		{logPart, &embedsLog{embedsLog{fileLog{}}}, "there is no FreeSpares() bool"},
+		{logPart, &embedsLog{embedsLog{storage.FileLog{}}}, "there is no FreeSpares() bool"},
 		{logPart, holdsFiles{}, "the *wal.Log that it wraps"},
 		{logPart, listsHalf{}, "there is no GroupsRemoved() []codec.GroupID"},
 		{groupLogPart, trimsOnPointer{}, "Trim has a pointer receiver"},

@@ -64,7 +64,7 @@ func (r *Raft) LeaseRead(ctx context.Context, read func() error) error {
 		return pipeline.EndedWaiting(ctx, "a confirmed read index")
 	}
 	lease := &r.lease
-	if lease.runs(r) && r.loop.applier.Applied() >= codec.Index(lease.index.Load()) {
+	if lease.runs(r) && r.loop.Applier.Applied() >= codec.Index(lease.index.Load()) {
 		if err := read(); lease.runs(r) {
 			return err
 		}
@@ -178,7 +178,7 @@ func (l *loop) answerRead(a *replica.ReadAnswer) {
 	case replica.ReadApplied:
 		r.endRead(round, nil)
 	case replica.ReadApplying:
-		l.applier.Await(func(err error) {
+		l.Applier.Await(func(err error) {
 			if err != nil {
 				err = fmt.Errorf("%s %w: %w", r.name(), ErrStopped, err)
 			}
@@ -244,7 +244,7 @@ func (r *Raft) readTimeout(round *readRound, waited time.Duration, cause error) 
 		if round.failed != nil {
 			return round.failed
 		}
-		return &LagError{Node: r.cfg.NodeID, Index: round.index, Applied: r.loop.applier.Applied(), Cause: cause, Group: r.groupInErrors()}
+		return &LagError{Node: r.cfg.NodeID, Index: round.index, Applied: r.loop.Applier.Applied(), Cause: cause, Group: r.groupInErrors()}
 	default:
 	}
 	if leader := r.standing.Load().Leader.ID; leader != 0 {

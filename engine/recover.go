@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/offline"
+	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -336,13 +337,14 @@ func (c *Config) directories() []string {
 
 // target describes a node that is to be made.
 func (c *Config) target() *offline.Target {
-	fsys, dir := c.snapshotPlace()
+	files := c.storage(storage.Rules{})
+	place := files.SnapshotPlace()
 	return &offline.Target{
 		Log: wal.Config{
 			Dir: c.Dir, ClusterID: c.ClusterID, Node: c.NodeID, Backend: wal.BackendTidwall, SegmentBytes: c.SegmentBytes, RecentBytesMax: 1, Logger: c.logger(ComponentLog),
 		},
 		Snapshots: snapshot.Config{
-			FS: fsys, Dir: dir, Cluster: c.ClusterID, Keep: c.SnapshotsKept, Compression: c.SnapshotCompression, ChunkBytes: c.SnapshotChunkBytes,
+			FS: place.FS, Dir: place.Dir, Cluster: c.ClusterID, Keep: c.SnapshotsKept, Compression: c.SnapshotCompression, ChunkBytes: c.SnapshotChunkBytes,
 			Logger: c.logger(ComponentSnapshots),
 		},
 		Apart: c.SnapshotDir != "", Urgent: c.urgentLogger(ComponentStateMachine),

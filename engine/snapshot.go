@@ -3,18 +3,14 @@ package engine
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/offline"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/wal/snapshot"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // SnapshotPolicy says when a node takes a snapshot: once one of the limits is reached. Entries that
@@ -89,59 +85,15 @@ func (k LogKeep) withDefaults() LogKeep {
 // log's syncs by some ten milliseconds.
 const freeStepBytes = 16 << 20
 
-// snapshotPlace returns where snapshots are stored; "" means in memory.
-func (c *Config) snapshotPlace() (vfs.FS, string) {
-	fs, dir, own := c.SnapshotFS, c.SnapshotDir, c.SnapshotDir
-	if dir == "" && c.Dir != "" {
-		dir, own = filepath.Join(c.Dir, offline.SnapshotFolder), c.Dir
-		if fs == nil {
-			fs = c.fs
-		}
-	}
-	if fs == nil {
-		fs = vfs.NewOwned(own, c.logger(ComponentSnapshots))
-	}
-	return fs, dir
-}
-
+// snapshots returns the settings of a group's snapshots, without the place of their files.
 func (c *Config) snapshots(group codec.GroupID) snapshots.Config {
-	s := snapshots.Config{
+	return snapshots.Config{
 		Node: c.NodeID, Cluster: c.ClusterID, Group: group, Witness: c.Witness,
 		Policy: snapshots.Policy(c.Snapshot), Keep: snapshots.Keep(c.Keep), Kept: c.SnapshotsKept, SentMax: c.SnapshotsSentMax,
 		Compression: c.SnapshotCompression, ChunkBytes: c.SnapshotChunkBytes, WindowBytes: c.SnapshotWindowBytes,
 		SendRate: c.SnapshotBytesPerSecond, WriteRate: c.SnapshotWriteBytesPerSecond, ReadRate: c.SnapshotReadBytesPerSecond,
 		ElectionTimeoutMax: c.ElectionTimeoutMax, FreeStepBytes: freeStepBytes, SyncsInBackground: true,
-		LogRoom: c.logRoom,
 	}
-	s.FS, s.Dir = c.snapshotPlace()
-	if c.SnapshotDir != "" {
-		s.Lock = offline.LockFile
-	}
-	return s
-}
-
-// shareSnapshots prepares what the groups share for their snapshots. Before any group is open, the
-// log begins to ask for them.
-func (h *Host) shareSnapshots(c *Config, logBytesMax int64) (err error) {
-	s := c.snapshots(theGroup)
-	h.files, h.folder, h.turns = s.FS, s.Dir, snapshots.HostLimits(&s, time.Now)
-	if s.Lock != "" {
-		if err = vfs.MkdirAll(s.FS, s.Dir, 0o700); err == nil {
-			h.lock, err = s.FS.Lock(filepath.Join(s.Dir, s.Lock), 0o600)
-		}
-	}
-	h.connectLog(c, logBytesMax)
-	return err
-}
-
-// snapshots returns the configuration of the group's snapshots.
-func (r *Raft) snapshots() snapshots.Config {
-	s := r.cfg.snapshots(r.group)
-	if r.hosted != nil {
-		s.Limits, s.Locked = r.hosted.host.turns, true
-	}
-	s.Spares = forSnapshot{r.spaceOrder}
-	return s
 }
 
 // outside connects the group's snapshots to the node. jobs counts the goroutines that it starts.
@@ -206,48 +158,10 @@ func (r *Raft) takeSnapshot(ctx context.Context, full bool) (snapshot.Info, erro
 	reply := make(chan answer, 1)
 	got, err := await(ctx, r, "a snapshot to be taken", reply, func() bool {
 		return r.box.RunInRound(func() {
-			r.loop.snapshots.Ask(full, func(info snapshot.Info, err error) { reply <- answer{info, err} })
+			r.loop.Snapshots.Ask(full, func(info snapshot.Info, err error) { reply <- answer{info, err} })
 		})
 	})
 	return got.info, cmp.Or(err, got.err)
-}
-
-// Reasons not to open a node although its log and snapshots are intact.
-
-// checkUnusedSnapshots rejects a state machine without snapshots if there are any: without their
-// contents, as after an import, its state would differ from that of other nodes.
-func (c *Config) checkUnusedSnapshots(group codec.GroupID, sm StateMachine) error {
-	fs, dir := c.snapshotPlace()
-	if _, can := sm.(Snapshotter); can || sm == nil || dir == "" {
-		return nil
-	}
-	if err := offline.MustBeEmpty(fs, filepath.Join(dir, fmt.Sprint(group))); err != nil {
-		return fmt.Errorf("the state machine %T is %w: %w", sm, ErrNotSnapshotter, err)
-	}
-	return nil
-}
-
-// checkSnapshotNeeded rejects a node that needs a snapshot which no other node can send.
-func (l *loop) checkSnapshotNeeded(base codec.LogID) error {
-	core := l.member.Core()
-	if m := core.Membership(); m == nil || !core.Status().WantsSnapshot || !m.IsOnlyVoter(l.cfg.NodeID) {
-		return nil
-	}
-	needed := "a good snapshot file"
-	if store := l.snapshots.Store(); store != nil {
-		if newest, _ := store.Newest(); newest.Stateless {
-			needed = "the state machine's own files"
-		}
-	}
-	return fmt.Errorf("node %d: its log begins after %v, no intact snapshot covers the entries before, and there is no other voter to send one; "+
-		"put %s back, or import an export into an empty directory: %w", l.cfg.NodeID, base, needed, codec.ErrCorrupt)
-}
-
-func holdsFrames(state *codec.LogState) bool {
-	for range state.All() {
-		return true
-	}
-	return false
 }
 
 // SnapshotMetrics describes a node's snapshots, and those in progress.

@@ -1,54 +1,122 @@
 package engine
 
 import (
-	"path/filepath"
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"math"
 	"time"
 
-	"github.com/millrace/millrace/engine/internal/repair"
-	"github.com/millrace/millrace/engine/internal/space"
-	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/join/search"
+	"github.com/millrace/millrace/engine/internal/storage"
+	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// storage says where a node or a host keeps its files. It does not change while that is open.
-type storage struct {
-	log, snapshots space.Place
-	lastRepair     time.Time // zero if the node has never repaired itself
+// This file describes a node's files to package storage, which makes all decisions about them.
+
+// loneRules returns the rules for the files of a node that [Open] starts.
+func loneRules(sm StateMachine) storage.Rules {
+	_, takesSnapshots := sm.(Snapshotter)
+	_, keepsOwnState := sm.(OnDisk)
+	return storage.Rules{
+		OnlyGroup: theGroup, TakesSnapshots: takesSnapshots, KeepsOwnState: keepsOwnState, LogBytesMax: math.MaxInt64,
+	}
 }
 
-// dataFS returns the file system of the data directory. It logs nothing: the log warns of loose permissions.
+const logBytesMaxDefault = 1 << 30
+
+// rules returns the rules for the files of a host.
+func (c *HostConfig) rules() storage.Rules {
+	r := storage.Rules{TakesSnapshots: true, LogBytesMax: cmp.Or(c.LogBytesMax, logBytesMaxDefault)}
+	if r.LogBytesMax < 0 {
+		r.LogBytesMax = math.MaxInt64
+	}
+	return r
+}
+
+// storage returns the files of a complete configuration.
+func (c *Config) storage(rules storage.Rules) storage.Config {
+	return storage.Config{
+		WAL: wal.Config{
+			Dir: c.Dir, ClusterID: c.ClusterID, Node: c.NodeID, Backend: c.WALBackend, Writes: c.WALWrites,
+			SegmentBytes: c.SegmentBytes, SpareBytes: c.SpareBytes, PreparedBytes: c.PreparedBytes,
+			RecentBytesMax: c.RecentBytesMax, RecentShared: rules.OnlyGroup == 0, Logger: c.logger(ComponentLog),
+		},
+		Log: c.Log, Simulation: wal.Simulation{FS: c.fs, Random: rand.Reader},
+		SnapshotDir: c.SnapshotDir, SnapshotFS: c.SnapshotFS, SnapshotLogger: c.logger(ComponentSnapshots),
+		Rules: rules, Now: time.Now,
+	}
+}
+
+// dataFS returns the file system of the data directory.
 func (c *Config) dataFS() vfs.FS {
-	if c.fs != nil {
-		return c.fs
-	}
-	return vfs.NewOwned(c.Dir, nil)
+	files := storage.Config{WAL: wal.Config{Dir: c.Dir}, Simulation: wal.Simulation{FS: c.fs}}
+	return files.DataFS()
 }
 
-// plainFS is [Config.dataFS] without its checks of owners and links, for questions that open no file.
-func (c *Config) plainFS() vfs.FS {
-	if c.fs != nil {
-		return c.fs
+// repairsItself reports whether the configuration lets a node replace itself.
+func (c *Config) repairsItself() bool { return c.NodeID == 0 && len(c.Join) > 0 }
+
+// checked returns the complete configuration before the directory is read, so that a start which
+// fails for its arguments changes no file. A node without an ID gets a temporary one.
+func (c Config) checked() (Config, error) {
+	if c.repairsItself() {
+		if err := c.checkJoin(); err != nil {
+			return c, err
+		}
+		c.NodeID = drawNodeID()
 	}
-	return vfs.OS{}
+	return c.withDefaults()
 }
 
-// places returns the directories of a node, without reading them.
-func (c *Config) places() (s storage) {
-	fsys, dir := c.snapshotPlace()
-	if dir != "" {
-		s.snapshots = space.Place{FS: fsys, Dir: dir}
+// startStorage calls attempt as [storage.Start] does. checked is the result of [Config.checked].
+func (c *Config) startStorage(checked *Config, rules storage.Rules, attempt func(*storage.Repair) error) error {
+	files := checked.storage(rules)
+	files.WAL.Node = c.NodeID
+	if c.repairsItself() {
+		files.AwaitLeaders = checked.awaitLeaders
 	}
-	if c.Dir != "" {
-		s.log = space.Place{FS: c.dataFS(), Dir: filepath.Join(c.Dir, datadir.LogFolder)}
+	if c.Transport != nil { // a failed attempt has closed it, unless the log did not open
+		files.MayRepeat = isLogError
 	}
-	return s
+	return storage.Start(&files, attempt)
 }
 
-// readStorage describes the directories of a node whose log is open.
-func (c *Config) readStorage() (s storage, err error) {
-	s = c.places()
-	if c.Dir != "" {
-		s.lastRepair, err = repair.Last(s.log.FS, c.Dir)
+func isLogError(err error) bool { return errors.As(err, new(storage.LogError)) }
+
+// rejoined returns what a group reports once it is a member again, nil for nothing.
+func rejoined(done *storage.Repair, group GroupID) *Rejoined {
+	if !done.Had(group) {
+		return nil
 	}
-	return s, err
+	return &Rejoined{Cause: done.Cause, Dir: done.Dir}
+}
+
+// awaitLeaders returns nil once all groups have shown that they have a quorum without this node.
+func (c *Config) awaitLeaders(groups []GroupID) error {
+	asking := *c
+	if c.Listener != nil { // the repaired node still needs it
+		asking.Listener = newUnusedListener(c.Listener.Addr())
+	}
+	transport, err := newTransport(&asking, codec.Incarnation{1})
+	if err != nil {
+		return err
+	}
+	defer transport.Close()
+	err = transport.Start(codec.Link{
+		Incarnation: codec.Incarnation{1},
+		Verify:      func(NodeID, codec.Incarnation) error { return errors.New("this node is damaged") },
+		Deliver:     func([]codec.Packet) {},
+		Down:        func(NodeID, codec.Lane) {},
+	})
+	if err != nil {
+		return err
+	}
+	questions := make([]GroupID, len(groups))
+	for i, group := range groups {
+		questions[i] = asked(group)
+	}
+	return search.AwaitLeaders(c.Join, c.Dial != nil, questions, transport.(located).Ask, c.ElectionTimeoutMax)
 }

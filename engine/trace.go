@@ -266,7 +266,7 @@ func (l *loop) timed(w *codec.LogWrite) func(written, durable time.Time) {
 		return nil
 	}
 	stages, tell := l.stages.Timed(w.Frame), l.cfg.SyncTime
-	if tell == nil || l.member.Flushed() < l.synced {
+	if tell == nil || l.Member.Flushed() < l.synced {
 		return stages
 	}
 	l.synced = w.Seq

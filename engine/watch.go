@@ -80,8 +80,8 @@ func (r *Raft) currentMetrics(ctx context.Context) (*watch.Copy[Metrics], error)
 
 // watched returns the metrics for calls that wait for newer ones. It runs in the loop.
 func (l *loop) watched() Metrics {
-	if l.applier.Applied() < l.member.Given() {
-		l.applier.AwaitRoom() // a change by the state machine after this copy must be noticed, too
+	if l.Applier.Applied() < l.Member.Given() {
+		l.Applier.AwaitRoom() // a change by the state machine after this copy must be noticed, too
 	}
 	return l.collect()
 }

@@ -84,6 +84,7 @@ var pureLayer = layer{
 		"engine/internal/repair":      "moves files",
 		"engine/internal/slots":       "is shared by the groups of a host, under a lock",
 		"engine/internal/space":       "deletes files",
+		"engine/internal/storage":     "owns the files of a process",
 		"engine/internal/testbed":     "starts real nodes for tests",
 		"engine/internal/watch":       "lets other goroutines wait",
 	},

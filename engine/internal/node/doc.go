@@ -1,4 +1,8 @@
-// Package node has what lies between a member of a group, which package replica implements, and the goroutines around it.
+// Package node starts and closes a member of a group, which package replica implements, and has what
+// lies between it and the goroutines around it.
+//
+// start.go and close.go have the ordered steps of a [Life], with the reason for each order. Package
+// engine and the simulator both take these steps; each supplies a [Driver]. While the member runs:
 //
 //	transport, log, applier, callers ---> Mailbox ---> round of the member
 //	                                         |             ^

@@ -28,11 +28,10 @@ type Config struct {
 	Witness bool
 
 	// FS and Dir are where the files are; an empty Dir keeps them in memory. Lock is the name of the file that keeps
-	// other nodes out, "" if the directory is locked with the log's. Locked means that the host has locked it.
-	FS     vfs.FS
-	Dir    string
-	Lock   string
-	Locked bool
+	// other nodes out, "" if the log or a host has locked the directory.
+	FS   vfs.FS
+	Dir  string
+	Lock string
 
 	Policy                        Policy
 	Keep                          Keep

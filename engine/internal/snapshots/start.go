@@ -56,7 +56,7 @@ func (g *Group) openStore() error {
 	cfg := &g.cfg
 	fs, dir, step := cfg.FS, cfg.dir(), cfg.FreeStepBytes
 	switch {
-	case cfg.Lock != "" && !cfg.Locked:
+	case cfg.Lock != "":
 		if err := vfs.MkdirAll(fs, cfg.Dir, 0o700); err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-package engine
+package storage
 
 import (
 	"errors"
@@ -7,36 +7,33 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/host"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/repair"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
 // Snapshots belong to the log with which they were taken or received. This file keeps a node from
 // starting with those of another log, as after a start at which the data volume was not mounted.
+// An empty log is refused by what the snapshots themselves say. A log that returns after another one
+// has used its directory for snapshots learns that from the claim, a file which names the last log.
 
 var errOtherLog = errors.New("the snapshots were taken with another log")
 
 // checkClaim returns an error that wraps errOtherLog if another log has claimed [Config].SnapshotDir,
 // and has left a snapshot there that can't be this node's. Otherwise it takes the claim over.
-func (p *repairer) checkClaim(files repair.Node) (err error) {
-	_, takesSnapshots := p.sm.(pipeline.Snapshotter)
-	if files.SnapshotDir == "" || !(p.host || takesSnapshots) {
+func (c *Config) checkClaim(files repair.Node) (err error) {
+	if c.SnapshotDir == "" || !c.TakesSnapshots {
 		return nil
 	}
 	owner, err := wal.ReadOwner(files.FS, files.Dir)
-	ours := err == nil && owner.ClusterID == p.cfg.ClusterID && (p.cfg.NodeID == 0 || p.cfg.NodeID == owner.Node)
+	ours := err == nil && owner.ClusterID == c.WAL.ClusterID && (c.WAL.Node == 0 || c.WAL.Node == owner.Node)
 	if !ours { // opening the log creates it, or says what is wrong
 		return nil
 	}
 	claim := files.OtherClaim(owner.Incarnation)
 	if claim == "" {
 		return nil
-	}
-	cfg, err := p.checkedConfig()
-	if err != nil {
-		return err
 	}
 	unlock, err := files.Lock()
 	if err != nil {
@@ -47,7 +44,8 @@ func (p *repairer) checkClaim(files repair.Node) (err error) {
 	if err != nil {
 		return err
 	}
-	bases, err := cfg.newestSnapshots(data.SnapshotGroups())
+	// The claim alone proves nothing, because the other log may never have taken a snapshot.
+	bases, err := c.newestSnapshots(data.SnapshotGroups())
 	if err != nil {
 		return err
 	}
@@ -59,46 +57,55 @@ func (p *repairer) checkClaim(files repair.Node) (err error) {
 				"a new ID, or use Recover if it was the only voter: %w", owner.Node, files.Dir, errOtherLog, claim, cause)
 		}
 	}
-	cfg.claimSnapshots(owner.Incarnation)
+	c.claim(owner.Incarnation)
 	return nil
 }
 
-// claimSnapshots records that [Config].SnapshotDir, which the caller has locked, belongs to a log. A
-// node must open on a full disk, so a failure is only logged.
-func (c *Config) claimSnapshots(log codec.Incarnation) {
+// claim records that [Config].SnapshotDir, which the caller has locked, belongs to a log. A node
+// must open on a full disk, so a failure is only logged.
+func (c *Config) claim(log codec.Incarnation) {
 	if c.SnapshotDir == "" || !c.hasLogFiles() {
 		return
 	}
-	err := c.nodeFiles().Claim(log)
+	err := c.files().Claim(log)
 	if err != nil {
-		c.logger(ComponentSnapshots).Warn("the directory of the snapshots could not be marked as this log's; "+
+		c.SnapshotLogger.Warn("the directory of the snapshots could not be marked as this log's; "+
 			"the next start tries again", "dir", c.SnapshotDir, "error", err)
 	}
 }
 
-// claimForHost is [Config.claimSnapshots] before any group is open. An empty log must not claim the
-// snapshots that it finds.
-func (c *Config) claimForHost(log pipeline.Log) {
+// claimUnlessInDoubt claims the snapshots before any member has checked them. An empty log must not
+// claim those that it finds: with its own name in the claim, it would pass [Config.checkClaim] later.
+func (s *Storage) claimUnlessInDoubt() {
+	c := &s.cfg
 	if c.SnapshotDir == "" || !c.hasLogFiles() {
 		return
 	}
-	logged, _ := host.Groups(log)
+	logged, _ := host.Groups(s.log)
 	if len(logged) == 0 {
-		data, err := c.nodeFiles().Read()
+		data, err := c.files().Read()
 		if err != nil || len(data.SnapshotGroups()) > 0 {
 			return
 		}
 	}
-	c.claimSnapshots(log.Incarnation())
+	c.claim(s.log.Incarnation())
+}
+
+// Started is called once the member has accepted its snapshots, whose directory it has locked. If
+// it is the only one, that settles to which log they belong.
+func (g *Group) Started() {
+	if s := g.storage; s.cfg.OnlyGroup != 0 && s.cfg.TakesSnapshots {
+		s.cfg.claim(s.log.Incarnation())
+	}
 }
 
 // newestSnapshots describes the newest snapshot of each group that has one. It returns an error for
 // snapshots of another cluster or a newer version, as when SnapshotDir names the wrong directory.
-func (c *Config) newestSnapshots(groups []GroupID) (bases []codec.LogBase, err error) {
-	fsys, dir := c.snapshotPlace()
+func (c *Config) newestSnapshots(groups []codec.GroupID) (bases []codec.LogBase, err error) {
+	place := c.SnapshotPlace()
 	for _, group := range groups {
 		store, err := snapshot.Open(snapshot.Config{
-			FS: fsys, Dir: filepath.Join(dir, fmt.Sprint(group)), Cluster: c.ClusterID, Group: group,
+			FS: place.FS, Dir: filepath.Join(place.Dir, fmt.Sprint(group)), Cluster: c.WAL.ClusterID, Group: group,
 			SettledLater: true, // so that it deletes no snapshot
 		})
 		if err != nil {
@@ -117,8 +124,8 @@ func (c *Config) newestSnapshots(groups []GroupID) (bases []codec.LogBase, err e
 }
 
 // foreignSnapshot returns nil if a snapshot's membership may include a node with this log, or if the
-// snapshot is that of an [Import], which no leader has proposed.
-func foreignSnapshot(base *codec.LogBase, id NodeID, log codec.Incarnation) error {
+// snapshot is that of an import, which no leader has proposed.
+func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation) error {
 	member, isMember := base.Membership.Membership.Node(id)
 	switch {
 	case base.ID.Leader.Term == 0:
@@ -128,19 +135,20 @@ func foreignSnapshot(base *codec.LogBase, id NodeID, log codec.Incarnation) erro
 	case member.Incarnation.IsZero() || member.Incarnation == log:
 		return nil
 	}
-	return &IncarnationError{Node: id, Seen: member.Incarnation, Got: log}
+	return &identity.IncarnationError{Node: id, Seen: member.Incarnation, Got: log}
 }
 
-// checkSnapshotsBelong rejects a node with an empty log and snapshots that were taken with another log,
+// CheckSnapshot rejects a member with an empty log and a snapshot that was taken with another log,
 // under any node ID, as when a volume is not mounted. As the only voter it would lead at once, without
 // the acknowledged writes since the snapshot. Under a new ID it would take itself for removed. It could
 // also bring the state of an old cluster into a new one with the same name.
 //
 // A log of the program's own, such as one in memory, may begin anew each time.
-func (l *loop) checkSnapshotsBelong(state *codec.LogState) error {
-	id, base := l.cfg.NodeID, &state.Snapshot
-	emptyLog := l.cfg.Dir != "" && state.Vote.IsZero() && state.Base.ID.IsZero() && !holdsFrames(state)
-	cause := foreignSnapshot(base, id, l.raft.log.Incarnation())
+func (g *Group) CheckSnapshot(state *codec.LogState) error {
+	c, base := &g.storage.cfg, &state.Snapshot
+	emptyLog := c.WAL.Dir != "" && state.Vote.IsZero() && state.Base.ID.IsZero() && !holdsFrames(state)
+	id := c.WAL.Node
+	cause := foreignSnapshot(base, id, g.log.Incarnation())
 	if !emptyLog || cause == nil {
 		return nil
 	}
@@ -152,4 +160,11 @@ func (l *loop) checkSnapshotsBelong(state *codec.LogState) error {
 	return fmt.Errorf("node %d: its log is empty, but its snapshot of %v was taken with another log, which had the "+
 		"later entries: mount the volume of that log, or put its files back; if it is permanently lost, create a new "+
 		"cluster from the snapshot with Recover, or from an export with Import: %w", id, base.ID, cause)
+}
+
+func holdsFrames(state *codec.LogState) bool {
+	for range state.All() {
+		return true
+	}
+	return false
 }

@@ -1,0 +1,24 @@
+// Package storage owns the files of one process: its log, and the directories of its snapshots. A
+// lone node, a host and the simulator all use it, so each decision about files is made once.
+//
+//	Start --- is the log lost, or was a repair begun? ------------------- yes ---.
+//	  | no                                                                       |
+//	  check the claim, attempt --- damaged, and may the node repair itself? -- repair, attempt
+//	             |                                                               |
+//	             Open: the log, the list of groups, the snapshots' lock and claim
+//	             Storage.Group, for each member; package node has the member's steps
+//
+// Whenever one of these fails on a full disk, one thing gives way and the step is repeated. So a
+// damaged log on a full disk is still repaired: spare files and old snapshots make room for the
+// repair's marker, and the data that was set aside makes room for the new log.
+//
+// # Reading the code
+//
+// config.go says where the files are, and in [Rules] how a lone node differs from a host. start.go
+// is the picture above, and storage.go opens and closes. The other files have one decision each:
+//
+//   - claim.go: whether snapshots belong to the log.
+//   - repair.go: whether a node may give up its data. Package repair moves the files.
+//   - space.go: who is asked for space. Package space has the order in which files give way.
+//   - damage.go: who purges an entry that the open log can't read.
+package storage

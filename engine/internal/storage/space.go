@@ -1,0 +1,232 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"path/filepath"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/optional"
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/engine/internal/space"
+	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/wal"
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+// Space runs out in three places, and each asks the same [space.Order]: a start or a repair
+// (freeWhileClosed), a write of the log (offerSpace), and a snapshot (forSnapshot).
+
+var (
+	_ optional.DiskSharer = FileLog{}
+	_ optional.Reclaimer  = FileLog{}
+)
+
+const (
+	// batchSpace is the space that a batch of the log may need, besides that of a new segment.
+	batchSpace = 8 << 20
+	// nearlyFullBatches is one more than the batches that the log wants room for before it asks for help.
+	nearlyFullBatches = 4
+	// A group that frees space in the log keeps a little behind its snapshot, so that a peer which
+	// is slightly behind needs only that: this part of a file, or, if the log is too large, of all
+	// that it may keep, shared by all groups.
+	keptOfFile, keptOfLog = 64, 4
+	keptMin               = 64 << 10 // for one group of a log that is too large
+	// purgeWait bounds how long a snapshot waits for the space of purged entries. A log that takes
+	// longer is stuck itself.
+	purgeWait = 10 * time.Second
+)
+
+func (c *Config) segmentBytes() int64 {
+	return int64(cmp.Or(c.WAL.SegmentBytes, wal.SegmentBytesDefault))
+}
+
+// order returns the directories in which files give way. The caller adds the log and the groups.
+func (c *Config) order(log, snapshots space.Place) *space.Order {
+	none := func() bool { return false }
+	o := &space.Order{
+		Log: log, Snapshots: snapshots, LogWriteBytes: c.segmentBytes() + batchSpace,
+		FreeSpares: none, PurgeKept: none, Logger: c.SnapshotLogger,
+	}
+	if c.WAL.Dir != "" {
+		o.Data = space.Place{FS: log.FS, Dir: c.WAL.Dir}
+		o.Roots = append(o.Roots, o.Data)
+	}
+	if c.SnapshotDir != "" {
+		o.Roots = append(o.Roots, o.Snapshots)
+	}
+	return o
+}
+
+func unknownBase(codec.GroupID) codec.Index { return 0 }
+
+// freeWhileClosed frees one thing after a start or a repair has failed on a full disk, and returns
+// false if nothing is left. The directories must not be locked, by this process either.
+func (c *Config) freeWhileClosed() bool {
+	o := c.order(c.logPlace(), c.SnapshotPlace())
+	for _, root := range o.Roots {
+		lock, err := root.FS.Lock(filepath.Join(root.Dir, datadir.Lock), 0o600)
+		if errors.Is(err, vfs.ErrLocked) {
+			return false // another process may be writing the files that look like leftovers
+		}
+		if err == nil { // a full disk may have no room for the file, and then nobody has locked it
+			defer lock.Close()
+		}
+	}
+	o.FreeSpares = o.DeleteLogTemp
+	o.Closed = &space.Closed{
+		Cluster: c.WAL.ClusterID, Base: unknownBase,
+		WhileClosed: func(_ codec.GroupID, free func() bool) bool { return free() },
+	}
+	return o.ForOpen()
+}
+
+// order returns what gives way now. Groups come and go, so it is made for each use.
+func (s *Storage) order() *space.Order {
+	o, members := s.cfg.order(s.logPlace, s.snapshotPlace), s.offered()
+	for _, m := range members {
+		o.Groups = append(o.Groups, m.Snapshots)
+	}
+	if log, ok := s.log.(optional.DiskSharer); ok {
+		o.FreeSpares = log.FreeSpares
+	}
+	if log, ok := s.log.(optional.Reclaimer); ok {
+		o.PurgeKept = func() bool { return s.purgeKept(members, log) }
+	}
+	// A host needs space before the program has opened all groups, so closed ones give way too.
+	if s.cfg.OnlyGroup == 0 {
+		o.Closed = &space.Closed{Cluster: s.cfg.WAL.ClusterID, Base: unknownBase, WhileClosed: s.whileClosed}
+		if log, ok := s.log.(optional.PurgeReporter); ok {
+			o.Closed.Base = log.Purged
+		}
+	}
+	return o
+}
+
+// forSnapshot frees space when a snapshot finds too little.
+type forSnapshot struct{ storage *Storage }
+
+// FreeSpares is called by the store of snapshots.
+func (f forSnapshot) FreeSpares() bool { return f.storage.order().ForSnapshot() }
+
+// offerSpace lets the log ask for space: for files when a write has failed, and for purges before
+// that, since a purge must itself be written.
+func (s *Storage) offerSpace() {
+	if log, ok := s.log.(optional.DiskSharer); ok {
+		log.OnFullDisk(func() bool { return s.order().ForLog() })
+		log.AskSnapshots(s.cfg.LogBytesMax, s.shrink)
+	}
+}
+
+// shrink makes a group free space in the log, and returns false if it can't. That is urgent if the
+// log is too large or its disk is nearly full. Otherwise it only spares the log a copy.
+func (s *Storage) shrink(id codec.GroupID, urgent bool) bool {
+	m, groups := s.member(id)
+	if m == nil || m.Snapshots.Store() == nil {
+		return false
+	}
+	shortage := snapshots.Shortage{Urgent: urgent}
+	alone := s.cfg.OnlyGroup != 0
+	switch {
+	case alone && !urgent:
+		// The program's own policy decides, since no other group's old entries pin the segments.
+		return false
+	case alone:
+		shortage.Keep, shortage.ForPeers = s.keptUrgently(), s.keptForPeers()
+	case urgent:
+		shortage.Keep = max(s.keptUrgently()/int64(groups), keptMin)
+		shortage.ForPeers = s.keptForPeers() / int64(groups)
+	default:
+		shortage.Keep, shortage.ForPeers = s.cfg.segmentBytes()/keptOfFile, math.MaxInt64
+	}
+	return m.InRound(func() { m.Snapshots.Shrink(shortage) })
+}
+
+// purge is a request to purge that waits for its answer.
+type purge struct {
+	member *Member
+	done   chan error // capacity 1
+}
+
+// Answer implements [replica.Caller]. Only the first answer counts.
+func (p *purge) Answer(_ pipeline.Result, err error) {
+	select {
+	case p.done <- err:
+	default:
+	}
+}
+
+// purgeKept purges all entries that the groups' snapshots contain, even those that peers need, and
+// waits for their space. It reports whether there were any.
+func (s *Storage) purgeKept(members []*Member, log optional.Reclaimer) (purged bool) {
+	// Ask all groups before waiting for any, so that one sync covers their purges.
+	var asked []*purge
+	for _, m := range members {
+		upTo, p := m.Snapshots.KeptUpTo(), &purge{m, make(chan error, 1)}
+		if upTo != 0 && m.Ask(replica.Purge{Caller: p, Index: upTo, KeptAfter: upTo}) {
+			asked = append(asked, p)
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), purgeWait)
+	defer cancel()
+	for _, p := range asked {
+		select {
+		case err := <-p.done:
+			purged = purged || err == nil
+		case <-p.member.Snapshots.Ending().Done():
+			// The member that closes waits for the caller, which may be writing its snapshot.
+		case <-ctx.Done():
+			return false
+		}
+	}
+	if purged {
+		log.AwaitReclaim(ctx)
+	}
+	return purged
+}
+
+// keptUrgently returns how much of a log that takes up too much may remain behind snapshots: a part
+// of what it may take up, and of the free space.
+func (s *Storage) keptUrgently() int64 { return min(s.cfg.LogBytesMax, s.freeForLog()) / keptOfLog }
+
+// keptForPeers returns how much may remain behind snapshots for peers that catch up. That yields
+// only to a nearly full disk: under a host's limit, a large group could never fill a new member.
+func (s *Storage) keptForPeers() int64 {
+	if free := s.freeForLog(); free < s.nearlyFullBytes() {
+		return free / keptOfLog
+	}
+	return math.MaxInt64
+}
+
+// logRoom implements [snapshots.Config].LogRoom. A custom Log may be anywhere, but often shares the
+// volume of the snapshots.
+func (s *Storage) logRoom() (bytes int64, known bool) {
+	free := s.freeForLog()
+	known = free != math.MaxInt64
+	if p := s.snapshotPlace; !known && p.Dir != "" {
+		if beside, ok := vfs.FreeBytes(p.FS, p.Dir); ok {
+			free = beside
+		}
+	}
+	return free - s.nearlyFullBytes(), known
+}
+
+// nearlyFullBytes returns the free space below which the log's disk counts as nearly full.
+func (s *Storage) nearlyFullBytes() int64 { return s.cfg.segmentBytes() + nearlyFullBatches*batchSpace }
+
+// freeForLog returns the free bytes of the log's volume, or [math.MaxInt64] if they are unknown.
+func (s *Storage) freeForLog() int64 {
+	if s.logPlace.Dir == "" {
+		return math.MaxInt64
+	}
+	free, known := vfs.FreeBytes(s.logPlace.FS, s.logPlace.Dir)
+	if !known {
+		return math.MaxInt64
+	}
+	return free
+}

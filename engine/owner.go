@@ -1,0 +1,145 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/clock"
+	"github.com/millrace/millrace/engine/internal/host"
+	"github.com/millrace/millrace/engine/internal/identity"
+	"github.com/millrace/millrace/engine/internal/join/search"
+	"github.com/millrace/millrace/engine/internal/node"
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/engine/internal/storage"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// owner has what the members in one process share. A [Host] has one, and so has a lone node, whose
+// owner has a single group and ends with it. The fields don't change once it is open.
+type owner struct {
+	settings  *Config // complete
+	members   roster
+	storage   *storage.Storage
+	log       pipeline.Log       // of all groups
+	transport pipeline.Transport // of all groups
+	registry  *identity.Registry
+	finder    *search.Finder // nil without [Config].Join
+	time      *clock.Clock
+}
+
+// roster is what an owner needs to know of its members.
+type roster interface {
+	// open returns those that are open.
+	open() []*Raft
+	// memberOf returns the member of a group, or else whether the node may have data of the group.
+	memberOf(GroupID) (r *Raft, data bool)
+	// sought is told of the address of a node that looks for other members.
+	sought(address string)
+	// refuse reports that a peer has another incarnation than before.
+	refuse(peer NodeID, cause error)
+}
+
+// openOwner opens the storage, and makes a transport that has not been started.
+func openOwner(c *Config, rules storage.Rules, of roster) (*owner, error) {
+	if err := c.checkTransport(); err != nil {
+		if c.Log != nil {
+			err = errors.Join(err, c.Log.Close())
+		}
+		return nil, err
+	}
+	c.warnOfKey()
+	c.warnOfPart(logPart, c.Log)
+	c.warnOfPart(transportPart, c.Transport)
+	files, err := storage.Open(c.storage(rules))
+	if err != nil {
+		if c.Transport != nil && !isLogError(err) {
+			err = errors.Join(err, c.Transport.Close())
+		}
+		return nil, err
+	}
+	o := &owner{settings: c, members: of, storage: files, log: files.Log(), transport: c.Transport, time: clock.New(c.Clock)}
+	if o.transport == nil {
+		if o.transport, err = newTransport(c, o.log.Incarnation()); err != nil {
+			return nil, errors.Join(err, files.Close())
+		}
+	}
+	o.registry = newRegistry(c.NodeID, o.log, o.transport)
+	o.finder = c.newFinder(o.transport, func() bool { return slices.ContainsFunc(of.open(), (*Raft).lacksLeader) })
+	return o, nil
+}
+
+// link adds the functions with which the transport decides about peers, and answers their questions.
+func (o *owner) link(l codec.Link) codec.Link {
+	l.Incarnation, l.Knows = o.log.Incarnation(), o.registry.Knows
+	l.Verify = func(id NodeID, incarnation codec.Incarnation) error {
+		err := o.registry.Verify(id, incarnation)
+		if err != nil {
+			o.members.refuse(id, err)
+		}
+		return err
+	}
+	l.Answer, l.Sought = o.settings.answerer(o.members.memberOf, o.members.sought), o.members.sought
+	return l
+}
+
+// now returns the time by the clock of all members.
+func (o *owner) now() time.Duration { return time.Duration(o.time.Now()) }
+
+// seat is what an owner gives to one member. With [storage.Rules], it has all differences between a
+// lone node and a member on a [Host]; see [owner.loneSeat] and [Host.seat].
+type seat struct {
+	owner *owner
+	group GroupID
+	// transport is the owner's own for a lone node, whose packets then pass no other layer.
+	transport pipeline.Transport
+	// connect starts that transport with the member's link.
+	connect func(codec.Link) error
+	// drive returns the function that calls the member for a round, and the one that begins its rounds.
+	drive func(*loop) (call, start func())
+	// leave is called when the member has left the protocol.
+	leave func()
+
+	// These are zero for a lone node, which shares nothing.
+	parts         host.Parts        // of the limits for queues
+	snapshotTurns *snapshots.Limits // to write, restore, send and receive snapshots
+	joiners       *search.Shared
+	hosted        *hosted
+	idle          bool // the member applies nothing; see [Host.Remove]
+}
+
+// loneSeat returns the seat of the only member, which has a goroutine to itself.
+func (o *owner) loneSeat() seat {
+	return seat{
+		owner: o, group: theGroup, transport: o.transport,
+		connect: func(l codec.Link) error { return o.transport.Start(o.link(l)) },
+		drive: func(l *loop) (call, start func()) {
+			own := node.NewRunner(l, o.now)
+			return own.Call, func() {
+				// Goroutine: the group's loop; ended and awaited by Close.
+				go own.Run()
+			}
+		},
+		leave: o.finder.Stop,
+	}
+}
+
+// lone implements [roster] for a node that [Open] has started.
+type lone struct{ r *Raft }
+
+func (l lone) open() []*Raft { return []*Raft{l.r} }
+
+func (l lone) memberOf(group GroupID) (r *Raft, data bool) {
+	if group != theGroup {
+		return nil, true // for all it knows
+	}
+	return l.r, true
+}
+
+func (l lone) sought(address string) { l.r.joiner.Sought(address) }
+
+func (l lone) refuse(peer NodeID, cause error) {
+	l.r.reportRefused(replica.RefusedPeer{Peer: peer, Cause: cause})
+}
