@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 )
@@ -28,6 +29,20 @@ func (c changes) String() string {
 // include reports whether a file for which watched returns true has changed.
 func (c changes) include(watched func(file string) bool) bool {
 	return c.base == "" || slices.ContainsFunc(c.files, watched)
+}
+
+// touchPackage reports whether a Go file directly in the folder has changed.
+func (c changes) touchPackage(folder string) bool {
+	return c.include(func(file string) bool { return path.Ext(file) == ".go" && path.Dir(file) == path.Clean(folder) })
+}
+
+// changesSince is [repository.changes] with the newest release in .ci/released.
+func (r repository) changesSince(given string) (changes, error) {
+	released, err := r.released()
+	if err != nil {
+		return changes{}, err
+	}
+	return r.changes(given, released[len(released)-1])
 }
 
 // changes compares the working tree with the base. The package comment has the rules.

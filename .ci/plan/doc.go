@@ -1,6 +1,7 @@
 // Command plan decides which of the expensive checks .ci/run runs for a commit.
 //
 //	go run ./.ci/plan [-share 5] [-base COMMIT]
+//	go run ./.ci/plan [-base COMMIT] -touched FOLDER...
 //
 // It prints a line for each check, with three fields separated by tabs: the verdict, the name, and
 // for a Go test its folder and arguments. .ci/run has a step for each check without arguments.
@@ -8,6 +9,8 @@
 //	touched   a file that the check watches has changed, so it runs, whatever it costs
 //	turn      nothing that it watches has changed, but it is this commit's turn, and there is time
 //	later     it is left for another commit
+//
+// With -touched it prints those of the folders that have a changed Go file, for the race detector.
 //
 // # What has changed
 //

@@ -14,8 +14,14 @@ import (
 func main() {
 	share := flag.Int("share", 5, "one in this many untouched checks has its turn; 1 runs all")
 	base := flag.String("base", "", "the commit that the change is based on")
+	filter := flag.Bool("touched", false, "print the arguments that are folders with a changed Go file, instead of the plan")
 	flag.Parse()
-	err := run(".", *share, *base, os.Stdout, os.Stderr)
+	var err error
+	if *filter {
+		err = printTouched(".", *base, flag.Args(), os.Stdout)
+	} else {
+		err = run(".", *share, *base, os.Stdout, os.Stderr)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "plan:", err)
 		os.Exit(1)
@@ -27,11 +33,7 @@ func run(repo repository, share int, base string, out, log io.Writer) error {
 	if share < 1 {
 		return fmt.Errorf("-share %d: want 1 or more", share)
 	}
-	released, err := repo.released()
-	if err != nil {
-		return err
-	}
-	changed, err := repo.changes(base, released[len(released)-1])
+	changed, err := repo.changesSince(base)
 	if err != nil {
 		return err
 	}
@@ -46,6 +48,20 @@ func run(repo repository, share int, base string, out, log io.Writer) error {
 	}
 	for i, v := range choose(checks, changed, now) {
 		fmt.Fprintf(out, "%s\t%s\t%s\n", v, checks[i].name, checks[i].test)
+	}
+	return nil
+}
+
+// printTouched writes a line for each of the folders in which a Go file has changed.
+func printTouched(repo repository, base string, folders []string, out io.Writer) error {
+	changed, err := repo.changesSince(base)
+	if err != nil {
+		return err
+	}
+	for _, folder := range folders {
+		if changed.touchPackage(folder) {
+			fmt.Fprintln(out, folder)
+		}
 	}
 	return nil
 }

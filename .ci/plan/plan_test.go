@@ -53,6 +53,24 @@ func TestRarePlantedBugsAreNamed(t *testing.T) {
 	}
 }
 
+func TestTouchedPackages(t *testing.T) {
+	t.Parallel()
+	s := newSample(t)
+	s.write("wal/new.go", "package wal")
+	s.commit()
+	s.write("wal/new_test.go", "package wal")
+	s.write("netio/new_test.go", "package netio")
+	s.write("codec/notes.md", "text")
+	var out strings.Builder
+	folders := []string{".", "./codec", "./netio", "./wal", "./wal/vfs"}
+	if err := printTouched(s.repository, "", folders, &out); err != nil || out.String() != "./netio\n./wal\n" {
+		t.Errorf("%q, %v, want netio and wal", out.String(), err)
+	}
+	if !(changes{}).touchPackage("./codec") {
+		t.Error("a package counts as untouched although there is no base to compare with")
+	}
+}
+
 func TestFileThatMovesAwayCounts(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
