@@ -48,9 +48,11 @@
 //	  AwaitReclaim(context.Context)
 //	  OnDamage(func(codec.GroupID, codec.Index, error))
 //	      damaged entries are not purged, nor are kept entries when a snapshot needs room
+//	  OffersReports()
 //	  Purged(codec.GroupID) codec.Index
 //	      on a host's full disk, groups that are not open give up fewer snapshots
 //	  Damage() []wal.Damage
+//	  OffersReports()
 //	      a host's health does not show damage that no group is going to purge
 //	  Stats() wal.Stats
 //	      the metrics have no counters of the log
@@ -69,9 +71,15 @@
 //	  Where(codec.Node, string) (string, string)
 //	      the addresses of members that have moved are neither stored nor passed on
 //	  Alive() error
+//	  OffersReports()
 //	      a node counts as alive although its listener has failed
 //	  Stats() netio.Stats
 //	      the metrics have no counters of the transport
+//
+// OffersReports is never called. A type declares it to let the engine call its Purged, Damage or
+// Alive, which it may otherwise have for a purpose of its own. Embedding does not provide it, and a
+// [netio.TCP] that is not wrapped does not need it. If only that method is missing, the warning
+// below goes to [Config].Logger alone.
 //
 // A wrapper that embeds one of the three interfaces has none of these methods, whatever it wraps.
 // It must pass them on, or embed the concrete type. [Open] and [OpenHost] log a warning, even

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -99,7 +100,10 @@ func (r *Raft) askObstacle(ctx context.Context) (obstacle, err error) {
 
 // transportAlive returns the transport's error if peers can't reach it until a restart.
 func transportAlive(transport pipeline.Transport) error {
-	if t, ok := transport.(optional.LivenessReporter); ok {
+	switch t := transport.(type) {
+	case optional.LivenessReporter:
+		return t.Alive()
+	case *netio.TCP:
 		return t.Alive()
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/engine/internal/optional"
+	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -44,6 +45,12 @@ var (
 	}}
 )
 
+// optIn is the method by which a program asks for the features that list it.
+const optIn = "OffersReports()"
+
+// OffersReports implements [optional.LivenessReporter].
+func (located) OffersReports() {}
+
 // walLogs differ from a [Log] only in the type of Group's result.
 var walLogs = []reflect.Type{reflect.TypeFor[*wal.Log](), reflect.TypeFor[*wal.Memory]()}
 
@@ -63,28 +70,55 @@ func featureOf[I any](without string) feature {
 // warnOfPart logs one warning with all near misses of a log, a group's log or a transport. It
 // refuses none, because the node works without every optional method.
 func (c *Config) warnOfPart(p part, value any) {
-	if value == nil {
+	if _, own := value.(*netio.TCP); own || value == nil {
 		return
 	}
 	t, wrapped := reflect.TypeOf(value), p.wrappedBy(reflect.ValueOf(value), wrapDepthMax)
 	var misses []nearMiss
+	logger := c.logger(p.component)
 	for _, f := range p.features {
 		if t.Implements(f.is) {
 			continue
 		}
 		miss := f.missedBy(t)
-		hidden := slices.IndexFunc(wrapped, func(w reflect.Type) bool { return w.Implements(f.is) })
+		if f.offeredBy(t) {
+			// The type only has not asked for the feature. That is no mistake, so a program without
+			// a logger is not told.
+			misses = append(misses, miss)
+			continue
+		}
+		hidden := slices.IndexFunc(wrapped, f.offeredBy)
 		if hidden >= 0 {
 			miss.problems = append(miss.problems, fmt.Sprintf("the %v that it wraps has what is needed", wrapped[hidden]))
 		}
-		if miss.named > 0 || hidden >= 0 {
-			misses = append(misses, miss)
+		if f.attemptedBy(t) || hidden >= 0 {
+			misses, logger = append(misses, miss), c.urgentLogger(p.component)
 		}
 	}
 	if len(misses) > 0 {
-		c.urgentLogger(p.component).Warn("a custom log or transport hides or nearly implements optional methods",
+		logger.Warn("a custom log or transport hides or nearly implements optional methods",
 			"type", t.String(), "error", joinMisses(misses))
 	}
+}
+
+// offeredBy reports whether a type has all methods of the feature that the engine calls.
+func (f feature) offeredBy(t reflect.Type) bool {
+	if t.Kind() == reflect.Interface { // of a nil field
+		return t.Implements(f.is)
+	}
+	for m := range f.is.Methods() {
+		if got, _ := signature(t, m.Name); got != m.Type && m.Name+"()" != optIn {
+			return false
+		}
+	}
+	return true
+}
+
+// attemptedBy reports whether a type that lacks the feature has a method with one of its names.
+// Several features share [optIn], so that name says nothing about any one of them.
+func (f feature) attemptedBy(t reflect.Type) bool {
+	f.methods = slices.DeleteFunc(slices.Clone(f.methods), func(m string) bool { return m == optIn })
+	return f.missedBy(t).named > 0
 }
 
 // wrapDepthMax bounds the search for wrapped values, which may refer to each other.

@@ -77,22 +77,49 @@ func TestOptionalMethodsOfTheDefaults(t *testing.T) {
 type (
 	logWithDamage struct{ Log }
 	deadTransport struct{ Transport }
+
+	offersDamage   struct{ logWithDamage }
+	offersLiveness struct{ deadTransport }
 )
+
+func (offersDamage) OffersReports()   {}
+func (offersLiveness) OffersReports() {}
 
 func (logWithDamage) Damage() []wal.Damage { return []wal.Damage{{Group: 7}} }
 func (deadTransport) Alive() error         { return os.ErrClosed }
 
-func TestOptionalMethodsReportHealth(t *testing.T) {
-	files, err := storage.Open(storage.Config{Log: logWithDamage{MemoryLog()}})
+// damageOf returns what a storage finds in the log.
+func damageOf(t *testing.T, log Log) error {
+	t.Helper()
+	files, err := storage.Open(storage.Config{Log: log})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer files.Close()
-	if files.CheckDamage() == nil {
+	return files.CheckDamage()
+}
+
+func TestOptionalMethodsReportHealth(t *testing.T) {
+	if damageOf(t, offersDamage{logWithDamage{MemoryLog()}}) == nil {
 		t.Error("no damage, want that of the custom log")
 	}
-	if err := transportAlive(deadTransport{}); !errors.Is(err, os.ErrClosed) {
+	if err := transportAlive(offersLiveness{}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("%v, want the error of the custom transport", err)
+	}
+}
+
+// TestOptionalMethodsWaitUntilOffered has types that are valid in 0.7, which called none of these.
+func TestOptionalMethodsWaitUntilOffered(t *testing.T) {
+	if got := damageOf(t, logWithDamage{MemoryLog()}); got != nil {
+		t.Errorf("damage %v of a log that does not offer it", got)
+	}
+	if err := transportAlive(deadTransport{}); err != nil {
+		t.Errorf("%v from a transport that does not offer it", err)
+	}
+	for _, wrapper := range []any{struct{ *wal.Log }{}, struct{ *netio.TCP }{}} {
+		if _, has := reflect.TypeOf(wrapper).MethodByName("OffersReports"); has {
+			t.Errorf("%T inherits %s", wrapper, optIn)
+		}
 	}
 }
 
@@ -139,6 +166,10 @@ func TestOptionalMethodsNearlyMissed(t *testing.T) {
 		{transportPart, inproc, ""},
 		{transportPart, &netio.TCP{}, ""},
 		{transportPart, cycle, ""},
+		{logPart, offersDamage{}, ""},
+		{transportPart, offersLiveness{}, ""},
+		{transportPart, struct{ *netio.TCP }{}, "its listener has failed: there is no OffersReports()"},
+		{transportPart, embedsTransport{&netio.TCP{}}, "there is no OffersReports(); the *netio.TCP that it wraps"},
 		{logPart, embedsLog{MemoryLog()}, "there is no HasGroup(codec.GroupID) (bool, bool); the engine.memoryLog that it wraps"},
 		{logPart, &embedsLog{embedsLog{storage.FileLog{}}}, "there is no FreeSpares() bool"},
 		{logPart, holdsFiles{}, "the *wal.Log that it wraps"},
@@ -190,5 +221,19 @@ func TestOptionalMethodsAtOpen(t *testing.T) {
 				t.Errorf("%s: %d warnings of %s, want 1:\n%s", name, n, wrapper, &said)
 			}
 		}
+	}
+}
+
+// TestOptionalMethodsWithoutALogger is not parallel, since it replaces the default logger.
+func TestOptionalMethodsWithoutALogger(t *testing.T) {
+	var said bytes.Buffer
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&said, nil)))
+	cfg := Config{Logger: slog.New(slog.DiscardHandler)}
+	if cfg.warnOfPart(transportPart, struct{ *netio.TCP }{}); said.Len() > 0 {
+		t.Errorf("a wrapper that hides nothing: %s", &said)
+	}
+	if cfg.warnOfPart(transportPart, embedsTransport{&netio.TCP{}}); said.Len() == 0 {
+		t.Error("no warning of a wrapper that hides methods")
 	}
 }

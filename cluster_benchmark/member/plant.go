@@ -31,6 +31,9 @@ func (c *Config) plant() error {
 // hastyLog reports each write as durable at once.
 type hastyLog struct{ *wal.Log }
 
+// OffersReports lets the engine call Purged and Damage, as it does for its own log.
+func (hastyLog) OffersReports() {}
+
 // Group implements [engine.Log].
 func (l hastyLog) Group(id codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(id, func(seq uint64, err error) {

@@ -72,6 +72,9 @@ func Count(node *engine.Raft) Counters {
 // fileLog narrows the type of Group's result to what [engine.Log] promises.
 type fileLog struct{ *wal.Log }
 
+// OffersReports lets the engine call Purged and Damage, as it does for its own log.
+func (fileLog) OffersReports() {}
+
 // Group opens a group of the log.
 func (l fileLog) Group(g codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(g, flushed)

@@ -29,6 +29,9 @@ type diskLog struct {
 // simLog turns a [wal.Log] into a [pipeline.Log]; only the result type of Group differs.
 type simLog struct{ *wal.Log }
 
+// OffersReports lets the engine call Purged and Damage, as it does for its own log.
+func (simLog) OffersReports() {}
+
 func (l simLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(g, flushed)
 	if err != nil {

@@ -36,10 +36,14 @@ type (
 	// PurgeReporter knows how far a group has purged, also while the group is not open.
 	PurgeReporter interface {
 		Purged(codec.GroupID) codec.Index
+		OffersReports()
 	}
 
 	// DamageReporter knows the entries that it can't read and still needs.
-	DamageReporter interface{ Damage() []wal.Damage }
+	DamageReporter interface {
+		Damage() []wal.Damage
+		OffersReports()
+	}
 )
 
 // Interfaces of a group's log. Their contracts are those of wal.Group.
@@ -70,5 +74,8 @@ type (
 	}
 
 	// LivenessReporter knows when peers can't reach it until a restart.
-	LivenessReporter interface{ Alive() error }
+	LivenessReporter interface {
+		Alive() error
+		OffersReports()
+	}
 )

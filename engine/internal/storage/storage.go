@@ -71,6 +71,9 @@ func Open(c Config) (*Storage, error) {
 // FileLog adapts a log of package wal to [pipeline.Log]: only the type of Group's result differs.
 type FileLog struct{ *wal.Log }
 
+// OffersReports lets the storage call Purged and Damage.
+func (FileLog) OffersReports() {}
+
 // Group implements [pipeline.Log].
 func (l FileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.OpenGroup(g, flushed)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/netio"
 )
 
 // Cables connect the nodes of a cluster with their transports, of any kind: each direction can be cut, and messages are counted.
@@ -27,7 +26,7 @@ func newCables() *Cables {
 
 // plug puts the cables in front of a node's transport.
 func (c *Cables) plug(id codec.NodeID, t engine.Transport) engine.Transport {
-	return &plug{Transport: t, cables: c, id: id}
+	return withMethodsOf(t, &plug{Transport: t, cables: c, id: id})
 }
 
 // Part cuts both directions between two groups of nodes.
@@ -81,14 +80,6 @@ func (p *plug) Start(link codec.Link) error {
 	return p.Transport.Start(link)
 }
 
-// Stats implements [TransportCounter].
-func (p *plug) Stats() (s netio.Stats) {
-	if t, counts := p.Transport.(engine.TransportCounter); counts {
-		s = t.Stats()
-	}
-	return s
-}
-
 func (p *plug) Send(lane codec.Lane, packets []codec.Packet) {
 	kept := make([]codec.Packet, 0, len(packets))
 	for _, packet := range packets {
@@ -121,7 +112,7 @@ type batchOnItsWay struct {
 	packets []codec.Packet
 }
 
-func newFar(t engine.Transport, delay time.Duration) *far {
+func newFar(t engine.Transport, delay time.Duration) engine.Transport {
 	f := &far{Transport: t, delay: delay, way: make(chan batchOnItsWay, 1<<16)}
 	// Goroutine: delays the node's packets; ended and awaited by Close.
 	f.ended.Go(func() {
@@ -130,7 +121,7 @@ func newFar(t engine.Transport, delay time.Duration) *far {
 			f.Transport.Send(b.lane, b.packets)
 		}
 	})
-	return f
+	return withMethodsOf(t, f)
 }
 
 // Send implements [Transport]. The caller may reuse the slice when it returns.
@@ -142,4 +133,38 @@ func (f *far) Close() error {
 	close(f.way)
 	f.ended.Wait()
 	return f.Transport.Close()
+}
+
+// withMethodsOf adds the optional methods of a transport to its wrapper, so that a node behaves as
+// it does without the wrapper.
+func withMethodsOf(inner, wrapper engine.Transport) engine.Transport {
+	if tcp, ok := inner.(tcpMethods); ok {
+		return wrappedTCP{wrapper, tcp}
+	}
+	return wrappedInproc{wrapper, inner.(inprocMethods)}
+}
+
+type inprocMethods interface {
+	engine.TransportCounter
+	Connected(codec.NodeID, codec.Lane) bool
+}
+
+type tcpMethods interface {
+	inprocMethods
+	CheckAddress(string) error
+	Where(codec.Node, string) (reached, named string)
+	Alive() error
+}
+
+type wrappedTCP struct {
+	engine.Transport
+	tcpMethods
+}
+
+// OffersReports lets the engine call Alive.
+func (wrappedTCP) OffersReports() {}
+
+type wrappedInproc struct {
+	engine.Transport
+	inprocMethods
 }

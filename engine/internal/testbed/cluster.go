@@ -165,6 +165,9 @@ func (c *Cluster) Open(id codec.NodeID) {
 	if cfg.Dir == "" && cfg.Log == nil {
 		cfg.Log = engine.MemoryLog()
 	}
+	if log, ok := cfg.Log.(*StallingLog); ok {
+		cfg.Log = log.whole()
+	}
 	if cfg.Transport == nil && (c.Net != nil || c.Cables != nil) {
 		c.wire(&cfg)
 	}
@@ -216,6 +219,9 @@ func (c *Cluster) wire(cfg *engine.Config) {
 
 // FileLog adapts a log as the engine does for [Config].Dir.
 type FileLog struct{ *wal.Log }
+
+// OffersReports lets the engine call Purged and Damage, as it does for its own log.
+func (FileLog) OffersReports() {}
 
 // Group implements [pipeline.Log].
 func (l FileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {

@@ -34,6 +34,42 @@ func (l *StallingLog) Group(g codec.GroupID, flushed func(uint64, error)) (engin
 	})
 }
 
+// groupList has the optional methods that both of the engine's logs have.
+type groupList interface {
+	Groups() []codec.GroupID
+	GroupsRemoved() []codec.GroupID
+	HasGroup(codec.GroupID) (has, removed bool)
+}
+
+// Groups asks the wrapped log.
+func (l *StallingLog) Groups() []codec.GroupID { return l.Log.(groupList).Groups() }
+
+// GroupsRemoved asks the wrapped log.
+func (l *StallingLog) GroupsRemoved() []codec.GroupID { return l.Log.(groupList).GroupsRemoved() }
+
+// HasGroup asks the wrapped log.
+func (l *StallingLog) HasGroup(g codec.GroupID) (has, removed bool) {
+	return l.Log.(groupList).HasGroup(g)
+}
+
+// whole returns the log with the further optional methods of a [FileLog], if it wraps one.
+func (l *StallingLog) whole() engine.Log {
+	if files, ok := l.Log.(FileLog); ok {
+		return stallingFileLog{files, l}
+	}
+	return l
+}
+
+type stallingFileLog struct {
+	FileLog
+	stalling *StallingLog
+}
+
+// Group implements [engine.Log].
+func (l stallingFileLog) Group(g codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
+	return l.stalling.Group(g, flushed)
+}
+
 // Stall begins to withhold reports, or delivers the newest one.
 func (l *StallingLog) Stall(on bool) {
 	l.mu.Lock()
