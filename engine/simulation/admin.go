@@ -73,9 +73,6 @@ func (a *admin) maintain(r *rand.Rand) {
 			} else {
 				n.switchedOff = n.up && !n.isAlone()
 				n.leave()
-				if n.switchedOff {
-					n.snaps.stop()
-				}
 			}
 		}
 	}

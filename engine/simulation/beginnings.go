@@ -117,7 +117,7 @@ func (s *run) importAt(n *node, hash uint64, r *rand.Rand) error {
 		return err
 	}
 	err = snapshots.Import(snapshot.Config{
-		FS: n.disk.mem, Dir: n.snaps.folder(), Cluster: "simulation", Group: s.id, Keep: 1 + r.IntN(3), Compression: s.shape.compression, ChunkBytes: s.shape.pieceBytes,
+		FS: n.disk.mem, Dir: n.snaps.folder(), Cluster: clusterID, Group: s.id, Keep: 1 + r.IntN(3), Compression: s.shape.compression, ChunkBytes: s.shape.pieceBytes,
 	}, from, m)
 	sum := from.Info().Hash
 	s.check.mayBegin(peers.ImportLogID(&m, binary.LittleEndian.Uint64(sum[:])), &m, hash)

@@ -2,8 +2,8 @@
 // runs whole clusters in one goroutine, under faults drawn from a seed, and checks after every
 // event that Raft's guarantees hold. It runs the real code of engine/consensus, codec, pipeline,
 // wal and the internal packages of engine: every message is encoded and decoded, and logs and
-// snapshots are files in memory. It replaces only time, the network, the disk, and the goroutines
-// of package engine.
+// snapshots are files in memory. Nodes are opened, started and closed by the same steps as real ones.
+// It replaces only time, the network, the disk, and the goroutines of package engine.
 //
 //	seed --> shape, faults, clients          heap of events by (virtual time, sequence)
 //	                                             |
@@ -89,6 +89,7 @@
 //	peers.go                  incarnations and addresses of peers
 //	disk.go, tap.go           files and their faults; recording what is written to the log
 //	host.go                   a process with its directory from start to crash
+//	driver.go                 a member's settings, and the checks between the steps of its start and close
 //	life.go, node.go, apply.go   a member of a group on such a host, its rounds, its state machine
 //	snapshots.go, tasks.go    snapshot files, and work that runs beside a member's rounds
 //	drafts.go                 snapshots that are sent while they are written

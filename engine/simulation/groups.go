@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -69,17 +68,16 @@ func (s *run) vacantHost() *host {
 	return s.hosts[i]
 }
 
-// reopen starts nodes of a running host, whose groups it closes first. It returns false if the log has failed.
+// reopen starts nodes of a running host again. It returns false if the host must restart for that.
 func (h *host) reopen(which func(*node) bool) bool {
 	for _, n := range h.members {
+		if h.mustRestart {
+			return false
+		}
 		if !which(n) {
 			continue
 		}
 		if n.openedIn == h.life {
-			n.snaps.close()
-			if err := n.tap.log.Close(); err != nil {
-				return false
-			}
 			h.s.tracef("node %d opens group %d again", n.id, n.s.id)
 			n.s.reopened++
 		}
@@ -88,20 +86,19 @@ func (h *host) reopen(which func(*node) bool) bool {
 	return true
 }
 
-// remove removes a group from the log of a host that carries others too, and ends the node, which may return later. A crash
-// may come first.
+// remove ends a node, which may return later, and removes its group from the log of a host that carries others too. A crash
+// may come before that is durable.
 func (n *node) remove() {
 	n.s.tracef("node %d removes group %d", n.id, n.s.id)
 	n.s.forgotten++
-	log, mem := n.tap.log, &n.ghost.mem
-	n.removal = n.writtenSeq + 1
 	n.leave()
-	n.snaps.stop()
-	n.registry.Leave(n.s.id, &codec.LogState{Vote: mem.vote, Base: codec.LogBase{ID: mem.last()}, Removed: n.tombstone}, func(error) {})
-	log.Submit(&codec.LogWrite{Seq: n.removal, Commit: n.status.Commit, Remove: true})
-	n.pump()
+	n.removal = 1
+	if n.mustRestart {
+		return // the next start removes it
+	}
+	n.checkRemoval(n.log)
 	if n.rng.IntN(2) == 0 {
-		if err := log.Close(); err == nil && !n.removed {
+		if err := n.tap.log.Close(); err == nil && !n.removed {
 			n.s.violate("node %d has closed group %d, whose removal was not reported", n.id, n.s.id)
 		}
 	}
@@ -110,7 +107,7 @@ func (n *node) remove() {
 	}
 }
 
-// checkRemoval checks after a restart that a removed group has left only its vote, and removes it again if a crash came first.
+// checkRemoval checks that a removed group has left only its vote, and removes it if that has not happened yet.
 func (n *node) checkRemoval(log *wal.Log) {
 	if n.removal == 0 {
 		return
@@ -177,19 +174,4 @@ func (n *node) comeBack() bool {
 	n.program.other = false // another node may run that version by now
 	n.host.open(n)
 	return true
-}
-
-// startAnew deletes what the former member of a group left beside the log, as package engine does.
-func (n *node) startAnew(st *codec.LogState) error {
-	if !replica.StartsAnew(st) {
-		return nil
-	}
-	n.registry.Forget(n.s.id)
-	n.snaps.close()
-	n.snaps.durable, n.snapshotDamaged, n.database = 0, false, database{}
-	cfg := n.snapshotConfig(n.disk.fault)
-	if err := cfg.Remove(); err != nil {
-		return err
-	}
-	return n.openSnapshots(n.disk.fault)
 }

@@ -3,17 +3,18 @@ package simulation
 import (
 	"errors"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	shared "github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/snapshots"
-	"github.com/millrace/millrace/engine/internal/space"
+	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/wal"
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 // host is one process with its directory, over all its lives. Its disk, log, clock and connections serve its nodes, one
@@ -34,10 +35,13 @@ type host struct {
 	address            string        // its current address
 	firstStart         time.Duration // after the beginning of the run
 	fromEarlierCluster bool          // has files of an earlier cluster
+	ownLog             bool          // its program opens the log, so that it may have the snapshots of another one
 	image              *image        // an older copy of its disk
 
 	up, dying, stopping, poisoned bool
 	life                          int
+	mustRestart                   bool // its log may have failed, so no group is opened again in this life
+	storage                       *storage.Storage
 	log                           *wal.Log
 	moved                         moves                   // by its log in this life
 	named, heard                  map[codec.NodeID]string // addresses of peers: from the membership, and as last heard
@@ -96,144 +100,170 @@ func (h *host) start() {
 	}
 	h.disk.mem.Kill()
 	h.disk.heals()
-	d, cut := h.disk, false
-	fs := d.mount()
+	d := h.disk
+	cfg := h.storageConfig(d.mount())
 	if h.s.faults.cutsOpen() {
-		cut = true
 		d.armCut(h.s.faults.rolls[ClassPowerCut], 16, false)
 	}
 	d.badRead = h.s.faults.readFails()
-	h.life++
-	h.limits = nil
-	for _, n := range h.members {
-		if n.gone {
-			continue
-		}
-		n.life++
-		if err := n.openSnapshots(fs); err != nil {
-			if !diskFault(err) {
-				n.s.violate("node %d can't open its snapshots: %v", n.id, err)
-			}
-			n.s.note(27, uint64(n.id))
-			n.s.tracef("node %d can't open its snapshots: %v", n.id, err)
-			h.startLater()
-			return
-		}
-	}
-	backend, writes := wal.BackendDirect, wal.WritesBuffered
-	switch h.life % 3 { // all ways of writing must behave the same, and read each other's files
-	case 0:
-		backend = wal.BackendTidwall
-	case 1:
-		writes = wal.WritesDirect
-	}
-	d.direct = writes == wal.WritesDirect
-	log, err := wal.OpenSimulation(wal.Config{
-		Dir: "data", ClusterID: "simulation", Node: h.id, RecentBytesMax: h.s.shape.recentBytes, Backend: backend, Writes: writes,
-	}, wal.Simulation{
-		FS: fs, Random: chunks{h.rng}, Manual: true, SegmentBytes: h.s.shape.segmentBytes, ReclaimPercent: h.s.shape.reclaim,
-	})
-	if cut && d.cut != nil {
+	err := storage.Start(&cfg, func(*storage.Repair) error { return h.attempt(cfg) })
+	var refused memberError
+	switch {
+	case d.cut != nil && !errors.As(err, &refused):
 		h.s.tracef("node %d loses power while it opens its log", h.id)
 		h.s.faults.count(ClassPowerCut)
 		h.s.note(21, uint64(h.id))
 		d.mem, h.closing = d.cut, between
 		h.startLater()
-		return
+	case errors.As(err, &refused):
+		if h.members[0].failedToStart(refused.error) {
+			h.start()
+		}
+	case err != nil:
+		h.logRefused(err)
+	case !h.isLone():
+		h.openAll()
 	}
-	d.cutAt = 0
+}
+
+// clusterID is the name of every simulated cluster.
+const clusterID = "simulation"
+
+// isLone reports whether a host stands for a node that was opened by itself, with the only group of the run.
+func (h *host) isLone() bool { return len(h.s.groups) == 1 }
+
+// storageConfig describes a host's files in its next life.
+func (h *host) storageConfig(fs vfs.FS) storage.Config {
+	backend, writes := wal.BackendDirect, wal.WritesBuffered
+	switch (h.life + 1) % 3 { // all ways of writing must behave the same, and read each other's files
+	case 0:
+		backend = wal.BackendTidwall
+	case 1:
+		writes = wal.WritesDirect
+	}
+	h.disk.direct = writes == wal.WritesDirect
+	quiet, shape := slog.New(slog.DiscardHandler), &h.s.shape
+	cfg := storage.Config{
+		WAL: wal.Config{
+			Dir: dataFolder, ClusterID: clusterID, Node: h.id, RecentBytesMax: shape.recentBytes, Backend: backend, Writes: writes, Logger: quiet,
+		},
+		Simulation:     wal.Simulation{FS: fs, Random: chunks{h.rng}, Manual: true, SegmentBytes: shape.segmentBytes, ReclaimPercent: shape.reclaim},
+		SnapshotLogger: quiet,
+		Rules:          storage.Rules{TakesSnapshots: true, LogBytesMax: math.MaxInt64},
+		Now:            func() time.Time { return time.Unix(0, h.s.now) },
+	}
+	if h.isLone() {
+		cfg.OnlyGroup, cfg.TakesSnapshots, cfg.KeepsOwnState = h.s.id, !h.members[0].witness, h.s.opts.OnDisk
+	}
+	return cfg
+}
+
+// memberError is why the member of a lone node has not started.
+type memberError struct{ error }
+
+// Unwrap returns the member's error.
+func (e memberError) Unwrap() error { return e.error }
+
+// attempt opens the storage once, and for a lone node its member too.
+func (h *host) attempt(cfg storage.Config) (err error) {
+	h.life++
+	if h.ownLog {
+		log, err := wal.OpenSimulation(cfg.WAL, cfg.Simulation)
+		if err != nil {
+			return err
+		}
+		cfg.Log, cfg.WAL.Dir, cfg.SnapshotFS, cfg.SnapshotDir = storage.FileLog{Log: log}, "", cfg.Simulation.FS, snapshotFolder
+	}
+	h.storage, err = storage.Open(cfg)
 	switch {
-	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EIO):
+	case h.disk.cut != nil:
+		return errDown
+	case err != nil:
+		return err
+	case h.disk.damaged && !h.disk.mendable:
+		h.s.violate("node %d opens a damaged log", h.id)
+	}
+	h.disk.cutAt = 0
+	h.disk.forgetDamage() // each node checks that nothing is missing
+	h.connect()
+	if !h.isLone() {
+		return nil
+	}
+	if err := h.members[0].begin(); err != nil {
+		h.ends(between)
+		return memberError{err}
+	}
+	h.closing = opened
+	return nil
+}
+
+// logRefused checks that a log that does not open has a reason, and decides whether the host tries again.
+func (h *host) logRefused(err error) {
+	h.disk.cutAt = 0
+	switch {
+	case diskFault(err):
 		h.s.note(22, uint64(h.id))
 		h.s.tracef("node %d can't open its log: %v", h.id, err)
 		h.closing = between
 		h.startLater()
-	case h.fromEarlierCluster && err != nil:
+	case h.fromEarlierCluster:
 		h.s.tracef("node %d, which has files of an earlier cluster, does not start: %v", h.id, err)
 		h.leave()
-	case h.disk.damaged && err != nil:
+	case h.disk.damaged:
 		h.s.tracef("node %d stays away: %v", h.id, err)
 		h.s.note(25, uint64(h.id))
 		h.s.refusals++
 		h.leave()
-	case err != nil:
-		h.s.violate("node %d can't open its log: %v", h.id, err)
-	case h.disk.damaged && !h.disk.mendable:
-		h.s.violate("node %d opens a damaged log", h.id)
 	default:
-		h.disk.forgetDamage() // begin checks that nothing is missing
-		h.begin(log)
+		h.s.violate("node %d can't open its log: %v", h.id, err)
 	}
 }
 
-// begin starts all nodes. If one can't start, the process ends.
-func (h *host) begin(log *wal.Log) {
-	h.log, h.poisoned, h.moved = log, false, moves{}
+// connect makes what the nodes of a life share beside the storage.
+func (h *host) connect() {
+	h.log = h.storage.Log().(storage.FileLog).Log
+	h.poisoned, h.mustRestart, h.moved, h.limits = false, false, moves{}, nil
 	h.heard, h.named, h.met = map[codec.NodeID]string{}, map[codec.NodeID]string{}, map[codec.NodeID]codec.Incarnation{}
-	if len(h.s.groups) > 1 {
+	if !h.isLone() {
 		h.queueLimits = shared.NewLimits(intakeBytesMax, h.s.shape.receiveBytes, unappliedBytesMax, forwardBytesMax)
 	}
-	log.OnFullDisk(func() bool { return h.spaceOrder().ForLog() })
-	log.OnDamage(h.heal)
 	h.network = shared.NewNetwork(&wire{h: h})
 	if err := h.network.Start(codec.Link{}); err != nil {
 		h.s.violate("node %d: %v", h.id, err)
 	}
-	h.registry = identity.NewRegistry(h.id, disks{h, log, h.life})
+	h.registry = identity.NewRegistry(h.id, disks{h, h.log, h.life})
+}
+
+// openAll starts all nodes of a host whose storage is open. If one can't start, the process ends.
+func (h *host) openAll() {
 	for _, n := range h.members {
-		if !n.gone && !n.begin(log) {
-			h.end(opened)
+		if !n.gone && !n.beginOnHost() {
+			h.end(between)
+			h.ends(between)
+			h.startLater()
 			return
 		}
-		n.checkRemoval(log)
+		n.checkRemoval(h.log)
 	}
 	h.closing = opened
 }
 
-// spaceOrder returns what gives way on a full disk. The kept log does not, since nothing can wait here.
-func (h *host) spaceOrder() *space.Order {
-	none := func() bool { return false }
-	o := &space.Order{
-		Log: space.Place{FS: h.disk.fault, Dir: segmentFolder}, Snapshots: space.Place{FS: h.disk.fault, Dir: snapshotFolder},
-		FreeSpares: none, PurgeKept: none, Logger: slog.New(slog.DiscardHandler),
+// beginOnHost starts a node on an open storage that it shares, and reports whether it has started.
+func (n *node) beginOnHost() bool {
+	err := n.begin()
+	for err != nil && n.failedToStart(err) {
+		err = n.begin()
 	}
-	for _, n := range h.members {
-		if n.up && n.snaps.Group != nil {
-			o.Groups = append(o.Groups, n.snaps.Group)
-		}
-	}
-	return o
-}
-
-// FreeSpares frees space for a snapshot.
-func (h *host) FreeSpares() bool { return h.spaceOrder().ForSnapshot() }
-
-// heal makes a group purge an entry that the log can't read.
-func (h *host) heal(group codec.GroupID, upTo codec.Index, cause error) {
-	for _, n := range h.members {
-		if k := &n.snaps; n.up && n.s.id == group && !h.dying && !h.stopping {
-			k.healed = true
-			k.rounds = append(k.rounds, func() { k.Heal(upTo, cause) })
-			n.wake()
-		}
-	}
+	return err == nil
 }
 
 // open starts a new node on a host, which may be running.
 func (h *host) open(n *node) {
-	if !h.up {
+	if h.up {
+		n.beginOnHost()
+	} else {
 		h.start()
-		return
 	}
-	n.life++
-	if err := n.openSnapshots(h.disk.fault); err != nil {
-		if !diskFault(err) {
-			n.s.violate("node %d can't open its snapshots: %v", n.id, err)
-		}
-		h.startLater()
-		return
-	}
-	n.begin(h.log)
 }
 
 func (h *host) startLater() { h.s.after(h.s.faults.downtime(), h.start) }
@@ -288,12 +318,15 @@ func (h *host) crash(r *rand.Rand, power bool) {
 
 // stop closes a host cleanly: all submitted writes become durable and the log is sealed.
 func (h *host) stop() {
-	if !h.up {
-		return
+	if h.up {
+		h.seal(h.disk.harmed)
 	}
+}
+
+// seal closes the storage, unless a lone node's member has, and ends the host. harmed counts the lost writes before the close.
+func (h *host) seal(harmed int) {
 	h.stopping = true
-	harmed := h.disk.harmed
-	err := h.log.Close()
+	err := h.storage.Close()
 	h.stopping = false
 	h.s.tracef("node %d stops: %v", h.id, err)
 	how := sealed
@@ -354,6 +387,7 @@ func (h *host) pumped(life int) {
 	h.disk.busy = false
 	h.s.note(24, uint64(h.id))
 	h.log.Pump()
+	h.noteUnreadable()
 	h.disk.pumped(h)
 	h.s.faults.moved(h)
 	for _, n := range h.members {

@@ -87,7 +87,7 @@ func (a *admin) joinWithLeftovers(r *rand.Rand) bool {
 		return false
 	}
 	n := s.joinAt(s.addHost(), false)
-	n.fromEarlierCluster = true
+	n.fromEarlierCluster, n.ownLog = true, !whole
 	a.earlierNodes++
 	if whole {
 		n.disk.mem = from.Crash(vfs.KeepAll())

@@ -2,13 +2,12 @@ package simulation
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	shared "github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -32,89 +31,81 @@ const (
 	mayHaveLost
 )
 
-// begin connects the parts of a life as package engine does. It returns false if the node has not started.
-func (n *node) begin(log *wal.Log) bool {
+// errChecked ends the start of a node whose log has failed a check.
+var errChecked = errors.New("the log is not what the node had written")
+
+// begin takes the steps of a member's start. After an error the node has not started; see [node.failedToStart].
+func (n *node) begin() error {
+	n.life++
 	n.mail, n.left, n.mailBytes, n.failed, n.fed, n.applying, n.armed = replica.Mail{}, nil, 0, false, 0, false, consensus.Never
 	n.machine, n.order = machine{n: n}, callOrder{}
 	n.pipes, n.brokenStreams = map[codec.NodeID]*pipe{}, nil
 	n.transferred, n.reported, n.writtenSeq, n.flushedSeq = codec.LeaderID{}, 0, 0, 0
 	n.due, n.overslept, n.ending = false, false, false
-	life := n.host.life
-	again := n.openedIn == life
-	n.openedIn = life
-	g, st, err := log.Group(n.s.id, func(seq uint64, err error) { n.flushed(life, seq, err) })
-	if err != nil {
-		n.s.violate("node %d: %v", n.id, err)
-		return false
-	}
-	if !n.checkRestart(log, &st, again) {
-		return false
-	}
-	n.tap = tap{n, g}
-	err = n.startAnew(&st)
-	n.book = n.registry.Book(n.s.id, func(peer codec.NodeID) {
-		n.post(func(m *replica.Mail) { m.Trusted = append(m.Trusted, peer) })
-	})
-	if err == nil && n.rng.IntN(4) == 0 {
-		n.copyNewestSnapshot(&st)
-	}
-	var from snapshots.StartPoint
-	hadDamage := n.snapshotDamaged
-	if err == nil {
-		from, err = n.pick(st.Base, st.CleanClose)
-	}
-	if err != nil {
-		if !diskFault(err) {
-			n.s.violate("node %d can't read its newest snapshot: %v", n.id, err)
+	n.transport = n.network.Group(n.s.id)
+	d := &driver{n: n, life: n.life, hostLife: n.host.life, hadDamage: n.snapshotDamaged}
+	if err := n.current.Start(n.config(), d); err != nil {
+		if d.aheadOfLog {
+			err = errors.Join(err, errStateAhead)
 		}
-		n.s.note(28, uint64(n.id))
-		n.s.tracef("node %d can't read its newest snapshot: %v", n.id, err)
-		n.closing = opened
-		n.end(opened)
-		n.startLater()
-		return false
+		return err
 	}
-	if hadDamage && n.isAheadOfLog(&from) {
-		n.s.tracef("node %d stays away: its state is that of a damaged snapshot, which its log does not reach", n.id)
-		n.end(opened)
-		n.leave()
-		return false
-	}
-	if !n.host.up {
-		n.clock.reset(n.s.now)
-	}
-	n.now = n.clock.local(n.s.now)
-	st.Snapshot, st.Past = from.Base, from.Past
-	if !n.wire(st, &from) {
-		return false
-	}
-	if err := n.connect(); err != nil {
-		n.s.violate("node %d: %v", n.id, err)
-	}
+	n.applier, n.fed = n.current.Applier, n.member.Given()
 	n.up, n.host.up = true, true
 	n.load = n.s.faults.reading()
+	st := &d.log
 	n.s.tracef("node %d starts, life %d, last entry %v, vote %v", n.id, n.life, n.ghost.disk.last(), st.Vote)
 	n.s.note(20, uint64(n.id), uint64(n.ghost.disk.last().Index))
-	n.s.check.started(n, &st)
+	n.s.check.started(n, st)
 	// A founder repeats the initialization if a crash lost the membership before it was durable.
 	if n.begins == initializes && !n.wiped && st.Vote.IsZero() && len(st.Frames) == 0 {
-		m := n.s.shape.membership.Clone()
-		n.post(func(mail *replica.Mail) {
-			c := n.ask(func(pipeline.Result, error) {})
-			if n.rng.IntN(2) == 0 {
-				mail.Asks = append(mail.Asks, replica.Bootstrap{Caller: c, Membership: &m})
-			} else {
-				mail.Asks = append(mail.Asks, replica.Initialize{Caller: c, Membership: &m})
-			}
-		})
+		n.initialize()
 	}
 	if n.rng.IntN(4) == 0 {
-		if info := n.copyNewestSnapshot(&st); info.Size > 0 {
+		if info := n.copyNewestSnapshot(st); info.Size > 0 {
 			n.snaps.Complete(shipment.Arrival{Base: info.Base, Info: info})
 		}
 	}
 	n.wake()
-	return true
+	return nil
+}
+
+func (n *node) initialize() {
+	m := n.s.shape.membership.Clone()
+	n.post(func(mail *replica.Mail) {
+		c := n.ask(func(pipeline.Result, error) {})
+		if n.rng.IntN(2) == 0 {
+			mail.Asks = append(mail.Asks, replica.Bootstrap{Caller: c, Membership: &m})
+		} else {
+			mail.Asks = append(mail.Asks, replica.Initialize{Caller: c, Membership: &m})
+		}
+	})
+}
+
+// errStateAhead marks the refusal of a node whose state is that of a damaged snapshot, which its log does not reach.
+var errStateAhead = errors.New("its state is ahead of its log")
+
+// failedToStart checks that a refused start had a reason, and decides whether the node tries again. It reports
+// whether the node should do that at once.
+func (n *node) failedToStart(err error) (again bool) {
+	n.s.note(28, uint64(n.id))
+	n.s.tracef("node %d does not start: %v", n.id, err)
+	n.subject.close(false)
+	n.life++
+	switch {
+	case errors.Is(err, errChecked):
+	case n.refusedForLevel(err):
+		return true
+	case diskFault(err), errors.Is(err, wal.ErrPoisoned):
+		n.mustRestart = true
+		n.startLater()
+	case n.fromEarlierCluster, errors.Is(err, errStateAhead), n.snapshotDamaged && errors.Is(err, codec.ErrCorrupt):
+		n.leave()
+	default:
+		n.s.violate("node %d does not start: %v", n.id, err)
+		n.leave()
+	}
+	return false
 }
 
 // checkRestart compares the log after a restart with what the node had acknowledged. again says that the host did not
@@ -234,31 +225,26 @@ func (n *node) retire() {
 	}
 }
 
-// shutDown ends a life whose member has stopped: all callers get an answer. The last member's end closes the host.
-func (n *node) shutDown() {
-	saveSessions := n.answerAll()
-	n.snaps.finishAll()
-	saveSessions()
-	n.snaps.close()
-	n.member.SaveCommit()
-	if n.isAlone() {
-		n.stop()
+// close takes the steps of a member's close, after it has stopped. The last member's end closes the host.
+func (n *node) close() {
+	alone, harmed := n.isAlone(), n.disk.harmed
+	_, err := n.current.Close(&n.work)
+	n.stopping = false
+	if err != nil {
+		n.s.tracef("node %d is closed: %v", n.id, err)
+		n.mustRestart = true
+	}
+	n.checkAllAnswered()
+	if alone {
+		n.seal(harmed)
 	} else {
 		n.end(opened)
 	}
 }
 
-// answerAll lets a stopped member answer all callers that it knows. Requests that it has not read are answered
-// elsewhere. It returns the result of [node.captureLast].
-func (n *node) answerAll() (saveSessions func()) {
-	n.work.Reset()
-	n.member.End(&n.work)
-	n.carryOut()
-	n.snaps.Stop(n.member.StopCause())
-	saveSessions = n.captureLast()
-	if err := n.applier.Close(); err != nil {
-		n.s.tracef("node %d: %v", n.id, err)
-	}
+// checkAllAnswered checks that a closed member has answered all callers that it knew. Requests that it has not read are
+// answered elsewhere.
+func (n *node) checkAllAnswered() {
 	readers := -len(n.mail.Reads)
 	for _, r := range n.reads {
 		if !r.given {
@@ -287,11 +273,14 @@ func (n *node) answerAll() (saveSessions func()) {
 	if clients > 0 || readers > 0 {
 		n.s.violate("node %d ends without an answer to %d clients and %d readers", n.id, clients, readers)
 	}
-	return saveSessions
 }
 
 // leave ends a node for good.
 func (n *node) leave() {
+	if n.up && !n.isAlone() {
+		n.parts.GiveBack() // which the last round would have done
+		n.mustRestart = n.current.Abandon() != nil || n.mustRestart
+	}
 	if n.up {
 		n.end(between)
 	}
@@ -299,20 +288,10 @@ func (n *node) leave() {
 	n.s.note(26, uint64(n.id))
 }
 
-// end ends a node's life, and that of its host if no other node runs there.
+// end ends a node's life, and that of its host if no other node runs there. It closes nothing.
 func (n *node) end(how closing) {
 	n.s.note(23, uint64(n.id), uint64(how))
 	last := n.isAlone()
-	if !last {
-		n.snaps.Release()
-		n.parts.GiveBack() // without a last round, as if the group had been closed
-		n.book.Close()
-		if n.transport != nil { // it has started
-			if err := n.transport.Close(); err != nil {
-				n.s.violate("node %d can't leave its host's transport: %v", n.id, err)
-			}
-		}
-	}
 	n.subject.close(n.dying)
 	n.up, n.core = false, nil
 	n.life++
@@ -327,58 +306,4 @@ func (n *node) end(how closing) {
 	for len(n.calls) > 0 {
 		n.calls[0].Answer(pipeline.Result{}, errDown)
 	}
-}
-
-// wire creates the member of a life and its parts.
-func (n *node) wire(st codec.LogState, from *snapshots.StartPoint) bool {
-	var err error
-	h := &n.s.shape
-	n.level, n.leaseReads, n.memberData = n.drawLevel(), n.drawLeaseReads(), n.drawMemberData()
-	if n.parts = (shared.Parts{}); n.queueLimits != nil {
-		n.parts = n.queueLimits.Group()
-	}
-	n.intake, err = pipeline.NewIntake(pipeline.IntakeConfig{FrameBytesMax: h.frameBytes(), Part: n.parts.Intake, Now: n.localTime})
-	if err == nil {
-		cfg := replica.Config{
-			ClusterID: "simulation", Witness: n.witness, Compression: h.compression, UnappliedBytesMax: h.unappliedBytes, ForwardBytesMax: h.forwardBytes,
-			Compare: h.compare, ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(), SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes,
-			Shared: n.parts.Shared, EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick, MemberData: n.memberData, OnDisk: n.onDisk(),
-		}
-		cfg.Config = consensus.Config{
-			Node: n.id, Group: n.s.id, Witness: n.witness,
-			ElectionTimeoutMin: h.timeout, ElectionTimeoutMax: 2 * h.timeout, HeartbeatInterval: h.heartbeat,
-			WindowBytesMax: h.windowBytes, WindowFramesMax: h.windowFrames, DiskStallTimeout: h.diskStall,
-			LeaseReads: n.leaseReads, ClockDriftMax: consensus.ClockDriftDefault,
-			RestoreLeader: n.restoreLeader, AllowLogReversion: n.s.reverts() && h.reverts,
-			Switches: n.switches, Seed: n.rng.Uint64(), Life: n.rng.Uint64(),
-		}
-		n.member, err = replica.New(cfg, st, n.now, replica.Parts{
-			Log: &n.tap, Transport: (*lanes)(n), Intake: n.intake, Peers: n.book, Snapshots: &n.snaps, Post: n.postLater(), Observer: n, WallClock: n.wallClock,
-		})
-	}
-	if err == nil {
-		n.core = n.member.Core()
-		n.in, n.out = n.member.Newest()
-		n.applier, err = n.snaps.Start(n.stateMachine(), n.member, from, &st, true, pipeline.ApplierEvents{Room: n.wake, Failed: n.applierFailed})
-	}
-	if n.refusedForLevel(err) {
-		return n.wire(st, from)
-	}
-	if err != nil && n.fromEarlierCluster {
-		n.s.tracef("node %d, which has files of an earlier cluster, does not start: %v", n.id, err)
-		n.leave()
-		return false
-	}
-	if err != nil {
-		n.s.violate("node %d: %v", n.id, err)
-		return false
-	}
-	n.fed = n.member.Given()
-	return true
-}
-
-// postLater returns the function that reports completed work to a member. It does nothing after the end of the life.
-func (n *node) postLater() func(func(*replica.Mail)) bool {
-	life := n.life
-	return func(change func(*replica.Mail)) bool { return life == n.life && n.up && n.post(change) }
 }

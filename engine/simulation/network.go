@@ -268,7 +268,6 @@ func (t *wire) Close() error { return nil }
 
 // connect connects a node to its host's transport.
 func (n *node) connect() error {
-	n.transport = n.network.Group(n.s.id)
 	return n.transport.Start(codec.Link{
 		Deliver: func(packets []codec.Packet) {
 			before := n.mailBytes

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	shared "github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/identity"
+	lifecycle "github.com/millrace/millrace/engine/internal/node"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -61,6 +62,7 @@ type node struct {
 	failed      bool // its log has told it of an error
 	ending      bool // its applier has failed
 	life        int
+	current     lifecycle.Life // member, applier, book and snaps are its parts
 	transport   *shared.Transport
 	toldOfLoss  bool // by the transport, of the newest loss
 	openedIn    int  // the host's life in which it last opened its group
@@ -210,7 +212,7 @@ func (n *node) take(mail *replica.Mail) {
 		n.s.check.round(n)
 	}
 	if n.alive() && n.member.Ended() {
-		n.shutDown()
+		n.close()
 		n.startLater()
 		return
 	}
@@ -305,10 +307,9 @@ func (n *node) Forwarded(replica.TraceParent, string, int) (func(pipeline.StageT
 	return nil, nil
 }
 
-// fail stops a node that can't continue. Its files stay as they are and its locks are released. This is correct only if
-// its disk is the cause.
+// fail closes a node that can't continue. That is correct only if a fault is the cause.
 func (n *node) fail(err error) {
-	n.answerAll()
+	n.close()
 	if n.diverged(err) {
 		return
 	}
@@ -330,7 +331,6 @@ func (n *node) fail(err error) {
 		return
 	}
 	n.s.tracef("node %d stops: %v", n.id, err)
-	n.end(opened)
 	n.startLater()
 }
 

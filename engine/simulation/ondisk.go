@@ -154,8 +154,8 @@ func (m diskMachine) load(r io.Reader) (rest []byte, err error) {
 	return b[size:], m.machine.Restore(bytes.NewReader(b[:size]))
 }
 
-// isAheadOfLog reports whether a starting node's database has an entry that neither its log nor its snapshot reaches. Package
-// engine refuses to open such a node.
+// isAheadOfLog reports whether a starting node's database has an entry that neither its log nor its snapshot reaches. The
+// start must refuse such a node.
 func (n *node) isAheadOfLog(from *snapshots.StartPoint) bool {
 	return n.database.newest().id.Index > max(n.ghost.disk.last().Index, from.Base.ID.Index)
 }
@@ -193,20 +193,17 @@ func (n *node) withoutAnswers(captured []byte) []byte {
 	return b
 }
 
-// captureLast does what package engine does before it closes the applier of a node. The returned function saves the answers of
-// sessions, and checks that the next life need not rebuild any from the log, unless a disk fault or a restore prevents that.
-func (n *node) captureLast() (save func()) {
-	write := n.snaps.CaptureLast()
-	if !n.s.opts.OnDisk || n.witness {
-		return write
+// expectSessions is called before the applier of a node is closed. The returned function checks that the answers of sessions were
+// saved, so that the next life need not rebuild any from the log, unless a failure, a disk fault or a restore prevents that.
+func (n *node) expectSessions() (check func()) {
+	if !n.s.opts.OnDisk || n.witness || n.member.Failure() != nil {
+		return func() {}
 	}
 	hasClients, before := false, n.snaps.State()
 	n.applier.Capture(func(c pipeline.Captured, err error) {
 		hasClients = err == nil && n.sessionTable(c.Sessions).HasClients()
 	})
 	return func() {
-		n.snaps.metDiskFault = false
-		write()
 		n.snaps.noteDurable()
 		restoring := before.Installing || before.Collecting || n.snaps.State().Collecting || n.status.WantsSnapshot
 		switch {

@@ -75,7 +75,6 @@ func (n *node) diverged(err error) bool {
 	n.s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)
 	n.s.diverged++
 	n.program.other = false
-	n.end(opened)
 	n.startLater()
 	return true
 }

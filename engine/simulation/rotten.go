@@ -46,6 +46,16 @@ func (s *run) rotUnderHealthyLeader() {
 	s.await("equal logs after a damaged log was healed", s.settled)
 }
 
+// noteUnreadable records the nodes whose entries the log has found damaged.
+func (h *host) noteUnreadable() {
+	if !h.disk.flipped {
+		return
+	}
+	for _, d := range h.log.Damage() {
+		h.s.groups[d.Group-1].node(h.id).snaps.healed = true
+	}
+}
+
 // dispensableFollower returns an ordinary member without which all groups on its host can commit, or nil.
 func (s *run) dispensableFollower(l *node) *node {
 	for _, n := range s.nodes {

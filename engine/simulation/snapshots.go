@@ -17,7 +17,6 @@ import (
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/snapshot"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // Paths of a host's snapshots, and of those of its first group.
@@ -37,9 +36,8 @@ type snapshotFiles struct {
 	keep         codec.Index // number of entries kept in the log before the newest
 	rounds       []func()    // to run in the next round
 	tasks        []*task
-	closed       bool
 	failed       bool // a snapshot has, in this round
-	metDiskFault bool // its node has logged one; see [node.captureLast]
+	metDiskFault bool // its node has logged one; see [node.expectSessions]
 	drafts       drafts
 	yield        func(time.Duration) bool // suspends the job that is running
 
@@ -79,17 +77,21 @@ func (n *node) onDisk() bool {
 }
 
 // snapshotConfig returns the configuration of a node's snapshots.
-func (n *node) snapshotConfig(fs vfs.FS) snapshots.Config {
+func (n *node) snapshotConfig() snapshots.Config {
 	h := &n.s.shape
 	sendRate, writeRate := n.s.snapshotRates()
-	return snapshots.Config{
-		Node: n.id, Cluster: "simulation", Group: n.s.id, Witness: n.witness, FS: fs, Dir: snapshotFolder,
+	cfg := snapshots.Config{
+		Node: n.id, Cluster: clusterID, Group: n.s.id, Witness: n.witness,
 		Policy: snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
 		Kept: 2, SentMax: h.snapshotsSent, Compression: h.compression, ChunkBytes: h.pieceBytes, WindowBytes: h.piecesSent * h.pieceBytes,
-		SendRate: sendRate, WriteRate: writeRate, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout, Spares: n.host,
+		SendRate: sendRate, WriteRate: writeRate, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout,
 		// Every disk counts as nearly full, so that followers skip entries whenever the other rules allow it.
 		LogRoom: func() (int64, bool) { return 0, true },
 	}
+	if !n.isLone() {
+		cfg.Limits = n.host.snapshotLimits(&cfg)
+	}
+	return cfg
 }
 
 // snapshotRates returns the rates for sending and writing snapshots. Each is the default in a third of the runs. A tested state machine is
@@ -105,29 +107,22 @@ func (s *run) snapshotRates() (send, write int) {
 	return send, []int{-1, 0, 100 << 10}[mix(s.seed, 0x3417e)%3]
 }
 
-func (n *node) openSnapshots(fs vfs.FS) error {
-	k := &n.snaps
-	k.rounds, k.tasks, k.greedy, k.closed = nil, nil, false, false
+// begin forgets the work of the last life, and returns the surroundings of the next one's snapshots.
+func (k *snapshotFiles) begin() snapshots.Env {
+	n, life := k.n, k.n.life
+	k.rounds, k.tasks, k.greedy = nil, nil, false
 	k.drafts.asked = map[codec.NodeID]freshAsk{}
-	life := n.life
-	var err error
-	cfg := n.snapshotConfig(fs)
-	if len(n.members) > 1 {
-		cfg.Limits = n.host.snapshotLimits(&cfg)
-	}
-	k.Group, err = snapshots.Open(cfg, n.stateMachine(), snapshots.Env{
-		Send: k.send, Run: k.run, Sleep: k.sleep, Drive: k.drive, Wake: n.wake, Tell: k.tell, Logger: n.logger(),
-		Now: func() time.Time { return time.Unix(0, int64(n.clock.local(n.s.now))) },
+	return snapshots.Env{
+		Send: k.send, Run: k.run, Sleep: k.sleep, Drive: k.drive, Wake: n.wake, Tell: k.tell, Logger: n.logger(), Now: n.localTime,
 		Post: func(fn func()) bool {
-			if life != n.life || !n.up {
+			if life != n.life {
 				return false
 			}
 			k.rounds = append(k.rounds, fn)
 			n.wake()
 			return true
 		},
-	})
-	return err
+	}
 }
 
 // snapshotLimits returns what the groups share in this life of the host. A restore is a single step here, which can't wait for a slot.
@@ -139,24 +134,6 @@ func (h *host) snapshotLimits(c *snapshots.Config) *snapshots.Limits {
 		h.limits.Send, h.limits.Receive = slots.New(1, h.s.shape.timeout, now), slots.New(1, h.s.shape.timeout, now)
 	}
 	return h.limits
-}
-
-// stop ends all work of a node that is down, while its host goes on.
-func (k *snapshotFiles) stop() {
-	k.Stop(errDown)
-	k.close()
-}
-
-// close ends all work and closes the files.
-func (k *snapshotFiles) close() {
-	if k.closed || k.Group == nil {
-		return
-	}
-	k.closed = true
-	k.finishAll()
-	if err := k.Close(); err != nil && !diskFault(err) {
-		k.n.s.violate("node %d can't close its snapshots: %v", k.n.id, err)
-	}
 }
 
 func (k *snapshotFiles) send(packets []codec.Packet) {
@@ -259,11 +236,10 @@ func (n *node) snapshotAndPurge(before *consensus.Status) {
 	}
 }
 
-// pick chooses the snapshot for a new life, and checks that no durable one was lost.
-func (n *node) pick(base codec.LogBase, clean bool) (snapshots.StartPoint, error) {
-	from, err := n.snaps.Pick(n.stateMachine(), base, clean)
-	if err != nil || n.witness || n.fromEarlierCluster {
-		return from, err
+// checkPicked checks that a new life finds every snapshot that was durable.
+func (n *node) checkPicked(from *snapshots.StartPoint, base codec.LogBase) {
+	if n.witness || n.fromEarlierCluster {
+		return
 	}
 	have := from.Base.ID
 	if newest, ok := n.snaps.Store().Newest(); ok && have.IsZero() {
@@ -277,7 +253,6 @@ func (n *node) pick(base codec.LogBase, clean bool) (snapshots.StartPoint, error
 	if !from.Base.ID.IsZero() {
 		n.s.check.starts(n, from.Base.ID)
 	}
-	return from, nil
 }
 
 // rotSnapshot flips a bit in a node's newest snapshot, if there is one. The node detects it when it loads the snapshot,

@@ -42,7 +42,7 @@ func (k *snapshotFiles) run(job func()) {
 		}
 		return again, !sleeps
 	}
-	k.begin(t)
+	k.add(t)
 }
 
 // sleep implements [snapshots.Env].Sleep. A tested state machine writes its state in one step, since it may hold a lock meanwhile.
@@ -73,11 +73,11 @@ func (s *run) endJobs() {
 // drive is a [shipment.Driver].
 func (k *snapshotFiles) drive(step func() (time.Duration, bool)) shipment.Running {
 	t := &task{step: step}
-	k.begin(t)
+	k.add(t)
 	return shipment.Running{Wake: func() { k.plan(t, 0) }, Wait: func() { k.finish(t) }}
 }
 
-func (k *snapshotFiles) begin(t *task) {
+func (k *snapshotFiles) add(t *task) {
 	k.tasks = append(k.tasks, t)
 	k.plan(t, 0)
 }

@@ -80,14 +80,14 @@ func (l *Life) Start(cfg *Config, driver Driver) error {
 			err = next.take(s)
 		}
 		if err != nil {
-			return errors.Join(err, l.abandon())
+			return errors.Join(err, l.Abandon())
 		}
 	}
 	return nil
 }
 
-// abandon closes the parts that a failed start has opened.
-func (l *Life) abandon() (err error) {
+// Abandon closes the parts that are open, without answering anybody, as after a failed start.
+func (l *Life) Abandon() (err error) {
 	if l.Book != nil {
 		l.Book.Close()
 	}

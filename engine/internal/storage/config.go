@@ -24,7 +24,7 @@ type Config struct {
 	// Log is the program's own log, or nil for one in files.
 	Log pipeline.Log
 	// Simulation replaces the operating system for the data directory if its FS is set. If it is
-	// Manual, this package starts no goroutine either, and waits for nothing.
+	// Manual, nothing here runs beside the caller, or waits for a member's round.
 	Simulation wal.Simulation
 
 	// SnapshotDir is a separate directory for snapshots, or "" for a folder in the data directory.

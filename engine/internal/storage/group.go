@@ -43,6 +43,9 @@ func (s *Storage) Group(id codec.GroupID) *Group {
 func (g *Group) List(sm pipeline.StateMachine) {
 	_, keepsOwnState := sm.(pipeline.OnDisk)
 	g.storage.list.Opening(g.id, keepsOwnState)
+	if g.storage.cfg.Simulation.Manual {
+		g.storage.list.Wait()
+	}
 }
 
 // WhenListed calls start once the member may write to the log. A repair asks only the listed groups
@@ -61,7 +64,10 @@ func (g *Group) DeleteSnapshots() error { return g.storage.deleteSnapshots(g.id)
 func (g *Group) Place(c *snapshots.Config) {
 	s := g.storage
 	c.FS, c.Dir = s.snapshotPlace.FS, s.snapshotPlace.Dir
-	c.Spares, c.LogRoom = forSnapshot{s}, s.logRoom
+	c.Spares = forSnapshot{s}
+	if c.LogRoom == nil {
+		c.LogRoom = s.logRoom
+	}
 	if s.cfg.SnapshotDir != "" && s.lock == nil {
 		c.Lock = datadir.Lock
 	}

@@ -172,6 +172,9 @@ func (s *Storage) purgeKept(members []*Member, log optional.Reclaimer) (purged b
 			asked = append(asked, p)
 		}
 	}
+	if s.cfg.Simulation.Manual {
+		return false // no round can run meanwhile, so only the next snapshot finds the space
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), purgeWait)
 	defer cancel()
 	for _, p := range asked {
