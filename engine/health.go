@@ -147,7 +147,7 @@ func (h *Host) Alive(ctx context.Context) error {
 		return h.stopped()
 	default:
 	}
-	if err := transportAlive(h.network.Shared()); err != nil {
+	if err := transportAlive(h.transport); err != nil {
 		return err
 	}
 	groups := h.open()

@@ -246,7 +246,7 @@ func (h *Host) answerStray(p *codec.Packet) {
 		return
 	}
 	if _, removed := host.Has(h.log, p.Message.Group); removed {
-		h.network.Shared().Send(codec.LaneAppend, []codec.Packet{answer})
+		h.transport.Send(codec.LaneAppend, []codec.Packet{answer})
 	}
 }
 
@@ -390,7 +390,7 @@ func (r *Raft) Group() GroupID { return r.group }
 func (h *Host) NodeID() NodeID { return h.cfg.NodeID }
 
 // Addr returns the address at which peers reach this host, with the actual port if Listen has port 0.
-func (h *Host) Addr() string { return h.network.Shared().Addr() }
+func (h *Host) Addr() string { return h.transport.Addr() }
 
 // Done returns a channel that is closed when the host has stopped, because of [Host.Close] or a
 // failure.

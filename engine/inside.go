@@ -125,7 +125,8 @@ package engine
 // In internal, from the member outwards: replica is a group's member, control has its messages beside Raft's, peers decides which nodes it may
 // work with, identity stores what it knows about them, snapshots has its
 // snapshots, and slots limits how many are made at a time. node starts and closes a member, and with host
-// brings rounds to one or to many. join forms the first cluster. storage makes all decisions about files: repair sets the data of a damaged node aside, space has the order in which a full disk is freed,
+// brings rounds to one or to many. join forms the first cluster. storage makes all decisions about files: repair
+// sets the data of a damaged node aside, space has the order in which a full disk is freed,
 // offline reads and writes the files of stopped nodes, and clock, event, fault and watch are small helpers.
 //
 // # Tests

@@ -62,21 +62,12 @@ func (c *Config) setNodeID() error {
 	if !c.repairsItself() {
 		return nil
 	}
-	id, err := c.storedNodeID()
-	c.NodeID = cmp.Or(id, drawNodeID())
-	return err
-}
-
-// storedNodeID returns the ID in the data directory, or 0 if it has no log.
-func (c *Config) storedNodeID() (codec.NodeID, error) {
-	if c.fs == nil {
-		return wal.NodeOf(c.Dir)
-	}
-	owner, err := wal.ReadOwner(c.fs, c.Dir)
+	owner, err := wal.ReadOwner(c.dataFS(), c.Dir)
+	c.NodeID = cmp.Or(owner.Node, drawNodeID())
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
+		return nil
 	}
-	return owner.Node, err
+	return err
 }
 
 func drawNodeID() codec.NodeID { return codec.NodeID(drawnIDMin + rand.Uint64N(drawnIDEnd-drawnIDMin)) }

@@ -472,7 +472,7 @@ func (h *Host) Metrics() HostMetrics {
 			m.Leaderless++
 		}
 	}
-	if t, ok := h.network.Shared().(TransportCounter); ok {
+	if t, ok := h.transport.(TransportCounter); ok {
 		stats := t.Stats()
 		m.Transport = &stats
 	}

@@ -109,16 +109,16 @@ func (h *host) start() {
 	err := storage.Start(&cfg, func(*storage.Repair) error { return h.attempt(cfg) })
 	var refused memberError
 	switch {
-	case d.cut != nil && !errors.As(err, &refused):
+	case errors.As(err, &refused):
+		if h.members[0].failedToStart(refused.error) {
+			h.start()
+		}
+	case d.cut != nil:
 		h.s.tracef("node %d loses power while it opens its log", h.id)
 		h.s.faults.count(ClassPowerCut)
 		h.s.note(21, uint64(h.id))
 		d.mem, h.closing = d.cut, between
 		h.startLater()
-	case errors.As(err, &refused):
-		if h.members[0].failedToStart(refused.error) {
-			h.start()
-		}
 	case err != nil:
 		h.logRefused(err)
 	case !h.isLone():

@@ -120,9 +120,6 @@ func (n *Network) groupDown(peer codec.NodeID, lane codec.Lane, group codec.Grou
 // Strays returns how many packets were dropped because their group is not open here.
 func (n *Network) Strays() uint64 { return n.strays.Load() }
 
-// Shared returns the shared transport.
-func (n *Network) Shared() pipeline.Transport { return n.shared }
-
 // Close closes the shared transport. All groups must have closed theirs.
 func (n *Network) Close() error { return n.shared.Close() }
 

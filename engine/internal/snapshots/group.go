@@ -287,8 +287,8 @@ func (g *Group) Stop(cause error) {
 	}
 }
 
-// Release gives back what the group has of the host's [Limits]. Close does it too.
-func (g *Group) Release() {
+// release gives back what the group has of the host's [Limits].
+func (g *Group) release() {
 	g.take.ticket.End()
 	if run := g.take.running; run != nil {
 		run.ticket.End()
@@ -302,7 +302,7 @@ func (g *Group) Release() {
 
 // Close closes the files. All work of the group, and the applier, must have ended.
 func (g *Group) Close() error {
-	g.Release()
+	g.release()
 	var err error
 	if g.store != nil {
 		err = errors.Join(g.collector.drop(), g.store.Close())

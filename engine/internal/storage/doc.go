@@ -15,7 +15,8 @@
 // # Reading the code
 //
 // config.go says where the files are, and in [Rules] how a lone node differs from a host. start.go
-// is the picture above, and storage.go opens and closes. The other files have one decision each:
+// is the picture above, storage.go opens and closes, and group.go is one member's use of it. The
+// other files have one decision each:
 //
 //   - claim.go: whether snapshots belong to the log.
 //   - repair.go: whether a node may give up its data. Package repair moves the files.
