@@ -19,7 +19,10 @@ func TestLogsConform(t *testing.T) {
 				t.Fatal(err)
 			}
 			return storagetest.LogPlace{Open: func() (pipeline.Log, error) {
-				files, err := storage.Open(c.storage((&HostConfig{}).rules()))
+				// The log is configured as that of a lone node, but the tests use several groups.
+				cfg := c.storage(loneRules(nil))
+				cfg.OnlyGroup = 0
+				files, err := storage.Open(cfg)
 				if err != nil {
 					return nil, err
 				}

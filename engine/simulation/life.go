@@ -227,18 +227,27 @@ func (n *node) retire() {
 
 // close takes the steps of a member's close, after it has stopped. The last member's end closes the host.
 func (n *node) close() {
-	alone, harmed := n.isAlone(), n.disk.harmed
+	alone, harmed, poisoned := n.isAlone(), n.disk.harmed, n.poisoned
 	_, err := n.current.Close(&n.work)
 	n.stopping = false
-	if err != nil {
-		n.s.tracef("node %d is closed: %v", n.id, err)
-		n.mustRestart = true
-	}
+	n.checkClosed(err)
 	n.checkAllAnswered()
-	if alone {
+	if alone && !poisoned {
 		n.seal(harmed)
 	} else {
-		n.end(opened)
+		n.end(opened) // the log stays open for others, or has failed and must not be sealed
+	}
+}
+
+// checkClosed checks that only a fault of the disk keeps a member's parts from closing.
+func (n *node) checkClosed(err error) {
+	if err == nil {
+		return
+	}
+	n.s.tracef("node %d is closed: %v", n.id, err)
+	n.mustRestart = true
+	if damaged := n.disk.damaged && errors.Is(err, codec.ErrCorrupt); !damaged && !diskFault(err) {
+		n.s.violate("node %d can't close its parts: %v", n.id, err)
 	}
 }
 
@@ -279,7 +288,7 @@ func (n *node) checkAllAnswered() {
 func (n *node) leave() {
 	if n.up && !n.isAlone() {
 		n.parts.GiveBack() // which the last round would have done
-		n.mustRestart = n.current.Abandon() != nil || n.mustRestart
+		n.checkClosed(n.current.Abandon())
 	}
 	if n.up {
 		n.end(between)
