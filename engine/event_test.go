@@ -75,3 +75,16 @@ func TestHostEventsAreBounded(t *testing.T) {
 		t.Errorf("%d refused peers, want 1", n)
 	}
 }
+
+// A malformed question is logged, which must also work if the program has set no logger.
+func TestHostWithoutALoggerIgnoresAMalformedQuestion(t *testing.T) {
+	t.Parallel()
+	h, err := OpenHost(HostConfig{Config: Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close()
+	if answer := h.link(codec.Link{}).Answer(t.Context(), codec.Handshake{From: 2}, []byte("?")); answer != nil {
+		t.Errorf("the answer is %q, want none", answer)
+	}
+}
