@@ -22,7 +22,7 @@ func (s *set) measure() (map[string]series, error) {
 	}
 	all := map[string]series{}
 	if len(s.calls) == 1 {
-		results, err := bench(s.commands()[0], s.name == pictured)
+		results, err := bench(s.commands()[0])
 		if s.name == maxRate {
 			return highestRates(results), err
 		}
@@ -34,7 +34,7 @@ func (s *set) measure() (map[string]series, error) {
 	for round := range s.rounds {
 		for i := range s.calls {
 			c := s.calls[(round+i)%len(s.calls)]
-			results, err := bench("./bench.sh "+c.arguments+" --target millrace --rounds 1", false)
+			results, err := bench("./bench.sh " + c.arguments + " --target millrace --rounds 1")
 			if err != nil {
 				return nil, err
 			}
@@ -44,9 +44,8 @@ func (s *set) measure() (map[string]series, error) {
 	return all, nil
 }
 
-// bench runs a command of the suite. It may have invalid results, which are left out later, but no unsafe one. With
-// picture set, the suite also draws them.
-func bench(command string, picture bool) ([]result.Result, error) {
+// bench runs a command of the suite. It may have invalid results, which are left out later, but no unsafe one.
+func bench(command string) ([]result.Result, error) {
 	if err := os.MkdirAll("results", 0o755); err != nil { // on the disk that the suite would use
 		return nil, err
 	}
@@ -68,11 +67,6 @@ func bench(command string, picture bool) ([]result.Result, error) {
 	for i := range results {
 		if r := &results[i]; r.Safety != nil && len(r.Safety.Reasons) > 0 {
 			return nil, fmt.Errorf("%s: the safety check failed: %s", r.Measurement(), r.Safety.Reasons[0])
-		}
-	}
-	if picture {
-		if said, err := exec.Command("./bench.sh", "report", file, "--svg", pictureFile).CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("%s: %w: %s", pictureFile, err, said)
 		}
 	}
 	result.FindDisturbed(results)

@@ -32,9 +32,6 @@ const (
 	idleCommand = "go test -count 1 ./engine/tests/hosts -run IdleGroups -cost.groups 1000 -v"
 )
 
-// The performance page has a picture of one set.
-const pictured, pictureFile = "libraries", "docs/comparison.svg"
-
 func one(arguments string) []call { return []call{{"", arguments}} }
 
 func label(values ...any) string {
