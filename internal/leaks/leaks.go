@@ -1,28 +1,19 @@
 package leaks
 
 import (
-	"flag"
-	"fmt"
-	"runtime"
-	"strconv"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // endMax is how long goroutines may take to end after the last test.
 const endMax = 20 * time.Second
 
-// VerifyTestMain runs all tests like goleak.VerifyTestMain, with the same options, and more of them at once.
+// VerifyTestMain runs all tests like goleak.VerifyTestMain, with the same options, after [testenv.Prepare].
 func VerifyTestMain(m goleak.TestingM, options ...goleak.Option) {
-	flag.Parse()
-	told := false
-	flag.Visit(func(f *flag.Flag) { told = told || f.Name == "test.parallel" })
-	if !told {
-		if err := flag.Set("test.parallel", strconv.Itoa(max(atOnce, runtime.GOMAXPROCS(0)))); err != nil {
-			panic(fmt.Sprint("BUG: ", err))
-		}
-	}
+	testenv.Prepare()
 	goleak.VerifyTestMain(patient{m, options}, options...)
 }
 

@@ -1,6 +1,6 @@
 //go:build !race
 
-package leaks
+package testenv
 
 // atOnce is how many parallel tests run at once, also where there are fewer processors: most of
 // them wait for clocks, disks and other processes.

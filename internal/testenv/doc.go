@@ -1,0 +1,13 @@
+// Package testenv gives the tests of all packages the same surroundings: which form of them runs, where their files
+// are, and how many run at once.
+//
+// Tests have a default form, which tries each feature and each kind of fault once, and a long one, which repeats them
+// with more seeds, sizes and combinations:
+//
+//	go test ./...
+//	MILLRACE_LONG=1 go test -timeout 0 ./...
+//
+// On Linux, temporary files are in memory if there is room. Set TMPDIR to put them somewhere else.
+//
+// form.go selects the form, main.go prepares a test process, and files.go places temporary files.
+package testenv

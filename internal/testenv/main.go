@@ -1,0 +1,41 @@
+package testenv
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"strconv"
+)
+
+// gcPercent trades memory for time. Tests have small heaps, and would spend a quarter of their CPU time collecting them.
+const gcPercent = 400
+
+// Prepare sets up a test process. Call it from TestMain, unless that calls leaks.VerifyTestMain. It leaves alone the
+// settings that the user has made with -parallel, GOGC and TMPDIR.
+func Prepare() {
+	flag.Parse()
+	if err := prepare(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(2)
+	}
+}
+
+func prepare() error {
+	if form := os.Getenv(longVariable); form != "" && form != "0" && form != "1" {
+		return fmt.Errorf("%s=%s: want 1 for the long form of the tests, or 0 for the default", longVariable, form)
+	}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(gcPercent)
+	}
+	if err := keepFilesInMemory(); err != nil {
+		return err
+	}
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
+	if given {
+		return nil
+	}
+	return flag.Set("test.parallel", strconv.Itoa(max(atOnce, runtime.GOMAXPROCS(0))))
+}
