@@ -8,7 +8,7 @@ replace (
 )
 
 require (
-	github.com/millrace/millrace v0.0.0-20261227201416-1a22d6819a56
+	github.com/millrace/millrace v0.0.0-20261228041501-9facb61b8c10
 	github.com/millrace/millrace/examples/events v0.0.0
 	go.uber.org/goleak v1.3.0
 )
