@@ -1,7 +1,9 @@
 package upgrade
 
 import (
+	"encoding/json"
 	"errors"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,33 +12,12 @@ import (
 	"testing"
 )
 
-// nodeFolder is the node's program. It and what it needs of the suite are copied to an older checkout.
+// nodeFolder is the node's program.
 const nodeFolder = "cluster_benchmark/upgrade/member"
 
-var copied = []string{nodeFolder, "cluster_benchmark/member"}
-
-// releasedList is the file that lists the released commits.
-const releasedList = ".ci/released"
-
-// commits returns the commits that a value of -upgrade.from stands for.
-func commits(t *testing.T, checkout, value string) []string {
-	t.Helper()
-	if value != "released" {
-		return strings.Split(value, ",")
-	}
-	text, err := os.ReadFile(filepath.Join(checkout, releasedList))
-	must(t, err)
-	var released []string
-	for line := range strings.Lines(string(text)) {
-		if !strings.HasPrefix(line, "#") {
-			released = append(released, strings.Fields(line)...)
-		}
-	}
-	if len(released) == 0 {
-		t.Fatalf("%s lists no commit", releasedList)
-	}
-	return released
-}
+// presentFolders has the program and the part of the suite that it needs. Builds with an older engine
+// take them from the checkout too.
+var presentFolders = []string{nodeFolder, "cluster_benchmark/member"}
 
 // command runs a program in a directory.
 func command(t *testing.T, dir string, env []string, program string, args ...string) string {
@@ -56,7 +37,7 @@ func command(t *testing.T, dir string, env []string, program string, args ...str
 func build(t *testing.T, checkout, name string, flags ...string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), name)
-	args := slices.Concat([]string{"build", "-buildvcs=false", "-o", program}, flags, []string{"./" + nodeFolder})
+	args := slices.Concat([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", program}, flags, []string{"./" + nodeFolder})
 	command(t, checkout, nil, "go", args...)
 	return program
 }
@@ -68,6 +49,9 @@ func hasLevels(t *testing.T, checkout, commit string) bool {
 }
 
 // older builds the program with the engine of a commit.
+//
+// It lays the commit's files over the checkout, since the build cache knows a package by its directory.
+// That way versions share the packages that they have in common, and a second run compiles nothing.
 func older(t *testing.T, checkout, commit string) string {
 	t.Helper()
 	command(t, checkout, nil, "git", "rev-parse", "--verify", "--end-of-options", commit+"^{commit}")
@@ -75,10 +59,34 @@ func older(t *testing.T, checkout, commit string) string {
 	index := []string{"GIT_INDEX_FILE=" + filepath.Join(t.TempDir(), "index")}
 	command(t, checkout, index, "git", "read-tree", commit)
 	command(t, checkout, index, "git", "checkout-index", "--all", "--prefix="+dir+string(filepath.Separator))
-	for _, folder := range copied {
-		to := filepath.Join(dir, folder)
-		must(t, os.RemoveAll(to)) // the commit may have it itself
-		must(t, os.CopyFS(to, os.DirFS(filepath.Join(checkout, folder))))
+
+	replace := map[string]string{}
+	for _, name := range sources(t, checkout) {
+		replace[filepath.Join(checkout, name)] = "" // hidden, unless the commit has it too
 	}
-	return build(t, dir, "old", "-tags", "released")
+	for _, name := range sources(t, dir) {
+		replace[filepath.Join(checkout, name)] = filepath.Join(dir, name)
+	}
+	text, err := json.Marshal(map[string]any{"Replace": replace})
+	must(t, err)
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	must(t, os.WriteFile(overlay, text, 0o600))
+	return build(t, checkout, "old", "-tags", "released", "-overlay", overlay)
+}
+
+// sources lists the files below root that a build may read, except those in [presentFolders].
+func sources(t *testing.T, root string) (names []string) {
+	t.Helper()
+	must(t, fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (name == ".git" || slices.Contains(presentFolders, name)):
+			return fs.SkipDir
+		case !entry.IsDir() && slices.Contains([]string{".go", ".s", ".mod", ".sum"}, filepath.Ext(name)):
+			names = append(names, name)
+		}
+		return nil
+	}))
+	return names
 }

@@ -3,10 +3,14 @@
 //
 //	go test ./cluster_benchmark/upgrade -upgrade.from released -v
 //
-// builds the program with the present engine and with that of each commit in .ci/released. The flag
-// also takes commits of this checkout, separated by commas. For each commit, a cluster of three old
-// nodes is upgraded one node at a time, taken back, and upgraded again with Config.EntryTime, while
-// clients write through all of them. Each column has the versions after a step, and its leader:
+// builds the program with the present engine and with that of each commit in .ci/released. The value
+// "sample" chooses the oldest release, the first of each protocol level, the newest, and one of the
+// others, which depends on the hash of HEAD. The flag also takes commits of this checkout, separated
+// by commas.
+//
+// For each commit, a cluster of three old nodes is upgraded one node at a time, taken back, and
+// upgraded again with Config.EntryTime, while clients write through all of them. Each column has the
+// versions after a step, and its leader:
 //
 //	step     1     2     3     4     5     6     7     8     9     10
 //	node 1   old   old   new   new   new   old   old   old   time  time
@@ -29,6 +33,6 @@
 // # Reading order
 //
 // upgrade_test.go, the steps; load_test.go, the clients; sessions_test.go, the full table;
-// member_test.go, the processes; build_test.go, the builds. Nodes are those of package
-// cluster_benchmark/member, and package safety checks their states.
+// member_test.go, the processes; commits_test.go, the versions; build_test.go, the builds. Nodes are
+// those of package cluster_benchmark/member, and package safety checks their states.
 package upgrade

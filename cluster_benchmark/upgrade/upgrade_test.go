@@ -15,7 +15,7 @@ import (
 )
 
 var from = flag.String("upgrade.from", "",
-	`commits of this checkout to upgrade from, separated by commas, or "released" for all in `+releasedList)
+	`commits of this checkout to upgrade from, separated by commas; "released" for all in `+releasedList+`, or "sample" for some of those`)
 
 // stallMax bounds the time without an answer to any write. An election takes up to two seconds by default, and a client may have waited for one
 // of its writes for another second. The rest is for machines that do something else as well.
@@ -66,7 +66,7 @@ var steps = []step{
 // TestRollingUpgrade upgrades a cluster node by node under load.
 func TestRollingUpgrade(t *testing.T) {
 	if *from == "" {
-		t.Skip("builds older versions: -upgrade.from released")
+		t.Skip("builds older versions: -upgrade.from sample, or released")
 	}
 	checkout, err := filepath.Abs("../..")
 	if err != nil {
@@ -75,8 +75,11 @@ func TestRollingUpgrade(t *testing.T) {
 	present := build(t, checkout, "new")
 	for _, commit := range commits(t, checkout, *from) {
 		t.Run(fmt.Sprintf("%.8s", commit), func(t *testing.T) {
+			// The builds come first, one after the other, so that each finds the packages of the earlier
+			// ones in the cache, and no compiler starves a running cluster.
+			c := &cluster{old: older(t, checkout, commit), new: present, oldKnows: hasLevels(t, checkout, commit)}
 			t.Parallel()
-			upgrade(t, &cluster{old: older(t, checkout, commit), new: present, oldKnows: hasLevels(t, checkout, commit)})
+			upgrade(t, c)
 		})
 	}
 }

@@ -1,0 +1,83 @@
+package upgrade
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// releasedList is the file that lists the released commits.
+const releasedList = ".ci/released"
+
+// firstOfLevels has the first release of each protocol level after level 1, which the oldest release has.
+var firstOfLevels = []string{
+	"f2e63b2a4451afb0a6fd2cc14950f7c8b883da1c",
+	"7310e123d97510630e1d26e0a68160be68d9cbff",
+}
+
+// commits returns the commits that a value of -upgrade.from stands for.
+func commits(t *testing.T, checkout, value string) []string {
+	t.Helper()
+	switch value {
+	case "released":
+		return releases(t, checkout)
+	case "sample":
+		turn, err := strconv.ParseUint(command(t, checkout, nil, "git", "rev-parse", "HEAD")[:7], 16, 32)
+		must(t, err)
+		return sample(releases(t, checkout), int(turn))
+	}
+	return strings.Split(value, ",")
+}
+
+// releases returns the released commits, oldest first.
+func releases(t *testing.T, checkout string) (all []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(checkout, releasedList))
+	must(t, err)
+	for line := range strings.Lines(string(text)) {
+		if !strings.HasPrefix(line, "#") {
+			all = append(all, strings.Fields(line)...)
+		}
+	}
+	if len(all) == 0 {
+		t.Fatalf("%s lists no commit", releasedList)
+	}
+	return all
+}
+
+// sample returns the oldest release, the first of each protocol level, the newest, and the one of the
+// others whose turn it is.
+func sample(all []string, turn int) (chosen []string) {
+	var others []string
+	for i, commit := range all {
+		if i == 0 || i == len(all)-1 || slices.Contains(firstOfLevels, commit) {
+			chosen = append(chosen, commit)
+		} else {
+			others = append(others, commit)
+		}
+	}
+	return append(chosen, others[turn%len(others)])
+}
+
+// TestSample: each sample has both ends of the list and each level, and every release gets its turn.
+func TestSample(t *testing.T) {
+	all := releases(t, "../..")
+	always := append([]string{all[0], all[len(all)-1]}, firstOfLevels...)
+	seen := map[string]bool{}
+	for turn := range all {
+		chosen := sample(all, turn)
+		for _, commit := range chosen {
+			seen[commit] = true
+		}
+		more := slices.DeleteFunc(slices.Clone(chosen), func(commit string) bool { return slices.Contains(always, commit) })
+		if len(chosen) != len(always)+1 || len(more) != 1 {
+			t.Errorf("turn %d has %.8s, want %.8s and one more", turn, chosen, always)
+		}
+	}
+	if len(seen) != len(all) {
+		t.Errorf("%d of %d releases had a turn", len(seen), len(all))
+	}
+}
