@@ -15,13 +15,15 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var long = flag.Bool("chaos.long", false, "look for every planted fault under all kinds of faults, which takes minutes")
 
 func run(t *testing.T, o Options) (*Outcome, error) {
 	t.Helper()
-	o.Dir, o.Program, o.Arguments, o.Tell = t.TempDir(), os.Args[0], []string{"node"}, func(line string) { t.Log(line) }
+	// Every second node writes past the page cache, and the planted faults need syncs that take time.
+	o.Dir, o.Program, o.Arguments, o.Tell = testenv.DiskDir(t), os.Args[0], []string{"node"}, func(line string) { t.Log(line) }
 	out, err := Run(t.Context(), o)
 	if out == nil {
 		t.Fatal(err)
@@ -46,6 +48,7 @@ func keepsItsPromises(t *testing.T, plain bool, net string, faults ...string) {
 // The outcome counts the path that the logs took. Node 2 would write directly without the option.
 // The even seed turns on the drifting clock, which must not block the count.
 func TestSyncsAreCounted(t *testing.T) {
+	t.Parallel()
 	out, err := run(t, Options{Nodes: 3, Duration: time.Second, Seed: 2, Faults: []string{"kill-leader"}, Plain: true, WALWrites: "no-io-uring"})
 	if err != nil {
 		t.Fatal(err)
@@ -55,13 +58,18 @@ func TestSyncsAreCounted(t *testing.T) {
 	}
 }
 
+// TestClusterKeepsItsPromises leaves the other two faults to [TestSyncsAreCounted] and [TestSeveralGroups],
+// unless the long form runs.
 func TestClusterKeepsItsPromises(t *testing.T) {
-	keepsItsPromises(t, true, setting.NetPlain, "kill-leader", "kill-all", "exchange")
+	t.Parallel()
+	keepsItsPromises(t, true, setting.NetPlain, testenv.Pick([]string{"kill-all"}, []string{"kill-leader", "kill-all", "exchange"})...)
 }
 
 // TestSeveralGroups: each node is a host, and the checks are made for each group, whose faults name it.
 func TestSeveralGroups(t *testing.T) {
-	out, err := run(t, Options{Nodes: 3, Groups: 5, Duration: time.Second, Seed: 1, Faults: []string{"kill-leader", "exchange"}, Plain: true})
+	t.Parallel()
+	faults := testenv.Pick([]string{"exchange"}, []string{"kill-leader", "exchange"})
+	out, err := run(t, Options{Nodes: 3, Groups: 5, Duration: time.Second, Seed: 1, Faults: faults, Plain: true})
 	if err != nil {
 		t.Error(err)
 	}
@@ -78,10 +86,11 @@ func TestSeveralGroups(t *testing.T) {
 
 // TestInterrupted: who ends a run early still gets what was seen by then, which proves nothing.
 func TestInterrupted(t *testing.T) {
+	t.Parallel()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	out, err := Run(ctx, Options{
-		Nodes: 3, Duration: time.Hour, Seed: 1, Faults: []string{"transfers"}, Plain: true, Dir: t.TempDir(), Program: os.Args[0], Arguments: []string{"node"},
+		Nodes: 3, Duration: time.Hour, Seed: 1, Faults: []string{"transfers"}, Plain: true, Dir: testenv.DiskDir(t), Program: os.Args[0], Arguments: []string{"node"},
 		Tell: func(line string) {
 			if strings.Contains(line, "transfers") {
 				interrupt()
@@ -96,6 +105,8 @@ func TestInterrupted(t *testing.T) {
 // TestPlantedFaultsAreFound: nodes that acknowledge what is on no disk lose it when all are killed. Whether they have just done so when that
 // comes is a matter of luck, and a slow machine has time for few tries in one run.
 func TestPlantedFaultsAreFound(t *testing.T) {
+	t.Parallel()
+	// A run can't be much shorter, since its first fault comes before anything was written.
 	planted, o := []member.Fault{member.FaultAcknowledgeEarly}, Options{Nodes: 3, Duration: 12 * time.Second, Faults: []string{"kill-all"}, Plain: true}
 	if *long {
 		planted, o = member.Faults(), Options{Nodes: 3, Duration: time.Minute}

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/loopdisk/disktest"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestInOwnNetworks runs nodes with certificates, in networks and on disks of their own.
@@ -28,7 +29,7 @@ func TestMissingSyncIsFound(t *testing.T) {
 
 // TestFullHost: where the nodes' disks find no room in their folder nobody is to blame.
 func TestFullHost(t *testing.T) {
-	d := disktest.New(t, t.TempDir(), "host", 64<<20)
+	d := disktest.New(t, testenv.DiskDir(t), "host", 64<<20)
 	f := &cluster{opts: &Options{Dir: d.Dir}}
 	if err := f.roomy(); err != nil {
 		t.Error(err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestMain is also the process of a node.
@@ -20,5 +21,6 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+	testenv.Prepare()
 	os.Exit(m.Run())
 }

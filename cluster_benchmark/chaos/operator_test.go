@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/safety"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // plainly returns a cluster on loopback, not started yet, as faults get it.
 func plainly(t *testing.T) *injection {
 	t.Helper()
 	f, err := newCluster(&Options{
-		Nodes: 3, Seed: 1, Dir: t.TempDir(), Plain: true, Program: os.Args[0], Arguments: []string{"node"}, Tell: func(line string) { t.Log(line) },
+		Nodes: 3, Seed: 1, Dir: testenv.DiskDir(t), Plain: true, Program: os.Args[0], Arguments: []string{"node"}, Tell: func(line string) { t.Log(line) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -37,6 +38,7 @@ func must(t *testing.T, err error) {
 
 // TestRefusedNodeIsReplaced: a node that the engine refuses is replaced, which is no fault. One that catches up stays.
 func TestRefusedNodeIsReplaced(t *testing.T) {
+	t.Parallel()
 	s := plainly(t)
 	must(t, s.form(t.Context()))
 	must(t, s.recover(t.Context()))
@@ -54,6 +56,7 @@ func TestRefusedNodeIsReplaced(t *testing.T) {
 
 // TestDocumentedImport: a cluster that is made as the engine's documentation says serves on all nodes.
 func TestDocumentedImport(t *testing.T) {
+	t.Parallel()
 	s := plainly(t)
 	if serve, err := s.reimport(t.Context(), []string{newExport, emptyDir, newExport}); err != nil || serve != 3 || len(s.wrong.Faults) > 0 {
 		t.Errorf("%d nodes serve, %v, wrong is %v", serve, err, s.wrong)

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 func init() { children["run"] = leaveAll }
@@ -172,7 +174,7 @@ func leaveAll(args []string) error {
 // TestKilledRun: the disks and processes of a killed run end by themselves, and the next run removes the files.
 func TestKilledRun(t *testing.T) {
 	wholePlace(t, 1)
-	dir := t.TempDir()
+	dir := testenv.DiskDir(t)
 	c := exec.Command(os.Args[0], "run", dir)
 	out, err := c.StdoutPipe()
 	done(t, err)
