@@ -13,6 +13,9 @@ import (
 
 // TestProcessesEndWithTheRun: a process ends at once when the one is gone that has started it, even if it is stopped.
 func TestProcessesEndWithTheRun(t *testing.T) {
+	if _, err := exec.LookPath("sleep"); err != nil {
+		t.Skip(err)
+	}
 	out, answer, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

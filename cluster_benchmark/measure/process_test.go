@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // fakeArgument makes the test's own binary the program around a library: what follows is how it behaves.
@@ -93,9 +94,10 @@ func program(behaviour string) Command {
 }
 
 func request(t *testing.T) Request {
+	store := testenv.Pick(setting.StoreMemory, setting.StoreWAL) // each log in files begins with 64 MiB
 	return Request{
 		Schema: RequestSchema, Profile: "quick", Round: 2,
-		Scenario: setting.Scenario{Target: "fake", Nodes: 3, Groups: 1, Clients: 4, Inflight: 1, Batch: 1, Payload: 16, Store: setting.StoreWAL, Net: setting.NetInproc},
+		Scenario: setting.Scenario{Target: "fake", Nodes: 3, Groups: 1, Clients: 4, Inflight: 1, Batch: 1, Payload: 16, Store: store, Net: setting.NetInproc},
 		Warmup:   0.1, Duration: 0.4, Dir: t.TempDir(), GOGC: 300,
 	}
 }
@@ -106,12 +108,15 @@ const idleMax = 20
 
 // TestMeasure: a program's answer has all that a result has, and its progress is told on the way.
 func TestMeasure(t *testing.T) {
+	t.Parallel()
 	var said []string
 	var one *result.Result
 	for range idleMax {
 		said = nil
+		q := request(t)
+		q.Scenario.Store = setting.StoreWAL
 		var err error
-		one, err = program("good").Measure(t.Context(), request(t), func(line string) { said = append(said, line) })
+		one, err = program("good").Measure(t.Context(), q, func(line string) { said = append(said, line) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -139,6 +144,7 @@ func TestMeasure(t *testing.T) {
 
 // TestMeasureFails: whatever a program does instead, it ends in one line that says so.
 func TestMeasureFails(t *testing.T) {
+	t.Parallel()
 	for behaviour, want := range map[string]string{
 		"unsupported": "fake: not supported: it has no log in files",
 		"broken":      "fake: port in use",
@@ -177,6 +183,7 @@ func TestMeasureFails(t *testing.T) {
 
 // TestStuckProgram: one that does not end in time is interrupted, and killed when it does not heed that.
 func TestStuckProgram(t *testing.T) {
+	t.Parallel()
 	q := request(t)
 	one, err := program("stuck").measure(t.Context(), q, func(string) {}, 0, 100*time.Millisecond)
 	if one != nil || err == nil || err.Error() != "did not end within 500ms" {
@@ -186,6 +193,7 @@ func TestStuckProgram(t *testing.T) {
 
 // TestInterruptedProgram: it ends early with what it measured, and with nothing when there was nothing.
 func TestInterruptedProgram(t *testing.T) {
+	t.Parallel()
 	for _, during := range []string{"warm-up", "measure"} {
 		q := request(t)
 		q.Warmup, q.Duration = 0, 3600
@@ -257,6 +265,7 @@ func (gone) Settle(context.Context) error { return nil }
 func (gone) Close() error                 { return nil }
 
 func TestServe(t *testing.T) {
+	t.Parallel()
 	line := func(change func(*Request)) string {
 		q := request(t)
 		change(&q)

@@ -42,7 +42,7 @@ func underLoad(t *testing.T, event, store string, play func(p *processes) ([]res
 	s := scenario(3, 16, 32, store)
 	s.Event = event
 	p := openProcesses(t, s)
-	r := startLoad(t, p, s)
+	r := startPacedLoad(t, p, s)
 	r.more()
 	begun, before := p.Counters(), p.PIDs()
 	events, err := play(p)
@@ -147,6 +147,7 @@ func TestSnapshotsOfProcesses(t *testing.T) {
 
 // TestEventsWithoutTime: what has no time to happen did not, and the same processes run as before.
 func TestEventsWithoutTime(t *testing.T) {
+	t.Parallel()
 	for _, event := range setting.Choices("event")[1:] {
 		if event.Name == setting.EventStall { // the measurement plays it, not the target
 			continue

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // Words by which this binary is told what to be.
@@ -118,6 +119,16 @@ func startLoad(t *testing.T, target target.Target, s setting.Scenario) *run {
 	t.Helper()
 	return &run{t, target, load.Start(load.Config{
 		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload, Duration: time.Hour,
+	}, target)}
+}
+
+// startPacedLoad is [startLoad] for tests that mostly wait. A closed loop would use all processors meanwhile,
+// so only the long form has one.
+func startPacedLoad(t *testing.T, target target.Target, s setting.Scenario) *run {
+	t.Helper()
+	return &run{t, target, load.Start(load.Config{
+		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload, Duration: time.Hour,
+		Rate: testenv.Pick(2000.0, 0), Arrivals: setting.ArrivalsConstant,
 	}, target)}
 }
 

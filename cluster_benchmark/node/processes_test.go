@@ -11,11 +11,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 func ownCommand() Command {
@@ -57,7 +60,7 @@ func alive(pid int) bool {
 // TestProcesses: every store and way to put, and no process is left.
 func TestProcesses(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ store, net string }{{setting.StoreMemory, setting.NetTCP}, {setting.StoreWAL, setting.NetPlain}, {setting.StoreWAL, setting.NetTLS}} {
+	for _, c := range []struct{ store, net string }{{setting.StoreMemory, setting.NetTCP}, {setting.StoreWAL, setting.NetPlain}, {testenv.Pick(setting.StoreMemory, setting.StoreWAL), setting.NetTLS}} {
 		s := scenario(3, 16, 32, c.store)
 		s.Inflight, s.Net, s.Procs = 4, c.net, 3
 		p := openProcesses(t, s)
@@ -178,7 +181,7 @@ func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
 // TestKilledProcess: a node that is killed does not end the run, nor hide what the others can prove.
 func TestKilledProcess(t *testing.T) {
 	t.Parallel()
-	s := scenario(3, 16, 32, setting.StoreWAL)
+	s := scenario(3, 16, 32, testenv.Pick(setting.StoreMemory, setting.StoreWAL))
 	p := openProcesses(t, s)
 	r := startLoad(t, p, s)
 	r.more()
@@ -216,6 +219,11 @@ func TestMajorityKilled(t *testing.T) {
 		}
 		<-n.process.Ended()
 	}
+	if !testenv.Long() {
+		// End the search for a leader as its timeout would. [TestClientsGiveUp] waits for that in virtual time.
+		await(t, "the loss of the leader", func() bool { return p.routes[0].current.Load() == nil })
+		p.end()
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if !r.Drain(ctx) {
@@ -228,6 +236,23 @@ func TestMajorityKilled(t *testing.T) {
 	if v.OK || err == nil || !strings.Contains(err.Error(), "ended with signal: killed") {
 		t.Errorf("%+v, %v", v, err)
 	}
+}
+
+// TestClientsGiveUp after 30 s without a leader, and not before.
+func TestClientsGiveUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRemote(runA, nil, 1)
+		defer r.end()
+		r.looking.Go(r.routes[0].look)
+		time.Sleep(goneAfter)
+		if _, err := r.Proposer(); !errors.Is(err, target.ErrNoLeader) {
+			t.Errorf("%v, want ErrNoLeader", err)
+		}
+		time.Sleep(2 * lookPause)
+		if _, err := r.Proposer(); !errors.Is(err, load.ErrGone) {
+			t.Errorf("%v, want ErrGone", err)
+		}
+	})
 }
 
 // TestProcessThatCannotStart: why is said, and nothing is left.

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestRuns: several runs on one cluster, each with its own clients, payloads and ways to put, each proven by itself.
@@ -111,7 +112,11 @@ func TestNodeThatStops(t *testing.T) {
 func TestAddresses(t *testing.T) {
 	t.Parallel()
 	_, one := startNodes(t, 3, setting.StoreMemory)
-	_, other := startNodes(t, 3, setting.StoreWAL)
+	_, other := startNodes(t, 3, setting.StoreWAL, func(c *Config) {
+		if c.Node != 3 && !testenv.Long() { // only node 3 is asked, and each log in files begins with 64 MiB
+			c.Store, c.Dir = setting.StoreMemory, ""
+		}
+	})
 	dead := loopback.Addresses(t, 1)[0]
 	for _, c := range []struct {
 		addresses []string

@@ -13,9 +13,10 @@ import (
 // TestLeaderThatVanishes: one that stands still keeps its connections open and says nothing. Clients go on with its successor as soon as
 // there is one, and what the old one was given last is lost or not, but never wrong.
 func TestLeaderThatVanishes(t *testing.T) {
+	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreMemory)
 	p := openProcesses(t, s)
-	r := startLoad(t, p, s)
+	r := startPacedLoad(t, p, s)
 	r.more()
 	var old *stream
 	await(t, "somebody leads", func() bool {
@@ -43,7 +44,7 @@ func TestNodeThatStandsStillAtTheEnd(t *testing.T) {
 	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreMemory)
 	p := openProcesses(t, s)
-	r := startLoad(t, p, s)
+	r := startPacedLoad(t, p, s)
 	r.more()
 	follower := p.node(1)
 	if leader := p.routes[0].current.Load(); leader != nil && leader.node == follower.node {

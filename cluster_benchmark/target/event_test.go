@@ -12,10 +12,16 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // leisure is a measured time that is not over before an event, on however slow a disk.
 const leisure = 5 * time.Minute
+
+// networks returns those on which an event is played to its end. The events that are cut short use inproc.
+func networks() []string {
+	return testenv.Pick([]string{setting.NetTCP}, []string{setting.NetInproc, setting.NetTCP})
+}
 
 // playUnderLoad plays an event of a cluster while clients put, and checks that nothing was lost.
 func playUnderLoad(t *testing.T, s setting.Scenario, duration, over time.Duration) ([]result.Event, *cluster, error) {
@@ -33,7 +39,9 @@ func underLoad(t *testing.T, s setting.Scenario, play func(c *cluster) ([]result
 	s.Nodes, s.Clients, s.Inflight, s.Batch, s.Payload = 3, 4, 1, 1, 16
 	opened, _ := open(t, setting.Millrace, s)
 	c := opened.(*cluster)
-	run := load.Start(load.Config{Clients: 4, Inflight: 1, Batch: 1, Payload: 16, Duration: time.Hour}, c)
+	// Events mostly wait, and a closed loop would use all processors meanwhile.
+	rate := testenv.Pick(500.0, 0)
+	run := load.Start(load.Config{Clients: 4, Inflight: 1, Batch: 1, Payload: 16, Duration: time.Hour, Rate: rate, Arrivals: setting.ArrivalsConstant}, c)
 	begun := time.NewTicker(awaitPause)
 	defer begun.Stop()
 	for run.Answered() == 0 { // of a load that has not begun, nothing could be proven
@@ -59,7 +67,8 @@ func underLoad(t *testing.T, s setting.Scenario, play func(c *cluster) ([]result
 
 // TestLeaderKill: another node leads, which acknowledges, and the killed one comes back with its log and catches up.
 func TestLeaderKill(t *testing.T) {
-	for _, network := range []string{setting.NetInproc, setting.NetTCP} {
+	t.Parallel()
+	for _, network := range networks() {
 		t.Run(network, func(t *testing.T) {
 			t.Parallel()
 			s := setting.Scenario{Store: setting.StoreWAL, Net: network, Event: setting.EventLeaderKill}
@@ -92,6 +101,7 @@ func (o overAtKill) Kill(id codec.NodeID) (time.Time, error) {
 
 // TestLeaderKillWithoutRecovery: when the measured time is over first, that is said, and the node comes back all the same.
 func TestLeaderKillWithoutRecovery(t *testing.T) {
+	t.Parallel()
 	s := setting.Scenario{Store: setting.StoreWAL, Net: setting.NetInproc, Event: setting.EventLeaderKill}
 	events, c, err := underLoad(t, s, func(c *cluster) ([]result.Event, error) {
 		ctx, over := context.WithCancel(t.Context())
@@ -105,8 +115,10 @@ func TestLeaderKillWithoutRecovery(t *testing.T) {
 
 // TestSlowFollower: syncs of one follower are answered late while puts go on.
 func TestSlowFollower(t *testing.T) {
+	t.Parallel()
 	for _, store := range []string{setting.StoreMemory, setting.StoreWAL} {
 		t.Run(store, func(t *testing.T) {
+			t.Parallel()
 			s := setting.Scenario{Store: store, Net: setting.NetInproc, Event: setting.EventSlowFollower}
 			duration := 1200 * time.Millisecond
 			events, c, err := playUnderLoad(t, s, duration, leisure)
@@ -136,6 +148,7 @@ func TestSlowFollower(t *testing.T) {
 
 // TestEventsOfAShortTime: what has no time to happen did not, and leaves nothing behind.
 func TestEventsOfAShortTime(t *testing.T) {
+	t.Parallel()
 	for _, event := range setting.Choices("event")[1:] {
 		if event.Name == setting.EventStall { // the measurement plays it, not the target
 			continue
@@ -149,7 +162,8 @@ func TestEventsOfAShortTime(t *testing.T) {
 
 // TestSnapshots: every node takes two while puts go on; then a learner is sent one, and goes on from there as the others do.
 func TestSnapshots(t *testing.T) {
-	for _, network := range []string{setting.NetInproc, setting.NetTCP} {
+	t.Parallel()
+	for _, network := range networks() {
 		t.Run(network, func(t *testing.T) {
 			t.Parallel()
 			s := setting.Scenario{Store: setting.StoreMemory, Net: network, Event: setting.EventSnapshot}
@@ -181,6 +195,7 @@ func TestSnapshots(t *testing.T) {
 // TestLearnerWithoutTime: one that was sent nothing when the measured time was over is told of, and is a node like the others
 // at the end; nobody reads there.
 func TestLearnerWithoutTime(t *testing.T) {
+	t.Parallel()
 	s := setting.Scenario{Store: setting.StoreMemory, Net: setting.NetInproc, Event: setting.EventSnapshot, Nodes: 3, Clients: 1, Payload: 16, ReadRatio: 0.5, Read: setting.ReadFollower}
 	opened, _ := open(t, setting.Millrace, s)
 	c := opened.(*cluster)
@@ -226,6 +241,7 @@ func TestNodesArePrepared(t *testing.T) {
 
 // TestUnpreparedActs are refused, as are those that nobody knows.
 func TestUnpreparedActs(t *testing.T) {
+	t.Parallel()
 	opened, _ := open(t, setting.Millrace, setting.Scenario{Nodes: 1, Clients: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc})
 	for act, want := range map[string]string{ActSlow: "node 1: the disk can't become slow", "dance": `node 1: unknown act "dance"`} {
 		if _, err := opened.(*cluster).Act(t.Context(), 1, Act{Do: act}); err == nil || err.Error() != want {

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // steadyGroups opens groups whose first leaders stay.
@@ -27,10 +28,15 @@ func steadyGroups(t *testing.T, s setting.Scenario) *hosts {
 }
 
 func TestGroups(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ store, net string }{
 		{setting.StoreMemory, setting.NetInproc}, {setting.StoreWAL, setting.NetInproc}, {setting.StoreMemory, setting.NetTCP}, {setting.StoreWAL, setting.NetTLS},
 	} {
+		if c.store == setting.StoreWAL && c.net == setting.NetInproc && !testenv.Long() {
+			continue // each log in files begins with 64 MiB
+		}
 		t.Run(c.store+"/"+c.net, func(t *testing.T) {
+			t.Parallel()
 			const count = 5
 			g := steadyGroups(t, setting.Scenario{Nodes: 3, Groups: count, Clients: 12, Payload: 32, Store: c.store, Net: c.net})
 			leads := map[codec.NodeID]int{}
@@ -67,6 +73,7 @@ func TestGroups(t *testing.T) {
 
 // TestOneGroupIsACluster: nodes with a single group are opened by engine.Open, as always.
 func TestOneGroupIsACluster(t *testing.T) {
+	t.Parallel()
 	s := setting.Scenario{Nodes: 1, Clients: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc}
 	for count, want := range map[int]string{0: "*target.cluster", 1: "*target.cluster", 2: "*target.hosts"} {
 		s.Groups = count

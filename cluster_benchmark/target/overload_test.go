@@ -10,6 +10,7 @@ import (
 )
 
 func TestOverload(t *testing.T) {
+	t.Parallel()
 	targettest.Overload(t, func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 		return target.Open(ctx, setting.Millrace, s, site)
 	})

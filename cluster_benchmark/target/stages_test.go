@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestStagesOfAReading: each reading has what was told since the one before, of what was told at all.
@@ -47,11 +48,15 @@ func TestStageNamesAreTheEngines(t *testing.T) {
 
 // TestStagesOfClusters: with a log on disk there are all of them, in memory those that it has, and none when switched off.
 func TestStagesOfClusters(t *testing.T) {
+	t.Parallel()
 	for store, want := range map[string][]string{
 		setting.StoreMemory: {"answer", "apply", "intake", "network", "quorum"},
 		setting.StoreWAL:    {"answer", "apply", "intake", "network", "quorum", "wal_sync", "wal_write"},
 	} {
 		for _, off := range []bool{false, true} {
+			if off && store == setting.StoreWAL && !testenv.Long() {
+				continue // each log in files begins with 64 MiB
+			}
 			s := setting.Scenario{Nodes: 3, Clients: 8, Payload: 32, Store: store, Net: setting.NetTCP, NoStages: off}
 			target, _ := open(t, setting.Millrace, s)
 			put(t, target, 8, 20, 32)

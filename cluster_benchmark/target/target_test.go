@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -90,8 +91,9 @@ func (c *cluster) leading() member {
 }
 
 func TestCeilings(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{setting.CeilingHandoff, setting.CeilingWake, setting.CeilingDisk, setting.CeilingNet} {
-		for _, nodes := range []int{1, 2, 3, 5} {
+		for _, nodes := range testenv.Pick([]int{1, 3}, []int{1, 2, 3, 5}) {
 			t.Run(fmt.Sprintf("%s/%d", name, nodes), func(t *testing.T) {
 				target, dir := open(t, name, setting.Scenario{Nodes: nodes})
 				put(t, target, 8, 20, 100)
@@ -123,6 +125,7 @@ func TestCeilings(t *testing.T) {
 
 // TestCloseAnswersWhatWaits closes each ceiling while puts are on their way: each is answered, one way or the other.
 func TestCloseAnswersWhatWaits(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{setting.CeilingHandoff, setting.CeilingWake, setting.CeilingDisk, setting.CeilingNet} {
 		target, _ := open(t, name, setting.Scenario{Nodes: 3})
 		var wg sync.WaitGroup
@@ -155,6 +158,7 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 
 // TestBatchLargerThanAFile: the ring of the preallocated file is written around its end.
 func TestBatchLargerThanAFile(t *testing.T) {
+	t.Parallel()
 	target, _ := open(t, setting.CeilingDisk, setting.Scenario{Nodes: 1})
 	p, _ := target.Proposer()
 	data := make([]byte, 12<<20)
@@ -232,8 +236,12 @@ func TestDirectoryThatCannotBeUsed(t *testing.T) {
 }
 
 func TestClusters(t *testing.T) {
+	t.Parallel()
 	for _, store := range []string{setting.StoreMemory, setting.StoreWAL} {
 		for _, network := range []string{setting.NetInproc, setting.NetTCP} {
+			if store == setting.StoreWAL && network == setting.NetInproc && !testenv.Long() {
+				continue // each log in files begins with 64 MiB
+			}
 			t.Run(store+"/"+network, func(t *testing.T) {
 				target, _ := open(t, setting.Millrace, setting.Scenario{Nodes: 3, Clients: 8, Payload: 32, Store: store, Net: network})
 				books := put(t, target, 8, 20, 32)
