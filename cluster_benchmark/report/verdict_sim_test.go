@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // simulatedMachine makes up measurements. VERDICTS.md describes the model.
@@ -72,6 +73,14 @@ func (e experiment) rates(random *rand.Rand) (percent [Failed + 1]float64) {
 	return percent
 }
 
+// skip draws the random numbers that [experiment.rates] would, so that later experiments get the same ones.
+func (e experiment) skip(random *rand.Rand) {
+	m := simulatedMachine{random: random}
+	for range simulationTrials * 2 * e.rounds {
+		m.measure("", 0, 0)
+	}
+}
+
 func wantInVerdictsPage(t *testing.T, text string) {
 	t.Helper()
 	page, err := os.ReadFile("../VERDICTS.md")
@@ -81,11 +90,13 @@ func wantInVerdictsPage(t *testing.T, text string) {
 }
 
 // TestErrorRates measures false alarms and misses, holds them to the confidence, and keeps VERDICTS.md in step.
+// The default form has one row of its table for each kind of interval.
 func TestErrorRates(t *testing.T) {
 	t.Parallel()
 	const wrongMax = 4 // percent: 2.5, and three standard errors of 1,000 trials
 	random := rand.New(rand.NewPCG(simulationSeed, 0))
 	var table strings.Builder
+	losses := []float64{0, 0.05, 0.1, 0.2}
 	for _, c := range []struct {
 		name string
 		experiment
@@ -97,10 +108,18 @@ func TestErrorRates(t *testing.T) {
 		{"separate runs, steady", experiment{rounds: 12}},
 		{"separate runs, drifting", experiment{drift: 0.02, rounds: 12}},
 	} {
-		fmt.Fprintf(&table, "| %s | %d |", c.name, c.rounds)
-		for _, c.loss = range []float64{0, 0.05, 0.1, 0.2} {
+		usual := (c.interleaved && c.rounds == 12) || (!c.interleaved && c.rounds == 6)
+		if !usual && !testenv.Long() {
+			for range losses {
+				c.skip(random)
+			}
+			continue
+		}
+		var row strings.Builder
+		fmt.Fprintf(&row, "| %s | %d |", c.name, c.rounds)
+		for _, c.loss = range losses {
 			rates := c.rates(random)
-			fmt.Fprintf(&table, " %.1f / %.1f |", rates[Passed], rates[Failed])
+			fmt.Fprintf(&row, " %.1f / %.1f |", rates[Passed], rates[Failed])
 			if !c.interleaved && c.drift > 0 {
 				continue // which the rule makes no promise for
 			}
@@ -110,9 +129,13 @@ func TestErrorRates(t *testing.T) {
 				t.Errorf("%+v: passed, undecided and failed are %.1f %%", c, rates)
 			}
 		}
-		table.WriteString("\n")
+		row.WriteString("\n")
+		wantInVerdictsPage(t, row.String())
+		table.WriteString(row.String())
 	}
-	wantInVerdictsPage(t, table.String())
+	if testenv.Long() {
+		wantInVerdictsPage(t, table.String())
+	}
 }
 
 // TestRoundsNeeded: a new run with as many rounds as an undecided gate asks for usually decides.
