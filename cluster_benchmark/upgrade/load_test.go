@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 const clients = 8
@@ -50,7 +51,7 @@ func newLoad(t *testing.T, nodes []*node) *load {
 }
 
 func (l *load) client(id uint32, session *member.Session, recorder *safety.Recorder) {
-	pause := time.NewTicker(5 * time.Millisecond) // after a failure
+	pause := time.NewTicker(testenv.Pick(10*time.Millisecond, 5*time.Millisecond))
 	defer pause.Stop()
 	asked, a := false, safety.Append{}
 	value := recorder.Next()
@@ -81,6 +82,9 @@ func (l *load) client(id uint32, session *member.Session, recorder *safety.Recor
 		fate := engine.FateOf(err)
 		if fate == engine.FateDone {
 			l.note(id)
+			if !testenv.Long() {
+				<-pause.C // or the clients would use all processors while the steps wait
+			}
 		} else if <-pause.C; session != nil {
 			continue
 		}

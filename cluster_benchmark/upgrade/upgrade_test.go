@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var from = flag.String("upgrade.from", "",
@@ -131,7 +132,7 @@ func (c *cluster) status(t *testing.T, id codec.NodeID) member.Status {
 func (c *cluster) progress(t *testing.T) {
 	t.Helper()
 	before := c.load.acknowledged()
-	await(t, "answers to writes", func() bool { return c.load.acknowledged() > before+200 })
+	await(t, "answers to writes", func() bool { return c.load.acknowledged() > before+testenv.Pick(50, 200) })
 }
 
 // lead makes a node the leader.
