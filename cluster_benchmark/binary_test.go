@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // programName makes the test binary run as the program itself.
@@ -30,19 +31,32 @@ func theProgram(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(t.TempDir(), programName)
+	// The test binary is on the disk, and a link saves a copy of it.
+	path := filepath.Join(testenv.DiskDir(t), programName)
 	if err := os.Link(self, path); err == nil {
 		return path
 	}
 	data, err := os.ReadFile(self) // os.Link fails across filesystems
 	if err == nil {
-		err = os.WriteFile(path, data, 0o700)
+		err = writeProgram(path, data)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	return path
 }
+
+// writeProgram writes a file that will be run. No process may start meanwhile: it would inherit the open
+// file for a moment, and Linux refuses to run a file that is open for writing.
+func writeProgram(path string, data []byte) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, data, 0o700)
+}
+
+// cheaper returns flags that save CPU time, except in the long form. Most of that time goes to closed
+// loops, which take all there is, and to the 64 MiB that each log of the default backend begins with.
+func cheaper(flags string) []string { return strings.Fields(testenv.Pick(flags, "")) }
 
 var builds = flag.Bool("builds", false, "run the tests that build the suite, each with other flags or from another commit")
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 
 	"github.com/spf13/cobra"
@@ -267,7 +268,8 @@ func addDirectory(c *cobra.Command, out *output) {
 }
 
 // profileValues lists the defaults as flags, and for each of the suite's profiles the differences.
-func profileValues() string {
+// It parses all embedded profiles, which is most of the cost of setting up the commands.
+var profileValues = sync.OnceValue(func() string {
 	defaults := setting.Defaults()
 	all := profileLines("defaults", &defaults, nil)
 	for _, name := range profiles.Names() {
@@ -282,7 +284,7 @@ func profileValues() string {
 		}
 	}
 	return all
-}
+})
 
 // profileLines lists the settings of a plan that differ from another plan.
 func profileLines(name string, plan, from *setting.Plan) string {

@@ -74,7 +74,7 @@ func (d *door) write(dir, name, content string) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		d.t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte(content), 0o700); err != nil {
+	if err := writeProgram(path, []byte(content)); err != nil {
 		d.t.Fatal(err)
 	}
 }
@@ -240,6 +240,7 @@ func TestDoorStamps(t *testing.T) {
 
 // TestDoorThroughLinks: bench.sh finds its suite when run through one or more symbolic links.
 func TestDoorThroughLinks(t *testing.T) {
+	t.Parallel()
 	d := newDoor(t)
 	elsewhere := t.TempDir()
 	if err := os.Symlink(filepath.Join(d.root, "bench.sh"), filepath.Join(elsewhere, "first")); err != nil {

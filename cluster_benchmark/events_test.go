@@ -91,7 +91,8 @@ func TestInterruptedWhileALeaderIsDead(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	run := start(t, dir, binary, "run", "leader-kill", "--processes", "--clients", "8", "--warmup", "0s", "--duration", "8s", "--rounds", "1")
+	args := strings.Fields("run leader-kill --processes --clients 8 --warmup 0s --duration 8s --rounds 1")
+	run := start(t, dir, slices.Concat([]string{binary}, args, cheaper("--rate 200"))...)
 	var nodes []int
 	await(t, filepath.Join(dir, "results", "data-*", "data", "node-3"), func(string) bool {
 		nodes = slices.DeleteFunc(processesOf(binary), func(pid int) bool { return pid == run.process.Process.Pid })

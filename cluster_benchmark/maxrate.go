@@ -29,11 +29,13 @@ const (
 	// timeLimitFactor is the time limit as a multiple of the usual time. Probes beyond a target's
 	// capacity take longer than others, and a noisy machine needs more of them.
 	timeLimitFactor = 3
-	// A probe that missed on a disturbed machine is repeated after spoiledPause, up to spoiledMax times
-	// for a rate. Disturbances come in spells, so a probe at once would mostly meet the same one.
-	spoiledPause = 20 * time.Second
-	spoiledMax   = 4
+	// spoiledMax is how often a probe that missed on a disturbed machine is repeated for a rate.
+	spoiledMax = 4
 )
+
+// spoiledPause precedes such a repetition. Disturbances come in spells, so a probe at once would mostly
+// meet the same one. It is a variable only for the tests that run the whole program.
+var spoiledPause = 20 * time.Second
 
 var defaultGoal = result.Goal{Percentile: 99, Bound: 5000}
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // queue is a made-up target. Its p99 is 1 ms without load and 5 ms at 80 % of its capacity.
@@ -62,7 +63,7 @@ func (q queue) foundBy(a result.Answer) bool {
 func TestSearchSurvivesOneAccident(t *testing.T) {
 	t.Parallel()
 	accidents := map[string]func(*result.Result){"short stall": shortStall, "long stall": longStall, "generator": lagging, "luck": lucky}
-	for capacity := 1300.0; capacity < rateHighest; capacity *= 1.37 {
+	for capacity := 1300.0; capacity < rateHighest; capacity *= testenv.Pick(3.7, 1.37) {
 		q := queue{capacity}
 		a, probes := searchQueue(t, defaultSearch, q, undisturbed)
 		if !q.foundBy(a) || probes > defaultSearch.usualProbes()*3/2 {

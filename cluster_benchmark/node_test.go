@@ -18,6 +18,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestRunProcesses: a run with nodes in separate processes says so, includes their resource usage, and is compared only with
@@ -28,8 +29,8 @@ func TestRunProcesses(t *testing.T) {
 		dir := ""
 		code, stdout, stderr := measured(func() (int, string, string) {
 			dir = t.TempDir()
-			return try(strings.Fields("run quick --processes --target millrace,ceiling-handoff --clients 8 --inflight 4 --duration 600ms --warmup 100ms --store " +
-				store + " --out " + dir)...)
+			return try(strings.Fields("run quick --processes --target millrace,ceiling-handoff --clients 8 --inflight 4 --warmup 100ms --store " +
+				store + " --duration " + testenv.Pick("300ms", "600ms") + " --out " + dir)...)
 		})
 		if code != exitOK || !strings.Contains(stdout, "a process per node") || strings.Contains(stdout, " in one ") {
 			t.Fatalf("exit code %d: %s\n%s", code, stderr, stdout)
@@ -176,7 +177,7 @@ func TestNodesByHand(t *testing.T) {
 	connect := []string{"--connect", strings.Join(clients, ","), "--clients", "8", "--warmup", "0s"}
 	for _, profile := range []string{"quick", "minimized"} {
 		code, stdout, stderr := measured(func() (int, string, string) {
-			return runBinary(t, binary, append([]string{"run", profile, "--duration", "500ms", "--json", "-"}, connect...)...)
+			return runBinary(t, binary, append([]string{"run", profile, "--duration", testenv.Pick("200ms", "500ms"), "--json", "-"}, connect...)...)
 		})
 		if code != exitOK {
 			t.Fatalf("%s: exit code %d, %s", profile, code, stderr)
@@ -195,7 +196,7 @@ func TestNodesByHand(t *testing.T) {
 	}
 
 	out := t.TempDir()
-	long := append([]string{binary, "run", "quick", "--duration", "1h", "--save-baseline", "early"}, connect...)
+	long := slices.Concat([]string{binary, "run", "quick", "--duration", "1h", "--save-baseline", "early"}, connect, cheaper("--rate 200"))
 	interrupted := start(t, out, long...)
 	awaitData(t, out)
 	// Other runs are refused while the first is in progress, so a refusal shows that it has begun.

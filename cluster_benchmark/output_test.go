@@ -258,6 +258,7 @@ func TestHistogramsAgree(t *testing.T) {
 
 // TestStandardOutputThatFails: truncated output must not look complete, so the command fails.
 func TestStandardOutputThatFails(t *testing.T) {
+	t.Parallel()
 	f, err := os.OpenFile(full(t), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)

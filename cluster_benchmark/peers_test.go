@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // playedPeer is the environment variable that tells the nodes of a played program its name: they are not started by its link.
@@ -103,7 +104,8 @@ func TestLatency(t *testing.T) {
 	binary, out := withPeers(t, "etcd"), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return runBinary(t, binary, strings.Fields("latency --rounds 1 --duration 500ms --warmup 0s --out "+out)...)
+		return runBinary(t, binary, append(strings.Fields("latency --rounds 1 --duration 500ms --warmup 0s --out "+out),
+			cheaper("--clients 64 --duration 300ms --wal-backend tidwall")...)...)
 	})
 	page, _ := filepath.Glob(filepath.Join(out, "*.html"))
 	if code != exitOK || stderr != "" || len(page) != 1 || !strings.Contains(stdout, "Report: "+page[0]+"\n") {
@@ -119,8 +121,13 @@ func TestLatency(t *testing.T) {
 			t.Errorf("result is %+v", r.Key)
 		}
 	}
-	if want := strings.Fields("millrace1 etcd1 millrace1 etcd1 millrace64 etcd64 millrace64 etcd64 millrace256 etcd256 millrace256 etcd256"); !slices.Equal(got, want) {
+	want := testenv.Pick("millrace64 etcd64 millrace64 etcd64",
+		"millrace1 etcd1 millrace1 etcd1 millrace64 etcd64 millrace64 etcd64 millrace256 etcd256 millrace256 etcd256")
+	if !slices.Equal(got, strings.Fields(want)) {
 		t.Errorf("results are %v, want %v", got, want)
+	}
+	if plan, err := loadProfile(latencyProfile); err != nil || !slices.Equal(plan.Clients, []int{1, 64, 256}) {
+		t.Errorf("without --clients there are %v, %v", plan.Clients, err)
 	}
 	if code, stdout, _ := try("latency", "--programs"); code != exitOK || stdout != "etcd\nhashicorp\ndragonboat\nraft-rs\n" {
 		t.Errorf("programs: exit code %d, %q", code, stdout)

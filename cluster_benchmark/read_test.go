@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestRunReadsEndToEnd: each kind of read is a separate scenario with its own figures. Ceilings don't support reads; they are
@@ -12,7 +14,8 @@ func TestRunReadsEndToEnd(t *testing.T) {
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
-		return try(strings.Fields("run read-mix --target millrace,ceiling-handoff --clients 8 --duration 400ms --warmup 100ms --store memory --net inproc --out " + dir)...)
+		return try(strings.Fields("run read-mix --target millrace,ceiling-handoff --clients 8 --warmup 100ms --store memory --net inproc --out " + dir +
+			" --duration " + testenv.Pick("200ms", "400ms"))...)
 	})
 	if code != exitOK {
 		t.Fatalf("exit code %d: %s\n%s", code, stderr, stdout)

@@ -89,6 +89,12 @@ func newJob(t *testing.T, binary string, words []string) *job {
 	if measures(words[0]) && !slices.Contains(words, "--store") { // each log in files begins with 64 MiB
 		j.args = append(j.args, "--store", "memory")
 	}
+	// A profile's other targets and its many clients add nothing to a line that doesn't name them.
+	for flag, value := range map[string]string{"--target": "millrace", "--clients": "4"} {
+		if slices.Contains([]string{"run", "peers", "versus"}, words[0]) && !slices.Contains(j.args, flag) {
+			j.args = append(j.args, cheaper(flag+" "+value)...)
+		}
+	}
 	for i, word := range j.args {
 		switch {
 		case smaller[word] != "":
@@ -163,7 +169,7 @@ func (j *job) run() (code int, stdout, stderr string) {
 
 func (j *job) write(name, content string) {
 	path := filepath.Join(j.dir, name)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o700)); err != nil {
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), writeProgram(path, []byte(content))); err != nil {
 		j.t.Fatal(err)
 	}
 }
@@ -191,8 +197,10 @@ func (j *job) writeResults() {
 // makeCheckout creates a git checkout with two commits, and a toolchain that "builds" the program
 // under test. [TestVersus] has real builds.
 func (j *job) makeCheckout() {
-	if _, err := exec.LookPath("git"); err != nil {
-		j.t.Skip(err)
+	for _, tool := range []string{"git", "cp"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			j.t.Skip(err)
+		}
 	}
 	j.write("cluster_benchmark/main.go", "package main\n")
 	j.write("tools/program", j.script())

@@ -42,6 +42,7 @@ func releasedLines(t *testing.T, name string, f func(words []string)) {
 
 // TestReleasedCommands: the lines are accepted as they stand, with the bounds of their values.
 func TestReleasedCommands(t *testing.T) {
+	t.Parallel()
 	releasedLines(t, "commands.txt", func(words []string) {
 		command, rest, err := rootCommand(io.Discard, io.Discard).Find(words)
 		if err == nil {

@@ -26,7 +26,7 @@ func TestFullDiskLeavesTheReportIntact(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, _ := os.ReadFile("old.html")
-	child := exec.CommandContext(t.Context(), "sh", "-c", `ulimit -f 8 && exec "$0" -test.run "^$1$"`, self, t.Name())
+	child := exec.CommandContext(t.Context(), "/bin/sh", "-c", `ulimit -f 8 && exec "$0" -test.run "^$1$"`, self, t.Name())
 	child.Env = append(os.Environ(), inChild+"=1")
 	if out, err := child.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -28,6 +30,7 @@ import (
 func TestMain(m *testing.M) {
 	playPeer(cmp.Or(os.Getenv(playedPeer), filepath.Base(os.Args[0])))
 	if len(os.Args) > 1 && os.Args[1] == nodeName || filepath.Base(os.Args[0]) == programName {
+		spoiledPause = 10 * time.Millisecond // other tests disturb the machine for longer than any pause
 		main()
 	}
 	leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) // gnet's worker pool starts with the program and never stops
@@ -49,15 +52,16 @@ func saved(t *testing.T, dir string) []result.Result {
 
 // TestResultsSayHowTheLogWrote, in one process and with a process per node.
 func TestResultsSayHowTheLogWrote(t *testing.T) {
-	probe := filepath.Join(t.TempDir(), "probe")
+	t.Parallel()
+	probe := filepath.Join(testenv.DiskDir(t), "probe")
 	if err := cmp.Or(os.WriteFile(probe, nil, 0o600), vfs.CheckDirect(vfs.OS{}, probe)); err != nil {
 		t.Skipf("SKIPPED: no direct writes here: %v", err)
 	}
 	dir := ""
 	code, _, stderr := measured(func() (int, string, string) {
-		dir = t.TempDir()
+		dir = testenv.DiskDir(t)
 		args := "run quick --target millrace --clients 16 --duration 400ms --warmup 100ms --processes=false,true --wal-writes direct,no-io-uring"
-		return try(append(strings.Fields(args), "--out", dir)...)
+		return try(slices.Concat(strings.Fields(args), cheaper("--nodes 1"), []string{"--out", dir})...)
 	})
 	if code != exitOK {
 		t.Fatalf("exit code %d: %s", code, stderr)
@@ -77,20 +81,24 @@ func TestResultsSayHowTheLogWrote(t *testing.T) {
 
 // TestRunEndToEnd runs every store and network briefly and checks all output.
 func TestRunEndToEnd(t *testing.T) {
-	for _, c := range []struct{ store, net, more string }{
+	type form struct{ store, net, more string }
+	forms := []form{
 		{"memory", "inproc", "--payload 0"},
 		{"memory", "tcp", "--inflight 8"},
-		{"wal", "inproc", "--batch 4"},
-		{"wal", "tcp", ""},
 		{"memory", "plain", ""},
 		{"memory", "gnet", ""},
-		{"wal", "tls", ""},
-	} {
+		{"wal", "tls", testenv.Pick("--batch 4", "")},
+	}
+	if testenv.Long() {
+		forms = append(forms, form{"wal", "inproc", "--batch 4"}, form{"wal", "tcp", ""})
+	}
+	duration := testenv.Pick(200*time.Millisecond, 600*time.Millisecond)
+	for _, c := range forms {
 		t.Run(c.store+"/"+c.net, func(t *testing.T) {
 			dir := ""
 			code, stdout, stderr := measured(func() (int, string, string) {
 				dir = t.TempDir()
-				args := strings.Fields("run quick --target millrace --clients 16 --duration 600ms --warmup 100ms " + c.more)
+				args := strings.Fields(fmt.Sprintf("run quick --target millrace --clients 16 --duration %v --warmup %v %s", duration, duration/6, c.more))
 				return try(append(args, "--store", c.store, "--net", c.net, "--out", dir+"/out", "--json", "-", "--hgrm", dir+"/x.hgrm")...)
 			})
 			if code != exitOK {
@@ -104,7 +112,7 @@ func TestRunEndToEnd(t *testing.T) {
 			if len(results) != 1 || printed.Ops != results[0].Ops {
 				t.Errorf("printed %d puts, saved %+v", printed.Ops, results)
 			}
-			checkResult(t, &printed, c.store == "wal")
+			checkResult(t, &printed, duration.Seconds(), c.store == "wal")
 			hgrm, err := os.ReadFile(dir + "/x.hgrm")
 			if err != nil || !strings.Contains(string(hgrm), "#[Max     =") {
 				t.Errorf("histogram: %v\n%s", err, hgrm)
@@ -132,7 +140,7 @@ func counted(r *result.Result) bool {
 	return r.Counted > r.Duration/2 && r.Ops > 2*inFlight
 }
 
-func checkResult(t *testing.T, r *result.Result, wal bool) {
+func checkResult(t *testing.T, r *result.Result, seconds float64, wal bool) {
 	t.Helper()
 	s := r.Safety
 	if s == nil || !s.OK || s.Acknowledged < r.Ops || len(s.Applied) != 3 || len(s.Hashes) != 3 || s.Hashes[0] != s.Hashes[2] {
@@ -141,7 +149,7 @@ func checkResult(t *testing.T, r *result.Result, wal bool) {
 	if d := r.Disturbance; r.Run == "" || runtime.GOOS == "linux" && (d == nil || d.Others == nil || d.RoundTrip == 0 && runtime.NumCPU() > 1) {
 		t.Errorf("run %q, disturbance %+v", r.Run, d)
 	}
-	if r.Duration != 0.6 || r.Ops == 0 || r.PutPerS < float64(r.Ops)/0.61 || troubled(r.Errors, r.FirstError) || r.Profile != "quick" || r.Round != 1 {
+	if r.Duration != seconds || r.Ops == 0 || r.PutPerS < float64(r.Ops)/(seconds*1.01) || troubled(r.Errors, r.FirstError) || r.Profile != "quick" || r.Round != 1 {
 		t.Errorf("result is %+v", r)
 	}
 	l := r.Latency
@@ -176,14 +184,13 @@ func checkResult(t *testing.T, r *result.Result, wal bool) {
 }
 
 // TestRoundsAndCeilings: there is a result for every scenario, round and target, and the engine's results have their ratios to
-// the ceilings.
+// the ceilings. It runs alone, since all twelve short measurements are repeated if other tests starve one.
 func TestRoundsAndCeilings(t *testing.T) {
-	t.Parallel()
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
 		return try("run", "quick", "--stages", "--target", "ceiling-handoff,millrace,ceiling-net", "--clients", "4,8", "--rounds", "2",
-			"--store", "memory", "--net", "inproc", "--duration", "150ms", "--warmup", "0s", "--out", dir, "--hgrm", t.TempDir()+"/x.hgrm")
+			"--store", "memory", "--net", "inproc", "--duration", testenv.Pick("100ms", "150ms"), "--warmup", "0s", "--out", dir, "--hgrm", t.TempDir()+"/x.hgrm")
 	})
 	if stderr != "" && code == exitOK {
 		t.Errorf("standard error is %q", stderr)
