@@ -57,6 +57,7 @@ func anchors(page string) (all []string) {
 
 // TestLinks: relative links in the Markdown files point to existing files and headings.
 func TestLinks(t *testing.T) {
+	t.Parallel()
 	links := 0
 	for _, file := range pages(t) {
 		for _, m := range markdownLink.FindAllStringSubmatch(codeBlock.ReplaceAllString(readText(t, file), ""), -1) {

@@ -41,13 +41,14 @@ func TestReadmeShowsTheExample(t *testing.T) {
 // TestExampleRuns runs the program's three nodes as the README says, stops them, and starts them again, one of them without
 // its data.
 func TestExampleRuns(t *testing.T) {
+	t.Parallel()
 	goTool, err := exec.LookPath("go")
 	if err != nil {
 		t.Skipf("no go tool to build the example with: %v", err)
 	}
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "embed")
-	if out, err := exec.Command(goTool, "build", "-o", binary, "./"+filepath.Dir(embedProgram)).CombinedOutput(); err != nil {
+	if out, err := exec.Command(goTool, "build", "-ldflags=-s -w", "-o", binary, "./"+filepath.Dir(embedProgram)).CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	port := loopback.Ports(t, 3)

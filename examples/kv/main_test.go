@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/engine/admin"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 const snapshotEntries = 50
@@ -37,6 +38,13 @@ func TestMain(m *testing.M) {
 		main()
 		os.Exit(0)
 	}
+	testenv.Prepare()
+	var err error
+	if toolDir, err = os.MkdirTemp("", "kv-test-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	defer os.RemoveAll(toolDir)
 	m.Run()
 }
 
@@ -254,6 +262,7 @@ func without(nodes []int, id int) []int {
 // TestThreeProcesses follows README.md and then kills nodes: the leader is killed and returns, another node loses its
 // disk and is replaced by a fourth, and all nodes end cleanly.
 func TestThreeProcesses(t *testing.T) {
+	t.Parallel()
 	c, all := build(t), []int{1, 2, 3}
 	first := fmt.Sprintf("1=%s,2=%s,3=%s", c.peers[1], c.peers[2], c.peers[3])
 	c.start(1, "-init", first)

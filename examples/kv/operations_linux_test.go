@@ -58,12 +58,13 @@ const prelude = `set -eE -o pipefail
 trap 'echo "FAILED: $BASH_COMMAND"' ERR
 ip link set lo up
 go() { [ "$3" = kv ] || [ "$3" = millrace ] || cp kv "$3"; }
-untilLeaderless() { until ./millrace status | grep -q 'no quorum without voters .2 3.'; do :; done; }
+untilLeaderless() { until ./millrace status | grep -q 'no quorum without voters .2 3.'; do sleep 0.1; done; }
 export TZ=UTC
 `
 
 // TestOperationsPage runs procedures of docs/operations.md as they stand there. Steps that begin with $ are what happens in between.
 func TestOperationsPage(t *testing.T) {
+	t.Parallel()
 	data, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +88,7 @@ func TestOperationsPage(t *testing.T) {
 		"bring back": {start, ready, "$kill -9 $(cat kv-2.pid) $(cat kv-3.pid); wait $(cat kv-2.pid) || true", "Bring a node back",
 			"$stop 2; start 2 -listen 127.0.0.1:7012; ./kv get color"},
 		"all move": {start, ready, "All addresses change",
-			"$until [ $(./millrace status | grep -c ':710[123] ') = 3 ]; do :; done; ./kv get color"},
+			"$until [ $(./millrace status | grep -c ':710[123] ') = 3 ]; do sleep 0.1; done; ./kv get color"},
 		"replace":   {start, ready, "Replace a node", "$./kv get -nodes 127.0.0.1:8004 color"},
 		"bad entry": {start, ready, "$./kv put color blue", "An entry that stops every node", "$start 1; ./kv get -nodes 127.0.0.1:8001 color"},
 		"upgrade": {start, ready, "Rolling restart and upgrade", "Back up", "$./kv put color red", "Restore into the cluster", "$[ $(./kv get color) = green ]",
@@ -137,6 +138,7 @@ func TestOperationsPage(t *testing.T) {
 
 // TestStopSparesOtherPrograms: after a reboot, the ID of a node's process may belong to another program.
 func TestStopSparesOtherPrograms(t *testing.T) {
+	t.Parallel()
 	data, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
 		t.Fatal(err)
@@ -165,8 +167,10 @@ func TestUnitFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skip(err)
+	for _, tool := range []string{"bash", "ip"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skip(err)
+		}
 	}
 	_, command, _ := strings.Cut(string(unit), "\nExecStart=/usr/local/bin/")
 	command, _, _ = strings.Cut(command, "\n")

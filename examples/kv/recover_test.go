@@ -5,12 +5,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 )
 
 // TestRecoverAfterAllWereKilled kills all processes and uses only one of the three disks.
 func TestRecoverAfterAllWereKilled(t *testing.T) {
+	t.Parallel()
 	c := build(t)
 	members := fmt.Sprintf("1=%s,2=%s,3=%s", c.peers[1], c.peers[2], c.peers[3])
 	c.start(2)
@@ -53,18 +55,26 @@ func TestRecoverAfterAllWereKilled(t *testing.T) {
 	}
 }
 
-// buildTool builds the command that operates on stopped nodes.
+// toolDir is the directory for command millrace. TestMain creates and removes it.
+var toolDir string
+
+// buildToolOnce builds the command for all tests, since linking it takes longer than most of them.
+var buildToolOnce = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "build", "-ldflags=-s -w", "-o", toolDir, "../../engine/millrace").CombinedOutput()
+})
+
+// buildTool returns the path of the command that operates on nodes.
 func buildTool(t *testing.T) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "millrace")
-	if out, err := exec.Command("go", "build", "-o", path, "../../engine/millrace").CombinedOutput(); err != nil {
+	if out, err := buildToolOnce(); err != nil {
 		t.Fatalf("building millrace: %v, %s", err, out)
 	}
-	return path
+	return filepath.Join(toolDir, "millrace")
 }
 
 // TestErrorsNameFlags: the engine names fields of its Config, and operators know the flags.
 func TestErrorsNameFlags(t *testing.T) {
+	t.Parallel()
 	c := build(t)
 	c.start(1, "-init", "1="+c.peers[1])
 	if err := c.end(1, syscall.SIGTERM); err != nil {

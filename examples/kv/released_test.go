@@ -12,6 +12,7 @@ import (
 
 // TestReleasedCommandsAndRoutes: what versions before 0.3 documented works with the same flags, answers and exit codes.
 func TestReleasedCommandsAndRoutes(t *testing.T) {
+	t.Parallel()
 	c, all := build(t), []int{1, 2, 3}
 	c.start(1, "-init", fmt.Sprintf("1=%s,2=%s,3=%s", c.peers[1], c.peers[2], c.peers[3]))
 	c.start(2)

@@ -11,6 +11,7 @@ import (
 
 // TestCertificates: with certificates, a node serves clients and operators that have one, and nobody else.
 func TestCertificates(t *testing.T) {
+	t.Parallel()
 	c := build(t)
 	authority, err := trust.NewAuthority("of this test")
 	if err != nil {

@@ -6,7 +6,13 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
+
+func TestMain(m *testing.M) {
+	testenv.Prepare()
+	m.Run()
+}
 
 // TestLife runs the program's steps, each of which depends on the one before.
 func TestLife(t *testing.T) {

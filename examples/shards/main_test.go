@@ -11,7 +11,13 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
+
+func TestMain(m *testing.M) {
+	testenv.Prepare()
+	m.Run()
+}
 
 // terminal is where somebody has started a host.
 type terminal struct {
