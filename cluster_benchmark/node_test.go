@@ -29,8 +29,8 @@ func TestRunProcesses(t *testing.T) {
 		dir := ""
 		code, stdout, stderr := measured(func() (int, string, string) {
 			dir = t.TempDir()
-			return try(strings.Fields("run quick --processes --target millrace,ceiling-handoff --clients 8 --inflight 4 --warmup 100ms --store " +
-				store + " --duration " + testenv.Pick("300ms", "600ms") + " --out " + dir)...)
+			return try(strings.Fields("run quick --processes --target millrace,ceiling-handoff --clients 8 --inflight 4 --duration 600ms --warmup 100ms --store " +
+				store + " --out " + dir)...)
 		})
 		if code != exitOK || !strings.Contains(stdout, "a process per node") || strings.Contains(stdout, " in one ") {
 			t.Fatalf("exit code %d: %s\n%s", code, stderr, stdout)
@@ -285,7 +285,9 @@ func TestNodeKilledDuringARun(t *testing.T) {
 	}
 	binary := theProgram(t)
 	dir := t.TempDir()
-	run := start(t, dir, binary, "run", "quick", "--target", "millrace", "--processes", "--clients", "8", "--warmup", "0s", "--duration", "1h")
+	// The test waits for the logs to begin another file. Small writes need minutes for that on a slow disk.
+	run := start(t, dir, binary, "run", "quick", "--target", "millrace", "--processes", "--clients", "8", "--payload", "8192",
+		"--warmup", "0s", "--duration", "1h")
 	var nodes []int
 	await(t, filepath.Join(dir, "results", "data-*", "data", "node-3"), func(string) bool {
 		nodes = childrenOf(run.process.Process.Pid)

@@ -13,13 +13,18 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
+func skipWithoutCheckout(t *testing.T) {
+	t.Helper()
+	if out, err := exec.Command("git", "rev-parse", "--verify", "HEAD").CombinedOutput(); err != nil {
+		t.Skipf("no git checkout: %v %s", err, bytes.TrimSpace(out))
+	}
+}
+
 // TestVersus compares a commit with this checkout, in interleaved rounds. Building the commit takes most of the time.
 func TestVersus(t *testing.T) {
 	t.Parallel()
 	skipWithoutBuilds(t)
-	if out, err := exec.Command("git", "rev-parse", "--verify", "HEAD").CombinedOutput(); err != nil {
-		t.Skipf("no git checkout: %s", bytes.TrimSpace(out))
-	}
+	skipWithoutCheckout(t)
 	dir, profiles := "", ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir, profiles = t.TempDir(), t.TempDir()
@@ -53,6 +58,7 @@ func TestVersus(t *testing.T) {
 
 func TestBadVersus(t *testing.T) {
 	t.Parallel()
+	skipWithoutCheckout(t)
 	dir := filepath.Join(t.TempDir(), "out")
 	for args, want := range map[string]string{
 		"versus":                           "versus: want a commit and, if not quick, a profile",
