@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -20,10 +21,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 }
 
 func crashAtEveryOperation(t *testing.T, way way) {
-	seeds := uint64(12)
-	if !*thorough {
-		seeds = 4
-	}
+	seeds := testenv.Pick[uint64](4, 12)
 	w := newWorld()
 	way.set(&w.cfg)
 	cuts, op := 0, 0
@@ -57,10 +55,7 @@ func crashAtEveryOperation(t *testing.T, way way) {
 // Cut the power during the repair after an earlier crash.
 func TestCrashDuringRepair(t *testing.T) {
 	t.Parallel()
-	step := 3
-	if !*thorough {
-		step = 13
-	}
+	step := testenv.Pick(13, 3)
 	cuts, repairs := 0, 0
 	for n := 1; ; n += step {
 		w := newWorld()
@@ -160,10 +155,7 @@ func TestFailedSyncIsNeverTrusted(t *testing.T) {
 // once. After a restart no acknowledged write is missing.
 func TestFaultAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	step := 1
-	if !*thorough {
-		step = 23
-	}
+	step := testenv.Pick(23, 1)
 	fresh := newWorld()
 	starts := []*world{fresh, needs(t, vfs.OpTruncate), needs(t, vfs.OpRename), needs(t, vfs.OpTruncate)}
 	for _, name := range []string{"IDENTITY.TEMP", "wal/00000000000000000001.9-1.broken.TEMP"} {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -71,7 +72,7 @@ func TestDamageLastRecordCutAtEveryByte(t *testing.T) {
 		starts := recordStarts(t, whole)
 		last := starts[len(starts)-2]
 		step := 1
-		if _, real := p.fs.(vfs.OS); real && !*thorough {
+		if _, real := p.fs.(vfs.OS); real && !testenv.Long() {
 			step = 7 // a sample is enough: the result is the same as in memory, and each open waits for syncs
 		}
 		for cut := last; cut < len(whole); cut += step {
@@ -142,10 +143,7 @@ func TestDamageEveryBitFlipped(t *testing.T) {
 	if len(segments) != 2 {
 		t.Fatalf("%d segments, want 2", len(segments))
 	}
-	step := 1
-	if !*thorough {
-		step = 13
-	}
+	step := testenv.Pick(13, 1)
 	refused, sealLost := 0, 0
 	for n, name := range segments {
 		starts := recordStarts(t, before[name])

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/loopdisk"
 	"github.com/millrace/millrace/internal/loopdisk/disktest"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -55,11 +56,11 @@ func (w *noiseWriter) submit(t *testing.T, count, size int) {
 
 // A busy log, which syncs through io_uring where there is one, keeps its acknowledged writes when the power fails.
 func TestExt4PowerCutOfABusyLog(t *testing.T) {
-	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.New(t, t.TempDir(), "disk", 96<<20) })
+	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.New(t, testenv.DiskDir(t), "disk", 96<<20) })
 }
 
 func TestXFSPowerCutOfABusyLog(t *testing.T) {
-	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.NewXFS(t, t.TempDir(), "disk", 320<<20) })
+	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.NewXFS(t, testenv.DiskDir(t), "disk", 320<<20) })
 }
 
 func powerCutOfABusyLog(t *testing.T, newDisk func(*testing.T) *loopdisk.Disk) {
@@ -130,7 +131,7 @@ func TestNoDirectWritesOnTmpfs(t *testing.T) {
 
 // When another program fills a large disk at once, a log with tidwall/wal still asks for room before a write fails.
 func TestExt4FilledAtOnce(t *testing.T) {
-	disk := disktest.New(t, t.TempDir(), "disk", 1500<<20)
+	disk := disktest.New(t, testenv.DiskDir(t), "disk", 1500<<20)
 	allocate := func(name string, bytes int64) error {
 		f, err := os.Create(filepath.Join(disk.Dir, name))
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // mounted creates a small file system on a loop device and unmounts it after the test. It skips the test if that is not
@@ -26,8 +27,8 @@ func mounted(t *testing.T, megabytes int64, make []string, options string) (dir 
 	if _, err := exec.LookPath(make[0]); err != nil {
 		t.Skip("needs the program", make[0])
 	}
-	image := filepath.Join(t.TempDir(), "image")
-	dir = t.TempDir()
+	image := filepath.Join(testenv.DiskDir(t), "image")
+	dir = testenv.DiskDir(t)
 	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, megabytes<<20)); err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +164,7 @@ func TestLogOpensWhereOthersFilledTheDisk(t *testing.T) {
 			t.Run(c.name+" "+string(backend), func(t *testing.T) {
 				t.Parallel()
 				dir := mounted(t, 160, c.make, c.options)
-				cfg := testConfig(filepath.Join(t.TempDir(), "node"))
+				cfg := testConfig(filepath.Join(testenv.DiskDir(t), "node"))
 				cfg.Backend, cfg.SegmentBytes = backend, 16<<20
 				l, err := Open(cfg)
 				if err != nil {

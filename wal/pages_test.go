@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -92,7 +93,7 @@ func TestFileSystemRefusesDirectWrites(t *testing.T) {
 
 // Full batches reuse their buffers.
 func TestFullBatchesAllocateLittle(t *testing.T) {
-	cfg := testConfig(t.TempDir())
+	cfg := testConfig(testenv.DiskDir(t))
 	cfg.SegmentBytes, cfg.Writes = SegmentBytesDefault, WritesDirect
 	l, err := OpenSimulation(cfg, Simulation{FS: vfs.OS{}, Random: rand.Reader, Manual: true})
 	if err != nil {

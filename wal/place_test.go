@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -78,10 +79,20 @@ func (w way) String() string { return fmt.Sprintf("%s-%s", w.backend, w.writes) 
 
 func (w way) set(c *Config) { c.Backend, c.Writes = w.backend, w.writes }
 
-// places returns a place on disk and one in memory for each way.
-func places(t testing.TB) (all []place) {
+// places returns a place with real files and a simulated one for each way. The real files may be in memory, except
+// those that are written directly: on tmpfs, the log would fall back to buffered writes.
+func places(t testing.TB) []place { return placesBelow(t, testing.TB.TempDir) }
+
+// diskPlaces is like places, but has all real files on the disk.
+func diskPlaces(t testing.TB) []place { return placesBelow(t, testenv.DiskDir) }
+
+func placesBelow(t testing.TB, bufferedDir func(testing.TB) string) (all []place) {
 	for _, w := range ways {
-		dir, err := filepath.EvalSymlinks(t.TempDir()) // strace prints paths without links
+		newDir := bufferedDir
+		if w.writes == WritesDirect {
+			newDir = testenv.DiskDir
+		}
+		dir, err := filepath.EvalSymlinks(newDir(t)) // strace prints paths without links
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -121,7 +121,7 @@ func withoutRing(cmd *exec.Cmd) *exec.Cmd {
 
 // eachOnDisk runs a test with each backend on the real file system.
 func eachOnDisk(t *testing.T, test func(t *testing.T, p place)) {
-	for _, p := range places(t) {
+	for _, p := range diskPlaces(t) {
 		if p.fs == (vfs.OS{}) {
 			t.Run(p.name, func(t *testing.T) { test(t, p) })
 		}
@@ -385,7 +385,7 @@ func TestStraceOneFaultPoisons(t *testing.T) {
 	} {
 		name := map[error]string{syscall.EIO: "EIO", syscall.ENOSPC: "ENOSPC"}[fault.err]
 		t.Run(fmt.Sprintf("%s-%s-%d", fault.call, name, fault.when), func(t *testing.T) {
-			p := places(t)[fault.backend]
+			p := diskPlaces(t)[fault.backend]
 			if out, err := helper(p, "write", "1", "10").CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}

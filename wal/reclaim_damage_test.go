@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // reclaimed writes and closes a log with two groups. Its first segments were reclaimed and the records of group 2 moved. It
@@ -248,10 +249,7 @@ func TestDamageEveryBitOfAReclaimedLog(t *testing.T) {
 	p := places(t)[1]
 	model, _, _ := reclaimed(t, p)
 	before := p.image(t)
-	step := 5
-	if !*thorough {
-		step = 61
-	}
+	step := testenv.Pick(61, 5)
 	names := append(p.segments(t), filepath.Join(p.cfg.Dir, markName))
 	flips, sealLost := 0, 0
 	for _, name := range names {

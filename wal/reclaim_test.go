@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -103,10 +104,7 @@ func (p *promises) member() {
 // space stays free, and the log can always be opened.
 func TestCrashWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(10)
-	if !*thorough {
-		seeds = 3
-	}
+	seeds := testenv.Pick[uint64](3, 10)
 	w := newWorldOf(4)
 	cuts, op, unlinks := 0, 0, 0
 	w.fault.Before(func(o vfs.Op, name string) {
@@ -168,14 +166,11 @@ func movedKinds(t *testing.T, w *world) int {
 // missing or have reappeared.
 func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	step := 11
-	if !*thorough {
-		step = 307
-	}
+	step := testenv.Pick(307, 11)
 	var points []int // at regular steps, and whenever a mark is written or a file deleted
 	probe, op := newWorldOf(4), 0
 	probe.fault.Before(func(o vfs.Op, name string) {
-		if op++; op%step == 0 || o == vfs.OpRename || o == vfs.OpRemove && *thorough || o == vfs.OpSyncDir && label(name) == "wal" {
+		if op++; op%step == 0 || o == vfs.OpRename || o == vfs.OpRemove && testenv.Long() || o == vfs.OpSyncDir && label(name) == "wal" {
 			points = append(points, op)
 		}
 	})
@@ -184,7 +179,7 @@ func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 	}
 	cuts, swept := 0, 0
 	for i, n := range points {
-		sampled := *thorough || i%15 == 0
+		sampled := testenv.Long() || i%15 == 0
 		if !sampled || !inPart(t, i) {
 			continue
 		}
@@ -250,10 +245,7 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 // writes.
 func TestFaultWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	step := 3
-	if !*thorough {
-		step = 37
-	}
+	step := testenv.Pick(37, 3)
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -89,7 +90,7 @@ func (p *promises) step(w *world, random *rand.Rand) error {
 func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	runs, seeds := uint64(6), uint64(2)
-	if *thorough {
+	if testenv.Long() {
 		runs, seeds = 100, 6
 	}
 	cuts, moved, reclaimed := 0, int64(0), int64(0)
@@ -135,10 +136,7 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 // Crash at some operation, continue with other groups that come and go, and cut the power there too.
 func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := 97
-	if *thorough {
-		step = 7
-	}
+	step := testenv.Pick(97, 7)
 	cuts := 0
 	for n := 1; ; n += step {
 		first := newWorldOf(4)
@@ -170,10 +168,7 @@ func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 // Make each operation fail while groups come and go.
 func TestFaultWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := 17
-	if *thorough {
-		step = 3
-	}
+	step := testenv.Pick(17, 3)
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -372,10 +373,7 @@ func TestSegmentsAreReused(t *testing.T) {
 // or records with later sequence numbers. Kill the process or cut the power before each operation.
 func TestCrashWhileFilesAreReused(t *testing.T) {
 	t.Parallel()
-	step := 1
-	if !*thorough {
-		step = 5
-	}
+	step := testenv.Pick(5, 1)
 	w, cuts, op := newWorldOf(1), 0, 0
 	g := w.groups[0]
 	if err := w.open(); err != nil {

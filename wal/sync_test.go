@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -203,9 +204,7 @@ func (d *needed) afterHalfAWrite(n int, b Backend) bool {
 // of file that a call syncs.
 func TestEverySyncIsNeeded(t *testing.T) {
 	t.Parallel()
-	if !*thorough {
-		t.Skip("takes every sync, or proves nothing: -thorough")
-	}
+	testenv.OnlyLong(t, "it ignores each sync of many runs in turn, and a sample would prove nothing")
 	d := &needed{map[string]bool{}, map[string]int{}, map[string]bool{}}
 	for n := 1; ; n++ {
 		if w := newWorld(); !d.life(w, n, func() error { return w.script(5) }) {

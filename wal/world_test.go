@@ -13,19 +13,16 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// thorough makes the tests try every power failure, fault and flipped bit instead of a sample:
+// The long form of the tests tries every power failure, fault and flipped bit instead of a sample, which takes minutes.
+// Its two longest crash tests consist of independent runs, which -parts and -part divide:
 //
-//	go test ./wal -thorough
-var thorough = flags.Bool("thorough", false, "look at every operation, crash and bit, which takes minutes")
-
-// The two longest crash tests consist of independent runs, which -parts and -part divide:
-//
-//	go test ./wal -thorough -parts 5 -part 3
+//	MILLRACE_LONG=1 go test ./wal -parts 5 -part 3
 var (
-	partsFlag = flags.Int("parts", 1, "with -thorough, divide the two longest crash tests into this many parts")
+	partsFlag = flags.Int("parts", 1, "in the long form, divide the two longest crash tests into this many parts")
 	partFlag  = flags.Int("part", 0, "the part to run, from 0")
 )
 
@@ -35,7 +32,7 @@ func inPart(t *testing.T, run int) bool {
 	if *partFlag < 0 || *partFlag >= *partsFlag {
 		t.Fatalf("-part %d -parts %d: want 0 <= part < parts", *partFlag, *partsFlag)
 	}
-	return !*thorough || run%*partsFlag == *partFlag
+	return !testenv.Long() || run%*partsFlag == *partFlag
 }
 
 // world is a log without goroutines on a simulated disk, with a model of everything that it has acknowledged. It is
