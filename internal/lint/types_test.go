@@ -1,13 +1,18 @@
 package lint
 
 import (
+	"fmt"
 	"go/ast"
-	"go/build"
 	"go/importer"
 	"go/types"
+	"io"
+	"maps"
+	"os"
 	"os/exec"
 	"path"
+	"slices"
 	"strings"
+	"sync"
 )
 
 // typeOf returns the type of an expression in a file. It uses the sources of this module, the
@@ -21,14 +26,47 @@ func (t *tree) typeOf(s source, e ast.Expr) types.Type {
 }
 
 func newModuleImporter(t *tree) *moduleImporter {
-	if build.Default.GOROOT == "" { // unknown in a test built with -trimpath
-		goroot, err := exec.Command("go", "env", "GOROOT").Output()
-		if err == nil {
-			build.Default.GOROOT = strings.TrimSpace(string(goroot))
+	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
+	return &moduleImporter{tree: t, std: standardImporter(t), done: map[string]*types.Package{}, info: info}
+}
+
+// standardImporter provides the standard packages that the tree imports. It runs the go command
+// once for all of them, where [importer.Default] would run it for each.
+func standardImporter(t *tree) types.Importer {
+	exportFiles := sync.OnceValues(func() ([]byte, error) {
+		args := []string{"list", "-e", "-export", "-f", "{{.ImportPath}}\t{{.Export}}"}
+		return exec.Command("go", append(args, standardImports(t)...)...).Output()
+	})
+	return importer.ForCompiler(t.fset, "gc", func(p string) (io.ReadCloser, error) {
+		list, err := exportFiles()
+		if err != nil {
+			return nil, fmt.Errorf("go list: %w", err)
+		}
+		for line := range strings.Lines(string(list)) {
+			if file, ok := strings.CutPrefix(line, p+"\t"); ok {
+				return os.Open(strings.TrimSpace(file))
+			}
+		}
+		return nil, fmt.Errorf("go list did not name %s", p)
+	})
+}
+
+// standardImports returns the standard packages that files other than tests import.
+func standardImports(t *tree) []string {
+	paths := map[string]bool{}
+	for _, s := range t.files {
+		for _, spec := range s.file.Imports {
+			if p := strings.Trim(spec.Path.Value, `"`); isStandard(p) && !s.test() {
+				paths[p] = true
+			}
 		}
 	}
-	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
-	return &moduleImporter{tree: t, std: importer.Default(), done: map[string]*types.Package{}, info: info}
+	return slices.Sorted(maps.Keys(paths))
+}
+
+func isStandard(importPath string) bool {
+	first, _, _ := strings.Cut(importPath, "/")
+	return !strings.Contains(first, ".")
 }
 
 // moduleImporter provides packages to the type checker.
@@ -46,7 +84,7 @@ func (m *moduleImporter) Import(p string) (*types.Package, error) {
 	if pkg := m.done[p]; pkg != nil {
 		return pkg, nil
 	}
-	if !strings.Contains(strings.Split(p, "/")[0], ".") {
+	if isStandard(p) {
 		return m.std.Import(p)
 	}
 	pkg := types.NewPackage(p, path.Base(p))
