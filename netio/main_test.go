@@ -7,6 +7,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // gnet imports a package with a pool of goroutines that is never used here. Two of its goroutines start at import.
@@ -21,6 +22,10 @@ var (
 	eventLoops int
 	secured    bool
 )
+
+// repeatsItself reports whether a test that takes all its transports from tlsConfig has already run. These settings
+// don't reach such a test, so an expensive one returns early.
+func repeatsItself() bool { return (eventLoops > 0 || secured) && !testenv.Long() }
 
 // thrice runs all tests without event loops, with one, and over TLS.
 type thrice struct{ m *testing.M }

@@ -15,6 +15,9 @@ import (
 // TestExhaustedConnectionsAreReplaced: packets of all sizes arrive once and in order on every stream while keys are
 // exhausted, and no loss is reported.
 func TestExhaustedConnectionsAreReplaced(t *testing.T) {
+	if repeatsItself() {
+		return
+	}
 	t.Parallel()
 	log, got, sent := newLogSink(), newSink(), newSink()
 	cfg := tlsConfig(t, 2)
@@ -61,6 +64,9 @@ func TestExhaustedConnectionsAreReplaced(t *testing.T) {
 // TestExhaustedConnectionToAnOlderNode: a version before 0.3 closes the connection without confirmation, and a hanging
 // peer doesn't answer. Packets may be lost then, so Down is called.
 func TestExhaustedConnectionToAnOlderNode(t *testing.T) {
+	if repeatsItself() {
+		return
+	}
 	t.Parallel()
 	for name, end := range map[string]func(context.Context, net.Conn){
 		"closes":       func(_ context.Context, c net.Conn) { _, _ = io.Copy(io.Discard, c) },

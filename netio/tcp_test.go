@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 func TestTwoNodesTalkOnAllLanesBothWays(t *testing.T) {
@@ -50,7 +51,8 @@ func TestTwoNodesTalkOnAllLanesBothWays(t *testing.T) {
 // TestOrderUnderLoad keeps a window of packets in flight, so that none is refused. All must arrive in order.
 func TestOrderUnderLoad(t *testing.T) {
 	t.Parallel()
-	const total, window = 20000, 500
+	const window = 500
+	total := testenv.Pick(4000, 20_000)
 	got := newSink()
 	next := 0
 	var wrong string
