@@ -29,6 +29,9 @@ func crashAtEveryOperation(t *testing.T, way way) {
 		if op++; !changes(o) {
 			return // nothing changed since the last cut
 		}
+		if op%thinning() != 0 {
+			return
+		}
 		for seed := range seeds {
 			c := vfs.RandomCrash(uint64(op)*seeds + seed)
 			switch seed {
@@ -46,8 +49,8 @@ func crashAtEveryOperation(t *testing.T, way way) {
 	if err := w.script(9); err != nil {
 		t.Fatal(err)
 	}
-	if cuts < 500 {
-		t.Fatalf("%d power cuts, want 500", cuts)
+	if want := 500 / thinning(); cuts < want {
+		t.Fatalf("%d power cuts, want %d", cuts, want)
 	}
 	t.Logf("%d power cuts at %d operations", cuts, op)
 }
@@ -55,7 +58,7 @@ func crashAtEveryOperation(t *testing.T, way way) {
 // Cut the power during the repair after an earlier crash.
 func TestCrashDuringRepair(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(13, 3)
+	step := testenv.Pick(13, 3) * thinning()
 	cuts, repairs := 0, 0
 	for n := 1; ; n += step {
 		w := newWorld()
@@ -155,7 +158,7 @@ func TestFailedSyncIsNeverTrusted(t *testing.T) {
 // once. After a restart no acknowledged write is missing.
 func TestFaultAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(23, 1)
+	step := testenv.Pick(23, 1) * thinning()
 	fresh := newWorld()
 	starts := []*world{fresh, needs(t, vfs.OpTruncate), needs(t, vfs.OpRename), needs(t, vfs.OpTruncate)}
 	for _, name := range []string{"IDENTITY.TEMP", "wal/00000000000000000001.9-1.broken.TEMP"} {

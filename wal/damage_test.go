@@ -75,7 +75,7 @@ func TestDamageLastRecordCutAtEveryByte(t *testing.T) {
 		if _, real := p.fs.(vfs.OS); real && !testenv.Long() {
 			step = 7 // a sample is enough: the result is the same as in memory, and each open waits for syncs
 		}
-		for cut := last; cut < len(whole); cut += step {
+		for cut := last; cut < len(whole); cut += step * thinning() {
 			p.restore(t, before)
 			p.write(t, tail, whole[:cut])
 			if held := usable(t, p, model, 4); held != 4 {
@@ -100,6 +100,10 @@ func TestDamageTailOfZerosOrNoise(t *testing.T) {
 	eachPlace(t, func(t *testing.T, p place) {
 		model := session(t, p, 3, 20)
 		original := p.image(t)
+		sizes := []int{1, 2, 35, 36, 37, 512, 1 << 10, 4 << 10, 64 << 10}
+		if _, real := p.fs.(vfs.OS); testing.Short() || (real && !testenv.Long()) {
+			sizes = []int{1, 37, 64 << 10} // the simulated places try all sizes, without waiting for syncs
+		}
 		for _, sealed := range []bool{true, false} {
 			p.restore(t, original)
 			if !sealed {
@@ -107,7 +111,7 @@ func TestDamageTailOfZerosOrNoise(t *testing.T) {
 			}
 			before, tail := p.image(t), p.tail(t)
 			r := rand.New(rand.NewPCG(1, 2))
-			for _, size := range []int{1, 2, 35, 36, 37, 512, 1 << 10, 4 << 10, 64 << 10} {
+			for _, size := range sizes {
 				for fill := range 3 {
 					junk := make([]byte, size)
 					for i := range junk {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -142,6 +143,7 @@ func acked(out []byte) (n int) {
 func TestSecondOpeningWithoutTheLockFileIsRefused(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {
+		t.Parallel() // each refusal waits two seconds for the lock
 		l := p.mustOpen(t)
 		for range 2 { // in a new directory, and in an existing one
 			remove(t, p, filepath.Join(p.cfg.Dir, lockName))
@@ -190,7 +192,7 @@ func TestKilledProcessLosesNothing(t *testing.T) {
 
 func killedProcessLosesNothing(t *testing.T, p place) {
 	told := 0
-	for round := range 8 {
+	for round := range testenv.Pick(4, 8) {
 		cmd := helper(p, []string{"write", "burst"}[round%2], "100000", "100")
 		pipe, err := cmd.StdoutPipe()
 		if err != nil {
@@ -237,7 +239,7 @@ func TestKilledProcessLosesNothingWhileReclaiming(t *testing.T) {
 
 func killedProcessLosesNothingWhileReclaiming(t *testing.T, p place) {
 	told, reclaimed := 0, false
-	for round := range 8 {
+	for round := range testenv.Pick(4, 8) {
 		cmd := helper(p, "reclaim", "100000", "500")
 		pipe, err := cmd.StdoutPipe()
 		if err != nil {

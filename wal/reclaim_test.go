@@ -114,6 +114,9 @@ func TestCrashWhileReclaiming(t *testing.T) {
 		if o == vfs.OpRemove || o == vfs.OpRename && within("(*spares).keep") {
 			unlinks++
 		}
+		if op%thinning() != 0 {
+			return
+		}
 		for seed := range seeds {
 			c := vfs.RandomCrash(uint64(op)*seeds + seed)
 			switch seed {
@@ -205,12 +208,12 @@ func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 // deleted.
 func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 	t.Helper()
-	opening := true
+	opening, op := true, 0
 	w.fault.Before(func(o vfs.Op, name string) {
 		if o == vfs.OpRemove && opening && label(name) == "segment" {
 			swept++
 		}
-		if !changes(o) {
+		if op++; !changes(o) || op%thinning() != 0 {
 			return
 		}
 		cuts++
@@ -245,7 +248,7 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 // writes.
 func TestFaultWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(37, 3)
+	step := testenv.Pick(37, 3) * thinning()
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

@@ -89,10 +89,7 @@ func (p *promises) step(w *world, random *rand.Rand) error {
 // removed group comes back, and the neighbours keep everything.
 func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	runs, seeds := uint64(6), uint64(2)
-	if testenv.Long() {
-		runs, seeds = 100, 6
-	}
+	runs, seeds := testenv.Pick[uint64](6, 100), testenv.Pick[uint64](2, 6)
 	cuts, moved, reclaimed := 0, int64(0), int64(0)
 	for run := range runs {
 		if !inPart(t, int(run)) {
@@ -104,7 +101,7 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 		}
 		op := uint64(0)
 		w.fault.Before(func(o vfs.Op, name string) {
-			if op++; !changes(o) {
+			if op++; !changes(o) || op%uint64(thinning()) != 0 {
 				return
 			}
 			for seed := range seeds {
@@ -136,7 +133,7 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 // Crash at some operation, continue with other groups that come and go, and cut the power there too.
 func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(97, 7)
+	step := testenv.Pick(97, 7) * thinning()
 	cuts := 0
 	for n := 1; ; n += step {
 		first := newWorldOf(4)
@@ -168,7 +165,7 @@ func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 // Make each operation fail while groups come and go.
 func TestFaultWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(17, 3)
+	step := testenv.Pick(17, 3) * thinning()
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

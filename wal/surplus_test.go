@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -39,23 +40,26 @@ func TestSurplusIsDeletedGradually(t *testing.T) {
 			}
 		})
 		l, g := openRunning(t, w)
-		for range 300 {
+		// Each file takes megabytes of memory in the simulated disk and the model. Eight are deleted per second.
+		files := testenv.Pick[int64](60, 300)
+		period := time.Duration(files) * time.Second / 15
+		for range files {
 			g.append(1, 1<<20)
 			synctest.Wait()
 		}
 		g.purge(1)
 		synctest.Wait()
 		kept := l.Stats().SpareSegments
-		if kept < 295 || removed.Load() > 1 {
-			t.Errorf("%d files are kept of 300, and %d were removed", kept, removed.Load())
+		if kept < files-5 || removed.Load() > 1 {
+			t.Errorf("%d files are kept of %d, and %d were removed", kept, files, removed.Load())
 		}
-		time.Sleep(20 * time.Second)
-		if n := l.Stats().SpareSegments; n > kept-100 || n < kept-200 {
-			t.Errorf("after 20 s %d files are kept, want about 160 less than %d", n, kept)
+		time.Sleep(period)
+		if n := l.Stats().SpareSegments; n > kept-files/3 || n < kept-2*files/3 {
+			t.Errorf("after %v %d files are kept, want about %d less than %d", period, n, 8*files/15, kept)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(3 * period)
 		if n := l.Stats().SpareSegments; n < 9 || n > 11 {
-			t.Errorf("after 80 s %d files are kept, want 10", n)
+			t.Errorf("after %v %d files are kept, want 10", 4*period, n)
 		}
 		mustClose(t, l)
 		if left := spareFiles(t, w.mem, segmentFolderOf(&w.cfg)); len(left) > 0 {

@@ -35,6 +35,15 @@ func inPart(t *testing.T, run int) bool {
 	return !testenv.Long() || run%*partsFlag == *partFlag
 }
 
+// thinning is the factor by which -short reduces the power cuts, faults and damage in a test. The race detector makes each
+// of them ten times as expensive. It is a prime, so that the sample does not fall in step with a loop of the log.
+func thinning() int {
+	if testing.Short() {
+		return 11
+	}
+	return 1
+}
+
 // world is a log without goroutines on a simulated disk, with a model of everything that it has acknowledged. It is
 // deterministic.
 type world struct {

@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -128,8 +129,8 @@ func damage(err error) bool {
 	return errors.Is(err, codec.ErrCorrupt) || errors.Is(err, codec.ErrVersion)
 }
 
-// TestFlippedBits flips each bit of a file. Reading and receiving it must fail. Opening the store detects only damage to the
-// header and footer.
+// TestFlippedBits flips bits in each byte of a file, and in the long form all of them. Reading and receiving it must fail.
+// Opening the store detects only damage to the header and footer.
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	for _, s := range samples() {
@@ -140,9 +141,9 @@ func TestFlippedBits(t *testing.T) {
 		}
 		f := memFile(t, b)
 		store := open(t, testConfig(vfs.NewVolatile()))
-		step := 1
-		if testing.Short() {
-			step = 7
+		step := 7 // at least one bit of each byte
+		if testenv.Long() && !testing.Short() {
+			step = 1
 		}
 		for bit := 0; bit < len(b)*8; bit += step {
 			at, good := int64(bit/8), b[bit/8:bit/8+1]

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // large generates a state while it is read.
@@ -27,14 +28,14 @@ func (l *large) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestLargeState writes, sends, receives and reads a state of several hundred megabytes on the real disk. All allocations
+// TestLargeState writes, sends, receives and reads a state of hundreds of chunks on the real disk. All allocations
 // together amount to a few chunks.
 func TestLargeState(t *testing.T) {
-	size := int64(300 << 20)
+	size := testenv.Pick[int64](48<<20, 300<<20)
 	if testing.Short() {
 		size = 24 << 20
 	}
-	dir := t.TempDir()
+	dir := testenv.DiskDir(t)
 	config := func(name string) Config {
 		return Config{Dir: filepath.Join(dir, name), Cluster: "demo", Compression: codec.CompressionS2}
 	}

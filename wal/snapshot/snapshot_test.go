@@ -12,8 +12,14 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
+
+func TestMain(m *testing.M) {
+	testenv.Prepare()
+	m.Run()
+}
 
 func testConfig(fsys vfs.FS) Config {
 	return Config{FS: fsys, Dir: "node/snapshot/7", Cluster: "demo", Group: 7, ChunkBytes: ChunkBytesMin}
