@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // process is a node in a process of its own.
@@ -149,7 +150,11 @@ func TestMoveToALearner(t *testing.T) {
 	if !judged {
 		size, alone = 16<<20, 100*time.Millisecond
 	}
-	if dir == "" {
+	switch {
+	case dir != "":
+	case judged: // the disk is part of what is measured
+		dir = testenv.DiskDir(t)
+	default:
 		dir = t.TempDir()
 	}
 	var nodes []*process

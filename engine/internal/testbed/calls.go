@@ -89,12 +89,20 @@ func (c *Cluster) ProposeOnce(data string) {
 	c.Retry(engine.SessionState{ID: c.OpenSession(), Next: 2, Open: []uint64{1}}, 1, data)
 }
 
-// OpenSession opens a session at the current leader until it succeeds.
+// OpenSession opens a session at the current leader, and tries again if the leader changes.
 func (c *Cluster) OpenSession() engine.SessionID {
 	c.T.Helper()
+	ctx, cancel := context.WithTimeout(c.T.Context(), 20*time.Second)
+	defer cancel()
 	for {
-		if s, err := c.Leader().OpenSession(c.T.Context()); err == nil {
+		s, err := c.Leader().OpenSession(ctx)
+		if err == nil {
 			return s.ID()
+		}
+		// An attempt whose outcome is unknown leaves at most an unused session behind.
+		mayRetry := lostLeader(err) || errors.As(err, new(*engine.UnknownError))
+		if !mayRetry || ctx.Err() != nil {
+			c.T.Fatalf("opening a session: %v", err)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -110,7 +111,7 @@ func New(t testing.TB, o Options) *Cluster {
 		o.Mode = codec.SeveralLeadersPerTerm
 	}
 	c := &Cluster{
-		T: t, Dir: t.TempDir(), Kind: o,
+		T: t, Dir: TempDir(t), Kind: o,
 		Nodes: map[codec.NodeID]*engine.Raft{}, Machines: map[codec.NodeID]*Register{}, Configs: map[codec.NodeID]engine.Config{},
 	}
 	if !o.TCP {
@@ -125,6 +126,14 @@ func New(t testing.TB, o Options) *Cluster {
 		}
 	})
 	return c
+}
+
+// TempDir returns a directory for the files of nodes. That of a benchmark is on disk, since syncs are part of what it measures.
+func TempDir(t testing.TB) string {
+	if _, measures := t.(*testing.B); measures {
+		return testenv.DiskDir(t)
+	}
+	return t.TempDir()
 }
 
 // Add opens a new node, which is no member yet, and returns its description for a membership.
@@ -367,11 +376,15 @@ func (c *Cluster) Change(changes ...engine.Change) codec.LogID {
 			return id
 		}
 		// A leader that leaves refuses the change too, and one may lose its leadership between two steps.
-		lostLeader := engine.ClassOf(err) == engine.ClassLeader || errors.As(err, new(*engine.NotLeaderError))
-		if !lostLeader && !errors.Is(err, engine.ErrChangeInProgress) {
+		if !lostLeader(err) && !errors.Is(err, engine.ErrChangeInProgress) {
 			c.T.Fatalf("changing the membership: %v", err)
 		}
 	}
+}
+
+// lostLeader reports whether a call failed because its node does not lead any more.
+func lostLeader(err error) bool {
+	return engine.ClassOf(err) == engine.ClassLeader || errors.As(err, new(*engine.NotLeaderError))
 }
 
 // Succeed makes one of some nodes the leader without waiting for a timeout, after their leader was lost or they were cut off from it. The others

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var (
@@ -77,7 +78,7 @@ func withRemoved(t *testing.T) *testbed.Cluster {
 		steady(cfg)
 		if cfg.NodeID == 3 { // its log must outlive it
 			if dir == "" {
-				dir = t.TempDir()
+				dir = testenv.DiskDir(t)
 			}
 			cfg.Dir = filepath.Join(dir, "3")
 			cfg.Switches.NoElections = true // at first
