@@ -143,7 +143,7 @@ func openShards(ctx context.Context, n int) (*engine.Host, []*engine.Raft) {
 		if err := shards[i].Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: host.Addr()})); err != nil {
 			panic("BUG: " + err.Error())
 		}
-		if _, err := shards[i].WaitLeader(ctx); err != nil {
+		if _, err := elected(ctx, shards[i]); err != nil {
 			panic("BUG: " + err.Error())
 		}
 	}

@@ -39,7 +39,7 @@ func alone(sm engine.StateMachine) (*engine.Raft, error) {
 	if err := node.Initialize(ctx, codec.NewMembership(codec.OneLeaderPerTerm, member)); err != nil {
 		return nil, errors.Join(err, node.Close())
 	}
-	_, err = node.WaitLeader(ctx)
+	_, err = elected(ctx, node)
 	return node, err
 }
 

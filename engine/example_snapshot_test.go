@@ -81,7 +81,7 @@ func openLines(ctx context.Context, dir string) (*engine.Raft, *lines) {
 	if err != nil && !errors.Is(err, engine.ErrInitialized) {
 		panic("BUG: " + err.Error())
 	}
-	if _, err := node.WaitLeader(ctx); err != nil {
+	if _, err := elected(ctx, node); err != nil {
 		panic("BUG: " + err.Error())
 	}
 	return node, state

@@ -67,6 +67,7 @@ func (q *forgetful) Restore(r io.Reader) error {
 
 // TestQueueThatForgets: the test in the guide finds that bug, and says what the guide shows.
 func TestQueueThatForgets(t *testing.T) {
+	t.Parallel()
 	if *forgetsFlag {
 		storagetest.Simulate(t, storagetest.Simulation{New: func() engine.StateMachine { return new(forgetful) }, Command: randomCommand})
 		return

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // script turns fuzzing input into choices. After the last byte every choice is 0.
@@ -202,7 +203,7 @@ func FuzzStep(f *testing.F) {
 func TestRandomInputs(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 8))
 	b := make([]byte, 1500)
-	for range 4000 {
+	for range testenv.Pick(800, 4000) {
 		for i := range b {
 			b[i] = byte(r.Uint32())
 		}

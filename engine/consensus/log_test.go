@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // modelLog is a plain list to compare raftLog with. It keeps purged entries.
@@ -41,7 +42,7 @@ func (m *modelLog) jump(base codec.LogID) {
 // list.
 func TestLogAgainstModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for range 300 {
+	for range testenv.Pick(60, 300) {
 		var l raftLog
 		var m modelLog
 		leader, seq, done := by(1, 1), uint64(0), uint64(0)

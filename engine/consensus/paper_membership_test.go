@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // Sections of the dissertation on membership changes: 4.1 to 4.3.
@@ -288,7 +289,7 @@ func TestThesis43JointNeedsBothMajorities(t *testing.T) {
 // Thesis 4.3: one change can replace any set of voters by any other. The final leader completes it, whichever leader
 // began it. Without interruption it writes at most two memberships.
 func TestThesis43ArbitraryChanges(t *testing.T) {
-	for seed := uint64(1); seed <= 10; seed++ {
+	for seed := uint64(1); seed <= testenv.Pick[uint64](4, 10); seed++ {
 		c := newTestCluster(t, seed, 5)
 		c.startAll(codec.VoteMode(1 + seed%2))
 		c.elect()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // partiallyPartitioned returns five nodes under load whose network then fails partially. Only the returned centre reaches all nodes.
@@ -53,7 +54,7 @@ func asking(id codec.NodeID) Config {
 // side. The old leader keeps sending entries to the nodes it reaches until it notices that it has no quorum.
 func TestConnectingNodeLeadsSoon(t *testing.T) {
 	for _, bridge := range []bool{false, true} {
-		for seed := uint64(1); seed <= 20; seed++ {
+		for seed := uint64(1); seed <= testenv.Pick[uint64](5, 20); seed++ {
 			c, centre := partiallyPartitioned(t, seed, bridge)
 			c.run(10*ms, nil)
 			had := c.check.commit

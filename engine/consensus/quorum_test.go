@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -10,13 +11,14 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // A failing case prints its number. -quorum.first with -quorum.cases 1 runs it alone. Ten million cases:
 //
 //	go test -timeout 0 ./engine/consensus -run Quorum -quorum.cases 10000000
 var (
-	quorumCases = flag.Uint64("quorum.cases", 100_000, "number of random quorum systems to compare with trying all subsets")
+	quorumCases = flag.Uint64("quorum.cases", 0, "number of random quorum systems to compare with trying all subsets; 0 means 20,000, or 100,000 in the long form")
 	quorumFirst = flag.Uint64("quorum.first", 0, "number of the first one")
 )
 
@@ -217,7 +219,8 @@ func (w *quorumCase) subsetOf(ids ...codec.NodeID) (s subset) {
 func TestQuorumAgainstAllSubsets(t *testing.T) {
 	var w quorumCase
 	refused := map[bool]int{}
-	for number := range *quorumCases {
+	total := cmp.Or(*quorumCases, testenv.Pick[uint64](20_000, 100_000))
+	for number := range total {
 		number += *quorumFirst
 		r := rand.New(rand.NewPCG(5, number))
 		w.fill(randomMembership(r))
@@ -233,7 +236,7 @@ func TestQuorumAgainstAllSubsets(t *testing.T) {
 			t.Fatalf("case %d: %v in mode %v of nodes %+v: %s", number, w.m.Configs, w.m.Mode, w.m.Nodes, problem)
 		}
 	}
-	if total := *quorumCases; total >= 1000 && uint64(min(refused[true], refused[false])) < total/5 {
+	if total >= 1000 && uint64(min(refused[true], refused[false])) < total/5 {
 		t.Errorf("%d memberships refused, %d not: too few of one sort to mean much", refused[true], refused[false])
 	}
 }

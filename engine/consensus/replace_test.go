@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // withNewcomer returns a membership with node 4 as a learner to promote, at the address of another member.
@@ -24,8 +25,9 @@ func votersOf(c *testCluster) []codec.NodeID {
 
 // TestLostVoterIsReplacedAtItsAddress, though leaders crash at any moment. There are never more voters than before.
 func TestLostVoterIsReplacedAtItsAddress(t *testing.T) {
-	interrupted := 0
-	for seed := uint64(1); seed <= 200; seed++ {
+	seeds := testenv.Pick[uint64](60, 200)
+	interrupted := uint64(0)
+	for seed := uint64(1); seed <= seeds; seed++ {
 		c := newTestCluster(t, seed, 4)
 		for _, n := range c.nodes[:3] {
 			c.start(n)
@@ -68,8 +70,8 @@ func TestLostVoterIsReplacedAtItsAddress(t *testing.T) {
 		last, _ := c.leader().core.Membership().Node(4)
 		want(t, "priority", last.Priority, 1)
 	}
-	if interrupted < 50 {
-		t.Errorf("%d of 200 replacements were interrupted, want more", interrupted)
+	if interrupted < seeds/4 {
+		t.Errorf("%d of %d replacements were interrupted, want more", interrupted, seeds)
 	}
 }
 

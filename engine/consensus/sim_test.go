@@ -1,17 +1,19 @@
 package consensus
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var (
 	simSeed  = flag.Uint64("sim.seed", 0, "run only this seed of the random runs, and print its trace")
-	simSeeds = flag.Int("sim.seeds", 100, "number of seeds of the random runs")
+	simSeeds = flag.Int("sim.seeds", 0, "number of seeds of the random runs; 0 means 40, or 100 in the long form")
 )
 
 // simFaults are the faults of a run, drawn from its seed.
@@ -286,7 +288,7 @@ func (c *testCluster) failWithState(what string) {
 // TestRandomRuns runs clusters with lost, duplicated and reordered messages, partitions, disk stalls and crashes that
 // lose unflushed writes, during membership changes and leadership transfers.
 func TestRandomRuns(t *testing.T) {
-	first, count := uint64(1), *simSeeds
+	first, count := uint64(1), cmp.Or(*simSeeds, testenv.Pick(40, 100))
 	if testing.Short() {
 		count = min(count, 40)
 	}

@@ -166,6 +166,7 @@ func openChild(args []string) error {
 }
 
 func TestDirectoryInUse(t *testing.T) {
+	t.Parallel()
 	dir, b := filledDir(t, 10)
 	cfg := soloConfig(dir)
 	s, err := openSolo(t.Context(), cfg)

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var (
@@ -50,12 +51,13 @@ func newSeed(t *testing.T) uint64 {
 	return seed
 }
 
-func rounds(long, short int) int {
+// rounds returns the number of crashes in a test.
+func rounds(usual, long int) int {
 	switch {
 	case *roundsFlag > 0:
 		return *roundsFlag
 	case testing.Short():
-		return short
+		return usual
 	}
-	return long
+	return testenv.Pick(usual, long)
 }

@@ -349,6 +349,11 @@ func (g *grid) underLoad(t *testing.T, seed uint64, test func(ctx context.Contex
 	}
 }
 
+// hasAllEffects reports whether enough cuts lost bytes, one hit a node that was opening, and a leader was deposed.
+func (g *grid) hasAllEffects() bool {
+	return g.takers >= g.cuts/20 && g.repairs > 0 && g.deposed > 0
+}
+
 // TestPowerCut repeatedly cuts the power of one node, two or all, under load.
 func TestPowerCut(t *testing.T) {
 	logSyncs(t)
@@ -356,7 +361,9 @@ func TestPowerCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGrid(seed)
 		g.underLoad(t, seed, func(ctx context.Context) error {
-			for n := range rounds(60, 15) {
+			// A few rounds may lack one of the effects by chance, so more follow until each has occurred.
+			least := rounds(15, 60)
+			for n := 0; n < least || (!g.hasAllEffects() && n < 10*least); n++ {
 				if err := g.round(ctx); err != nil {
 					return fmt.Errorf("seed %d, round %d: %w", seed, n+1, err)
 				}
@@ -366,7 +373,7 @@ func TestPowerCut(t *testing.T) {
 		acked, _ := g.book.counts()
 		t.Logf("%d power cuts, %d of them while a node was opened; %d took %d bytes; %d leaders deposed; %d puts acknowledged, %d answered as unknown",
 			g.cuts, g.repairs, g.takers, g.taken, g.deposed, acked, g.book.lost)
-		if g.takers < g.cuts/20 || g.repairs == 0 || g.deposed == 0 {
+		if !g.hasAllEffects() {
 			t.Errorf("too few effects: %d of %d cuts lost any byte, %d happened during an opening, %d leaders were deposed",
 				g.takers, g.cuts, g.repairs, g.deposed)
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/loopdisk/disktest"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -82,10 +83,10 @@ func reclaimChild(args []string) error {
 func TestExt4PowerCutWhileReclaiming(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(newSeed(t), 0))
-	d := disktest.New(t, t.TempDir(), "disk", 64<<20)
+	d := disktest.New(t, testenv.DiskDir(t), "disk", 64<<20)
 	dir := filepath.Join(d.Dir, "node")
 	told, files := codec.Index(0), 0
-	want := rounds(10, 3)
+	want := rounds(3, 10)
 	for range want {
 		cmd := exec.Command(os.Args[0], childFlag, "reclaim", dir)
 		out, err := cmd.StdoutPipe()

@@ -113,7 +113,7 @@ func TestPowerCutWithSnapshots(t *testing.T) {
 		g := newGrid(seed)
 		g.keeps, g.policy, g.kept = true, engine.SnapshotPolicy{Entries: 40}, engine.LogKeep{Entries: 10}
 		g.underLoad(t, seed, func(ctx context.Context) error {
-			least := rounds(40, 8)
+			least := rounds(15, 40)
 			for n := 1; n <= least || g.installs == 0 && n <= 10*least; n++ { // some rounds need no snapshot
 				if err := g.round(ctx); err != nil {
 					return fmt.Errorf("seed %d, round %d: %w", seed, n, err)

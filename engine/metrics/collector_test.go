@@ -327,6 +327,7 @@ func TestCollectorsOfOneConfig(t *testing.T) {
 
 // TestCollectorsOfDrawnIDs: nodes that draw their IDs when they are opened show them, and their times. A collector may be registered before.
 func TestCollectorsOfDrawnIDs(t *testing.T) {
+	t.Parallel()
 	registry := prometheus.NewRegistry()
 	var ids []string
 	for range 2 {

@@ -74,6 +74,7 @@ func TestFreeSpaceOnHangingDisk(t *testing.T) {
 
 // TestEventsBeforeAttach are shown with their time, by a host that draws its ID and by one of its groups.
 func TestEventsBeforeAttach(t *testing.T) {
+	t.Parallel()
 	address, began := loopback.Address(t), unixSeconds(time.Now())
 	cfg := engine.HostConfig{Config: engine.Config{ClusterID: "drawn", Dir: t.TempDir(), Listen: address, Join: []string{address}}}
 	ofHost, ofGroup := NewHostCollector(&cfg, 1), NewCollector(&cfg.Config)

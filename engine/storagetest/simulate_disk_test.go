@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -180,8 +181,8 @@ func TestSimulateFindsOnDisk(t *testing.T) {
 
 // TestSimulateOnDiskPasses: a correct state machine passes with power cuts, without them, and during an upgrade.
 func TestSimulateOnDiskPasses(t *testing.T) {
-	Simulate(t, Simulation{Storage: meterStorage(""), Command: drawCustomer, Runs: 150})
-	Simulate(t, Simulation{Command: drawCustomer, Runs: 50, Storage: func(t testing.TB) MachinePlace {
+	Simulate(t, Simulation{Storage: meterStorage(""), Command: drawCustomer, Runs: testenv.Pick(40, 150)})
+	Simulate(t, Simulation{Command: drawCustomer, Runs: testenv.Pick(20, 50), Storage: func(t testing.TB) MachinePlace {
 		p := meterStorage("")(t)
 		openNew, upgraded := p.Open, false
 		p.Crash = nil
@@ -217,7 +218,7 @@ func TestSimulateOpensOldVersion(t *testing.T) {
 func TestSimulateOnDiskWithoutStorage(t *testing.T) {
 	with := func(bug string) Simulation {
 		create := func() pipeline.StateMachine { return &meter{bug: bug, disk: &meterDisk{}} }
-		return Simulation{New: create, Command: drawCustomer, Runs: 50}
+		return Simulation{New: create, Command: drawCustomer, Runs: testenv.Pick(20, 50)}
 	}
 	Simulate(t, with(""))
 	wantProblem(t, with("Tick ignores its ID"), ruleTickID)
@@ -269,7 +270,7 @@ func (d *database) Close() error {
 func TestSimulateDatabase(t *testing.T) {
 	pool := &sync.Pool{New: func() any { return make(chan struct{}) }}
 	var dir atomic.Value
-	Simulate(t, Simulation{Command: drawCustomer, Runs: 50, Storage: func(t testing.TB) MachinePlace {
+	Simulate(t, Simulation{Command: drawCustomer, Runs: testenv.Pick(20, 50), Storage: func(t testing.TB) MachinePlace {
 		dir.Store(t.TempDir())
 		open := meterStorage("")(t).Open
 		return MachinePlace{Open: func() (pipeline.StateMachine, error) {

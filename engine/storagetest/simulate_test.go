@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -154,7 +155,7 @@ func TestSimulateFinds(t *testing.T) {
 
 // TestSimulatePasses: a correct state machine passes, also beside an equal one.
 func TestSimulatePasses(t *testing.T) {
-	Simulate(t, Simulation{New: newTickets(""), Old: newTickets(""), Command: drawCustomer, Runs: 200})
+	Simulate(t, Simulation{New: newTickets(""), Old: newTickets(""), Command: drawCustomer, Runs: testenv.Pick(40, 200)})
 }
 
 // TestSimulateRepeats: the seed that a failure names repeats it.
@@ -228,6 +229,9 @@ func TestSimulateFindsClock(t *testing.T) {
 	for _, method := range []string{"Tick", "Apply", "neither"} {
 		t.Run(method, func(t *testing.T) {
 			s := Simulation{New: func() pipeline.StateMachine { return &lock{asks: method} }, Command: drawCustomer, Runs: 300}
+			if method == "neither" { // only this one makes all its runs; the others end at the first failure
+				s.Runs = testenv.Pick(30, 300)
+			}
 			problem := s.run(t)
 			t.Log(problem)
 			if method == "neither" && problem != "" || method != "neither" && !strings.HasPrefix(problem, ruleTime) {

@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var (
-	seeds = flag.Int("join.seeds", 3000, "number of simulated formations")
+	seeds = flag.Int("join.seeds", 0, "number of simulated formations; 0 means 400, or 3000 in the long form")
 	first = flag.Uint64("join.seed", 1, "first seed")
 )
 
@@ -338,8 +339,9 @@ func (w *world) complete() bool {
 
 // TestNeverTwoClusters whatever fails, as long as one node in the list keeps the data, and one cluster afterwards.
 func TestNeverTwoClusters(t *testing.T) {
+	count := cmp.Or(*seeds, testenv.Pick(400, 3000))
 	formed := 0
-	for seed := *first; seed < *first+uint64(*seeds); seed++ {
+	for seed := *first; seed < *first+uint64(count); seed++ {
 		w := newWorld(t, seed, noBug)
 		w.run(time.Duration(1+w.IntN(30)) * time.Second)
 		if w.founded != nil {
@@ -358,8 +360,8 @@ func TestNeverTwoClusters(t *testing.T) {
 			t.Fatalf("seed %d: %d of %d nodes formed no cluster within 2 minutes", seed, len(w.named), len(w.nodes))
 		}
 	}
-	if formed < *seeds/10 || formed > *seeds*9/10 {
-		t.Errorf("%d of %d clusters formed under faults, want some and not all", formed, *seeds)
+	if formed < count/10 || formed > count*9/10 {
+		t.Errorf("%d of %d clusters formed under faults, want some and not all", formed, count)
 	}
 }
 

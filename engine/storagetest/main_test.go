@@ -1,0 +1,12 @@
+package storagetest
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.Prepare()
+	m.Run()
+}
