@@ -66,7 +66,7 @@ func checkImports(t *tree, allowed map[string][]string) []string {
 		}
 		for _, p := range imports(s.file) {
 			target, ok := inside(p)
-			if !ok || s.test() && target == s.folder() {
+			if !ok || (s.test() && (target == s.folder() || target == "internal/testenv")) {
 				continue
 			}
 			if !slices.ContainsFunc(allowed[rule], func(pattern string) bool { return matches(pattern, target) }) {

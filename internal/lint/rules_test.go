@@ -18,9 +18,9 @@ var belowEngine = []string{"codec", "internal/...", "netio/...", "pipeline/...",
 func withLowerLayers(patterns ...string) []string { return slices.Concat(patterns, belowEngine) }
 
 // mayImport says which packages of this module each subtree may import, in tests too. "x/..." means
-// x and everything below it. The narrowest match counts.
+// x and everything below it. The narrowest match counts. All tests may also import internal/testenv.
 var mayImport = map[string][]string{
-	".": {"internal/loopback", "internal/testenv"},
+	".": {"internal/loopback"},
 
 	// The lowest layer.
 	"codec/...":    {"internal/brief"},
