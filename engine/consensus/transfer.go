@@ -89,6 +89,12 @@ func (c *Core) remainsVoter(id codec.NodeID) bool {
 	return m.Stays(id) || (!m.Transient && m.IsVoter(id))
 }
 
+// StateStays reports whether this leader, or a voter that could lead after it, remains a voter once a change in
+// progress is complete. Only a leader sends snapshots, so a peer that waits for one depends on that.
+func (c *Core) StateStays() bool {
+	return c.role == Leader && (c.remainsVoter(c.cfg.Node) || c.nextLeader() != nil)
+}
+
 // checkTarget returns the reason why a node can't take over the leadership. A new transfer replaces one whose target is
 // still catching up.
 func (c *Core) checkTarget(to codec.NodeID) error {

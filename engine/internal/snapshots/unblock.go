@@ -1,8 +1,6 @@
 package snapshots
 
 import (
-	"slices"
-
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 )
@@ -55,8 +53,9 @@ func (g *Group) needsBase(s *sending, peer *consensus.PeerStatus) bool {
 	if s.to.MetadataOnly || !peer.Voter || peer.Streaming || !g.member.Understands(peer.Node, baseLevel) {
 		return false
 	}
-	// A leader that leaves would do so as soon as the peer acknowledges, and take the state with it.
-	if m := g.member.Core().Membership(); !slices.Contains(m.Configs[len(m.Configs)-1].Voters, g.cfg.Node) {
+	// A leader that leaves does so as soon as the peer acknowledges. If no other voter had the
+	// state, the peer would never get it.
+	if !g.member.Core().StateStays() {
 		return false
 	}
 	if base := g.newest.Base.ID.Index; base <= peer.Match || base < s.to.AtLeast {
