@@ -43,7 +43,16 @@ func (c *Core) handleConflict(p *progress, hint codec.LogID) {
 	if p.probes > probesByHint {
 		guess = min(guess, p.match+(p.end-p.match)/2)
 	}
-	c.breakStream(p, guess+1)
+	c.breakStream(p, c.frameStart(guess+1))
+}
+
+// frameStart returns the first index of the frame that contains an index. Probes name the entry before it, because only
+// the end of a frame has a digest, by which a peer can tell that it has other entries under the same log IDs.
+func (c *Core) frameStart(index codec.Index) codec.Index {
+	if index <= c.log.base.Index || index > c.log.last.Index {
+		return index
+	}
+	return c.log.frameAt(index).First
 }
 
 // handleConflictBelowBase handles a conflict below this log's base. If the peer also denies what it acknowledged, it is first
@@ -60,11 +69,12 @@ func (c *Core) handleConflictBelowBase(p *progress, hint codec.LogID) {
 }
 
 // searchOn returns where to probe next after a successful probe, if the match may be far above it.
-func (p *progress) searchOn() (next codec.Index, more bool) {
+func (c *Core) searchOn(p *progress) (next codec.Index, more bool) {
 	if p.probes <= probesByHint || p.end <= p.match+searchGap {
 		return 0, false
 	}
-	return p.match + (p.end-p.match)/2 + 1, true
+	next = c.frameStart(p.match + (p.end-p.match)/2 + 1)
+	return next, next > p.match+1
 }
 
 // acceptReversion handles a peer that denies entries it had acknowledged: its disk lost them. Unless that is allowed, the peer

@@ -186,7 +186,7 @@ func (c *Core) request(kind codec.MessageKind, p *progress, index codec.Index, s
 	if !ok {
 		panic(fmt.Sprintf("BUG: %v about index %d, last entry is %v", kind, index, c.log.last))
 	}
-	p.sentCommit = c.commit
+	p.sentCommit = c.commitFor(p)
 	c.lead.sentAt = c.now
 	if kind != codec.MessageTransfer {
 		p.sentAt = c.now
@@ -195,10 +195,21 @@ func (c *Core) request(kind codec.MessageKind, p *progress, index codec.Index, s
 		Kind:   kind,
 		Vote:   c.vote,
 		Log:    id,
-		Commit: c.commit,
+		Commit: p.sentCommit,
 		Stream: stream,
 		Stamp:  int64(c.now),
 	}
+}
+
+// commitFor returns the commit index to tell a peer.
+func (c *Core) commitFor(p *progress) codec.Index {
+	// If this node's disk was restored, the peer may have other entries under the log IDs of this
+	// leadership, and take them for verified because the vote is the same. It must not apply them.
+	// Its first acknowledgement shows that it has none.
+	if p.state != stateStream && p.match == 0 {
+		return min(c.commit, c.lead.first-1)
+	}
+	return c.commit
 }
 
 // stream sends frames to a streaming peer until its window is full. It always sends whole frames; the peer skips the
@@ -375,7 +386,7 @@ func (c *Core) handleAck(p *progress, m *codec.Message) {
 	case stateSnapshot:
 		c.snapshotTaken(p)
 	case stateProbe:
-		if next, more := p.searchOn(); more {
+		if next, more := c.searchOn(p); more {
 			c.breakStream(p, next)
 			return
 		}

@@ -1,6 +1,8 @@
 package peers
 
 import (
+	"slices"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
@@ -185,14 +187,19 @@ func (t *Table) highestLogEnd() codec.LogID {
 }
 
 // enoughReported reports whether this node's lost entries can't have committed anything after [Table.highestLogEnd]. That is so if
-// the leader has reported where its log ends, or so many voters have that the others are no quorum with this node.
+// the leader has reported where its log ends, or so many voters have that the others are no quorum with this node. A node that is
+// a write quorum by itself waits for all other voters.
 func (t *Table) enoughReported() bool {
 	reported := func(id codec.NodeID) bool { return t.find(id).hello.reportedEnd }
 	if t.hearsLeader() && reported(t.member.Status().Leader) {
 		return true
 	}
 	m := t.core.Membership()
-	return m != nil && !consensus.CanCommit(m, func(id codec.NodeID) bool { return !reported(id) })
+	if m == nil {
+		return false
+	}
+	silent := func(n codec.Node) bool { return n.ID != t.cfg.Node && m.IsVoter(n.ID) && !reported(n.ID) }
+	return !slices.ContainsFunc(m.Nodes, silent) || !consensus.CanCommit(m, func(id codec.NodeID) bool { return !reported(id) })
 }
 
 // hearsLeader reports whether this process has recently heard a leader. The one in a restored copy does not count before that,

@@ -296,6 +296,7 @@ func (w *forwarding) send(f *Forward) {
 		return
 	}
 	f.under, f.stamp = r.status.Vote, int64(r.now)
+	f.logEnd = r.status.LastLog
 	w.updateWindow()
 	if w.window.Next() == 0 {
 		w.movedAt = r.now
@@ -438,8 +439,11 @@ func (w *forwarding) replied(p *codec.Packet) {
 	}
 	if p.Message.Status == codec.StatusOK {
 		// A result proves that its entry is committed, so this member can apply it without waiting
-		// for the next heartbeat.
-		r.Step(consensus.Input{Kind: consensus.InputAnswered, Peer: p.Node, Message: codec.Message{Vote: p.Message.Vote}, Log: p.Message.Log})
+		// for the next heartbeat. But an entry that was here before the proposal left is not the
+		// proposal's: a leader whose disk was restored has used its log ID again.
+		if p.Message.Log.Compare(f.logEnd) > 0 {
+			r.Step(consensus.Input{Kind: consensus.InputAnswered, Peer: p.Node, Message: codec.Message{Vote: p.Message.Vote}, Log: p.Message.Log})
+		}
 		w.end(f, pipeline.Result{LogID: p.Message.Log, Data: p.Data.Payload()}, nil)
 		return
 	}

@@ -170,8 +170,9 @@ type Forward struct {
 	under     codec.Vote       // leadership that it was sent to
 	retry     timer            // when that node may be asked again, after it said that it does not lead
 	stamp     int64
-	until     timer // how long it waits for a leader that takes it
-	abandoned error // what the caller was told when it stopped waiting; nil while it waits
+	logEnd    codec.LogID // the last entry that this node had when it sent the proposal
+	until     timer       // how long it waits for a leader that takes it
+	abandoned error       // what the caller was told when it stopped waiting; nil while it waits
 }
 
 // Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet, it is taken back.
