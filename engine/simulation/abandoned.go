@@ -42,18 +42,17 @@ func (s *run) abandonLog(l *node, followers []*node, m *codec.Membership) bool {
 		crashAll()
 		start(all...)
 		s.await("equal logs after all nodes crashed", s.settled)
-		if s.failure != nil || s.givenUp {
+		if s.over() {
 			return true
 		}
 	}
 	if slices.ContainsFunc(restored, func(n *node) bool { return !n.image.isOf(n.host) }) {
 		return true
 	}
-	s.lenient = true
 	crashAll()
 	end := away.ghost.mem.last()
 	for _, n := range restored {
-		n.restoreImage()
+		n.restoreWithLoss()
 	}
 	start(restored...)
 	var leader *node
@@ -86,7 +85,7 @@ func (s *run) abandonLog(l *node, followers []*node, m *codec.Membership) bool {
 		return true
 	}
 	if s.within(2*healTimeouts*s.shape.timeout, led); !led() {
-		s.record("the voters elect nobody after node %d has returned with a log that they gave up%s", away.id, s.describeNodes())
+		s.violate("the voters elect nobody after node %d has returned with a log that they gave up%s", away.id, s.describeNodes())
 	}
 	return true
 }

@@ -19,7 +19,7 @@ type backlog struct {
 // endUnderBacklog ends a leadership while writes wait for admission: the node fails, or it transfers
 // the leadership. Each write must get exactly one answer, and a transfer must refuse none.
 func (s *run) endUnderBacklog() {
-	if !s.shape.overloads || s.lenient || s.failure != nil || s.givenUp {
+	if !s.shape.overloads || s.over() {
 		return
 	}
 	l := s.leader()
@@ -40,10 +40,10 @@ func (s *run) endUnderBacklog() {
 		}
 		s.within(10*time.Second, func() bool { return !slices.Contains(b.answers, 0) })
 		if i := slices.IndexFunc(b.answers, func(n int) bool { return n != 1 }); i >= 0 {
-			s.record("node %d answers waiting write %d of %d %d times", l.id, i, len(b.answers), b.answers[i])
+			s.violate("node %d answers waiting write %d of %d %d times", l.id, i, len(b.answers), b.answers[i])
 		}
 		if transfers && l.life == life && b.refused > 0 {
-			s.record("node %d refuses %d accepted writes because of a transfer", l.id, b.refused)
+			s.violate("node %d refuses %d accepted writes because of a transfer", l.id, b.refused)
 		}
 	}
 	l.free()
@@ -70,7 +70,7 @@ func (s *run) startBacklog(l *node) *backlog {
 			err = w.submitAsync(l, p, answer)
 		}
 		if err != nil {
-			s.record("node %d refuses a burst: %v", l.id, err)
+			s.violate("node %d refuses a burst: %v", l.id, err)
 		}
 	}
 	l.wake()

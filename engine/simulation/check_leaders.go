@@ -32,18 +32,20 @@ type leading struct {
 func (k *checker) elected(n *node, have *seen) {
 	id := n.status.Vote.Leader
 	k.s.tracef("node %d leads as %v", n.id, id)
-	restored := id == have.restores
+	restored, h := id == have.restores, k.historyOf(n)
 	if restored {
 		k.s.restores++
-		if i := n.status.LastLog.Index; i <= codec.Index(len(k.committed)) && k.committed[i-1].id.Leader == id {
+		if i := n.status.LastLog.Index; i <= h.last() && h.committed[i-1].id.Leader == id && !k.excusesLogID(n, id) {
 			k.s.violate("node %d leads again as %v, and rewrites %v, which is committed", n.id, id, n.status.LastLog)
 		}
 	}
-	if life, led := k.leaders[id]; led && life != n.life && !restored {
+	if life, led := k.leaders[id]; led && life != n.life && !restored && !k.excusesLogID(n, id) {
 		k.s.violate("node %d leads again as %v, in life %d after %d", n.id, id, n.life, life)
 	}
 	if other, led := k.terms[id.Term]; led && other != id && k.s.shape.mode == codec.OneLeaderPerTerm {
-		k.s.violate("%v and %v lead in one term", other, id)
+		if !k.excusesVote(k.votersOf(n), id.Term) {
+			k.s.violate("%v and %v lead in one term", other, id)
+		}
 	}
 	if id.Node != n.id {
 		k.s.violate("node %d leads as %v", n.id, id)
@@ -70,9 +72,9 @@ func (k *checker) elected(n *node, have *seen) {
 	}
 	// This log must have every entry committed by a lower leadership, and has them all if it has the last one. It may
 	// lack an older entry that a higher leadership committed after this election.
-	i, _ := slices.BinarySearchFunc(k.by, id, codec.LeaderID.Compare)
-	if i > 0 && !n.ghost.mem.holds(k.committed[i-1].id) {
-		k.s.violate("leader %v lacks the committed %v, its last entry is %v", id, k.committed[i-1].id, n.ghost.mem.last())
+	i, _ := slices.BinarySearchFunc(h.by, id, codec.LeaderID.Compare)
+	if i > 0 && !n.ghost.mem.holds(h.committed[i-1].id) && !k.mayLack(n, h, h.committed[i-1]) {
+		k.s.violate("leader %v lacks the committed %v, its last entry is %v", id, h.committed[i-1].id, n.ghost.mem.last())
 	}
 }
 
@@ -97,7 +99,7 @@ func (k *checker) mayLead(n *node, have *seen) bool {
 		return true
 	}
 	before := n.ghost.mem.memberBefore(1)
-	return have.memberAt.Index > have.commit && !before.IsZero() && ordinaryVoter(k.pasts[before].membership, n.id)
+	return have.memberAt.Index > have.commit && !before.IsZero() && ordinaryVoter(k.membershipIn(n.ghost.mem.entries, before), n.id)
 }
 
 func (k *checker) leading(n *node, have *seen) {
@@ -112,7 +114,7 @@ func (k *checker) leading(n *node, have *seen) {
 	if reply := m.Kind == codec.MessageAppendReply || m.Kind == codec.MessageHeartbeatReply; n.in.Kind == consensus.InputMessage && reply &&
 		m.Status != codec.StatusRefused && m.Vote == st.Vote && m.Log.Leader == st.Vote.Leader && m.Log.Index > st.LastLog.Index &&
 		k.s.node(n.in.Peer).ghost.disk.holds(m.Log) { // otherwise it is an answer to an earlier life
-		k.s.record("node %d keeps leading as %v, although node %d has %v, which it lacks", n.id, st.Vote, n.in.Peer, m.Log)
+		k.s.violate("node %d keeps leading as %v, although node %d has %v, which it lacks", n.id, st.Vote, n.in.Peer, m.Log)
 	}
 	k.quorum(n, have)
 	k.reads(n, have)
@@ -201,7 +203,7 @@ func (k *checker) counts(n *node, have *seen) {
 		}
 		ours, theirs := &n.ghost.mem, &k.s.node(p.Node).ghost.disk
 		if id := ours.entries[p.Match-1].id; theirs.holds(id) && theirs.chainAt(p.Match) != ours.chainAt(p.Match) {
-			k.s.record("node %d counts %v on node %d, which has another entry under that id", n.id, id, p.Node)
+			k.s.violate("node %d counts %v on node %d, which has another entry under that id", n.id, id, p.Node)
 		}
 	}
 	if st.Commit == st.LastLog.Index {

@@ -21,12 +21,12 @@ func (k *checker) membership(n *node, have *seen) {
 	if at == have.memberAt {
 		return
 	}
-	m, got := k.pasts[at].membership, n.core.Membership()
+	m, got := k.membershipIn(n.ghost.mem.entries, at), n.core.Membership()
 	if (m == nil) != (got == nil) || m != nil && !bytes.Equal(codec.AppendMembership(nil, m), codec.AppendMembership(nil, got)) {
 		k.s.violate("node %d uses another membership than that of %v", n.id, at)
 		return
 	}
-	if before := n.ghost.mem.memberBefore(1); before.Index > max(n.out.Commit, codec.Index(len(k.committed))) {
+	if before := n.ghost.mem.memberBefore(1); before.Index > max(n.out.Commit, k.historyOf(n).last()) {
 		k.s.violate("node %d holds the memberships of %v and %v, neither of them committed", n.id, before, at)
 	}
 	have.memberAt, have.member = at, m
@@ -52,7 +52,7 @@ func (k *checker) proposed(n *node, e ghostEntry, f codec.Frame) *codec.Membersh
 	}
 	// The write belongs to the current step, and the ghost already contains it.
 	before := n.ghost.mem.memberBefore(1)
-	old := k.pasts[before].membership
+	old := k.membershipIn(n.ghost.mem.entries, before)
 	switch {
 	case e.id.Leader.Node != n.id:
 		k.s.violate("node %d writes the membership of %v, which its leader has not written", n.id, e.id)

@@ -11,6 +11,9 @@ import (
 // named checks the digest that a node sends of the entries before an entry. All nodes with that entry must agree.
 func (k *checker) named(n *node, m control.Digest) {
 	at := naming{m.Entry, m.Sum.Origin}
+	if len(k.reused[m.Entry]) > 0 {
+		return // the id names several entries, and the digests are there to tell them apart
+	}
 	if digest, named := k.digests[at]; named && digest != m.Sum.Digest {
 		k.s.violate("node %d says that %016x precedes %v, another node said %016x", n.id, m.Sum.Digest, m.Entry, digest)
 	}
@@ -72,12 +75,16 @@ func (k *checker) frame(n *node, p *codec.Packet) {
 	if p.Message.Log.Index > 0 {
 		before = k.pasts[p.Message.Log].chain
 	}
+	if len(k.reused[p.Message.Log]) > 0 && n.ghost.mem.holds(p.Message.Log) {
+		before = n.ghost.mem.chainAt(p.Message.Log.Index)
+	}
 	entries, err := k.entriesOf(before, p.Frame)
 	if err != nil {
 		k.s.violate("node %d sends a frame that can't be read: %v", n.id, err)
 		return
 	}
-	if e := entries[len(entries)-1]; k.pasts[e.id].chain != e.chain {
+	last := entries[len(entries)-1]
+	if written, _ := k.pastOf(last); written.chain != last.chain {
 		k.s.violate("node %d sends %v after %v with other data than was written under that id", n.id, f.LastID(), p.Message.Log)
 	}
 	m := k.seen[n.id].member

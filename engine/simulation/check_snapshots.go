@@ -1,10 +1,6 @@
 package simulation
 
-import (
-	"slices"
-
-	"github.com/millrace/millrace/codec"
-)
+import "github.com/millrace/millrace/codec"
 
 // standsFor returns the entries covered by a snapshot that replaces a node's log. They must all be committed, its
 // membership must be the one in force there, and the node must move forward.
@@ -20,30 +16,19 @@ func (k *checker) standsFor(n *node, jump *codec.LogBase) []ghostEntry {
 		k.s.jumps++
 		return []ghostEntry{x.entry}
 	}
+	h := k.historyWith(jump.ID, n)
 	switch {
-	case i == 0 || i > codec.Index(len(k.committed)) || k.committed[i-1].id != jump.ID:
+	case h == nil:
 		k.s.violate("node %d replaces its log by a snapshot up to %v, which is not committed", n.id, jump.ID)
-		return k.heldBy(jump.ID)
+		return nil
 	case i <= k.seen[n.id].commit && !k.provisional(&n.ghost.mem):
 		k.s.violate("node %d replaces its log by a snapshot up to %v, having committed %d", n.id, jump.ID, k.seen[n.id].commit)
 	case n.ghost.mem.holds(jump.ID):
 		k.s.violate("node %d replaces its log by a snapshot up to %v, which the log holds", n.id, jump.ID)
 	}
-	k.names(n, jump)
+	k.names(n, jump, h)
 	k.s.jumps++
-	return k.committed[:i]
-}
-
-// heldBy returns a node's entries up to id, for runs that lose data on purpose.
-func (k *checker) heldBy(id codec.LogID) []ghostEntry {
-	for _, o := range k.s.nodes {
-		if o.ghost.mem.holds(id) {
-			return o.ghost.mem.entries[:id.Index]
-		}
-	}
-	made := make([]ghostEntry, id.Index)
-	made[id.Index-1].id = id
-	return made
+	return h.committed[:i]
 }
 
 // purges checks that purged entries are in a durable snapshot of the node.
@@ -59,38 +44,29 @@ func (k *checker) purges(n *node, purge *codec.LogBase) {
 	case i > n.kept():
 		k.s.violate("node %d purges its log up to %v, its newest snapshot ends at %d", n.id, purge.ID, n.kept())
 	}
-	k.names(n, purge)
+	k.names(n, purge, k.historyOf(n))
 	k.s.purges++
-}
-
-// memberUpTo returns the log id of the newest committed membership up to an index, or zero.
-func (k *checker) memberUpTo(i codec.Index) codec.LogID {
-	if at, _ := slices.BinarySearch(k.memberships, i+1); at > 0 {
-		return k.committed[k.memberships[at-1]-1].id
-	}
-	return codec.LogID{}
 }
 
 // starts checks that the snapshot from which a node starts contains committed entries. Its state is compared later,
 // when loaded.
 func (k *checker) starts(n *node, id codec.LogID) {
-	i := id.Index
 	if _, imported := k.imports[id]; imported || n.fromEarlierCluster {
 		return
 	}
-	if i > codec.Index(len(k.committed)) || k.committed[i-1].id != id {
+	if k.historyWith(id, n) == nil {
 		k.s.violate("node %d has a snapshot up to %v, which is not committed", n.id, id)
 	}
 }
 
 // names checks the membership of a base, which must be the newest one up to there.
-func (k *checker) names(n *node, b *codec.LogBase) {
-	want := k.memberUpTo(b.ID.Index)
+func (k *checker) names(n *node, b *codec.LogBase, h *history) {
+	want := h.memberUpTo(b.ID.Index)
 	switch {
 	case b.Membership.ID != want:
 		k.s.violate("node %d: the log begins after %v with the membership of %v, want that of %v", n.id, b.ID, b.Membership.ID, want)
-	case !want.IsZero() && describe(&b.Membership.Membership) != describe(k.pasts[want].membership):
+	case !want.IsZero() && describe(&b.Membership.Membership) != describe(k.membershipIn(h.committed, want)):
 		k.s.violate("node %d: the log begins after %v with the membership %v, that of %v is %v", n.id, b.ID,
-			describe(&b.Membership.Membership), want, describe(k.pasts[want].membership))
+			describe(&b.Membership.Membership), want, describe(k.membershipIn(h.committed, want)))
 	}
 }

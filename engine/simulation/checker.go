@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/millrace/millrace/codec"
@@ -21,17 +20,17 @@ type checker struct {
 	granted map[codec.LeaderID][]codec.NodeID
 	// pasts maps a log id to its entry and everything before it, as first written on any node.
 	pasts map[codec.LogID]past
+	// reused has the other entries that restored leaders have written under some of those log ids.
+	reused map[codec.LogID][]past
 	// digests are the digests of those entries that nodes have sent.
 	digests map[naming]uint64
 	// imports are the states with which the cluster may begin.
 	imports map[codec.LogID]imported
-	// committed are the entries committed on any node and by the leaderships that committed them, in ascending order;
-	// both by index from 1. effects are the states of the state machine, ascending; memberships are the indexes of
-	// membership entries.
-	committed   []ghostEntry
-	by          []codec.LeaderID
-	effects     []effect
-	memberships []codec.Index
+	// history is the one of histories that has grown last. See [checker.historyOf] for that of a node.
+	*history
+	histories []*history
+	// excused is 1 for each promise whose breach was excused.
+	excused [PromiseEnd]int
 	// open are the written membership entries that may still be committed.
 	open []codec.LogID
 	seen map[codec.NodeID]*seen
@@ -58,6 +57,7 @@ type seen struct {
 	memberAt  codec.LogID
 	member    *codec.Membership // the membership at memberAt; nil before initialization
 	elections uint64
+	malformed uint64            // messages that the core has dropped
 	deadline  consensus.Instant // returned by the last step
 	flushed   uint64            // what was durable then: later flushes may move the deadline without a step
 	// restores is the leadership that this life may resume, or zero.
@@ -74,7 +74,9 @@ type seen struct {
 
 func (k *checker) init(s *run) {
 	*k = checker{s: s, leaders: map[codec.LeaderID]int{}, terms: map[codec.Term]codec.LeaderID{},
-		granted: map[codec.LeaderID][]codec.NodeID{}, pasts: map[codec.LogID]past{}, digests: map[naming]uint64{}, imports: map[codec.LogID]imported{}, seen: map[codec.NodeID]*seen{}}
+		granted: map[codec.LeaderID][]codec.NodeID{}, pasts: map[codec.LogID]past{}, digests: map[naming]uint64{}, imports: map[codec.LogID]imported{}, seen: map[codec.NodeID]*seen{},
+		reused: map[codec.LogID][]past{}, history: &history{}}
+	k.histories = []*history{k.history}
 }
 
 // started records a new life. Commit and applied indexes may be lower than before, the vote may not.
@@ -121,7 +123,7 @@ func (k *checker) step(n *node) {
 		k.s.violate("node %d: last entry %v, written %v", n.id, st.LastLog, n.ghost.mem.last())
 	case st.Commit > st.LastLog.Index:
 		k.s.violate("node %d: commit %d beyond the last entry %v", n.id, st.Commit, st.LastLog)
-	case st.Malformed > 0 && k.s.admin.earlierNodes == 0: // which may acknowledge entries of their own cluster
+	case st.Malformed > have.malformed && !k.mayLookMalformed(n):
 		k.s.violate("node %d dropped %d messages as malformed", n.id, st.Malformed)
 	case st.Disagreed > 0:
 		k.s.violate("node %d dropped %d messages of node %d for its vote mode", n.id, st.Disagreed, st.DisagreedWith)
@@ -142,23 +144,34 @@ func (k *checker) step(n *node) {
 		k.leading(n, have)
 	}
 	have.role, have.vote, have.commit = st.Role, st.Vote, st.Commit
+	have.malformed = st.Malformed
 	have.elections, have.deadline, have.flushed = st.Elections, n.out.Deadline, n.flushedSeq
+}
+
+// mayLookMalformed reports whether the message of a step may acknowledge an entry that its leader lacks: one of an earlier
+// cluster or of another history, or one that the leader has forgotten.
+func (k *checker) mayLookMalformed(n *node) bool {
+	if n.in.Kind != consensus.InputMessage {
+		return false
+	}
+	id := n.in.Message.Log
+	lost := k.historyWith(id, n) != nil && !k.historyOf(n).has(id)
+	return k.s.node(n.in.Peer).fromEarlierCluster || lost || k.excusesLogID(n, id.Leader)
 }
 
 // wrote checks log matching (Raft figure 3). f is the frame with the entries, before the chain of the entries before
 // them.
 func (k *checker) wrote(n *node, f codec.Frame, before uint64, entries []ghostEntry) {
 	for _, e := range entries {
-		p, ok := k.pasts[e.id]
+		p, known := k.pastOf(e)
 		switch {
-		case !ok:
-			p = past{before: before, chain: e.chain, kind: e.kind}
-			if e.kind == codec.EntryMembership {
-				p.membership = k.proposed(n, e, f)
-				k.open = append(k.open, e.id)
-			}
-			k.pasts[e.id] = p
-		case p.chain != e.chain || p.before != before:
+		case !known:
+			k.pasts[e.id] = k.newPast(n, e, f, before)
+		case p.chain == e.chain && p.before == before:
+		case k.excusesLogID(n, e.id.Leader):
+			k.reused[e.id] = append(k.reused[e.id], k.newPast(n, e, f, before))
+			k.times.forget(e.id)
+		default:
 			k.s.violate("node %d: %v is not the entry, or does not follow the log, that another node wrote under that id", n.id, e.id)
 		}
 		before = e.chain
@@ -168,35 +181,60 @@ func (k *checker) wrote(n *node, f codec.Frame, before uint64, entries []ghostEn
 	}
 }
 
+// newPast checks an entry that is written for the first time, and returns its record.
+func (k *checker) newPast(n *node, e ghostEntry, f codec.Frame, before uint64) past {
+	p := past{before: before, chain: e.chain, kind: e.kind}
+	if e.kind == codec.EntryMembership {
+		p.membership = k.proposed(n, e, f)
+		k.open = append(k.open, e.id)
+	}
+	return p
+}
+
+// pastOf returns the record of an entry. If that has none, it returns the first one with the entry's log id, if any.
+func (k *checker) pastOf(e ghostEntry) (past, bool) {
+	for _, p := range k.reused[e.id] {
+		if p.chain == e.chain {
+			return p, true
+		}
+	}
+	p, known := k.pasts[e.id]
+	return p, known
+}
+
+// membershipIn returns the membership of one of some entries, or nil for the zero log id.
+func (k *checker) membershipIn(entries []ghostEntry, id codec.LogID) *codec.Membership {
+	if id.IsZero() {
+		return nil
+	}
+	p, _ := k.pastOf(entries[id.Index-1])
+	return p.membership
+}
+
 // commits checks state machine safety: a committed entry stays at its index on all nodes, and every later leader has
 // it. A node that led before the step commits only entries that are durable on a write quorum.
 func (k *checker) commits(n *node, from, to codec.Index, led bool) {
-	if k.s.lenient && from > codec.Index(len(k.committed)) {
-		return // it continues from entries that were lost with an old disk image
-	}
 	if _, imported := k.imports[n.ghost.mem.entries[0].id]; imported && to == 1 {
 		return // the node may still replace its log
 	} else if imported && from == 1 {
 		from = 0
 	}
+	h := k.historyOf(n)
 	for i := from + 1; i <= to; i++ {
 		e := n.ghost.mem.entries[i-1]
-		if i > codec.Index(len(k.committed)) {
-			k.committed, k.by = append(k.committed, e), append(k.by, n.status.Vote.Leader)
-			if e.kind == codec.EntryMembership {
-				k.memberships = append(k.memberships, i)
-				k.s.tracef("membership of %v is committed: %v", e.id, describe(k.pasts[e.id].membership))
+		if i <= h.last() && !h.committed[i-1].is(e) {
+			if have := h.committed[i-1]; !k.excusesReplacement(have, n.status.Vote.Leader) {
+				k.s.violate("node %d commits %v, but another node has committed %v", n.id, e.id, have.id)
+				return
 			}
-			if i == 1 {
-				k.begins(e.id)
-			}
-			k.s.note(40, uint64(i), e.chain)
-		} else if have := k.committed[i-1]; have.id != e.id || have.chain != e.chain {
-			k.s.violate("node %d commits %v, but another node has committed %v", n.id, e.id, have.id)
-			return
+			h = k.branch(h, i-1)
+		}
+		if i > h.last() {
+			k.extend(h, e, n.status.Vote.Leader)
 		}
 	}
-	last := n.ghost.mem.entries[to-1].id
+	newest := n.ghost.mem.entries[to-1]
+	last := newest.id
 	if led {
 		if last.Leader != n.status.Vote.Leader {
 			k.s.violate("node %d as %v commits %v by counting", n.id, n.status.Vote, last)
@@ -204,10 +242,25 @@ func (k *checker) commits(n *node, from, to codec.Index, led bool) {
 		k.durable(n, last)
 	}
 	for _, o := range k.s.nodes {
-		if o.leads() && o.status.Vote.Leader.Compare(k.by[to-1]) > 0 && !o.ghost.mem.holds(last) {
-			k.s.violate("node %d commits %v, which the leader %v lacks, as %v did", n.id, last, o.status.Vote.Leader, k.by[to-1])
+		later := o.leads() && o.status.Vote.Leader.Compare(h.by[to-1]) > 0
+		if later && !o.ghost.mem.holds(last) && k.historyOf(o) == h && !k.mayLack(o, h, newest) {
+			k.s.violate("node %d commits %v, which the leader %v lacks, as %v did", n.id, last, o.status.Vote.Leader, h.by[to-1])
 		}
 	}
+}
+
+// extend records that a leadership has committed the next entry of a history.
+func (k *checker) extend(h *history, e ghostEntry, by codec.LeaderID) {
+	k.history = h
+	h.committed, h.by = append(h.committed, e), append(h.by, by)
+	if e.kind == codec.EntryMembership {
+		h.memberships = append(h.memberships, e.id.Index)
+		k.s.tracef("membership of %v is committed: %v", e.id, describe(k.membershipIn(h.committed, e.id)))
+	}
+	if e.id.Index == 1 {
+		k.begins(e.id)
+	}
+	k.s.note(40, uint64(e.id.Index), e.chain)
 }
 
 // durable checks that a write quorum of each config has an entry on disk. A config that the same step proposes does not
@@ -215,7 +268,7 @@ func (k *checker) commits(n *node, from, to codec.Index, led bool) {
 func (k *checker) durable(n *node, id codec.LogID) {
 	m := k.seen[n.id].member
 	if n.out.Write.Frame.Kind == codec.EntryMembership {
-		m = k.pasts[n.ghost.mem.memberBefore(1)].membership
+		m = k.membershipIn(n.ghost.mem.entries, n.ghost.mem.memberBefore(1))
 	}
 	if !writes(m, func(voter codec.NodeID) bool { return k.s.node(voter).promised(id, n) }) {
 		var holders []codec.NodeID
@@ -239,12 +292,6 @@ func (k *checker) disk(n *node) {
 	have.disk = n.ghost.disk.vote
 }
 
-// effect is the state of the state machine after an entry that changed it.
-type effect struct {
-	index codec.Index
-	hash  uint64
-}
-
 // feeds checks a frame for an applier: it must contain the next committed entries. Entries that change the state
 // machine are compared when applied.
 func (k *checker) feeds(n *node, meta *codec.FrameMeta) {
@@ -264,25 +311,15 @@ func (k *checker) effect(n *node, before codec.Index, m *machine) {
 	if n.fromEarlierCluster {
 		return
 	}
-	switch last := len(k.effects) - 1; {
+	h := k.historyOf(n)
+	switch last := len(h.effects) - 1; {
 	case m.index > n.fed || m.index <= before:
 		k.s.violate("node %d applies index %d after %d, fed %d", n.id, m.index, before, n.fed)
-	case last < 0 && before == 0 || last >= 0 && m.index > k.effects[last].index && before == k.effects[last].index:
-		k.effects = append(k.effects, effect{m.index, m.hash})
-	case k.stateAt(m.index) != effect{m.index, m.hash}:
+	case last < 0 && before == 0 || last >= 0 && m.index > h.effects[last].index && before == h.effects[last].index:
+		h.effects = append(h.effects, effect{m.index, m.hash})
+	case h.stateAt(m.index) != effect{m.index, m.hash}:
 		k.s.violate("node %d: the state at index %d differs from another node's, or an entry was skipped after %d", n.id, m.index, before)
 	}
-}
-
-func (k *checker) stateAt(i codec.Index) effect {
-	at, found := slices.BinarySearchFunc(k.effects, i, func(e effect, i codec.Index) int { return cmp.Compare(e.index, i) })
-	switch {
-	case found:
-		return k.effects[at]
-	case at == 0:
-		return effect{}
-	}
-	return k.effects[at-1]
 }
 
 // applied checks that an applier has skipped no entry that changes the state machine.
@@ -290,7 +327,7 @@ func (k *checker) applied(n *node) {
 	if n.witness || n.fromEarlierCluster || n.machine.index == 1 && n.appliedTo() == 1 && k.wasImported(n.machine.hash) {
 		return // several initial states may still be possible
 	}
-	if want := k.stateAt(max(n.appliedTo(), n.machine.resumed)); want != (effect{n.machine.index, n.machine.hash}) {
+	if want := k.historyOf(n).stateAt(max(n.appliedTo(), n.machine.resumed)); want != (effect{n.machine.index, n.machine.hash}) {
 		k.s.violate("node %d has applied %d, its state is that at %d, want that at %d", n.id, n.appliedTo(),
 			n.machine.index, want.index)
 	}
@@ -298,15 +335,14 @@ func (k *checker) applied(n *node) {
 
 // passes checks the id of a committed entry that goes to the applier, or that a witness skips.
 func (k *checker) passes(n *node, id codec.LogID, after codec.Index) {
-	i := id.Index
-	if i != after+1 || i > codec.Index(len(k.committed)) || i > n.out.Commit || k.committed[i-1].id != id {
+	if id.Index != after+1 || id.Index > n.out.Commit || !k.historyOf(n).has(id) {
 		k.s.violate("node %d applies or skips %v after index %d, commit %d", n.id, id, after, n.out.Commit)
 	}
 }
 
 // answered checks an entry whose client gets a success: it is committed, and applied here if this node proposed it.
 func (k *checker) answered(n *node, id codec.LogID, here bool) {
-	if here && id.Index > n.fed || id.Index > codec.Index(len(k.committed)) || k.committed[id.Index-1].id != id {
+	if (here && id.Index > n.fed) || k.historyWith(id, n) == nil {
 		k.s.violate("node %d answers %v, but the applier has entries up to %d", n.id, id, n.fed)
 	}
 }
@@ -323,7 +359,7 @@ func (k *checker) round(n *node) {
 	k.checkTicks(n)
 	g := n.member.Gauges(n.now)
 	k.parts(n, [4]int{n.intake.Bytes(), g.OpenBytes + n.applier.QueuedBytes(), g.ForwardedBytes, g.TakenBytes})
-	if g.Malformed > 0 && k.s.admin.earlierNodes == 0 {
+	if g.Malformed > n.member.Status().Malformed {
 		k.s.violate("node %d gets packets that are not for it", n.id)
 	}
 }
@@ -344,7 +380,7 @@ func (k *checker) removed(n *node, by codec.LogID) {
 	if p.membership != nil {
 		_, member = p.membership.Node(n.id)
 	}
-	if !written || member || by.Index > codec.Index(len(k.committed)) || k.committed[by.Index-1].id != by {
+	if !written || member || k.historyWith(by, n) == nil {
 		k.s.violate("node %d considers itself removed by %v, which is %s", n.id, by, describe(p.membership))
 	}
 	if at := n.member.Status().MemberAt; at.Index > by.Index {
@@ -353,7 +389,7 @@ func (k *checker) removed(n *node, by codec.LogID) {
 }
 
 // newest returns the newest committed membership, or nil.
-func (k *checker) newest() *codec.Membership { return k.pasts[k.newestID()].membership }
+func (k *checker) newest() *codec.Membership { return k.membershipIn(k.committed, k.newestID()) }
 
 // newestID returns the log id of that membership, or zero.
 func (k *checker) newestID() codec.LogID {

@@ -158,7 +158,7 @@ func (s *run) diskKnownToAll(n *node) bool {
 		}
 		named := codec.Node{}
 		if !at.IsZero() {
-			named, _ = s.check.pasts[at].membership.Node(n.id)
+			named, _ = s.check.membershipIn(o.ghost.mem.entries, at).Node(n.id)
 		}
 		return named.Incarnation != n.incarnation && (o.known[n.id] != n.incarnation || !named.Incarnation.IsZero())
 	})

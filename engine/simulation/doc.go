@@ -79,6 +79,13 @@
 // writes go on. With state machines on disk, writes must also succeed if the quorum needs a follower that lacks purged entries,
 // during a restore or after the leader's crash. A suite also fails if some class of faults occurred too rarely.
 //
+// # Exceptions
+//
+// No check is ever switched off. A disk that is restored from an older copy can break a [Promise], and a failed check is
+// excused only if a certain node has forgotten the promise that would have prevented it. A cluster that does not recover is a
+// fault of the engine, unless it has reached a [Limit] that the manual names. Such a run is abandoned, and a suite fails if
+// that happens to more than one run in a hundred. With -v it counts both kinds of exception.
+//
 // Not simulated: a change of compression during a run, clusters created by engine.Recover or ImportState, and the rate limits for
 // reading and writing snapshots. Nor are a repair after a lost log, a missing volume of snapshots, volumes with separate free
 // space, and a received snapshot that waits for the space of a purge. With several groups also not: emptied disks, imported
@@ -109,7 +116,8 @@
 //	workload.go, sessions.go, reads.go   clients, and the known outcome of their entries and reads
 //	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores
 //	ghost.go, quorums.go      the expected contents of a log; counting quorums by trying
-//	checker.go, check_*.go    the checks
+//	checker.go, check_*.go    the checks; history.go: the committed entries that they compare with
+//	excuses.go, limits.go     the exceptions
 //	heal.go, hangs.go, overload.go, backlog.go, rotten.go, lost_entries.go   the end of a run, in a healthy cluster
 //	slow_restore.go           the same, for a follower whose Restore takes long
 //	shrink.go, errors.go

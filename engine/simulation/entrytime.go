@@ -40,10 +40,7 @@ const (
 type entryTimes struct {
 	nodes map[codec.NodeID]*nodeTime
 
-	checkedTo codec.Index // last applied entry whose time was checked
-	applied   time.Time   // its time
-	timedFrom codec.Index // first applied entry with a time, 0 for none
-	newest    int64       // latest time that any leader has written
+	newest int64 // latest time that any leader has written
 	// firsts has the first entry with a time of each leader, until one is known to be applied.
 	firsts []codec.LogID
 
@@ -92,7 +89,7 @@ func (n *node) beginTime() (entryTime bool) {
 		t.nodes, t.jumped = map[codec.NodeID]*nodeTime{}, map[codec.NodeID]bool{}
 	}
 	t.nodes[n.id] = own
-	hasTime, chosen := !t.applied.IsZero(), n.lot(1)%3 == 0
+	hasTime, chosen := !s.check.time.IsZero(), n.lot(1)%3 == 0
 	alone := !slices.ContainsFunc(s.nodes, func(o *node) bool { return o != n && o.up })
 	switch fault := s.clockFault(); {
 	case fault == clockYearsAhead && hasTime && !chosen:
@@ -146,23 +143,23 @@ func (t *entryTimes) leadership(n *node, leader codec.LeaderID) *nodeTime {
 // timed checks that time has not gone back since the entry before, on the first node that applies
 // an entry. On the others it must be the same, since the state depends on it.
 func (k *checker) timed(n *node, e *codec.Entry) {
-	t := &k.times
-	if n.fromEarlierCluster || e.ID.Index <= t.checkedTo {
+	h := k.historyOf(n)
+	if n.fromEarlierCluster || e.ID.Index <= h.timedTo {
 		return
 	}
-	if e.Time.Before(t.applied) {
-		k.s.violate("entry %v has time %v, and one before it %v", e.ID, e.Time, t.applied)
+	if e.Time.Before(h.time) {
+		k.s.violate("entry %v has time %v, and one before it %v", e.ID, e.Time, h.time)
 	}
-	if t.timedFrom == 0 && !e.Time.IsZero() {
-		t.timedFrom = e.ID.Index
+	if h.timedFrom == 0 && !e.Time.IsZero() {
+		h.timedFrom = e.ID.Index
 	}
-	t.checkedTo, t.applied = e.ID.Index, e.Time
+	h.timedTo, h.time = e.ID.Index, e.Time
 }
 
 // checkTimeKept checks after a round that a node has not lost the time, for example in a snapshot.
 func (k *checker) checkTimeKept(n *node) {
-	from := k.times.timedFrom
-	if from != 0 && !k.s.lenient && !n.witness && n.appliedTo() >= from && n.applier.Time() == 0 {
+	from := k.historyOf(n).timedFrom
+	if from != 0 && !n.witness && n.appliedTo() >= from && n.applier.Time() == 0 {
 		k.s.violate("node %d has no time at index %d, although entry %d had one", n.id, n.appliedTo(), from)
 	}
 }
@@ -170,8 +167,7 @@ func (k *checker) checkTimeKept(n *node) {
 // checkTimeOfFrame checks a frame that a leader has just made: the time in it, or the time before it.
 func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 	meta := f.Meta()
-	_, known := k.pasts[meta.LastID()]
-	if known || k.s.shape.tick == 0 || k.s.lenient || meta.Leader.Node != n.id || !meta.Kind.Commands() {
+	if k.s.shape.tick == 0 || !k.isNew(n, meta.LastID()) || !meta.Kind.Commands() {
 		return
 	}
 	own := k.times.leadership(n, meta.Leader)
@@ -192,6 +188,12 @@ func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 	if !fresh && slices.ContainsFunc(k.times.firsts, n.ghost.mem.holds) {
 		k.s.violate("node %d proposes %v with an old time: its log has a time, and it has not just written one", n.id, meta.LastID())
 	}
+}
+
+// isNew reports whether a node that writes an entry has just made it. A restored leader may use a log id again.
+func (k *checker) isNew(n *node, id codec.LogID) bool {
+	_, known := k.pasts[id]
+	return id.Leader.Node == n.id && (!known || n.core.Leads())
 }
 
 // checkWrittenTime checks a time that a leader writes against the true time.
@@ -225,7 +227,7 @@ func (k *checker) checkWrittenTime(n *node, own *nodeTime, millis int64) {
 
 func (k *checker) noteWrittenTime(n *node, own *nodeTime, id codec.LogID, e *session.Entry) {
 	t := &k.times
-	if !own.wrote && t.applied.IsZero() {
+	if !own.wrote && k.time.IsZero() {
 		t.firsts = append(t.firsts, id)
 	}
 	t.newest, t.awaited = max(t.newest, int64(e.Answered)), false
@@ -238,10 +240,15 @@ func (k *checker) noteWrittenTime(n *node, own *nodeTime, id codec.LogID, e *ses
 	}
 }
 
+// forget is called when a restored leader writes another entry under a log id, which then no longer stands for a time.
+func (t *entryTimes) forget(id codec.LogID) {
+	t.firsts = slices.DeleteFunc(t.firsts, func(first codec.LogID) bool { return first == id })
+}
+
 // checkTicks checks after a round that a leader with nothing left to do owes no tick.
 func (k *checker) checkTicks(n *node) {
 	interval := k.s.shape.tick
-	if interval == 0 || k.s.lenient {
+	if interval == 0 {
 		return
 	}
 	if !n.leads() {

@@ -18,6 +18,8 @@ type ghostEntry struct {
 	chain uint64
 }
 
+func (e ghostEntry) is(other ghostEntry) bool { return e.id == other.id && e.chain == other.chain }
+
 // past is the entry under a log id and everything before it, as first written anywhere.
 type past struct {
 	before, chain uint64
@@ -46,6 +48,11 @@ func (g *ghostLog) holds(id codec.LogID) bool {
 		return id.IsZero()
 	}
 	return id.Index <= codec.Index(len(g.entries)) && g.entries[id.Index-1].id == id
+}
+
+// contains is [ghostLog.holds] for entries whose log id may have been used twice.
+func (g *ghostLog) contains(e ghostEntry) bool {
+	return g.holds(e.id) && g.chainAt(e.id.Index) == e.chain
 }
 
 func (g *ghostLog) chainAt(i codec.Index) uint64 {
@@ -185,6 +192,11 @@ func (k *checker) entriesOf(chain uint64, f codec.Frame) ([]ghostEntry, error) {
 	for i := range codec.Index(m.Count) {
 		id := codec.LogID{Leader: m.Leader, Index: m.First + i}
 		p, ok := k.pasts[id]
+		for _, again := range k.reused[id] {
+			if again.before == chain { // a header does not say which entry it stands for; its leader has the newest
+				p = again
+			}
+		}
 		if !ok || p.before != chain || p.kind != m.Kind {
 			return nil, fmt.Errorf("%w: the header of %v, which was not written there", ErrViolation, id)
 		}
@@ -192,17 +204,6 @@ func (k *checker) entriesOf(chain uint64, f codec.Frame) ([]ghostEntry, error) {
 		entries = append(entries, ghostEntry{id: id, kind: m.Kind, bare: true, chain: chain})
 	}
 	return entries, nil
-}
-
-func headersOf(chain uint64, f codec.Frame) []ghostEntry {
-	m := f.Meta()
-	entries := make([]ghostEntry, m.Count)
-	for i := range entries {
-		id := codec.LogID{Leader: m.Leader, Index: m.First + codec.Index(i)}
-		chain = chainWith(chain, &codec.Entry{ID: id, Kind: m.Kind})
-		entries[i] = ghostEntry{id: id, kind: m.Kind, bare: m.HeaderOnly, chain: chain}
-	}
-	return entries
 }
 
 func chainWith(chain uint64, e *codec.Entry) uint64 {

@@ -33,7 +33,7 @@ func (s *run) successors(l *node) (others []*node) {
 // hangHealthyLeader hangs the state machine of a healthy cluster's leader, and often those of all other nodes but one.
 func (s *run) hangHealthyLeader() {
 	r := s.faults.rolls[ClassHang]
-	if !s.faults.on[ClassHang] || s.shape.diskStall == 0 || s.lenient || s.failure != nil || s.givenUp {
+	if !s.faults.on[ClassHang] || s.shape.diskStall == 0 || s.over() {
 		return
 	}
 	l := s.leader()
@@ -62,7 +62,7 @@ func (s *run) answers(end int64, able func(*node) bool) {
 	}
 	s.loop(func() bool { return s.now > end || leads() })
 	if s.failure == nil && !leads() {
-		s.record("no node that can answer becomes leader, although there is one%s", s.describeNodes())
+		s.violate("no node that can answer becomes leader, although there is one%s", s.describeNodes())
 		return
 	}
 	s.freshWriteTo(able)
@@ -78,12 +78,12 @@ func (s *run) release() {
 // restartWithSlowState restarts the leader of a healthy cluster, whose state machine takes long to load. Another node
 // must lead meanwhile. The old leader may win one election after a split vote, but not two in a row.
 func (s *run) restartWithSlowState() {
-	if !s.faults.on[ClassReading] || s.lenient {
+	if !s.faults.on[ClassReading] {
 		return
 	}
 	for range 2 {
 		l := s.leader()
-		if s.failure != nil || s.givenUp || len(s.successors(l)) == 0 || l.disk.busy {
+		if s.over() || len(s.successors(l)) == 0 || l.disk.busy {
 			return
 		}
 		l.stop()
@@ -109,12 +109,12 @@ func (s *run) restartWithSlowState() {
 		}
 		s.within(8*s.shape.timeout, l.leads)
 		if l.leads() && l.load.hangs != 0 && l.transferred == l.status.Vote.Leader {
-			s.record("node %d gets the leadership while it is still loading its state", l.id)
+			s.violate("node %d gets the leadership while it is still loading its state", l.id)
 		}
 		s.release()
 		if first != l.id {
 			return
 		}
 	}
-	s.record("a node that is still loading its state is elected twice in a row")
+	s.violate("a node that is still loading its state is elected twice in a row")
 }

@@ -3,13 +3,11 @@ package simulation
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -27,7 +25,7 @@ func (n *node) leads() bool {
 // heal ends all faults and expects a healthy cluster: one leader, successful writes, equal logs and states, every
 // acknowledged write in place, and nothing pending.
 func (s *cluster) heal() {
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	s.tracef("all faults end")
@@ -67,12 +65,12 @@ func (s *cluster) heal() {
 
 // recover expects a healthy group after the faults.
 func (s *run) recover() {
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	if s.lacksQuorum() {
-		if s.givenUp = s.lenient || s.needsRefusedNode(); !s.givenUp { // a node may find only now that committed entries are lost, and stop
-			s.record("too many nodes were lost for %v", describe(s.check.newest()))
+		if s.abandoned = s.limitReached(); s.abandoned == LimitNone {
+			s.violate("too many nodes were lost for %v", describe(s.check.newest()))
 		}
 		return
 	}
@@ -83,7 +81,7 @@ func (s *run) recover() {
 	// A leader that was paused or isolated considers itself the leader until it hears of another.
 	s.within(4*2*s.shape.timeout, func() bool { return false })
 	s.await("a leader that everybody follows", s.settled)
-	if s.givenUp {
+	if s.over() {
 		return
 	}
 	for range freshWrites {
@@ -115,9 +113,23 @@ func (n *node) endFaults() {
 	n.s.admin.put(n, consensus.Input{Kind: consensus.InputSwitch, Switches: n.switches}, func(bool, error) {})
 }
 
-// await runs until so is true, or fails after a timeout. A node that must catch up from the beginning gets enough time
-// to receive every frame.
+// await runs until so is true, or fails after a timeout. See limits.go for the exceptions.
 func (s *run) await(what string, so func() bool) {
+	s.runUntil(so)
+	if !s.over() && !so() && s.liftFloors() {
+		s.runUntil(so)
+	}
+	if s.over() || so() {
+		return
+	}
+	if s.abandoned = s.limitReached(); s.abandoned == LimitNone {
+		s.violate("%d election timeouts after the faults ended there is not yet %s: %s%s", healTimeouts, what, s.remainingProblem(), s.describeNodes())
+	}
+}
+
+// runUntil runs until so is true, no events are left, or the time for a recovery is over. A node that must catch up from
+// the beginning gets enough time to receive every frame.
+func (s *run) runUntil(so func() bool) {
 	end := s.now + healTimeouts*2*int64(s.shape.timeout) + int64(len(s.check.pasts))*int64(8*s.shape.delay+8*s.shape.flush)
 	next := s.now
 	s.loop(func() bool {
@@ -129,68 +141,11 @@ func (s *run) await(what string, so func() bool) {
 		}
 		return so() || s.now > end
 	})
-	switch {
-	case s.failure != nil || s.givenUp || so():
-	case s.check.cannotBegin(), s.needsRefusedNode(), s.snapshotDeadlock(), s.lenient && slices.ContainsFunc(s.nodes, func(n *node) bool { return n.refused }):
-		// Nodes with different beginnings reject each other, and neither side has a quorum.
-		s.givenUp = true
-	case s.lenient && (s.lacksQuorum() || s.waitsForLostNodes() || s.onlyWitnessHasEntry()): // a node has only now found that committed entries are lost
-		s.givenUp = true
-	default: // also if no events are left
-		s.record("%d election timeouts after the faults ended there is not yet %s: %s%s", healTimeouts, what, s.remainingProblem(), s.describeNodes())
-	}
 }
 
-// lacksQuorum reports whether too few nodes are left for the newest membership. If disks were restored from older
-// copies, a node that lost its disk may have been the last with some entry, and the newest membership may be one that
-// was lost.
+// lacksQuorum reports whether too few nodes are left for the newest membership.
 func (s *run) lacksQuorum() bool {
-	there := func(id codec.NodeID) bool { return !s.node(id).lost() && !(s.lenient && s.node(id).snapshotDamaged) }
-	tooFew := func(m *codec.Membership) bool { return m != nil && (!elects(m, there) || !writes(m, there)) }
-	return tooFew(s.check.newest()) || s.lenient && slices.ContainsFunc(s.inForce(), tooFew)
-}
-
-// needsRefusedNode reports whether a membership in use, committed or not, needs a node that is refused because it built
-// on another beginning.
-func (s *run) needsRefusedNode() bool {
-	admitted := func(id codec.NodeID) bool { return !s.check.onOtherBeginning(s.node(id)) }
-	return slices.ContainsFunc(s.inForce(), func(m *codec.Membership) bool { return m != nil && (!elects(m, admitted) || !writes(m, admitted)) })
-}
-
-// waitsForLostNodes reports whether nodes with restored disks wait for lost ones that may know of later entries.
-func (s *run) waitsForLostNodes() bool {
-	return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.up && n.status.WentBack })
-}
-
-// snapshotDeadlock reports whether a node waits for a snapshot that its leader can't take: none is taken while a state is
-// restored through the log, and that can't complete without the node. The node has an obsolete import, or the leader's newest
-// snapshot is damaged.
-//
-// With state machines on disk, any node may need that snapshot, also while the leader rebuilds its sessions. Only nodes of level 3
-// get out of that, and only under a leader that remains a voter.
-func (s *run) snapshotDeadlock() bool {
-	if l := s.leader(); l != nil && s.opts.OnDisk && (l.snaps.State().Collecting || l.fed < l.machine.resumed) {
-		tooOld := func(out snapshots.SendState) bool { return min(l.level, s.node(out.Peer).level) < codec.Level3 }
-		sending, configs := l.snaps.State().Sending, l.core.Membership().Configs
-		leaves := !slices.Contains(configs[len(configs)-1].Voters, l.id)
-		if slices.ContainsFunc(sending, tooOld) || (leaves && len(sending) > 0) {
-			return true
-		}
-	}
-	return s.faults.on[ClassRestore] && slices.ContainsFunc(s.nodes, func(n *node) bool {
-		return n.up && n.status.WantsSnapshot && len(n.ghost.mem.entries) == 1 && s.check.provisional(&n.ghost.mem) ||
-			n.leads() && n.snapshotDamaged && n.snaps.State().Collecting
-	})
-}
-
-// onlyWitnessHasEntry reports whether only a witness still knows of an entry whose other copies are lost. It then votes
-// for no other node.
-func (s *run) onlyWitnessHasEntry() bool {
-	return slices.ContainsFunc(s.nodes, func(w *node) bool {
-		return w.up && w.witness && !slices.ContainsFunc(s.nodes, func(n *node) bool {
-			return n.up && !n.lost() && !n.witness && n.ghost.mem.last().Compare(w.status.LastLog) >= 0
-		})
-	})
+	return !hasQuorums(s.check.newest(), func(id codec.NodeID) bool { return !s.node(id).lost() })
 }
 
 func (s *run) describeNodes() string {
@@ -234,18 +189,12 @@ func (s *run) newestLeader() *node {
 	return newest
 }
 
-// member reports whether a node belongs to the newest committed membership and has its disk. If committed entries were
-// lost with a restored disk, the newest leader's membership counts.
+// member reports whether a node belongs to the newest committed membership, has its disk, and has not diverged.
 func (s *run) member(n *node) bool {
-	m := s.check.newest()
-	if s.lenient && s.rejectedAsDiverged(n) {
+	if s.rejectedAsDiverged(n) {
 		return false
 	}
-	if s.lenient {
-		if l := s.newestLeader(); l != nil {
-			m = s.check.seen[l.id].member
-		}
-	}
+	m := s.check.newest()
 	if m == nil {
 		_, ok := s.shape.membership.Node(n.id)
 		return ok && !n.lost()
@@ -266,20 +215,20 @@ func (s *run) freshWriteTo(able func(*node) bool) {
 			l := s.leader()
 			return l != nil && able(l)
 		})
-		if s.failure != nil || s.givenUp {
+		if s.over() {
 			return
 		}
 		number := s.workload.add(op{})
 		s.workload.submit(s.leader(), number)
 		s.await("an answer to a fresh write", func() bool { return s.workload.ops[number].outcome != waiting })
-		if s.givenUp {
+		if s.over() {
 			return
 		}
 		if outcome = s.workload.ops[number].outcome; outcome == acked {
 			return
 		}
 	}
-	s.record("a new write in a healthy cluster ends as %d", outcome)
+	s.violate("a new write in a healthy cluster ends as %d", outcome)
 }
 
 // freshRead reads from a node and waits for the answer. A leader may refuse it during a transfer.
@@ -293,11 +242,11 @@ func (s *run) freshRead(n *node) {
 			}
 			return answered
 		})
-		if ok || s.failure != nil || s.givenUp {
+		if ok || s.over() {
 			return
 		}
 	}
-	s.record("node %d answers no read in a healthy cluster", n.id)
+	s.violate("node %d answers no read in a healthy cluster", n.id)
 }
 
 func (s *run) settled() bool { return s.remainingProblem() == "" }
@@ -370,7 +319,7 @@ func (s *run) promotes(m *codec.Membership) bool {
 
 // finally compares the nodes with each other and with what clients were told.
 func (s *run) finally() {
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	first := s.leader()
@@ -381,12 +330,13 @@ func (s *run) finally() {
 		}
 		last := n.ghost.disk.last().Index
 		same := n.witness || n.machine.index == first.machine.index && n.machine.hash == first.machine.hash && bytes.Equal(n.sessions(), first.sessions())
-		if !s.lenient && n.ghost.disk.chainAt(last) != first.ghost.disk.chainAt(first.ghost.disk.last().Index) || !same {
-			s.record("nodes %d and %d differ: state %+v and %+v, or their sessions", n.id, first.id, n.machine.index, first.machine.index)
+		if n.ghost.disk.chainAt(last) != first.ghost.disk.chainAt(first.ghost.disk.last().Index) || !same {
+			s.violate("nodes %d and %d differ: state %+v and %+v, or their sessions", n.id, first.id, n.machine.index, first.machine.index)
 		}
 	}
+	h := s.check.historyOf(first)
 	for serial, o := range s.workload.ops {
-		if o.outcome == acked && (o.index == 0 || o.index > first.fed) {
+		if o.outcome == acked && h.isKept(o.at) && (o.at.index == 0 || o.at.index > first.fed) {
 			s.violate("entry %d was acknowledged and is missing", serial)
 		}
 	}

@@ -16,9 +16,9 @@ import (
 // checks continue and the restore must merely be detected. After the run the leader, or another node, of the healthy
 // cluster is usually restored once more.
 //
-// With [ClassReversion] committed entries and votes may be lost, and two nodes may be restored at a time. Only the end
-// of the run is checked: a node with committed entries that the leader lacks must have stopped, and the others must
-// have equal states. Not even that is checked if too few nodes are left.
+// With [ClassReversion] committed entries and votes may be lost, and two nodes may be restored at a time. The checks
+// continue too, with the exceptions in excuses.go. In the end, a node with committed entries that the leader lacks must
+// have stopped or be refused, and the others must have equal states.
 
 // image is an earlier state of a host's disk, with what its nodes had promised.
 type image struct {
@@ -127,8 +127,7 @@ func (f *faults) olderDisk(n *node, may func(*node) bool) *node {
 	return nil
 }
 
-// revert takes an image of a disk or restores one. The node then breaks earlier promises, so only the liveness of the
-// run is checked.
+// revert takes an image of a disk or restores one. The node may then break earlier promises.
 func (f *faults) revert(r *rand.Rand, n *node) bool {
 	if n = f.olderDisk(n, (*node).revertible); n == nil {
 		return false
@@ -142,7 +141,7 @@ func (f *faults) revert(r *rand.Rand, n *node) bool {
 	}
 	for _, o := range back {
 		o.crash(r, false)
-		o.restoreImage()
+		o.restoreWithLoss()
 		o.startLater()
 	}
 	return true
@@ -211,11 +210,10 @@ func (n *node) replaceable() bool {
 // ids.
 func (s *run) reuseLogIDs() {
 	l := s.leader()
-	if !s.reverts() || s.failure != nil || s.givenUp || l == nil || l.disk.busy {
+	if !s.reverts() || s.over() || l == nil || l.disk.busy {
 		return
 	}
 	m, r := s.check.seen[l.id].member, s.faults.rolls[ClassReversion]
-	s.lenient = true // log ids are used twice
 	at := slices.IndexFunc(s.nodes, func(o *node) bool { return o != l && s.member(o) && ordinaryVoter(m, o.id) })
 	alone := elects(m, oneOf(l.id)) || writes(m, oneOf(l.id)) // it would commit before a peer can tell it
 	if at < 0 || alone || !ordinaryVoter(m, l.id) || slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return o.Witness }) {
@@ -261,7 +259,7 @@ func (s *run) reuseLogIDs() {
 	s.within(s.shape.timeout/3, func() bool { return one.ghost.disk.last().Index > before+1 })
 	s.tracef("only node %d has received entries up to %v", one.id, one.ghost.disk.last())
 	l.crash(r, true)
-	l.restoreImage()
+	l.restoreWithLoss()
 	cutOthers(-1)
 	apart := r.IntN(2) // otherwise the peer may answer a message that was sent before the new entries
 	cut(one, apart)
@@ -282,16 +280,7 @@ func (s *run) reuseLogIDs() {
 // rejectedAsDiverged reports whether a node was rejected for its log, and that log really diverged from the leader's.
 func (s *run) rejectedAsDiverged(n *node) bool {
 	l := s.newestLeader()
-	if !n.refused || l == nil || l == n {
-		return false
-	}
-	ours, theirs := n.ghost.disk.entries, l.ghost.mem.entries
-	for i := range min(len(ours), len(theirs)) {
-		if same := ours[i].id == theirs[i].id; same && ours[i].chain != theirs[i].chain || !same && codec.Index(i) < n.status.Commit {
-			return true
-		}
-	}
-	return false
+	return n.refused && l != nil && s.check.contradicts(n, l)
 }
 
 // setBackHealthyNode restores a node of a healthy cluster, usually the leader, to a clean close or a crash. Peers that
@@ -302,7 +291,7 @@ func (s *run) setBackHealthyNode() {
 		return
 	}
 	s.await("equal logs before a node is closed", s.settled)
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	n := s.leader()
@@ -323,7 +312,7 @@ func (s *run) setBackHealthyNode() {
 	for range 1 + r.IntN(2) {
 		s.await("a leader after a node was started again", s.settled)
 		s.freshWrite()
-		if s.failure != nil || s.givenUp {
+		if s.over() {
 			return
 		}
 		if r.IntN(2) == 0 {
@@ -332,7 +321,7 @@ func (s *run) setBackHealthyNode() {
 		}
 	}
 	s.await("equal logs before a node goes back", s.settled)
-	if s.failure != nil || s.givenUp || !n.mayGoBack(func(o *node) bool { return o.replaceable() && o.s.survives(o.s.check.newest(), o) }) {
+	if s.over() || !n.mayGoBack(func(o *node) bool { return o.replaceable() && o.s.survives(o.s.check.newest(), o) }) {
 		return
 	}
 	knows, life := map[*node]bool{}, n.image.nodes[slices.Index(n.members, n)].life
@@ -343,6 +332,6 @@ func (s *run) setBackHealthyNode() {
 	s.restartWithImage(r, n.host)
 	s.await("equal logs after a node went back", s.settled)
 	if l := s.leader(); s.failure == nil && knows[l] && !n.informed { // others may not have heard from the node yet
-		s.record("node %d has an older copy of its disk, and its leader %d has not noticed", n.id, l.id)
+		s.violate("node %d has an older copy of its disk, and its leader %d has not noticed", n.id, l.id)
 	}
 }

@@ -39,7 +39,7 @@ func (s *run) earlier(r *rand.Rand) map[codec.NodeID]*vfs.Mem {
 		}
 	}
 	if e.failure != nil {
-		s.record("in an earlier cluster: %v", e.failure)
+		s.violate("in an earlier cluster: %v", e.failure)
 	}
 	return disks
 }
@@ -93,7 +93,7 @@ func (a *admin) joinWithLeftovers(r *rand.Rand) bool {
 	if whole {
 		n.disk.mem = from.Crash(vfs.KeepAll())
 	} else if err := copySnapshots(n.disk.mem, from); err != nil {
-		s.record("snapshots can't be copied: %v", err)
+		s.violate("snapshots can't be copied: %v", err)
 	}
 	s.tracef("node %d joins with files of an earlier cluster, whole directory: %v", n.id, whole)
 	n.start()
@@ -191,7 +191,7 @@ func (n *node) isTaken(w *codec.LogWrite) bool {
 // elect it too, since a vote does not compare logs, but none of them takes its entries or its snapshot.
 func (k *checker) checkEarlierNode(n *node) {
 	if n.status.Role == consensus.Leader && !n.isItsOwnCluster() && n.machine.index > 0 && k.stateAt(n.appliedTo()) == (effect{n.machine.index, n.machine.hash}) {
-		k.s.givenUp = true
+		k.s.abandoned = LimitStrayLeader
 	}
 }
 
@@ -201,7 +201,7 @@ func (k *checker) showed(n *node, shows codec.Index) {
 	known := func(o *node) bool { return o.up && !o.witness && !o.fromEarlierCluster && o.appliedTo() >= shows }
 	same := func(o *node) bool { return known(o) && shown == effect{o.machine.index, o.machine.hash} }
 	if n.fromEarlierCluster && shown != k.stateAt(shows) && slices.ContainsFunc(k.s.nodes, known) && !slices.ContainsFunc(k.s.nodes, same) {
-		k.s.record("node %d, which has files of an earlier cluster, returns the state at %d, which is not the cluster's", n.id, shows)
+		k.s.violate("node %d, which has files of an earlier cluster, returns the state at %d, which is not the cluster's", n.id, shows)
 	}
 }
 
@@ -213,7 +213,7 @@ func (k *checker) taken(leader *node) {
 			continue
 		}
 		if n.appliedTo() >= leader.machine.index && n.machine.hash != leader.machine.hash && !n.status.WantsSnapshot {
-			k.s.record("node %d, which has files of an earlier cluster, follows node %d with another state", n.id, leader.id)
+			k.s.violate("node %d, which has files of an earlier cluster, follows node %d with another state", n.id, leader.id)
 		}
 	}
 }
@@ -221,7 +221,7 @@ func (k *checker) taken(leader *node) {
 // toldOfRemoval checks that a member of this cluster tells such a node only of its removal from this cluster.
 func (k *checker) toldOfRemoval(n *node, by codec.NodeID) {
 	if o := k.s.node(by); !o.fromEarlierCluster && !k.everMember(n.id) {
-		k.s.record("node %d, which has files of an earlier cluster, is told by node %d of its removal from this one, to which it never belonged", n.id, by)
+		k.s.violate("node %d, which has files of an earlier cluster, is told by node %d of its removal from this one, to which it never belonged", n.id, by)
 	}
 }
 

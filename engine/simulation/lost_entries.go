@@ -7,18 +7,17 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// A healthy cluster loses entries with restored disks, in the ways that rules 7 and 8 of package peers promise to survive. The
-// restored nodes break their earlier promises, so the usual checks stop. Only one thing counts: every later leader has the entry
-// that was acknowledged.
+// A healthy cluster loses entries with restored disks, in the ways that rules 7 and 8 of package peers promise to survive. So
+// although the restored nodes have an excuse, every later leader must have the entry that was acknowledged.
 
 // loseAcknowledged runs one of three cases at the end of a run, then one with an entry that is not committed, and one
 // with a restored leader. Some runs give up a log on purpose instead.
 func (s *run) loseAcknowledged() {
-	if s.lenient || s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
+	if s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
 		return
 	}
 	s.await("equal logs before entries are lost", s.settled)
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	l, others, m := s.restorable()
@@ -36,10 +35,10 @@ func (s *run) loseAcknowledged() {
 	default:
 		s.restoreAllButOne(l, others, m)
 	}
-	if s.failure == nil && !s.givenUp && s.settled() {
+	if !s.over() && s.settled() {
 		s.restoreBeforeCommit()
 	}
-	if s.failure == nil && !s.givenUp && s.settled() {
+	if !s.over() && s.settled() {
 		s.restoreLeaderBesideLaggards()
 	}
 }
@@ -79,9 +78,8 @@ func (s *run) restoreBeforeCommit() {
 	}
 	s.within(s.shape.timeout/2, acknowledged)
 	if acknowledged() && !restored.unfitForRestore(l) {
-		s.lenient = true
 		restored.crash(r, false)
-		restored.restoreImage()
+		restored.restoreWithLoss()
 		restored.start()
 	}
 	s.cutBetween([]*node{l}, others, -1)
@@ -103,7 +101,7 @@ func (s *run) restoreAllButOne(l *node, followers []*node, m *codec.Membership) 
 	r := s.faults.rolls[ClassSetBack]
 	for _, n := range restored {
 		n.crash(r, false)
-		n.restoreImage()
+		n.restoreWithLoss()
 	}
 	s.within(4*s.shape.timeout, func() bool { return false })
 	knowsMore := func(n *node) bool { return s.member(n) && n.up && n.status.Commit > intact.status.LastLog.Index }
@@ -118,7 +116,7 @@ func (s *run) restoreAllButOne(l *node, followers []*node, m *codec.Membership) 
 	}
 	s.within(10*s.shape.timeout, func() bool { return s.leadsWithout(entry) != nil }) // the voters may rightly elect nobody
 	if n := s.leadsWithout(entry); n != nil {
-		s.record("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
+		s.violate("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
 	}
 }
 
@@ -132,7 +130,7 @@ func (s *run) restoreAllFollowers(l *node, followers []*node) {
 	r := s.faults.rolls[ClassSetBack]
 	for _, n := range followers {
 		n.crash(r, false)
-		n.restoreImage()
+		n.restoreWithLoss()
 	}
 	s.within(8*s.shape.timeout, func() bool { return false })
 	for _, n := range followers {
@@ -155,7 +153,7 @@ func (s *run) restartAfterToldOfLoss(l *node, followers []*node, m *codec.Member
 	if ok {
 		s.net.starved = restored.id
 		restored.crash(r, false)
-		restored.restoreImage()
+		restored.restoreWithLoss()
 		restored.start()
 		s.within(4*s.shape.timeout, func() bool { return restored.informed && !restored.disk.busy })
 	}
@@ -200,7 +198,7 @@ func (s *run) restoreLeaderBesideLaggards() {
 		return
 	}
 	l.crash(s.faults.rolls[ClassSetBack], false)
-	l.restoreImage()
+	l.restoreWithLoss()
 	l.start()
 	told := func() bool { return l.up && l.member.Standing().Floor.Entry.Compare(entry) >= 0 }
 	s.within(4*s.shape.timeout, told)
@@ -245,7 +243,7 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 	allHold := func() bool {
 		o := &s.workload.ops[number]
 		return o.outcome == acked && !slices.ContainsFunc(l.core.Held(), func(held consensus.Held) bool {
-			return held.Index < o.index && slices.Contains(nodes, s.node(held.Node))
+			return held.Index < o.at.index && slices.Contains(nodes, s.node(held.Node))
 		})
 	}
 	s.within(s.shape.timeout, allHold)
@@ -253,9 +251,8 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 	if s.failure != nil || !allHold() || l.status.Vote != leadership || slices.ContainsFunc(nodes, unfit) {
 		return codec.LogID{}, false
 	}
-	s.lenient = true
 	s.outlasted++
-	return l.ghost.mem.entries[s.workload.ops[number].index-1].id, true
+	return l.ghost.mem.entries[s.workload.ops[number].at.index-1].id, true
 }
 
 // unfitForRestore reports whether a node has no usable image, or its leader remembers no epoch by which to notice a restore.
@@ -285,13 +282,14 @@ func (s *run) leadsWithout(entry codec.LogID) *node {
 
 // keeps expects the cluster to recover, and no node to lead without an acknowledged entry meanwhile.
 func (s *run) keeps(entry codec.LogID, although string) {
+	lifts := s.lifts
 	s.await("equal logs after "+although, func() bool {
 		if n := s.leadsWithout(entry); n != nil {
-			s.record("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
+			s.violate("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
 		}
 		return s.settled()
 	})
-	if s.givenUp {
-		s.record("the cluster does not recover after entry %v was lost; %s%s", entry, although, s.describeNodes())
+	if s.abandoned != LimitNone || s.lifts > lifts {
+		s.violate("the cluster does not recover after entry %v was lost; %s%s", entry, although, s.describeNodes())
 	}
 }

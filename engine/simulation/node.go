@@ -34,6 +34,7 @@ type node struct {
 	otherBeginning bool           // its log builds on a beginning that is not the cluster's
 	gone           bool           // never returns, unless its group returns to its host
 	switchedOff    bool           // gone because it had left, with its log intact
+	lapses         []lapse        // restores of its disk that may have broken promises
 	lostLog        *ghostLog      // former contents of a lost disk
 	removal        uint64         // write that removes its group from the log, 0 for none
 	removed        bool           // it is durable
@@ -318,7 +319,7 @@ func (n *node) fail(err error) {
 		n.s.tracef("node %d, which has files of an earlier cluster, stops for good: %v", n.id, err)
 		n.leave()
 		return
-	case (n.s.lenient || n.s.check.onUnconfirmedBeginning(n)) && errors.Is(err, consensus.ErrCommittedConflict), n.disk.damaged && errors.Is(err, codec.ErrCorrupt):
+	case errors.Is(err, consensus.ErrCommittedConflict) && n.mayConflict(), n.disk.damaged && errors.Is(err, codec.ErrCorrupt):
 		n.s.tracef("node %d stops for good: %v", n.id, err)
 		n.refused = n.refused || errors.Is(err, consensus.ErrCommittedConflict)
 		n.leave()
@@ -332,6 +333,12 @@ func (n *node) fail(err error) {
 	}
 	n.s.tracef("node %d stops: %v", n.id, err)
 	n.startLater()
+}
+
+// mayConflict reports whether a leader can contradict entries that the node takes for committed.
+func (n *node) mayConflict() bool {
+	k := &n.s.check
+	return k.onUnconfirmedBeginning(n) || slices.ContainsFunc(n.s.nodes, func(o *node) bool { return k.contradicts(n, o) })
 }
 
 // call is a pending request to a node.

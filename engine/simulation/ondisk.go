@@ -199,13 +199,15 @@ func (n *node) expectSessions() (check func()) {
 	if !n.s.opts.OnDisk || n.witness || n.member.Failure() != nil {
 		return func() {}
 	}
-	hasClients, before := false, n.snaps.State()
+	hasClients, before, from := false, n.snaps.State(), n.appliedTo()
 	n.applier.Capture(func(c pipeline.Captured, err error) {
 		hasClients = err == nil && n.sessionTable(c.Sessions).HasClients()
 	})
 	return func() {
 		n.snaps.noteDurable()
-		restoring := before.Installing || before.Collecting || n.snaps.State().Collecting || n.status.WantsSnapshot
+		isRestore := func(e ghostEntry) bool { return e.kind == codec.EntryRestore }
+		opened := slices.ContainsFunc(n.ghost.mem.entries[from:n.appliedTo()], isRestore)
+		restoring := before.Installing || before.Collecting || opened || n.status.WantsSnapshot
 		switch {
 		case !hasClients || restoring || n.snaps.metDiskFault || n.ending:
 		case n.snaps.durable < n.appliedTo() && !n.snapshotDamaged:
@@ -219,11 +221,11 @@ func (n *node) expectSessions() (check func()) {
 // needPeerThatIsBehind makes the quorum of a healthy cluster depend on a follower that lacks purged entries, at a time when the
 // leader can take no snapshot: during a restore, or after a crash. Writes must succeed all the same.
 func (s *run) needPeerThatIsBehind() {
-	if !s.opts.OnDisk || s.lenient || s.mixesLevels() || len(s.groups) > 1 {
+	if !s.opts.OnDisk || s.mixesLevels() || len(s.groups) > 1 {
 		return
 	}
 	s.await("equal logs before a follower is left behind", s.settled)
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	l, r := s.leader(), s.faults.rolls[ClassRestore]

@@ -111,12 +111,12 @@ func (s *run) pass(d time.Duration) { s.within(d, func() bool { return false }) 
 // overload runs one of the cases in a healthy cluster. Another leader would start with an empty window and refuse what
 // waits, so a case counts only if the leader stays.
 func (s *run) overload() {
-	if !s.shape.overloads || s.lenient || s.failure != nil || s.givenUp {
+	if !s.shape.overloads || s.over() {
 		return
 	}
 	s.pass(11 * time.Second) // the leader forgets how fast the cluster was
 	s.await("equal logs before an overload", s.settled)
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	l := s.leader()
@@ -145,7 +145,7 @@ func (s *run) overload() {
 		problem = s.outpace(l, followers[s.workload.rng.IntN(len(followers))], which == 3)
 	}
 	if s.overloads++; problem != "" && l.leads() && l.status.Vote == vote {
-		s.record("%s", problem)
+		s.violate("%s", problem)
 	}
 	for _, n := range s.nodes {
 		s.net.link(l.id, n.id).rate, s.net.link(n.id, l.id).rate = 0, 0

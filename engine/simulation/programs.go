@@ -35,7 +35,7 @@ func (m *machine) Digest() uint64 { return m.skew(mix(m.hash, uint64(m.index))) 
 
 // answer returns the answer to an entry. Answers in sessions are correct, because snapshots contain them.
 func (m *machine) answer(at codec.Index) uint64 {
-	committed := m.n.s.check.committed // which is incomplete if nodes lose acknowledged data
+	committed := m.n.s.check.historyOf(m.n).committed // a node of an earlier cluster may be ahead of it
 	if int(at) <= len(committed) && committed[at-1].kind == codec.EntryNormal {
 		m.plain = at
 		return m.skew(uint64(at))
@@ -101,7 +101,7 @@ func (s *run) awaitSameVersion() {
 		s.await("the same state machine everywhere", func() bool {
 			return s.settled() && !s.workload.pending() && (s.unnoticed() == "" || !s.comparable())
 		})
-		if s.failure != nil || s.givenUp || s.unnoticed() == "" {
+		if s.over() || s.unnoticed() == "" {
 			return
 		}
 		s.freshWrite()

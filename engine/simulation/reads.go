@@ -12,7 +12,7 @@ import (
 type reading struct {
 	// floor is the lowest index that the answer may show. Everything up to it had been acknowledged or shown to a
 	// client when the read was requested.
-	floor codec.Index
+	floor point
 	lease bool        // requested with the leader's lease; after the answer: confirmed by it
 	index codec.Index // read index, which must be applied first
 	done  func(ok bool)
@@ -20,8 +20,9 @@ type reading struct {
 }
 
 func (w *workload) read(n *node, lease bool, done func(ok bool)) {
-	r := &reading{floor: max(w.ackedTo, w.shown), lease: lease, done: done}
-	w.s.note(31, uint64(n.id), uint64(r.floor))
+	h := w.s.check.history
+	r := &reading{floor: point{max(h.ackedTo, h.shownTo), h}, lease: lease, done: done}
+	w.s.note(31, uint64(n.id), uint64(r.floor.index))
 	if !n.up || n.witness || len(n.reads) > 16 && !w.s.healing { // some reads may wait for entries that were lost with an old disk image
 		done(false)
 		return
@@ -109,10 +110,11 @@ func (w *workload) showed(n *node, r *reading, shows codec.Index) {
 	if n.isItsOwnCluster() {
 		return
 	}
-	if shows < r.floor {
+	h := w.s.check.historyOf(n)
+	if floor := h.keeps(r.floor); shows < floor {
 		w.s.violate("node %d answers a read with the state at %d (confirmed %d, by the lease: %v), but %d had been acknowledged or read before the request",
-			n.id, shows, r.index, r.lease, r.floor)
+			n.id, shows, r.index, r.lease, floor)
 	}
 	w.s.check.showed(n, shows)
-	w.shown = max(w.shown, shows)
+	h.shownTo = max(h.shownTo, shows)
 }

@@ -205,7 +205,7 @@ func (s *run) repairHealthyFollower() {
 		return
 	}
 	s.await("equal logs before a repair", s.settled)
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	r, n, hosts := s.faults.rolls[ClassRepair], s.dispensableFollower(s.leader()), len(s.hosts)
@@ -238,7 +238,7 @@ func (s *run) repairHealthyFollower() {
 func (s *run) addRepaired(n *node) {
 	for range attemptsMax {
 		s.await("equal logs before a repaired node joins", s.settled)
-		if s.failure != nil || s.givenUp || s.member(n) {
+		if s.over() || s.member(n) {
 			return
 		}
 		l, answered := s.leader(), false
@@ -247,7 +247,7 @@ func (s *run) addRepaired(n *node) {
 		s.admin.put(l, consensus.Input{Kind: consensus.InputChange, Membership: &want}, func(bool, error) { answered = true })
 		s.await("an answer to a repaired node", func() bool { return answered })
 	}
-	s.record("node %d can't join after its repair", n.id)
+	s.violate("node %d can't join after its repair", n.id)
 }
 
 // rejoined counts the nodes that became members after a repair.

@@ -43,7 +43,7 @@ func (a *admin) changeTo(l *node, r *rand.Rand, want *codec.Membership, done fun
 		a.s.tracef("node %d has changed the membership to %v: %v, %v", l.id, describe(want), result.LogID, err)
 		switch id := result.LogID; {
 		case err == nil:
-			if id.Index > codec.Index(len(a.s.check.committed)) || a.s.check.committed[id.Index-1].id != id || !l.witness && !l.status.WantsSnapshot && l.appliedTo() < id.Index {
+			if !a.s.check.historyOf(l).has(id) || (!l.witness && !l.status.WantsSnapshot && l.appliedTo() < id.Index) {
 				a.s.violate("node %d says that the membership of %v is committed and applied", l.id, id)
 			}
 		case errors.Is(err, consensus.ErrMembership):
@@ -76,12 +76,13 @@ func (a *admin) requestTransfer(l *node, r *rand.Rand, target codec.NodeID) {
 
 // checkBarrier appends a blank entry and checks that it follows everything acknowledged before.
 func (a *admin) checkBarrier(l *node, r *rand.Rand) {
-	floor := a.s.workload.ackedTo
+	acked := a.s.check.acknowledged()
 	a.request(l, r, func(c replica.Caller) replica.Ask { return replica.Barrier{Caller: c} }, func(result pipeline.Result, err error) {
 		if err != nil {
 			return
 		}
 		a.s.check.answered(l, result.LogID, true)
+		floor := a.s.check.historyOf(l).keeps(acked)
 		if at := result.LogID.Index; at <= floor || l.appliedTo() < at {
 			a.s.violate("node %d has a barrier at %d, although %d had been acknowledged before, and has applied %d", l.id, at, floor, l.appliedTo())
 		}

@@ -95,7 +95,7 @@ func (x *restoration) end() {
 		if err == nil {
 			s.faults.count(ClassRestore)
 			s.check.answered(x.n, r.LogID, true)
-			if want := (effect{r.LogID.Index, x.hash}); s.check.stateAt(r.LogID.Index) != want {
+			if want := (effect{r.LogID.Index, x.hash}); s.check.historyOf(x.n).stateAt(r.LogID.Index) != want {
 				s.violate("node %d says that a state replaced the one at %v, but it did not", x.n.id, r.LogID)
 			}
 		}

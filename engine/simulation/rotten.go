@@ -12,11 +12,11 @@ import (
 // rotUnderHealthyLeader damages an entry on the disk of a healthy cluster's leader while a follower still needs it. The leader must
 // go on, bring the follower up to date, and get rid of the damaged file, so that it can restart.
 func (s *run) rotUnderHealthyLeader() {
-	if !s.faults.on[ClassRot] || s.lenient || s.failure != nil || s.givenUp {
+	if !s.faults.on[ClassRot] || s.over() {
 		return
 	}
 	s.await("equal logs before an entry rots", s.settled)
-	if s.failure != nil || s.givenUp {
+	if s.over() {
 		return
 	}
 	l := s.leader()
@@ -30,7 +30,7 @@ func (s *run) rotUnderHealthyLeader() {
 	behind.start()
 	s.await("equal logs after an entry rotted", s.settled)
 	switch {
-	case len(flipped) == 0 || s.failure != nil || s.givenUp:
+	case len(flipped) == 0 || s.over():
 		return
 	case !l.snaps.healed: // a snapshot or another leader has filled the follower, so nobody has read the entry
 		l.disk.flip(l.disk.copiesOf(damaged)) // the log may have rewritten or moved it

@@ -79,8 +79,12 @@ type Result struct {
 	Cuts, Moved, Reclaimed int
 	// Sessions are opened sessions, Repeats commands repeated in them, Expired commands whose session was evicted.
 	Sessions, Repeats, Expired int
-	// Given says that the run was abandoned: committed data was lost on purpose, or an unchecked node became leader.
-	Given bool
+	// Abandoned is the reason why the run ended early without a failure, or LimitNone.
+	Abandoned Limit
+	// Excused counts the groups in which a breach was excused, by the promise that a restored node had forgotten.
+	Excused [PromiseEnd]int
+	// Lifts are floors that an operator lifted, because their nodes waited for lost ones.
+	Lifts int
 	// Diverged are nodes that stopped because they ran another state machine.
 	Diverged int
 	// Reopened are groups closed and opened again on a running host, Forgotten those removed from its log, Returned those that came
@@ -107,22 +111,20 @@ type Result struct {
 //
 // Owner: the goroutine that called [Run].
 type cluster struct {
-	opts    Options
-	now     int64 // virtual time in ns
-	queue   eventQueue
-	events  int
-	hash    uint64
-	failure error
-	hosts   []*host
-	groups  []*run
-	net     network
-	healing bool
-	jobs    []*task        // that have begun and not ended
-	awake   *snapshotFiles // whose job is taking a step, or nil
-	// lenient says that nodes break promises on purpose, so that only the end of the run is checked. givenUp says that
-	// the run was abandoned, because lost entries had been committed.
-	lenient, givenUp bool
-	isEarlier        bool // this run creates the files of an earlier cluster
+	opts      Options
+	now       int64 // virtual time in ns
+	queue     eventQueue
+	events    int
+	hash      uint64
+	failure   error
+	hosts     []*host
+	groups    []*run
+	net       network
+	healing   bool
+	jobs      []*task        // that have begun and not ended
+	awake     *snapshotFiles // whose job is taking a step, or nil
+	abandoned Limit
+	isEarlier bool // this run creates the files of an earlier cluster
 }
 
 // run is one Raft group of a cluster, with its clients, its administrators and its checks.
@@ -145,7 +147,7 @@ type run struct {
 	overloads, withdrawn, skips                                             int
 	unsynced, adopted, savedSessions                                        int
 	oldLives, raises                                                        int
-	outlasted, healedLogs                                                   int
+	outlasted, healedLogs, lifts                                            int
 	replaced, informed, foreign, outrun                                     int
 	snapshots, purges, jumps, installs, drafted                             int
 	transfersBegun, pieces, cuts, moved, reclaimed, crowded, diverged       int
@@ -182,7 +184,7 @@ func Run(opts Options) (result Result) {
 	defer s.endJobs()
 	defer func() {
 		if p := recover(); p != nil {
-			s.record("panic: %v\n%s", p, ownFrames(debug.Stack()))
+			s.violate("panic: %v\n%s", p, ownFrames(debug.Stack()))
 		}
 		if s.trial != nil {
 			s.trial.close()
@@ -214,7 +216,7 @@ func ownFrames(stack []byte) string {
 }
 
 func (s *cluster) result() Result {
-	r := Result{Events: s.events, Virtual: time.Duration(s.now), Hash: s.hash, Given: s.givenUp, Err: s.failure, trial: s.groups[0].trial}
+	r := Result{Events: s.events, Virtual: time.Duration(s.now), Hash: s.hash, Abandoned: s.abandoned, Err: s.failure, trial: s.groups[0].trial}
 	for _, g := range s.groups {
 		r.add(g.result())
 	}
@@ -224,8 +226,8 @@ func (s *cluster) result() Result {
 // result returns the counts of a group.
 func (s *run) result() *Result {
 	return &Result{
-		Injected: s.faults.injected,
-		Leaders:  len(s.check.leaders), Entries: len(s.check.committed), Acked: s.workload.acked, Retried: s.workload.retried, Twice: s.workload.twice(),
+		Injected: s.faults.injected, Excused: s.check.excused, Lifts: s.lifts,
+		Leaders: len(s.check.leaders), Entries: len(s.check.committed), Acked: s.workload.acked, Retried: s.workload.retried, Twice: s.workload.twice(),
 		Changes: len(s.check.memberships), Transfers: s.transfers, Meanwhile: s.meanwhile, Restores: s.restores, Rises: s.rises, Refusals: s.refusals,
 		Strangers: s.earlierNodes, Replaced: s.replaced, ToldBack: s.informed, Foreign: s.foreign, Outrun: s.outrun, Snapshots: s.snapshots, Purges: s.purges, Jumps: s.jumps,
 		OldLives: s.oldLives, Raises: s.raises, Outlasted: s.outlasted, Healed: s.healedLogs, Cuts: s.cuts, Crowded: s.crowded, Moved: s.moved, Reclaimed: s.reclaimed,
@@ -301,6 +303,10 @@ func (r *Result) add(o *Result) {
 	r.Rejoined += o.Rejoined
 	r.GaveWay += o.GaveWay
 	r.PurgeWaits += o.PurgeWaits
+	r.Lifts += o.Lifts
+	for p := range PromiseEnd {
+		r.Excused[p] += o.Excused[p]
+	}
 	for c := range ClassEnd {
 		r.Injected[c] += o.Injected[c]
 	}
@@ -333,8 +339,8 @@ func (s *cluster) begin() {
 func (s *run) prepare() {
 	s.check.init(s)
 	s.faults.init(s)
-	if s.lenient = s.faults.on[ClassReversion]; s.lenient {
-		s.shape.compare = pipeline.CompareOff // logs and states differ legitimately
+	if s.faults.on[ClassReversion] {
+		s.shape.compare = pipeline.CompareOff // it would stop nodes whose histories have branched
 	}
 	s.workload.init(s)
 	s.admin.init(s)
@@ -360,7 +366,7 @@ func (s *run) joinAt(h *host, witness bool) *node {
 
 // loop processes events until stop, called before each, returns true.
 func (s *cluster) loop(stop func() bool) {
-	for s.failure == nil && !s.givenUp && len(s.queue.events) > 0 && !stop() {
+	for !s.over() && len(s.queue.events) > 0 && !stop() {
 		e := s.queue.pop()
 		s.now = e.at
 		s.events++
@@ -387,10 +393,9 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 	case notice.PeerOtherCluster:
 		s.foreign++
 		o := s.node(x.Peer)
-		if other := (*peers.OtherClusterError)(nil); s.lenient && errors.As(x.Err, &other) && !other.Entry.IsZero() {
+		if other := (*peers.OtherClusterError)(nil); errors.As(x.Err, &other) && !other.Entry.IsZero() && s.check.contradicts(n, o) {
 			o.refused, n.refused = true, true
-		}
-		if !o.fromEarlierCluster && !n.otherBeginning && !o.otherBeginning {
+		} else if !o.fromEarlierCluster && !n.otherBeginning && !o.otherBeginning {
 			s.violate("node %d considers node %d part of another cluster", n.id, x.Peer)
 		}
 	case notice.NodeWentBack:
@@ -499,15 +504,11 @@ func (q *eventQueue) pop() event {
 	}
 }
 
+// over reports whether the run has failed or was abandoned.
+func (s *cluster) over() bool { return s.failure != nil || s.abandoned != LimitNone }
+
 // violate records the first violated guarantee, which ends the run.
 func (s *cluster) violate(format string, args ...any) {
-	if !s.lenient {
-		s.record(format, args...)
-	}
-}
-
-// record is violate for guarantees that hold even in lenient runs.
-func (s *cluster) record(format string, args ...any) {
 	if s.failure == nil {
 		s.failure = fmt.Errorf("event %d, %v: %w: %s", s.events, time.Duration(s.now), ErrViolation, fmt.Sprintf(format, args...))
 		s.tracef("%v", s.failure)

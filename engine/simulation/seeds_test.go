@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -10,10 +11,12 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var (
-	seedsFlag   = flag.Int("seeds", 0, "number of seeds to run; 0: as many as fit a short time")
+	seedsFlag   = flag.Int("seeds", 0, "number of seeds to run; 0: 360, or 1000 in the long form")
 	firstFlag   = flag.Uint64("first", 1, "first seed")
 	withoutFlag = flag.String("without", "", "classes of faults to leave out, separated by commas")
 	clientsFlag = flag.Int("clients", 0, "most clients; 0: as the seed says")
@@ -25,23 +28,30 @@ var (
 	workersFlag = flag.Int("workers", 0, "seeds that run at the same time, each in one goroutine; 0: as many as there are processors")
 )
 
-// Default number of seeds, and with -short: about 10 and 3 seconds on two cores.
-const (
-	seedsDefault = 360
-	seedsShort   = 120
+// seedCounts has the number of seeds with -short, by default, and in the long form.
+type seedCounts struct{ short, usual, long int }
+
+// The default numbers find all but a few of the planted bugs.
+var (
+	plainSeeds = seedCounts{short: 120, usual: 360, long: 1000}
+	groupSeeds = seedCounts{short: 8, usual: 20, long: 100}
+	diskSeeds  = seedCounts{short: 30, usual: 100, long: 300}
 )
 
-// Default number of seeds with several groups, and with -short.
-const (
-	groupSeedsDefault = 20
-	groupSeedsShort   = 8
-)
+func (c seedCounts) chosen() int {
+	switch {
+	case raceEnabled:
+		return c.short / 2
+	case testing.Short():
+		return c.short
+	}
+	return testenv.Pick(c.usual, c.long)
+}
 
-// Default number of seeds with state machines on disk, and with -short.
-const (
-	diskSeedsDefault = 100
-	diskSeedsShort   = 30
-)
+func TestMain(m *testing.M) {
+	testenv.Prepare()
+	m.Run()
+}
 
 // injectionsMin is how often each class should occur in 60 seeds. Half of that is enough for a run to pass, because
 // each change of the tested code changes the random choices, and some classes occur often in few seeds.
@@ -54,15 +64,14 @@ type summary struct {
 	failed  int
 	total   Result
 	largest int
-	given   int
+	// abandoned counts the runs by the limit that they reached.
+	abandoned [LimitEnd]int
 }
 
 func (s *summary) add(r *Result) {
 	s.seeds++
 	s.total.add(r)
-	if r.Given {
-		s.given++
-	}
+	s.abandoned[r.Abandoned]++
 	s.largest = max(s.largest, r.Events)
 	if r.Err != nil {
 		s.failed++
@@ -79,8 +88,7 @@ func (s *summary) String() string {
 func (s *summary) occurrences() string {
 	t := &s.total
 	return fmt.Sprintf("memberships committed %d, campaigns requested by leaders %d, proposals while the target caught up %d, leaderships resumed %d, campaigns above a learner's vote %d, "+
-		"damaged logs refused %d, connections of wiped nodes refused %d, proposals repeated %d, of those applied twice %d, "+
-		"runs abandoned after data was lost on purpose %d; "+
+		"damaged logs refused %d, connections of wiped nodes refused %d, proposals repeated %d, of those applied twice %d; "+
 		"proposals forwarded %d, requests of more than a step %d, nodes that learned of their removal %d; "+
 		"logs truncated %d, records moved in them %d, files reclaimed %d; snapshots taken %d, sent %d in %d pieces, %d of those as drafts, installed %d, logs purged %d, logs replaced by a snapshot %d; "+
 		"reads %d, by a lease %d; sessions opened %d, commands repeated in them %d, expired %d; nodes stopped for their state machine %d; "+
@@ -90,10 +98,22 @@ func (s *summary) occurrences() string {
 		"overloads %d, calls that left the line for admission %d, snapshots to skip entries %d; "+
 		"unsynced changes lost by state machines %d, states adopted %d, closes that saved sessions %d; "+
 		"repairs interrupted %d, repaired nodes that joined %d, files that gave way on a full disk %d, purges that a snapshot waited for %d",
-		t.Changes, t.Transfers, t.Meanwhile, t.Restores, t.Rises, t.Refusals, t.Strangers, t.Retried, t.Twice, s.given,
+		t.Changes, t.Transfers, t.Meanwhile, t.Restores, t.Rises, t.Refusals, t.Strangers, t.Retried, t.Twice,
 		t.Forwards, t.Requests, t.Removals, t.Cuts, t.Moved, t.Reclaimed, t.Snapshots, t.Shipped, t.Pieces, t.Drafted, t.Installs, t.Purges, t.Jumps, t.Reads, t.LeaseReads, t.Sessions, t.Repeats, t.Expired, t.Diverged,
 		t.Replaced, t.ToldBack, t.Outrun, t.Foreign, t.Reopened, t.Forgotten, t.Returned, t.Succeeded, t.Outlasted, t.Healed, t.OldLives, t.Raises,
 		t.Overloads, t.Withdrawn, t.Skips, t.Unsynced, t.Adopted, t.SavedSessions, t.RepairCuts, t.Rejoined, t.GaveWay, t.PurgeWaits)
+}
+
+// exceptions lists how often the runs were not held to the usual guarantees, a line for each reason.
+func (s *summary) exceptions() (lines []string) {
+	for p := range PromiseEnd {
+		lines = append(lines, fmt.Sprintf("exception: a restored node forgot %v: %d", p, s.total.Excused[p]))
+	}
+	lines = append(lines, fmt.Sprintf("exception: an operator lifted a floor: %d", s.total.Lifts))
+	for l := LimitNone + 1; l < LimitRepetition; l++ {
+		lines = append(lines, fmt.Sprintf("exception: abandoned, %v: %d", l, s.abandoned[l]))
+	}
+	return lines
 }
 
 func (s *summary) injections() string {
@@ -176,18 +196,8 @@ func runSeeds(t *testing.T, first uint64, count int, kind Options, take func(*ou
 // TestSeeds runs clusters with consecutive seeds, selected by flags. A failing seed prints the command that repeats it,
 // and that for a smaller failing run.
 func TestSeeds(t *testing.T) {
-	count := *seedsFlag
-	switch {
-	case count > 0:
-	case raceEnabled:
-		count = seedsShort / 2
-	case testing.Short():
-		count = seedsShort
-	default:
-		count = seedsDefault
-	}
-	s := testSeeds(t, count, Options{Groups: *groupsFlag, OnDisk: *onDiskFlag})
-	if s.failed > 0 || s.seeds < seedsShort || *withoutFlag != "" || *eventsFlag > 0 || *findFlag || *groupsFlag != 0 || *onDiskFlag {
+	s := testSeeds(t, cmp.Or(*seedsFlag, plainSeeds.chosen()), Options{Groups: *groupsFlag, OnDisk: *onDiskFlag})
+	if s.failed > 0 || s.seeds < plainSeeds.short || *withoutFlag != "" || *eventsFlag > 0 || *findFlag || *groupsFlag != 0 || *onDiskFlag {
 		return
 	}
 	checkEnough(t, s)
@@ -195,11 +205,7 @@ func TestSeeds(t *testing.T) {
 
 // TestSeedsOfSeveralGroups is [TestSeeds] with two to four groups on the same hosts.
 func TestSeedsOfSeveralGroups(t *testing.T) {
-	count := groupSeedsDefault
-	if testing.Short() || raceEnabled {
-		count = groupSeedsShort
-	}
-	testSeeds(t, count, Options{Groups: -1})
+	testSeeds(t, groupSeeds.chosen(), Options{Groups: -1})
 }
 
 // TestSeedsOnDisk is [TestSeeds] with state machines that keep their own state.
@@ -207,11 +213,7 @@ func TestSeedsOnDisk(t *testing.T) {
 	if *seedsFlag > 0 {
 		t.Skip("-ondisk lets TestSeeds run the chosen seeds this way")
 	}
-	count := diskSeedsDefault
-	if testing.Short() || raceEnabled {
-		count = diskSeedsShort
-	}
-	s := testSeeds(t, count, Options{OnDisk: true})
+	s := testSeeds(t, diskSeeds.chosen(), Options{OnDisk: true})
 	if *withoutFlag != "" || *eventsFlag > 0 || *clientsFlag > 0 {
 		return
 	}
@@ -240,6 +242,9 @@ func testSeeds(t *testing.T, count int, kind Options) *summary {
 			failed = o
 			return true
 		}
+		if o.result.Abandoned != LimitNone {
+			t.Logf("seed %d is abandoned: %v", o.options.Seed, o.result.Abandoned)
+		}
 		if time.Since(shown) > 5*time.Second {
 			shown = time.Now()
 			t.Log(s)
@@ -255,6 +260,12 @@ func testSeeds(t *testing.T, count int, kind Options) *summary {
 	t.Log(s.occurrences())
 	t.Logf("starts: %d buffered, %d direct, %d tidwall", s.total.BufferedStarts, s.total.DirectStarts, s.total.TidwallStarts)
 	t.Log("injected:" + s.injections())
+	for _, line := range s.exceptions() {
+		t.Log(line)
+	}
+	if abandoned := s.seeds - s.abandoned[LimitNone]; s.seeds >= 100 && abandoned > s.seeds/100 {
+		t.Errorf("%d of %d runs were abandoned, want at most one in a hundred", abandoned, s.seeds)
+	}
 	return s
 }
 
@@ -277,9 +288,6 @@ func checkEnough(t *testing.T, s *summary) {
 		if want.have < want.perSeed*s.seeds {
 			t.Errorf("%d %s in %d seeds, want %d each: the runs exercise too little", want.have, want.what, s.seeds, want.perSeed)
 		}
-	}
-	if s.given > s.seeds/50 {
-		t.Errorf("%d of %d runs were given up, want at most one in fifty", s.given, s.seeds)
 	}
 	wanted := map[string]int{"leaderships resumed": s.total.Restores, "campaigns requested by leaders": s.total.Transfers,
 		"proposals while the target of a transfer caught up": s.total.Meanwhile,

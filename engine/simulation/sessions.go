@@ -82,12 +82,10 @@ func (c *client) answeredTo(n *node, number uint64, r pipeline.Result, err error
 		w.happened(n, number, r)
 		c.done(number)
 	case errors.As(err, &applied):
-		if applied.LogID.Index != o.index {
-			w.s.violate("node %d says that command %d was applied as %v, it was at %d", n.id, number, applied.LogID, o.index)
+		if applied.LogID.Index != o.at.index {
+			w.s.violate("node %d says that command %d was applied as %v, it was at %d", n.id, number, applied.LogID, o.at.index)
 		}
-		o.outcome = acked
-		w.acked++
-		w.ackedTo = max(w.ackedTo, o.index)
+		w.acknowledge(o)
 		c.done(number)
 	case errors.As(err, &expired):
 		w.expired++

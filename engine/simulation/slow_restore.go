@@ -23,7 +23,7 @@ func (n *node) spendRestoreTime() {
 // catchUpAfterSlowRestore pauses a follower's state machine until it needs a snapshot. Its Restore
 // is slow but its Apply is fast, so it must then catch up although the writes go on.
 func (s *run) catchUpAfterSlowRestore() {
-	if !s.shape.overloads || s.lenient || s.failure != nil || s.givenUp {
+	if !s.shape.overloads || s.over() {
 		return
 	}
 	l := s.leader()
@@ -44,7 +44,7 @@ func (s *run) catchUpAfterSlowRestore() {
 	caughtUp := func() bool { return slow.appliedTo()+capacity/4 >= l.out.Commit }
 	s.within(5*slowRestore, caughtUp)
 	if s.failure == nil && !caughtUp() && l.leads() && l.status.Vote == vote {
-		s.record("node %d never catches up, because its Restore is slow", slow.id)
+		s.violate("node %d never catches up, because its Restore is slow", slow.id)
 	}
 	c.over = true
 	slow.free()

@@ -303,7 +303,7 @@ func (s *run) rots(id codec.LogID) {
 // returns it, or zero. Often the node's log has the snapshot's last entry, without knowing that it is committed.
 func (n *node) copyNewestSnapshot(st *codec.LogState) (given snapshot.Info) {
 	from := n.s.nodes[n.rng.IntN(len(n.s.nodes))]
-	if n.witness || n.fromEarlierCluster || from.fromEarlierCluster || from == n || !from.up || from.witness || n.s.lenient || n.s.healing || n.snapshotDamaged || from.snapshotDamaged || st.Vote.IsZero() {
+	if n.witness || n.fromEarlierCluster || from.fromEarlierCluster || from == n || !from.up || from.witness || n.s.faults.on[ClassReversion] || n.s.healing || n.snapshotDamaged || from.snapshotDamaged || st.Vote.IsZero() {
 		return snapshot.Info{}
 	}
 	info, ok := from.snaps.Store().Newest()

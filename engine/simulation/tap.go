@@ -32,7 +32,7 @@ func (t *tap) Submit(w *codec.LogWrite) {
 		var err error
 		if entries, err = k.entriesOf(before, w.Frame); err != nil {
 			t.n.s.violate("node %d writes a frame that can't be read: %v", t.n.id, err)
-			entries = headersOf(before, w.Frame) // a run that may lose entries continues
+			return
 		}
 	}
 	k.purges(t.n, w.Purge)

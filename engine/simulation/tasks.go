@@ -138,9 +138,17 @@ func (k *snapshotFiles) noteDurable() {
 	if k.n.witness || k.n.disk.cut != nil {
 		return
 	}
-	if info, ok := k.Store().Newest(); ok {
+	info, ok := k.Store().Newest()
+	if ok && k.isOfOwnCluster(info.Base.ID) {
 		k.durable = max(k.durable, info.Base.ID.Index)
 	}
+}
+
+// isOfOwnCluster is false for a snapshot that a node of an earlier cluster has sent. It is refused after it has been stored.
+func (k *snapshotFiles) isOfOwnCluster(last codec.LogID) bool {
+	check := &k.n.s.check
+	_, imported := check.imports[last]
+	return imported || k.n.fromEarlierCluster || check.historyWith(last, k.n) != nil
 }
 
 // cut makes a crash happen during the next step of a task, if there is one and no other cut is pending.

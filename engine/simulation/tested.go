@@ -141,7 +141,7 @@ func (t *trial) step(after int, id codec.LogID, number uint64, at time.Time, com
 		t.steps = append(t.steps, step{id: id, number: number, at: at, text: text})
 	}
 	if s := &t.steps[after]; s.id != id || s.number != number || !s.at.Equal(at) {
-		t.s.givenUp = true
+		t.s.abandoned = LimitRepetition
 	}
 }
 
@@ -339,7 +339,7 @@ func (x *subject) loads(from *saved) {
 // found ends the run with an error that shows what led to it: the commands, and the snapshots through which the states came. what is about the
 // state after so many steps.
 func (t *trial) found(e *TestedError, steps int, what string, states ...*subject) {
-	if t.s.failure != nil || t.s.givenUp {
+	if t.s.over() {
 		return
 	}
 	var b strings.Builder

@@ -35,7 +35,7 @@ func (f *faults) startWithWrongVolume(r *rand.Rand, n *node) bool {
 	if r.IntN(2) == 0 && n.disk.isFlawless() {
 		what = "with the log of another disk"
 		if err := n.writeOtherLog(data, r); err != nil {
-			f.s.record("another log can't be written: %v", err)
+			f.s.violate("another log can't be written: %v", err)
 		}
 	}
 	for _, o := range f.s.nodes {

@@ -27,12 +27,12 @@ const (
 // op is one entry of a client.
 type op struct {
 	outcome entryOutcome
-	size    int         // of its data
-	command []byte      // of a tested state machine, after its number
-	hash    uint64      // of its data
-	index   codec.Index // where it was applied, 0 if not yet
-	floor   codec.Index // the greatest index acknowledged to any client before it was proposed
-	again   uint64      // number of the entry that it repeats, plus 1; 0 for none
+	size    int    // of its data
+	command []byte // of a tested state machine, after its number
+	hash    uint64 // of its data
+	at      point  // where it was applied, zero if not yet
+	floor   point  // the last entry acknowledged to any client before it was proposed
+	again   uint64 // number of the entry that it repeats, plus 1; 0 for none
 	// tries is how often it may be proposed again while its outcome is unknown: as a new entry, or in a session as the
 	// same command.
 	tries           int
@@ -60,10 +60,8 @@ type workload struct {
 	ops      []op // by number
 	clients  []*client
 	acked    int
-	ackedTo  codec.Index // the greatest acknowledged index
 	retried  int
-	quiet    int64       // no client proposes until then
-	shown    codec.Index // the greatest index shown to a reader
+	quiet    int64 // no client proposes until then
 	forwards int
 	// reads and leaseReads count successful reads, and those confirmed by a lease.
 	reads, leaseReads int
@@ -157,7 +155,7 @@ func (w *workload) data(number uint64) []byte {
 
 func (w *workload) add(o op) uint64 {
 	number := uint64(len(w.ops))
-	o.size, o.floor = cmp.Or(o.size, 8+w.rng.IntN(w.s.shape.data)), w.ackedTo
+	o.size, o.floor = cmp.Or(o.size, 8+w.rng.IntN(w.s.shape.data)), w.s.check.acknowledged()
 	if w.s.trial != nil {
 		o.command = w.s.trial.command()
 		o.size = 8 + len(o.command)
@@ -293,14 +291,29 @@ func (w *workload) happened(n *node, number uint64, r pipeline.Result) {
 	if o.outcome != waiting {
 		w.s.violate("entry %d is answered twice", number)
 	}
+	if o.at.index != r.LogID.Index || !w.isAnswer(r.Data, o.at.index) {
+		w.s.violate("node %d answers entry %d with %v and %x, it was applied at %d", n.id, number, r.LogID, r.Data, o.at.index)
+	}
+	w.acknowledge(o)
+	w.readBehind(n)
+}
+
+// isAnswer reports whether data is what a state machine answers to the entry at an index, in a version that has run.
+func (w *workload) isAnswer(data []byte, at codec.Index) bool {
+	if len(data) != 8 {
+		return false
+	}
+	answer := codec.Index(binary.LittleEndian.Uint64(data))
+	return answer == at || (answer == ^at && w.s.faults.injected[ClassProgram] > 0)
+}
+
+// acknowledge records that a client knows its entry to be applied.
+func (w *workload) acknowledge(o *op) {
 	o.outcome = acked
 	w.acked++
-	right := len(r.Data) == 8 && (codec.Index(binary.LittleEndian.Uint64(r.Data)) == o.index || w.s.faults.injected[ClassProgram] > 0)
-	if o.index != r.LogID.Index || !right {
-		w.s.violate("node %d answers entry %d with %v and %x, it was applied at %d", n.id, number, r.LogID, r.Data, o.index)
+	if h := o.at.of; h != nil {
+		h.ackedTo = max(h.ackedTo, o.at.index)
 	}
-	w.ackedTo = max(w.ackedTo, o.index)
-	w.readBehind(n)
 }
 
 // readBehind reads from nodes that still think they lead while another leader acknowledges entries.
@@ -356,22 +369,22 @@ func (w *workload) applied(n *node, e *pipeline.Entry) {
 		w.s.violate("node %d applies at %v an entry that no client proposed: %d bytes, entry %d", n.id, e.ID, len(e.Data), number)
 		return
 	}
-	o := &w.ops[number]
+	o, h := &w.ops[number], w.s.check.historyOf(n)
 	switch {
 	case o.outcome == refused:
 		w.s.violate("node %d applies entry %d at %v, which was refused", n.id, number, e.ID)
-	case o.index != 0 && o.index != e.ID.Index:
-		w.s.violate("node %d applies entry %d at %v, it was applied at %d before", n.id, number, e.ID, o.index)
-	case e.ID.Index <= o.floor:
-		w.s.violate("node %d applies entry %d at %v, index %d was acknowledged before it was proposed", n.id, number, e.ID, o.floor)
+	case o.at.index != 0 && o.at.index != e.ID.Index && h.isKept(o.at):
+		w.s.violate("node %d applies entry %d at %v, it was applied at %d before", n.id, number, e.ID, o.at.index)
+	case e.ID.Index <= h.keeps(o.floor):
+		w.s.violate("node %d applies entry %d at %v, index %d was acknowledged before it was proposed", n.id, number, e.ID, o.floor.index)
 	}
-	o.index = e.ID.Index
+	o.at = point{e.ID.Index, h}
 }
 
 // twice returns the number of repeated entries that were applied both times.
 func (w *workload) twice() (n int) {
 	for i := range w.ops {
-		if o := &w.ops[i]; o.again > 0 && o.index > 0 && w.ops[o.again-1].index > 0 {
+		if o := &w.ops[i]; o.again > 0 && o.at.index > 0 && w.ops[o.again-1].at.index > 0 {
 			n++
 		}
 	}

@@ -1,0 +1,158 @@
+package simulation
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// A cluster that does not recover after the faults have ended is a fault of the engine, unless the manual names its
+// situation as a limit. If the manual has a remedy, the simulator applies it and expects a recovery. Otherwise it
+// abandons the run.
+
+// Limit is a reason to abandon a run.
+type Limit uint8
+
+const (
+	// LimitNone means that the run was not abandoned.
+	LimitNone Limit = iota
+	// LimitImports is that nodes with different imports need each other (docs/data.md, "New clusters").
+	LimitImports
+	// LimitLevel is that a voter below protocol level 3 needs a snapshot that can't be taken without it
+	// (docs/compatibility.md, "Mixed versions and downgrades").
+	LimitLevel
+	// LimitWitness is that a restored disk had the only copy of a witness's last entry (docs/data.md, "Older copies").
+	LimitWitness
+	// LimitSplit is that restored disks have split the nodes, and no part has a quorum (docs/data.md, "Older copies").
+	LimitSplit
+	// LimitStrayLeader is a limit of the simulator, which can't check a leader that began with files of an earlier cluster.
+	LimitStrayLeader
+	// LimitRepetition is a limit of the simulator: the repeated run of a [Tested] state machine went another way.
+	LimitRepetition
+
+	// LimitEnd is the number of values.
+	LimitEnd
+)
+
+// String describes the limit in a few words, without a comma.
+func (l Limit) String() string {
+	return [LimitEnd]string{
+		LimitNone:        "none",
+		LimitImports:     "different imports",
+		LimitLevel:       "an old version needs a snapshot",
+		LimitWitness:     "only a witness has an entry",
+		LimitSplit:       "no quorum of equal logs",
+		LimitStrayLeader: "a node of an earlier cluster leads",
+		LimitRepetition:  "a repeated run differs",
+	}[l]
+}
+
+// limitReached returns the limit that keeps the group from recovering, if there is one.
+func (s *run) limitReached() Limit {
+	switch {
+	case s.check.cannotBegin(), s.needsRefusedNode():
+		return LimitImports
+	case s.needsSnapshotOfOldLevel():
+		return LimitLevel
+	case s.onlyWitnessHasEntry():
+		return LimitWitness
+	case s.isSplit():
+		return LimitSplit
+	}
+	return LimitNone
+}
+
+// hasQuorums reports whether some nodes can elect a leader and commit. A node without a membership needs none.
+func hasQuorums(m *codec.Membership, there nodeSet) bool {
+	return m == nil || (elects(m, there) && writes(m, there))
+}
+
+// needsRefusedNode reports whether a membership in use, committed or not, needs a node that is refused because it built
+// on another beginning.
+func (s *run) needsRefusedNode() bool {
+	admitted := func(id codec.NodeID) bool { return !s.check.onOtherBeginning(s.node(id)) }
+	return slices.ContainsFunc(s.inForce(), func(m *codec.Membership) bool { return !hasQuorums(m, admitted) })
+}
+
+// needsSnapshotOfOldLevel reports whether a leader can't capture its state until it commits, and can't commit without
+// voters that lack purged entries. Such a voter gets the log before the state, but only if both nodes have level 3.
+func (s *run) needsSnapshotOfOldLevel() bool {
+	l := s.leader()
+	if l == nil || (!l.snaps.State().Collecting && l.fed >= l.machine.resumed) {
+		return false
+	}
+	sending := l.snaps.State().Sending
+	helps := func(id codec.NodeID) bool {
+		n := s.node(id)
+		waits := slices.ContainsFunc(sending, func(out snapshots.SendState) bool { return out.Peer == id })
+		return n.up && !n.lost() && (!waits || min(l.level, n.level) >= codec.Level3)
+	}
+	return !writes(l.core.Membership(), helps)
+}
+
+// onlyWitnessHasEntry reports whether a restored node has forgotten an entry of which only a witness still knows. The
+// witness then votes for nobody.
+func (s *run) onlyWitnessHasEntry() bool {
+	return s.newestLeader() == nil && slices.ContainsFunc(s.nodes, func(w *node) bool {
+		entries := w.ghost.mem.entries
+		if !w.up || !w.witness || len(entries) == 0 || s.canSupply(w.status.LastLog) {
+			return false
+		}
+		return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.forgotEntry(entries[len(entries)-1]) })
+	})
+}
+
+// canSupply reports whether a running node that can lead has a log that reaches an entry.
+func (s *run) canSupply(entry codec.LogID) bool {
+	return slices.ContainsFunc(s.nodes, func(n *node) bool {
+		return n.up && !n.lost() && !n.witness && n.ghost.mem.last().Compare(entry) >= 0
+	})
+}
+
+// isSplit reports whether logs have diverged, and no node has its quorums among those that agree with it.
+func (s *run) isSplit() bool {
+	if len(s.check.histories) == 1 && len(s.check.reused) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(s.nodes, func(l *node) bool {
+		if !l.up || l.lost() || l.witness || l.core.Membership() == nil {
+			return false
+		}
+		return hasQuorums(l.core.Membership(), func(id codec.NodeID) bool {
+			return !s.node(id).lost() && !s.check.contradicts(l, s.node(id))
+		})
+	})
+}
+
+// liftFloors does what the manual tells an operator whose restored nodes wait for a lost voter, or for an entry that no
+// node has any more. It reports whether there was such a node.
+func (s *run) liftFloors() (lifted bool) {
+	for _, n := range s.nodes {
+		if !n.up || len(n.lapses) == 0 || !s.waitsInVain(n) {
+			continue
+		}
+		s.tracef("an operator lifts the floor of node %d", n.id)
+		lift := replica.LiftFloor{Caller: n.ask(func(pipeline.Result, error) {})}
+		n.post(func(m *replica.Mail) { m.Asks = append(m.Asks, lift) })
+		s.lifts++
+		lifted = true
+	}
+	return lifted
+}
+
+// waitsInVain reports whether a node has a floor that it can never reach.
+func (s *run) waitsInVain(n *node) bool {
+	standing, m := n.member.Standing(), n.core.Membership()
+	switch {
+	case !standing.BelowFloor || m == nil:
+		return false
+	case !standing.Floor.Entry.IsZero():
+		return !s.canSupply(standing.Floor.Entry)
+	}
+	silent := func(id codec.NodeID) bool { return id != n.id && m.IsVoter(id) && s.node(id).lost() }
+	return slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return silent(o.ID) }) &&
+		writes(m, func(id codec.NodeID) bool { return id == n.id || silent(id) })
+}
