@@ -1,14 +1,15 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154 # .ci/run sets $everything and the limits in seconds
 # Runs steps, in the foreground and in the background, and writes the closing line. Sourced by .ci/run.
 
 work=$(mktemp -d)
+scratch=$work # for the files of a step; each check has its own
 current="start"
 counts="no tests run"
 complete=""
 background="" # the process group of the background steps
 
 # These two record what the closing line has to admit. They use files, since background steps run in
-# another process. left_out is for a check that does not run here, postpone for one that has to wait.
+# another process. left_out is for a check that does not run here, postpone for one without time.
 left_out() {
     echo "left out: $1"
     echo "$1" >>"$work/left_out"
@@ -33,7 +34,10 @@ finish() {
     if [ "$complete" ]; then
         outcome="passed after ${SECONDS}s"
     fi
-    echo "==> $outcome: $counts$(listed "left out" "$work/left_out")$(listed "left for another turn" "$work/postponed")"
+    if [ -s "$work/affected" ]; then
+        postpone "$(grep -c . "$work/affected") checks of code that only uses the change"
+    fi
+    echo "==> $outcome: $counts$(listed "left out" "$work/left_out")$(listed "no time for" "$work/postponed")"
     rm -rf "$work"
 }
 trap finish EXIT
@@ -71,39 +75,68 @@ join_background() {
     fi
 }
 
-# summarized runs go test -v with its arguments and prints a summary. It leaves the totals in $work/counts.
+# summarized runs go test -v with its arguments and prints a summary. It leaves the totals in $scratch/counts.
 summarized() {
     local code=0
-    go test -vet=off -v "$@" >"$work/test.log" 2>&1 || code=$?
-    awk -v counts="$work/counts" -f .ci/lib/summarize.awk "$work/test.log"
-    cat "$work/counts"
+    go test "$@" -vet=off -v >"$scratch/test.log" 2>&1 || code=$?
+    awk -v counts="$scratch/counts" -f .ci/lib/summarize.awk "$scratch/test.log"
+    cat "$scratch/counts"
     echo
     return "$code"
 }
 
-# use_plan takes the output of .ci/plan, and postpones the checks that have to wait.
-use_plan() {
-    echo "$1" >"$work/plan"
-    awk -F '\t' '
-        !total[$2]++ { names[++n] = $2 }
-        $1 == "later" { later[$2]++ }
-        END {
-            for (i = 1; i <= n; i++) {
-                name = names[i]
-                if (later[name]) print (total[name] == 1 ? name : later[name] " of " total[name] " " name)
-            }
-        }' "$work/plan" >>"$work/postponed"
+# run_plan WORKERS runs the checks in $work/plan, so many at a time. After a failure no further one starts.
+run_plan() {
+    local worker workers=()
+    for ((worker = 0; worker < $1; worker++)); do
+        take_checks &
+        workers+=($!)
+    done
+    wait "${workers[@]}"
+    if [ -s "$work/failed" ]; then
+        current=$(head -n 1 "$work/failed")
+        exit 1
+    fi
 }
 
-# chosen succeeds if the plan includes the check with this name. A name that it lacks ends the run.
-chosen() {
-    case $(awk -F '\t' -v name="$1" '$2 == name { print $1; exit }' "$work/plan") in
-    touched | turn) return 0 ;;
-    later) return 1 ;;
+# take_checks runs each check that no other worker has taken.
+take_checks() {
+    local number=0 verdict name command
+    while IFS=$'\t' read -r verdict name command && [ ! -e "$work/failed" ]; do
+        number=$((number + 1))
+        mkdir "$work/check.$number" 2>/dev/null || continue
+        if is_due "$verdict"; then
+            run_check "$name" "$command" "$work/check.$number"
+        elif [ "$verdict" = touched ]; then
+            postpone "$name"
+        elif [ "$verdict" = affected ]; then
+            echo "$name" >>"$work/affected"
+        fi
+    done <"$work/plan"
+}
+
+# is_due VERDICT succeeds if such a check may start now.
+is_due() {
+    [ -z "$everything" ] || return 0
+    case $1 in
+    required) ;;
+    touched) [ "$SECONDS" -lt "$touched_seconds_max" ] ;;
+    affected) [ "$SECONDS" -lt "$affected_seconds_max" ] ;;
+    *) false ;;
     esac
-    echo "the plan has no check '$1'; want a name from .ci/plan/checks.go"
-    exit 2
 }
 
-# chosen_tests prints the folder and the arguments of each Go test that the plan includes.
-chosen_tests() { awk -F '\t' '$1 != "later" && $3 != "" { print $3 }' "$work/plan"; }
+# run_check NAME COMMAND FOLDER prints the output of a check in one piece, and only a line if it has passed.
+run_check() {
+    local began=$SECONDS words
+    read -r -a words <<<"$2"
+    # A job of its own keeps set -e in force, which bash ignores inside a condition.
+    (scratch=$3 && "${words[@]}") </dev/null >"$3/log" 2>&1 &
+    if wait $!; then
+        echo "==> [${SECONDS}s] $1: passed in $((SECONDS - began))s"
+        grep -E '^(skipped |left out: )' "$3/log" || true
+    else
+        echo "$1" >>"$work/failed"
+        printf '==> [%ss] %s: FAILED\n%s\n' "$SECONDS" "$1" "$(cat "$3/log")"
+    fi
+}

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # steps.sh sets $work
+# shellcheck shell=bash disable=SC2154 # steps.sh sets $work and $scratch
 # Installs the programs that steps need, as root on Debian. Elsewhere a step without its program is
 # left out. Sourced by .ci/run.
 
@@ -11,9 +11,10 @@ apt_ready() {
     touch "$work/apt.updated"
 }
 
+# apt_get takes a lock of its own, since checks run side by side and apt-get update does not wait for another.
 apt_get() {
-    if ! DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=60 "$@" >"$work/apt.log" 2>&1; then
-        tail -n 3 "$work/apt.log"
+    if ! DEBIAN_FRONTEND=noninteractive flock "$work/apt.lock" apt-get -o DPkg::Lock::Timeout=60 "$@" >"$scratch/apt.log" 2>&1; then
+        tail -n 3 "$scratch/apt.log"
         return 1
     fi
 }

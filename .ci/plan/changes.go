@@ -2,8 +2,8 @@ package main
 
 import (
 	"fmt"
-	"path"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -27,13 +27,8 @@ func (c changes) String() string {
 }
 
 // include reports whether a file for which watched returns true has changed.
-func (c changes) include(watched func(file string) bool) bool {
+func (c changes) include(watched watch) bool {
 	return c.base == "" || slices.ContainsFunc(c.files, watched)
-}
-
-// touchPackage reports whether a Go file directly in the folder has changed.
-func (c changes) touchPackage(folder string) bool {
-	return c.include(func(file string) bool { return path.Ext(file) == ".go" && path.Dir(file) == path.Clean(folder) })
 }
 
 // changesSince is [repository.changes] with the newest release in .ci/released.
@@ -79,5 +74,24 @@ func (r repository) findBase(given, newestRelease string) (changes, error) {
 	if err == nil && fork != head {
 		return changes{base: fork, origin: "where HEAD left origin/main"}, nil
 	}
-	return changes{base: newestRelease, origin: "the newest release"}, nil
+	return r.baseOnMain(newestRelease)
+}
+
+// baseOnMain returns the base of a commit on main. Releases are too rare for that: soon after one, every change would
+// seem to touch everything, and its own checks would have to share the time with all others.
+func (r repository) baseOnMain(newestRelease string) (changes, error) {
+	const day = 24 * 60 * 60
+	committed, err := r.git("log", "-1", "--format=%ct")
+	if err != nil {
+		return changes{}, err
+	}
+	seconds, err := strconv.ParseInt(committed, 10, 64)
+	if err != nil {
+		return changes{}, err
+	}
+	older, err := r.git("rev-list", "-1", "--first-parent", fmt.Sprint("--min-age=", seconds-day), newestRelease+"..HEAD")
+	if older == "" {
+		return changes{base: newestRelease, origin: "the newest release"}, err
+	}
+	return changes{base: older, origin: "which is a day older than HEAD"}, err
 }

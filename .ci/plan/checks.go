@@ -2,177 +2,126 @@ package main
 
 import (
 	"fmt"
-	"io/fs"
-	"os"
+	"maps"
 	"path"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
 
-// check is a test that is too expensive to run for every commit.
+// check is a test that is too expensive to run for every change.
 type check struct {
 	name string
-	// test is a folder and the arguments for go test there. It is empty if .ci/run has a step for
-	// the check.
-	test string
-	// seconds is a rough estimate of the CPU time, including builds.
-	seconds int
-	// paths lists the prefixes of the files that the check watches.
-	paths []string
-	// files reports whether the check watches a file besides those. It may be nil.
-	files func(file string) bool
+	// command is a function of .ci/lib/checks.sh with its arguments.
+	command string
+	// The check gets the first of these verdicts whose watch matches a changed file. Each may be nil.
+	required, touched, affected watch
 }
 
-// watches reports whether a change of the file requires the check.
-func (c check) watches(file string) bool {
-	listed := slices.ContainsFunc(c.paths, func(prefix string) bool { return strings.HasPrefix(file, prefix) })
-	return listed || (c.files != nil && c.files(file))
-}
-
-// checks lists all checks in the order in which .ci/run starts them.
-func (r repository) checks(changed changes, now turn) ([]check, error) {
-	wal, err := r.sourcesOf("wal")
+// checks lists all checks. Required ones start in this order.
+func (r repository) checks(changed changes, commit int) ([]check, error) {
+	t, err := r.readTree()
 	if err != nil {
 		return nil, err
 	}
-	planted, err := r.plantedChecks(changed)
+	planted, err := r.plantedChecks(changed, t.sourcesOf("engine/simulation"))
 	if err != nil {
 		return nil, err
 	}
-	fuzzers, err := r.fuzzers()
-	if err != nil {
-		return nil, err
+	checks := slices.Concat(suiteChecks(), t.moduleChecks(), t.engineChecks(commit), planted)
+	for _, folder := range slices.Sorted(maps.Keys(t.packages)) {
+		checks = append(checks, t.packageChecks(folder)...)
 	}
-	crashes := check{
-		name:    "crash tests",
-		test:    fmt.Sprintf("wal -run Crash|Fault|Damage|Sync -thorough -parts %d -part %d", now.share, now.part()),
-		seconds: 200,
-		files:   wal,
-	}
-	return slices.Concat([]check{crashes}, planted, fuzzers, suiteChecks), nil
+	return checks, nil
 }
 
-// suiteChecks test the benchmark suite. All of its packages import the engine, so they watch lists of
-// paths instead of their imports. The API check and go test ./... cover the suite's use of the engine.
-var suiteChecks = []check{
-	{
-		name:    "Rust",
-		seconds: 300,
-		paths: expand("cluster_benchmark/peers/{Cargo.,rustfmt.toml,programs_,harness/,openraft/,raft-rs/}",
-			"cluster_benchmark/{measure,member,node,relay,result,safety,setting}/", "codec/frame.go", ".ci/rust"),
-	},
-	{
-		name:    "Go peers",
-		seconds: 200,
-		paths: expand("go.mod", "go.sum", "cluster_benchmark/peers/{cluster.go,futures.go,program.go,standalone.go,dragonboat/,etcd/,events/,hashicorp/}",
-			"cluster_benchmark/{child,cleanup,load,measure,member,node,pause,result,safety,setting,target}/", "internal/loopback/",
-			"examples/events/{go.mod,eventlog/,pebblestate/}"),
-	},
-	{
-		name:    "browser",
-		seconds: 60,
-		paths:   expand("cluster_benchmark/{report,result}/"),
-	},
-	{
-		name:    "suite builds",
-		seconds: 60,
-		paths:   expand("bench.sh", "cluster_benchmark/{main.go,binary_test.go,versus,result/}"),
-	},
-	{
-		name:    "broken builds",
-		test:    "cluster_benchmark -builds -run BrokenBuild",
-		seconds: 60,
-		paths:   expand("cluster_benchmark/{binary_test.go,safety/,measure/}", "pipeline/{pace,apply}.go"),
-	},
-}
+const peersFolder = "cluster_benchmark/peers"
 
-// expand expands one list of alternatives in braces in each pattern, as a shell does.
-func expand(patterns ...string) (paths []string) {
-	for _, pattern := range patterns {
-		before, rest, _ := strings.Cut(pattern, "{")
-		alternatives, after, _ := strings.Cut(rest, "}")
-		for alternative := range strings.SplitSeq(alternatives, ",") {
-			paths = append(paths, before+alternative+after)
-		}
+// The parts of the benchmark suite that its checks watch. All of its packages import the engine, so they can't go by
+// imports. go test ./... covers the suite's use of the engine.
+var (
+	rustSources = []string{peersFolder + "/{Cargo.,rustfmt.toml,programs_,harness/,openraft/,raft-rs/}", ".ci/rust"}
+	rustUsers   = []string{"cluster_benchmark/{measure,member,node,relay,result,safety,setting}/", "codec/frame.go"}
+	peersUsers  = []string{"go.mod", peersFolder + "/{cluster.go,futures.go,program.go,standalone.go}", "internal/loopback/",
+		"cluster_benchmark/{child,cleanup,load,measure,member,node,pause,result,safety,setting,target}/",
+		"examples/events/{go.mod,eventlog/,pebblestate/}"}
+	reportSources = []string{"cluster_benchmark/{report,result}/"}
+	buildSources  = []string{"bench.sh", "cluster_benchmark/{main.go,binary_test.go,versus,result/,safety/,measure/}",
+		"pipeline/{pace,apply}.go"}
+)
+
+func suiteChecks() []check {
+	return []check{
+		{name: "Rust", command: "rust", required: below(rustSources...), affected: below(rustUsers...)},
+		{name: "browser", command: "browser", touched: below(reportSources...)},
+		{name: "suite builds", command: "suite_builds", touched: below(buildSources...)},
 	}
-	return paths
 }
 
-var fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
-
-// fuzzers returns a check for each fuzz target, including those in nested modules.
-func (r repository) fuzzers() (checks []check, err error) {
-	root := os.DirFS(string(r))
-	sources := map[string]func(string) bool{} // by folder
-	err = fs.WalkDir(root, ".", func(file string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		hidden := file != "." && strings.HasPrefix(entry.Name(), ".")
-		if entry.IsDir() && (hidden || entry.Name() == "testdata") {
-			return fs.SkipDir
-		}
-		if !strings.HasSuffix(file, "_test.go") {
-			return nil
-		}
-		text, err := fs.ReadFile(root, file)
-		if err != nil {
-			return err
-		}
+// moduleChecks returns a check for each nested module.
+func (t *tree) moduleChecks() (checks []check) {
+	for _, file := range t.modules {
 		folder := path.Dir(file)
-		for _, target := range fuzzTarget.FindAllSubmatch(text, -1) {
-			if sources[folder] == nil {
-				sources[folder], err = r.sourcesOf(folder)
-				if err != nil {
-					return err
-				}
-			}
-			checks = append(checks, check{
-				name:    "fuzzers",
-				test:    fmt.Sprintf("%s -run ^$ -fuzz ^%s$ -fuzztime 2000x -fuzzminimizetime 100x", folder, target[1]),
-				seconds: 4,
-				files:   sources[folder],
-			})
+		c := check{name: "module " + strings.TrimSuffix(file, "/go.mod"), command: "module " + file, required: below(folder + "/")}
+		if strings.HasPrefix(folder, peersFolder) {
+			c.affected = below(peersUsers...)
+		} else {
+			inside := slices.DeleteFunc(slices.Collect(maps.Keys(t.packages)), func(p string) bool { return !c.required(p + "/") })
+			c.required = anyOf(c.required, t.importsOf(inside...))
+			// Some modules build these two programs instead of importing them.
+			c.affected = t.sourcesOf("examples/kv", "engine/millrace")
 		}
-		return nil
-	})
-	return checks, err
+		checks = append(checks, c)
+	}
+	return checks
 }
 
-// sourcesOf returns a function that reports whether a file can affect the tests of the package in a
-// folder: its own files and test data, and the code and go.mod of every package that it imports,
-// directly or not.
-func (r repository) sourcesOf(folder string) (func(string) bool, error) {
-	const format = "{{with .Module}}{{$.Dir}}\n{{.GoMod}}{{end}}"
-	listed, err := r.command("go", "list", "-C", folder, "-deps", "-test", "-f", format, ".")
-	if err != nil {
-		return nil, err
+// engineChecks returns the checks that run the engine in other ways than its tests do.
+func (t *tree) engineChecks(commit int) []check {
+	engine := t.importsOf("cluster_benchmark/upgrade/member")
+	checks := []check{
+		{name: "upgrades", command: "upgrades", required: anyOf(engine, below("cluster_benchmark/upgrade/"))},
+		{name: "certified SHA-256", command: "certified_hash", touched: filesOf("wal/snapshot")},
+		{name: "invariants", command: "invariants", required: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica")),
+			affected: t.sourcesOf("engine/simulation")},
 	}
-	root, err := r.command("go", "list", "-m", "-f", "{{.Dir}}")
-	if err != nil {
-		return nil, err
-	}
-	imported := map[string]bool{} // folders and go.mod files
-	for name := range strings.SplitSeq(listed, "\n") {
-		relative, err := filepath.Rel(resolved(root), resolved(name))
-		if err == nil {
-			imported[filepath.ToSlash(relative)] = true
+	// One of the two runs is enough for a change of the engine.
+	for i, groups := range []int{1, 4} {
+		c := check{name: fmt.Sprint("fault injection with ", groups, " groups"), command: fmt.Sprint("chaos ", groups)}
+		if c.affected = anyOf(engine, below("cluster_benchmark/chaos/")); i == commit%2 {
+			c.required = c.affected
 		}
+		checks = append(checks, c)
 	}
-	return func(file string) bool {
-		own := path.Dir(file) == folder || strings.HasPrefix(file, folder+"/testdata/")
-		code := strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go")
-		return own || imported[file] || (code && imported[path.Dir(file)])
-	}, nil
+	return checks
 }
 
-// resolved returns a path without symbolic links, which go list follows only with -C. A path that
-// does not exist is returned as it is.
-func resolved(name string) string {
-	if target, err := filepath.EvalSymlinks(name); err == nil {
-		return target
+// withoutGoroutines lists the packages in which the race detector has nothing to find.
+var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensus", "engine/simulation", "cluster_benchmark/report"}
+
+// packageChecks returns the checks of one package.
+func (t *tree) packageChecks(folder string) (checks []check) {
+	p := t.packages[folder]
+	own, imports := filesOf(folder), t.importsOf(folder)
+	if strings.HasPrefix(folder, "engine/tests/") {
+		// These are the tests of the packages that start and close nodes, whose own tests hardly do.
+		own = anyOf(own, filesOf("engine"), below("engine/internal/{host,node,storage}/"))
 	}
-	return name
+	if len(p.rootTests) > 0 {
+		checks = append(checks, check{name: "root " + folder, required: own, affected: imports,
+			command: fmt.Sprintf("root_tests %s ^(%s)$", folder, strings.Join(p.rootTests, "|"))})
+	}
+	if p.hasLongForm {
+		checks = append(checks, check{name: "long " + folder, command: "long " + folder, touched: own, affected: imports})
+	}
+	if strings.HasPrefix(folder, peersFolder+"/") {
+		return checks // other libraries, which take long to build
+	}
+	if p.hasTests && !slices.Contains(withoutGoroutines, folder) {
+		checks = append(checks, check{name: "race " + folder, command: "race " + folder, touched: own, affected: imports})
+	}
+	if len(p.fuzzers) > 0 {
+		checks = append(checks, check{name: "fuzz " + folder, touched: own, affected: imports,
+			command: fmt.Sprintf("fuzz %s %s", folder, strings.Join(p.fuzzers, " "))})
+	}
+	return checks
 }

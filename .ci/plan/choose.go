@@ -1,46 +1,53 @@
 package main
 
-type verdict string
-
-const (
-	touched verdict = "touched"
-	itsTurn verdict = "turn"
-	later   verdict = "later"
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
 )
 
-// budgetSeconds is the CPU time that all checks together may cost before untouched ones lose their
-// turn. It keeps .ci/run below 15 minutes on two cores, unless the touched checks alone exceed it.
-const budgetSeconds = 500
+// verdict says how much a change needs a check. The package comment explains the values.
+type verdict int
 
-// turn selects one in share of a list's items. It depends only on the commit, so a run can be repeated.
-type turn struct {
-	share  int
-	commit int // the first digits of the commit's hash
+const (
+	required verdict = iota
+	touched
+	affected
+	untouched
+)
+
+func (v verdict) String() string {
+	return [...]string{"required", "touched", "affected", "untouched"}[v]
 }
 
-func (t turn) includes(item int) bool { return item%t.share == t.commit%t.share }
+// planned is a check with its verdict.
+type planned struct {
+	check
+	verdict verdict
+}
 
-// part selects a part of a check that is too long to run whole. It is independent of includes, or a
-// check would run the same part at each of its turns.
-func (t turn) part() int { return t.commit / t.share % t.share }
-
-// choose returns a verdict for each check.
-func choose(checks []check, changed changes, now turn) []verdict {
-	verdicts := make([]verdict, len(checks))
-	spent := 0
+// choose returns the checks in the order in which they start. If time runs out, the last ones are left out, so their
+// order changes from commit to commit. It depends on nothing else, so a run can be repeated.
+func choose(checks []check, changed changes, commit int) []planned {
+	plan := make([]planned, len(checks))
 	for i, c := range checks {
-		verdicts[i] = later
-		if changed.include(c.watches) {
-			verdicts[i] = touched
-			spent += c.seconds
+		plan[i] = planned{c, c.judge(changed)}
+	}
+	byVerdict := func(a, b planned) int { return cmp.Compare(a.verdict, b.verdict) }
+	slices.SortStableFunc(plan, byVerdict)
+	if first := slices.IndexFunc(plan, func(p planned) bool { return p.verdict != required }); first >= 0 {
+		rest := plan[first:]
+		rand.New(rand.NewPCG(uint64(commit), 0)).Shuffle(len(rest), func(i, k int) { rest[i], rest[k] = rest[k], rest[i] })
+		slices.SortStableFunc(rest, byVerdict)
+	}
+	return plan
+}
+
+func (c check) judge(changed changes) verdict {
+	for v, w := range []watch{required: c.required, touched: c.touched, affected: c.affected} {
+		if w != nil && changed.include(w) {
+			return verdict(v)
 		}
 	}
-	for i, c := range checks {
-		affordable := now.share == 1 || spent+c.seconds <= budgetSeconds
-		if verdicts[i] == later && now.includes(i) && affordable {
-			verdicts[i] = itsTurn
-			spent += c.seconds
-		}
-	}
-	return verdicts
+	return untouched
 }

@@ -1,26 +1,24 @@
-// Command plan decides which of the expensive checks .ci/run runs for a commit.
+// Command plan decides which of the expensive checks .ci/run runs for a change, and in which order.
 //
-//	go run ./.ci/plan [-share 5] [-base COMMIT]
-//	go run ./.ci/plan [-base COMMIT] -touched FOLDER...
+//	go run ./.ci/plan [-base COMMIT]
 //
 // It prints a line for each check, with three fields separated by tabs: the verdict, the name, and
-// for a Go test its folder and arguments. .ci/run has a step for each check without arguments.
+// the command. The verdicts are, in order:
 //
-//	touched   a file that the check watches has changed, so it runs, whatever it costs
-//	turn      nothing that it watches has changed, but it is this commit's turn, and there is time
-//	later     it is left for another commit
-//
-// With -touched it prints those of the folders that have a changed Go file, for the race detector.
+//	required    the change can't land without it, so it runs whatever it costs
+//	touched     its own files have changed; it runs if there is time
+//	affected    code that it uses has changed; it runs if the run has been short so far
+//	untouched   only bash .ci/run all runs it
 //
 // # What has changed
 //
-// A change usually has many commits, so the working tree is compared with a base that is known to
-// have been checked, never with the parent commit. The base is the first of these that applies:
+// A change usually has many commits, so the working tree is compared with a base, never with the
+// parent commit. The base is the first of these that applies:
 //
 //  1. the point where HEAD left the commit that -base names;
 //  2. the point where HEAD left origin/main, if HEAD has commits of its own;
-//  3. the newest commit in .ci/released. This applies to a fresh clone of main, which has no record
-//     of the last commit that was checked.
+//  3. the last commit that is a day older than HEAD, or the newest release if that is later. This
+//     applies to a fresh clone of main, which has no record of the last commit that was checked.
 //
 // In a clone without that history, every file counts as changed.
 //
@@ -29,5 +27,6 @@
 // # Reading order
 //
 // checks.go lists the checks and choose.go decides. changes.go finds the base and the changed files,
-// planted.go the planted bugs in changed code, and released.go reads the list of releases.
+// packages.go the code that a check uses, and planted.go the planted bugs in changed code.
+// released.go reads the list of releases.
 package main

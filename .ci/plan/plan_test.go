@@ -2,72 +2,61 @@ package main
 
 import (
 	"io"
+	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 const rustFile = "cluster_benchmark/peers/harness/a.rs"
 
 func TestChecksFollowTheirFiles(t *testing.T) {
-	const few = "-planted few"
+	ofWAL := []string{"affected fuzz wal", "affected long wal", "affected race wal", "affected root wal"}
+	simulated := []string{"affected invariants", "touched a few planted bugs"}
+	ofCodec := slices.Concat(ofWAL, simulated, []string{"required module examples/events"})
 	for name, c := range map[string]struct {
 		file, text string
 		want       []string
 	}{
-		"documentation":         {"wal.md", "text", nil},
-		"Rust":                  {rustFile, "", []string{"Rust"}},
-		"crates":                {"cluster_benchmark/peers/Cargo.lock", "", []string{"Rust"}},
-		"a package":             {"wal/new.go", "package wal", []string{"crash tests", "FuzzRecord"}},
-		"test data":             {"codec/testdata/fuzz/FuzzFrame/1", "", []string{"FuzzFrame"}},
-		"an import":             {"codec/new.go", "package codec", []string{"crash tests", few, "FuzzFrame", "FuzzRecord"}},
-		"an import of tests":    {"wal/vfs/new.go", "package vfs", []string{"crash tests", "FuzzRecord"}},
-		"a test of an import":   {"codec/new_test.go", "package codec", []string{"FuzzFrame"}},
-		"a new fuzzer":          {"netio/a_test.go", fuzzFile("netio", "FuzzNew"), []string{"netio -run ^$ -fuzz ^FuzzNew$"}},
-		"dependencies":          {"go.mod", "module sample\n\ngo 1.25\n", []string{"crash tests", few, "FuzzFrame", "FuzzRecord", "Go peers"}},
-		"a new planted bug":     {plantedFolder + "/new.txt", "", []string{few, "-planted new\n"}},
-		"a function with a bug": {"engine/simulation/code.go", strings.Replace(simulatorCode, ":= 1", ":= 3", 1), []string{few, "-planted in_vote\n"}},
+		"documentation":       {"examples/events/README.md", "text", nil},
+		"Rust":                {rustFile, "", []string{"required Rust"}},
+		"crates":              {"cluster_benchmark/peers/Cargo.lock", "", []string{"required Rust"}},
+		"a package":           {"wal/new.go", "package wal", []string{"required root wal", "touched fuzz wal", "touched long wal", "touched race wal"}},
+		"test data":           {"codec/testdata/fuzz/FuzzFrame/1", "", []string{"touched fuzz codec"}},
+		"an import":           {"codec/new.go", "package codec", append(ofCodec, "touched fuzz codec")},
+		"an import of tests":  {"wal/vfs/new.go", "package vfs", ofWAL},
+		"a test of an import": {"codec/new_test.go", "package codec", []string{"touched fuzz codec"}},
+		"a new fuzzer":        {"netio/a_test.go", fuzzFile("netio", "FuzzNew"), []string{"touched fuzz netio", "touched race netio"}},
+		"a nested module":     {"examples/events/go.sum", "", []string{"required module examples/events"}},
+		"a new planted bug":   {plantedFolder + "/new.txt", "", append(simulated, "touched planted new")},
+		"a function with a bug": {"engine/simulation/code.go", strings.Replace(simulatorCode, ":= 1", ":= 3", 1),
+			append(simulated, "touched planted in_vote")},
+		"a function with rare bugs": {"engine/simulation/code.go", strings.Replace(simulatorCode, "\treturn 2", "\tvote()\n\treturn 2", 1),
+			append(simulated, "touched planted in_commit", "affected planted missed_in_commit", "affected planted rare_in_commit")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSample(t)
 			s.write(c.file, c.text)
-			s.wantTouched("", c.want...) // before it is committed
+			s.wantChosen("", c.want...) // before it is committed
 		})
 	}
 }
 
-func TestRarePlantedBugsAreNamed(t *testing.T) {
+func TestDependenciesMatterToAllCode(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
-	s.write("engine/simulation/code.go", strings.Replace(simulatorCode, "\treturn 2", "\tvote()\n\treturn 2", 1))
-	s.wantTouched("", "-planted few", "-planted in_commit\n")
-	const rare = "\trare planted bugs in changed code (missed_in_commit rare_in_commit)\t"
-	for share, want := range map[int]verdict{5: later, 1: itsTurn} {
-		plan := s.plan(share, "")
-		if !strings.Contains(plan, string(want)+rare) {
-			t.Errorf("share %d: no %q in\n%s", share, string(want)+rare, plan)
+	s.write("go.mod", "module "+modulePath+"\n\ngo 1.25\n")
+	plan := s.plan("")
+	for _, want := range []string{"required\tupgrades\t", "required\tmodule examples/events\tmodule examples/events/go.mod\n",
+		"affected\tfuzz codec\tfuzz codec FuzzFrame\n", "affected\troot wal\troot_tests wal ^(TestMount)$\n"} {
+		if !strings.Contains(plan, want) {
+			t.Errorf("no %q in\n%s", want, plan)
 		}
-	}
-}
-
-func TestTouchedPackages(t *testing.T) {
-	t.Parallel()
-	s := newSample(t)
-	s.write("wal/new.go", "package wal")
-	s.commit()
-	s.write("wal/new_test.go", "package wal")
-	s.write("netio/new_test.go", "package netio")
-	s.write("codec/notes.md", "text")
-	var out strings.Builder
-	folders := []string{".", "./codec", "./netio", "./wal", "./wal/vfs"}
-	if err := printTouched(s.repository, "", folders, &out); err != nil || out.String() != "./netio\n./wal\n" {
-		t.Errorf("%q, %v, want netio and wal", out.String(), err)
-	}
-	if !(changes{}).touchPackage("./codec") {
-		t.Error("a package counts as untouched although there is no base to compare with")
 	}
 }
 
@@ -76,7 +65,7 @@ func TestFileThatMovesAwayCounts(t *testing.T) {
 	s := newSample(t)
 	s.mustGit("mv", rustFile, "a.rs")
 	s.commit()
-	s.wantTouched("", "Rust")
+	s.wantChosen("", "required Rust")
 }
 
 // TestBase changes the Rust code in a commit that is not the last one.
@@ -88,38 +77,57 @@ func TestBase(t *testing.T) {
 	s.commit()
 
 	fresh := s.clone()
-	fresh.wantTouched("", "Rust") // origin/main is HEAD, so the release is the base
-	fresh.wantTouched(rust)
-	fresh.wantTouched(rust+"~", "Rust")
+	fresh.wantChosen("", "required Rust") // origin/main is HEAD, so the release is the base
+	fresh.wantChosen(rust)
+	fresh.wantChosen(rust+"~", "required Rust")
 
 	fresh.write("codec/new_test.go", "package codec")
 	fresh.commit()
 	fresh.commit()
-	fresh.wantTouched("", "FuzzFrame") // the Rust change is part of origin/main
+	fresh.wantChosen("", "touched fuzz codec") // the Rust change is part of origin/main
 
 	s.write("wal/new.go", "package wal")
 	s.commit()
 	fresh.mustGit("fetch")
-	fresh.wantTouched("", "FuzzFrame") // later commits of origin/main are not part of the change
+	fresh.wantChosen("", "touched fuzz codec") // later commits of origin/main are not part of the change
 
 	newest := s.commit()
 	s.write(releasedList, s.release+"\n"+newest+"\n")
 	s.commit()
-	s.wantTouched("")
+	s.wantChosen("")
 
-	for line := range strings.Lines(s.clone("--depth=1").plan(5, "")) {
-		if !strings.HasPrefix(line, "touched\t") {
-			t.Errorf("without history: %q, want every check touched", line)
+	for line := range strings.Lines(s.clone("--depth=1").plan("")) {
+		if strings.HasPrefix(line, "untouched\t") {
+			t.Errorf("without history: %q, want every check chosen", line)
 		}
 	}
+}
+
+func TestBaseOnMainIsADayOld(t *testing.T) {
+	t.Parallel()
+	s := newSample(t)
+	commitAfter := func(d time.Duration) {
+		s.mustGit("add", "--all")
+		commit := exec.Command("git", append(identity, "commit", "--allow-empty", "--message=change")...)
+		commit.Dir, commit.Env = string(s.repository), append(os.Environ(), "GIT_COMMITTER_DATE="+time.Now().Add(d).Format(time.RFC3339))
+		if out, err := commit.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	s.write(rustFile, "")
+	commitAfter(time.Hour)
+	s.write("codec/new_test.go", "package codec")
+	commitAfter(23 * time.Hour)
+	s.wantChosen("", "required Rust", "touched fuzz codec")
+	commitAfter(26 * time.Hour)
+	s.wantChosen("", "touched fuzz codec")
 }
 
 func TestBadArguments(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
 	for want, err := range map[string]error{
-		`base "nonsense": want a commit`: run(s.repository, 5, "nonsense", io.Discard, io.Discard),
-		"-share 0: want 1 or more":       run(s.repository, 0, "", io.Discard, io.Discard),
+		`base "nonsense": want a commit`: run(s.repository, "nonsense", io.Discard, io.Discard),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -159,72 +167,66 @@ func TestReleasesOnlyGrow(t *testing.T) {
 	s.write(releasedList, first+"\n")
 	s.commit()
 	s.commit()
-	err := run(s.repository, 5, "HEAD", io.Discard, io.Discard)
+	err := run(s.repository, "HEAD", io.Discard, io.Discard)
 	if err == nil {
 		t.Error("a release that an earlier commit removed went unnoticed")
 	}
 }
 
-func TestTurnsAndBudget(t *testing.T) {
+func TestOrder(t *testing.T) {
+	hit, miss := below("a"), below("b")
 	checks := []check{
-		{seconds: budgetSeconds + 1, paths: expand("a")},
-		{seconds: budgetSeconds, paths: expand("b")},
-		{seconds: 1, paths: expand("c")},
-		{seconds: 1, paths: expand("d")},
+		{name: "untouched", required: miss}, {name: "affected", touched: miss, affected: hit},
+		{name: "touched", touched: hit}, {name: "touched too", touched: hit, affected: hit},
+		{name: "required", required: hit}, {name: "required too", required: hit, touched: hit},
 	}
-	for name, c := range map[string]struct {
-		files []string
-		now   turn
-		want  []verdict
-	}{
-		"a turn":                   {nil, turn{3, 5}, []verdict{later, later, itsTurn, later}},
-		"the next turn":            {nil, turn{3, 6}, []verdict{later, later, later, itsTurn}},
-		"turns share the budget":   {nil, turn{2, 1}, []verdict{later, itsTurn, later, later}},
-		"touched checks go first":  {[]string{"c"}, turn{2, 1}, []verdict{later, later, touched, itsTurn}},
-		"touched ones always run":  {[]string{"a", "b"}, turn{3, 5}, []verdict{touched, touched, later, later}},
-		"a share of 1 runs it all": {[]string{"a"}, turn{1, 5}, []verdict{touched, itsTurn, itsTurn, itsTurn}},
-	} {
-		got := choose(checks, changes{base: "base", files: c.files}, c.now)
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", name, got, c.want)
+	orders := map[string]bool{}
+	for commit := range 20 {
+		var names []string
+		for _, p := range choose(checks, changes{base: "base", files: []string{"a"}}, commit) {
+			names = append(names, p.name)
 		}
+		orders[strings.Join(names, ", ")] = true
 	}
-}
-
-func TestEachPartHasATurn(t *testing.T) {
-	parts := map[int]bool{}
-	for commit := range 25 {
-		now := turn{share: 5, commit: commit}
-		if now.includes(0) {
-			parts[now.part()] = true
-		}
+	want := map[string]bool{
+		"required, required too, touched, touched too, affected, untouched": true,
+		"required, required too, touched too, touched, affected, untouched": true,
 	}
-	if len(parts) != 5 {
-		t.Errorf("the turns of one check run the parts %v, want all five", parts)
+	if !maps.Equal(orders, want) {
+		t.Errorf("the orders are %v, want %v", orders, want)
 	}
 }
 
 // TestWatchedPathsExist fails when a folder is renamed, which would leave its check blind.
 func TestWatchedPathsExist(t *testing.T) {
-	for _, c := range suiteChecks {
-		for _, prefix := range c.paths {
-			found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
-			if len(found) == 0 {
-				t.Errorf("%s watches %s, which does not exist", c.name, prefix)
-			}
+	for _, prefix := range expand(slices.Concat(rustSources, rustUsers, peersUsers, reportSources, buildSources, withoutGoroutines)...) {
+		found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
+		if len(found) == 0 {
+			t.Errorf("%s does not exist", prefix)
 		}
 	}
 }
 
-// TestEachCheckHasAStep compares the checks that are not Go tests with the steps of .ci/run.
-func TestEachCheckHasAStep(t *testing.T) {
-	script, err := os.ReadFile("../run")
+// TestEachCheckHasACommand also finds a check of this repository that no file can start.
+func TestEachCheckHasACommand(t *testing.T) {
+	script, err := os.ReadFile("../lib/checks.sh")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range suiteChecks {
-		if c.test == "" && !strings.Contains(string(script), `if chosen "`+c.name+`"`) {
-			t.Errorf(".ci/run has no step for %q", c.name)
+	files, err := repository("../..").git("ls-files")
+	if err != nil {
+		t.Skipf("not a clone: %v", err)
+	}
+	checks, err := repository("../..").checks(changes{}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range checks {
+		if function, _, _ := strings.Cut(c.command, " "); !strings.Contains(string(script), "\n"+function+"() {") {
+			t.Errorf(".ci/lib/checks.sh has no function %s for %q", function, c.name)
+		}
+		if c.judge(changes{base: "base", files: strings.Split(files, "\n")}) == untouched {
+			t.Errorf("%q watches no file", c.name)
 		}
 	}
 }

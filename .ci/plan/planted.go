@@ -17,16 +17,15 @@ const plantedFolder = "engine/simulation/testdata/planted"
 const plantedEvidence = ".ci/evidence/planted.txt"
 
 // rareSeeds is the number of seeds above which a planted bug counts as rare. The search for such a bug
-// takes minutes, and any change of the simulator can push it beyond the 1,500 seeds that are tried.
+// takes minutes.
 const rareSeeds = 100
 
+// plantedAtOnce is the number of planted bugs in one check, which then takes about a minute.
+const plantedAtOnce = 4
+
 // plantedChecks returns a check of a few planted bugs, which watches all code that the simulator runs,
-// and checks of the bugs in changed code. The rare ones among those only run with a share of 1.
-func (r repository) plantedChecks(changed changes) ([]check, error) {
-	simulated, err := r.sourcesOf("engine/simulation")
-	if err != nil {
-		return nil, err
-	}
+// and checks of the bugs in changed code. The rare ones among those come last.
+func (r repository) plantedChecks(changed changes, simulated watch) ([]check, error) {
 	names, err := r.touchedPlanted(changed)
 	if err != nil {
 		return nil, err
@@ -35,36 +34,19 @@ func (r repository) plantedChecks(changed changes) ([]check, error) {
 	if err != nil {
 		return nil, err
 	}
-	var common, rare []string
+	always := func(string) bool { return true }
+	checks := []check{{name: "a few planted bugs", command: "planted few", touched: simulated}}
+	var common []string
 	for _, name := range names {
 		if isRare(name, string(evidence)) {
-			rare = append(rare, name)
+			checks = append(checks, check{name: "planted " + name, command: "planted " + name, affected: always})
 		} else {
 			common = append(common, name)
 		}
 	}
-
-	checks := []check{{
-		name:    "a few planted bugs",
-		test:    "engine/simulation -run Planted -planted few",
-		seconds: 70,
-		files:   simulated,
-	}}
-	const search = "engine/simulation -run PlantedAreFound -planted "
-	if len(common) > 0 {
-		checks = append(checks, check{
-			name:    "planted bugs in changed code",
-			test:    search + strings.Join(common, ","),
-			seconds: 12 * len(common),
-			files:   func(string) bool { return true },
-		})
-	}
-	if len(rare) > 0 {
-		checks = append(checks, check{
-			name:    "rare planted bugs in changed code (" + strings.Join(rare, " ") + ")",
-			test:    search + strings.Join(rare, ","),
-			seconds: budgetSeconds + 1,
-		})
+	for some := range slices.Chunk(common, plantedAtOnce) {
+		list := strings.Join(some, ",")
+		checks = append(checks, check{name: "planted " + list, command: "planted " + list, touched: always})
 	}
 	return checks, nil
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,7 +19,7 @@ type sample struct {
 
 const simulatorCode = `package simulation
 
-import _ "sample/codec"
+import _ "github.com/millrace/millrace/codec"
 
 func vote() int {
 	a := 1
@@ -41,12 +42,16 @@ func newSample(t *testing.T) *sample {
 		return "# A bug.\n--- file engine/simulation/code.go\n" + old + "\n--- becomes\n\treturn 0\n"
 	}
 	for file, text := range map[string]string{
-		"go.mod":                                "module sample\n\ngo 1.26\n",
+		"go.mod":                                "module " + modulePath + "\n\ngo 1.26\n",
 		"codec/codec.go":                        "package codec\n",
 		"codec/fuzz_test.go":                    fuzzFile("codec", "FuzzFrame"),
-		"wal/wal.go":                            "package wal\n\nimport _ \"sample/codec\"\n",
+		"wal/wal.go":                            "package wal\n\nimport _ \"github.com/millrace/millrace/codec\"\n",
 		"wal/fuzz_test.go":                      fuzzFile("wal", "FuzzRecord"),
-		"wal/wal_test.go":                       "package wal\n\nimport _ \"sample/wal/vfs\"\n",
+		"wal/wal_test.go":                       "package wal\n\nimport _ \"github.com/millrace/millrace/wal/vfs\"\n",
+		"wal/long_test.go":                      "package wal\n\nvar rounds = testenv.Pick(1, 2)\n",
+		"wal/root_test.go":                      "//go:build root\n\npackage wal\n\nfunc TestMount(t *testing.T) {}\n",
+		"examples/events/go.mod":                "module events\n",
+		"examples/events/main.go":               "package main\n\nimport _ \"github.com/millrace/millrace/codec\"\n",
 		"wal/vfs/vfs.go":                        "package vfs\n",
 		"engine/simulation/code.go":             simulatorCode,
 		"cluster_benchmark/peers/harness/a.rs":  "fn main() {}\n",
@@ -66,10 +71,11 @@ func newSample(t *testing.T) *sample {
 	return s
 }
 
+var identity = []string{"-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"}
+
 func (s *sample) mustGit(args ...string) string {
 	s.t.Helper()
-	settings := []string{"-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"}
-	out, err := s.git(append(settings, args...)...)
+	out, err := s.git(append(identity, args...)...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -104,30 +110,27 @@ func (s *sample) clone(flags ...string) *sample {
 }
 
 // plan returns the output of the command.
-func (s *sample) plan(share int, base string) string {
+func (s *sample) plan(base string) string {
 	s.t.Helper()
 	var out strings.Builder
-	err := run(s.repository, share, base, &out, io.Discard)
+	err := run(s.repository, base, &out, io.Discard)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	return out.String()
 }
 
-// wantTouched checks that the plan has one touched check for each of the texts, in order, and no other.
-func (s *sample) wantTouched(base string, want ...string) {
+// wantChosen checks the verdicts and names of all checks that are not untouched.
+func (s *sample) wantChosen(base string, want ...string) {
 	s.t.Helper()
 	var got []string
-	for line := range strings.Lines(s.plan(5, base)) {
-		if strings.HasPrefix(line, "touched\t") {
-			got = append(got, line)
+	for line := range strings.Lines(s.plan(base)) {
+		if fields := strings.Split(line, "\t"); fields[0] != "untouched" {
+			got = append(got, fields[0]+" "+fields[1])
 		}
 	}
-	same := len(got) == len(want)
-	for i := 0; same && i < len(got); i++ {
-		same = strings.Contains(got[i], want[i])
-	}
-	if !same {
-		s.t.Errorf("touched:\n%swant %q", strings.Join(got, ""), want)
+	slices.Sort(got)
+	if want = slices.Sorted(slices.Values(want)); !slices.Equal(got, want) {
+		s.t.Errorf("chosen: %q, want %q", got, want)
 	}
 }

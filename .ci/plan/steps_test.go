@@ -9,40 +9,51 @@ import (
 
 // TestSteps runs small scripts with the functions that .ci/run uses to follow the plan.
 func TestSteps(t *testing.T) {
-	const plan = "touched\tcrash tests\twal -thorough\n" +
-		"later\tfuzzers\tcodec -fuzz A\nturn\tfuzzers\tcodec -fuzz B\nlater\tfuzzers\tcodec -fuzz C\n" +
-		"later\tRust\t\nturn\tbrowser\t\n"
-	const postponed = "; left for another turn: 2 of 3 fuzzers, Rust"
+	const plan = "required\tfirst\tnote 1\ntouched\tsecond\tnote 2\naffected\tthird\tnote 3\nuntouched\tfourth\tnote 4\n"
+	const note = `note() { echo "$1" >>"$work/notes"; }; notes() { sort "$work/notes" | paste -sd ' '; }; `
 	for name, c := range map[string]struct {
 		script string
 		code   int
 		want   string // the end of the output
 	}{
-		"choices": {
-			`chosen_tests; for c in Rust browser "crash tests"; do if chosen "$c"; then echo "$c"; fi; done`, 0,
-			"wal -thorough\ncodec -fuzz B\nbrowser\ncrash tests\n==> passed after Ns: no tests run" + postponed,
+		"with time": {
+			note + `run_plan 2; notes`, 0,
+			"1 2 3\n==> passed after Ns: no tests run",
 		},
-		"unknown check": {
-			`if chosen Java; then :; fi`, 2,
-			"FAILED after Ns in step 'start' (exit code 2): no tests run" + postponed,
+		"without time": {
+			note + `touched_seconds_max=0 affected_seconds_max=0; run_plan 2; notes`, 0,
+			"\n1\n==> passed after Ns: no tests run; no time for: second, 1 checks of code that only uses the change",
+		},
+		"with time for changed code only": {
+			note + `affected_seconds_max=0; run_plan 2; notes`, 0,
+			"\n1 2\n==> passed after Ns: no tests run; no time for: 1 checks of code that only uses the change",
+		},
+		"everything": {
+			note + `touched_seconds_max=0 affected_seconds_max=0 everything=yes; run_plan 2; notes`, 0,
+			"1 2 3 4\n==> passed after Ns: no tests run",
+		},
+		"failure in the middle of a check": {
+			`note() { echo "output $1"; [ "$1" != 2 ]; echo "went on"; }; run_plan 1`, 1,
+			"second: FAILED\noutput 2\n==> FAILED after Ns in step 'second' (exit code 1): no tests run",
 		},
 		"notes from the background": {
 			`f() { left_out a; postpone b; }; start_background f; join_background; left_out c`, 0,
-			"passed after Ns: no tests run; left out: a, c" + postponed + ", b",
+			"passed after Ns: no tests run; left out: a, c; no time for: b",
 		},
 		"failure in the background": {
 			`f() { step lint; (exit 7); step next; }; start_background f; join_background`, 7,
-			"FAILED after Ns in step 'lint' (exit code 7): no tests run" + postponed,
+			"FAILED after Ns in step 'lint' (exit code 7): no tests run",
 		},
 		"failure of tests": {
 			`go() { echo "--- PASS: TestA (0s)"; echo "--- FAIL: TestB (0s)"; return 1; }; step tests; summarized ./...`, 1,
-			"1 passed, 1 failed, 0 skipped\n==> FAILED after Ns in step 'tests' (exit code 1): no tests run" + postponed,
+			"1 passed, 1 failed, 0 skipped\n==> FAILED after Ns in step 'tests' (exit code 1): no tests run",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			script := `set -euo pipefail; source .ci/lib/steps.sh; use_plan "$1"; ` + c.script + "; complete=yes"
-			bash := exec.Command("bash", "-c", script, "bash", strings.TrimSuffix(plan, "\n"))
+			script := `set -euo pipefail; source .ci/lib/steps.sh; printf %s "$1" >"$work/plan"; ` +
+				`everything="" touched_seconds_max=1000 affected_seconds_max=1000; ` + c.script + "; complete=yes"
+			bash := exec.Command("bash", "-c", script, "bash", plan)
 			bash.Dir = "../.."
 			out, err := bash.Output()
 			got := regexp.MustCompile(`after \d+s`).ReplaceAllString(string(out), "after Ns")

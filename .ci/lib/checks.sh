@@ -1,0 +1,100 @@
+# shellcheck shell=bash disable=SC2154 # steps.sh sets $work, and .ci/run $everything and $commit
+# The commands of the checks that .ci/plan chooses from. Sourced by .ci/run.
+
+# go_test FOLDER ARGUMENT... tests one package, which may be in a nested module.
+go_test() { go test -C "$1" -vet=off -timeout 20m . "${@:2}"; }
+
+# long FOLDER runs the long form of a package's tests.
+long() {
+    local parts=()
+    if [ "$1" = wal ] && [ -z "$everything" ]; then # two of its crash tests take too long
+        parts=(-parts 5 -part $((commit % 5)))
+    fi
+    MILLRACE_LONG=1 go_test "$1" ${parts[@]+"${parts[@]}"}
+}
+
+race() {
+    local compiler
+    compiler=$(go env CC)
+    if [ "$(go env CGO_ENABLED)" = 1 ] && have "${compiler%% *}"; then
+        go_test "$1" -race -short
+    else
+        left_out "the race detector (no cgo or C compiler)"
+    fi
+}
+
+# fuzz FOLDER TARGET...
+fuzz() {
+    local target
+    for target in "${@:2}"; do
+        go_test "$1" -run '^$' -fuzz "^$target\$" -fuzztime 2000x -fuzzminimizetime 100x
+    done
+}
+
+# root_tests FOLDER PATTERN runs tests that mount file systems, cut their power, or make networks.
+root_tests() {
+    ensure ip iproute2 || true # tests that lack a program are listed as skipped
+    ensure mkfs.xfs xfsprogs || true
+    summarized -C "$1" -tags root -run "$2" .
+}
+
+# module FILE lints and tests a nested module. A second module file in a folder, NAME.mod, is for the
+# same code with other versions and the build tag NAME.
+module() {
+    local name folder overlay staticcheck
+    staticcheck=$(tool staticcheck)
+    name=$(basename "$1" .mod)
+    folder=$PWD/$(dirname "$1")
+    if [ "$name" != go ]; then # an overlay, since staticcheck takes no -modfile
+        overlay=$(mktemp "$work/overlay.XXXXXX")
+        printf '{"Replace": {"%s": "%s", "%s": "%s"}}' \
+            "$folder/go.mod" "$folder/$name.mod" "$folder/go.sum" "$folder/$name.sum" >"$overlay"
+        GOFLAGS="$GOFLAGS -overlay=$overlay -tags=${name//-/_}"
+    fi
+    if [ "$1" = examples/redis/go.mod ]; then
+        ensure redis-cli redis-tools || left_out "comparison with Redis (no redis-tools)"
+    fi
+    cd "$folder" || return
+    go vet ./...
+    "$staticcheck" ./...
+    go test -vet=off -short -timeout 10m ./...
+}
+
+upgrades() {
+    local from=sample
+    [ -z "$everything" ] || from=released
+    if [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = false ]; then
+        go_test cluster_benchmark/upgrade -upgrade.from "$from"
+    else
+        left_out "upgrades (no history; git fetch --unshallow)"
+    fi
+}
+
+# certified_hash tests snapshots in a build whose SHA-256 has fewer methods.
+certified_hash() { GOFIPS140=v1.0.0 go_test wal/snapshot; }
+
+invariants() {
+    go_test engine/simulation -tags invariants -run '^TestSeeds$'
+    go_test engine/internal/replica -tags invariants
+}
+
+planted() { go_test engine/simulation -run Planted -planted "$1"; }
+
+chaos() { ./bench.sh chaos --groups "$1" --duration 1m --out "$work/chaos-$1"; }
+
+suite_builds() { go_test cluster_benchmark -run 'Binary|Versus|BrokenBuild' -builds; }
+
+browser() {
+    if ! ensure chromium chromium || ! ensure pdftotext poppler-utils; then
+        left_out "browser tests (no chromium or poppler-utils)"
+    fi
+    summarized -tags browser -run Browser ./cluster_benchmark/report
+}
+
+rust() {
+    if have cargo; then
+        bash .ci/rust
+    else
+        left_out "Rust (no cargo)"
+    fi
+}
