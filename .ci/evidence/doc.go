@@ -1,10 +1,10 @@
 // Command evidence runs the tests behind docs/evidence.md and writes their figures to that page.
-// Each step runs one command, to which it passes any further flags:
+// Run bash .ci/run all first. Each step runs one command, to which it passes any further flags:
 //
 //	go run ./.ci/evidence simulator -seeds 40000
 //	go run ./.ci/evidence groups -seeds 10000
 //	go run ./.ci/evidence ondisk -seeds 10000
-//	go run ./.ci/evidence log -thorough
+//	go run ./.ci/evidence log
 //	go run ./.ci/evidence log-disks -count 10
 //	go run ./.ci/evidence nodes -crash.rounds 1000
 //	go run ./.ci/evidence chaos --duration 1h

@@ -28,7 +28,7 @@ var steps = []step{
 	{"simulator", "simulator, one Raft group", "go test -count 1 -timeout 0 ./engine/simulation -run TestSeeds$ -v", simulated},
 	{"groups", "simulator, 2 to 4 groups on the same hosts", "go test -count 1 -timeout 0 ./engine/simulation -run TestSeeds$ -groups -1 -v", simulated},
 	{"ondisk", "simulator, state machines on disk", "go test -count 1 -timeout 0 ./engine/simulation -run TestSeeds$ -ondisk -v", simulated},
-	{"log", "power cuts of a log", "go test -count 1 -timeout 0 ./wal -run TestCrash -v", cutLogs},
+	{"log", "power cuts of a log", "env MILLRACE_LONG=1 go test -count 1 -timeout 0 ./wal -run TestCrash -v", cutLogs},
 	{"log-disks", "power cuts of a busy log on ext4 and XFS", "go test -count 1 -timeout 0 -tags root ./wal -run PowerCutOfABusyLog -v", cutLogs},
 	{"nodes", "power cuts of whole nodes", "go test -count 1 -timeout 0 ./engine/crash -run TestPowerCut -v", cutNodes},
 	{"chaos", "fault injection, a process per node", "./bench.sh chaos", injected},

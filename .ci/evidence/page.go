@@ -174,11 +174,44 @@ const startsHead = `A simulated node takes the next write path at each start. Th
 |---|--:|--:|--:|
 `
 
+var exceptionCounts = regexp.MustCompile(`exception: (.+): (\d+)`)
+
+// exceptions is the table of simulated runs that were not held to every guarantee. It has a column for each step.
+type exceptions struct {
+	titles, reasons []string
+	counts          map[string][]string
+}
+
+func (x *exceptions) add(s *step, o *output) {
+	found := exceptionCounts.FindAllStringSubmatch(o.text, -1)
+	if found == nil {
+		return
+	}
+	x.titles = append(x.titles, strings.TrimPrefix(s.title, "simulator, "))
+	for _, f := range found {
+		if x.counts[f[1]] == nil {
+			x.reasons = append(x.reasons, f[1])
+		}
+		x.counts[f[1]] = append(x.counts[f[1]], f[2])
+	}
+}
+
+func (x *exceptions) String() string {
+	var b strings.Builder
+	b.WriteString("This table counts the simulator's [exceptions](#exceptions).\n\n")
+	fmt.Fprintf(&b, "| | %s |\n|---|%s\n", strings.Join(x.titles, " | "), strings.Repeat("--:|", len(x.titles)))
+	for _, reason := range x.reasons {
+		fmt.Fprintf(&b, "| %s | %s |\n", reason, strings.Join(x.counts[reason], " | "))
+	}
+	return b.String()
+}
+
 // tables returns all tables, and the commands.
 func tables() (string, error) {
 	var runs, paths, starts, commands strings.Builder
 	runs.WriteString("| | runs | time | entries committed | writes acknowledged | crashes, power cuts | older disks restored | commit |\n|---|--:|--:|--:|--:|--:|--:|---|\n")
 	var bugs string
+	excepted := &exceptions{counts: map[string][]string{}}
 	for _, s := range steps {
 		o, err := s.output()
 		if err != nil {
@@ -191,14 +224,15 @@ func tables() (string, error) {
 			return "", err
 		}
 		if s.figures != nil {
+			excepted.add(&s, o)
 			runs.WriteString(shown)
 		} else {
 			bugs = shown
 		}
 		fmt.Fprintf(&commands, "%s # %s\n", o.command, s.title)
 	}
-	return fmt.Sprintf("\n%s\n%s%s\n%s%s\n%s\nThese commands repeat the runs:\n\n```sh\n%s```\n\n",
-		&runs, pathsHead, &paths, startsHead, &starts, bugs, &commands), nil
+	return fmt.Sprintf("\n%s\n%s\n%s%s\n%s%s\n%s\nThese commands repeat the runs:\n\n```sh\n%s```\n\n",
+		&runs, excepted, pathsHead, &paths, startsHead, &starts, bugs, &commands), nil
 }
 
 var (
