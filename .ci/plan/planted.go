@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// plantedFolder holds the simulator's planted bugs. engine/simulation/planted_test.go has the format.
+// plantedFolder holds the simulator's planted bugs. engine/simulation/internal/planted has the format.
 const plantedFolder = "engine/simulation/testdata/planted"
 
 // plantedEvidence is the saved output of the last search for all planted bugs.

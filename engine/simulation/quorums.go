@@ -4,117 +4,25 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/simulation/internal/quorums"
 )
 
-// Quorums by their definition, so that the checks don't depend on how the core counts.
+// The checks ask about quorums in many places, so the functions of package quorums have short names.
+var (
+	elects        = quorums.Elects
+	writes        = quorums.Writes
+	isWitness     = quorums.IsWitness
+	unsafeQuorums = quorums.Unsafe
+	sharedConfig  = quorums.ShareConfig
+)
 
-type nodeSet func(codec.NodeID) bool
+type nodeSet = quorums.Set
 
 func oneOf(ids ...codec.NodeID) nodeSet {
 	return func(id codec.NodeID) bool { return slices.Contains(ids, id) }
 }
 
-func countOf(ids []codec.NodeID, has nodeSet) (n uint32) {
-	for _, id := range ids {
-		if has(id) {
-			n++
-		}
-	}
-	return n
-}
-
-// quorumOf reports whether a set contains an election or write quorum of one config.
-func quorumOf(c *codec.VoterConfig, has nodeSet, election bool) bool {
-	q := &c.Quorum
-	least := func(election uint32, write uint32, forElection bool) uint32 {
-		if forElection {
-			return election
-		}
-		return write
-	}
-	need := least(q.Election, q.Write, election)
-	switch q.Kind {
-	case codec.QuorumMajority:
-		return 2*countOf(c.Voters, has) > uint32(len(c.Voters))
-	case codec.QuorumFlexible:
-		return countOf(c.Voters, has) >= need
-	case codec.QuorumWeighted:
-		sum := uint32(0)
-		for i, id := range c.Voters {
-			if has(id) {
-				sum += q.Weights[i]
-			}
-		}
-		return sum >= need
-	case codec.QuorumHierarchical:
-		groups := uint32(0)
-		for i := range q.Groups {
-			g := &q.Groups[i]
-			if countOf(g.Voters, has) >= least(g.Election, g.Write, election) {
-				groups++
-			}
-		}
-		return groups >= need
-	}
-	return false
-}
-
-// elects reports whether a set contains an election quorum of every config, writes whether it contains a write quorum.
-func elects(m *codec.Membership, has nodeSet) bool { return quorumsOf(m, has, true) }
-func writes(m *codec.Membership, has nodeSet) bool { return quorumsOf(m, has, false) }
-
-func quorumsOf(m *codec.Membership, has nodeSet, election bool) bool {
-	for i := range m.Configs {
-		if !quorumOf(&m.Configs[i], has, election) {
-			return false
-		}
-	}
-	return true
-}
-
-// unsafeQuorums names two disjoint quorums that must intersect, or a write quorum of witnesses, or returns "". It tries every
-// set of voters against its complement, since supersets of quorums are quorums.
-func unsafeQuorums(m *codec.Membership) string {
-	for i := range m.Configs {
-		c := &m.Configs[i]
-		if quorumOf(c, func(id codec.NodeID) bool { return isWitness(m, id) }, false) {
-			return "witnesses alone hold a write quorum"
-		}
-		for bits := range 1 << len(c.Voters) {
-			in := func(id codec.NodeID) bool {
-				at, ok := slices.BinarySearch(c.Voters, id)
-				return ok && bits>>at&1 != 0
-			}
-			out := func(id codec.NodeID) bool { return !in(id) }
-			switch {
-			case !quorumOf(c, in, true):
-			case quorumOf(c, out, false):
-				return "an election quorum and a write quorum miss each other"
-			case m.Mode == codec.OneLeaderPerTerm && quorumOf(c, out, true):
-				return "two election quorums miss each other"
-			}
-		}
-	}
-	return ""
-}
-
-func isWitness(m *codec.Membership, id codec.NodeID) bool {
-	n, ok := m.Node(id)
-	return ok && n.Witness
-}
-
 // ordinaryVoter reports whether a node is a voter that may lead.
 func ordinaryVoter(m *codec.Membership, id codec.NodeID) bool {
 	return m.IsVoter(id) && !isWitness(m, id)
-}
-
-func sharedConfig(a, b *codec.Membership) bool {
-	for i := range a.Configs {
-		for j := range b.Configs {
-			if a.Configs[i].Equal(&b.Configs[j]) {
-				return true
-			}
-		}
-	}
-	return false
 }
