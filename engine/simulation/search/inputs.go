@@ -1,0 +1,115 @@
+package search
+
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// input is something that happens to one node.
+type input struct {
+	kind inputKind
+	peer uint16
+	arg  uint32
+}
+
+type inputKind uint16
+
+const (
+	inputStart      inputKind = iota // arg is the disk, and peer the number of the life
+	inputClose                       // the node takes no input afterwards
+	inputInitialize                  //
+	inputPackets                     // arg is the queue that arrives from peer
+	inputDisconnect                  // from peer
+	inputHeartbeat                   // a heartbeat interval passes
+	inputWait                        // more than half an election timeout passes
+	inputTimeout                     // an election timeout passes
+	inputLapse                       // so much time passes that a leader must step down
+	inputCampaign                    //
+	inputWrite                       // arg is the value
+	inputRead                        //
+	inputTransfer                    // to peer
+	inputChange                      // arg is a position in [cluster].changes
+	inputSnapshot                    //
+	inputPurge                       //
+	inputStall                       //
+	inputFlushOne                    //
+	inputFlush                       // ends the stall
+)
+
+// feed gives a node an input.
+func (m *memo) feed(n *node, in input) {
+	n.sent, n.observer.facts = n.sent[:0], n.observer.facts[:0]
+	peer := codec.NodeID(in.peer)
+	switch in.kind {
+	case inputStart:
+		n.fail(n.start(&m.disks.values[in.arg], uint8(in.peer)))
+	case inputClose:
+		n.member.End(&n.work)
+		n.member.SaveCommit()
+		n.storage.flush(len(n.storage.pending))
+	case inputInitialize:
+		first := n.cluster.membership(n.cluster.first)
+		n.mail.Asks = append(n.mail.Asks, replica.Initialize{Caller: n, Membership: first})
+		n.run()
+	case inputPackets:
+		for _, p := range m.network.items[in.arg] {
+			n.observer.noteArrival(p)
+			n.mail.Packets = append(n.mail.Packets, m.network.arriving(p, peer, n.now))
+		}
+		n.run()
+	case inputDisconnect:
+		n.mail.Downs = append(n.mail.Downs, peer)
+		n.run()
+	case inputHeartbeat:
+		n.pass(heartbeatInterval)
+	case inputWait:
+		n.pass(electionTimeout * 6 / 10)
+	case inputTimeout:
+		n.pass(electionTimeout + heartbeatInterval)
+	case inputLapse:
+		// A leader takes the first leap for a pause of its process, and waits a little longer.
+		n.pass(electionTimeout + heartbeatInterval)
+		n.pass(3 * heartbeatInterval)
+		n.checkSteppedDown()
+	case inputStall:
+		n.stalled = true
+	case inputFlushOne:
+		n.storage.flushOne()
+		n.run()
+	case inputFlush:
+		n.stalled = false
+		n.run()
+	default:
+		n.request(in)
+	}
+}
+
+// request passes on a request of a client or an operator.
+func (n *node) request(in input) {
+	switch in.kind {
+	case inputCampaign:
+		n.command(consensus.Input{Kind: consensus.InputElect})
+	case inputWrite:
+		n.fail(n.member.Propose(&pipeline.Proposal{Data: []byte{byte(in.arg)}}, n.Answer))
+		// Any request ends the wait for further proposals.
+		n.command(consensus.Input{Kind: consensus.InputTick})
+	case inputRead:
+		n.mail.Reads = append(n.mail.Reads, replica.Read{Lease: n.cluster.leases})
+		n.run()
+	case inputTransfer:
+		n.command(consensus.Input{Kind: consensus.InputTransfer, Peer: codec.NodeID(in.peer)})
+	case inputChange:
+		next := n.cluster.membership(n.cluster.changes[in.arg])
+		n.command(consensus.Input{Kind: consensus.InputChange, Membership: next})
+	case inputSnapshot:
+		n.snapshots.requested = true
+		n.run()
+	case inputPurge:
+		// The core must find out by itself how much may go.
+		n.command(consensus.Input{Kind: consensus.InputPurge, Index: n.member.Status().LastLog.Index})
+	default:
+		panic("BUG: unknown input")
+	}
+}

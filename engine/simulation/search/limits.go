@@ -1,0 +1,115 @@
+package search
+
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/simulation/internal/quorums"
+)
+
+// limit is a reason, named in docs/data.md, why a cluster with restored disks needs an operator.
+type limit uint8
+
+const (
+	noLimit limit = iota
+	limitNoVoterHasIt
+	limitFloorLost
+	limitDiverged
+	limitEnd
+)
+
+var limitNames = [limitEnd]string{
+	limitNoVoterHasIt: "only a witness or a learner has the last entry",
+	limitFloorLost:    "a node waits for an entry whose holders were restored too",
+	limitDiverged:     "no quorum has logs that agree",
+}
+
+// limit returns why a cluster that has failed to heal could not.
+func (r *run) limit() limit {
+	if !r.anyRestored() {
+		return noLimit
+	}
+	// best is the greatest last entry of a node that may lead.
+	var best, ofAny, ofReplaced codec.LogID
+	waits := false
+	for i := range r.size() {
+		n := r.node(i)
+		last := r.logs.last(n.log)
+		ofAny = later(ofAny, last)
+		if n.log != 0 && idOf(i) != r.cluster.witness && r.logs.membership(n.log).membership.IsVoter(idOf(i)) {
+			best = later(best, last)
+		}
+		for _, d := range r.diskLists.items[r.replaced[i]] {
+			ofReplaced = later(ofReplaced, r.logs.last(r.disks.values[d].log))
+		}
+		waits = waits || n.wentBack
+	}
+	switch {
+	case ofAny != best:
+		return limitNoVoterHasIt
+	case r.floorLost && waits && ofReplaced.Compare(best) > 0:
+		return limitFloorLost
+	case !r.hasAgreeingQuorum():
+		return limitDiverged
+	}
+	return noLimit
+}
+
+func later(a, b codec.LogID) codec.LogID {
+	if a.Compare(b) < 0 {
+		return b
+	}
+	return a
+}
+
+// canFollow reports whether node i can take the log of another. It can't if a log ID stands for
+// different entries in the two, or if it would have to give up entries that it knows to be committed.
+func (r *run) canFollow(i, leader int) bool {
+	ours, theirs := r.node(i), r.node(leader)
+	return r.logs.reusedID(ours.log, theirs.log).IsZero() && r.logs.shared(ours.log, theirs.log) >= ours.commit
+}
+
+// hasAgreeingQuorum reports whether some node has a quorum that can vote for it and follow it.
+func (r *run) hasAgreeingQuorum() bool {
+	for i := range r.size() {
+		log := r.node(i).log
+		if log == 0 || idOf(i) == r.cluster.witness {
+			continue
+		}
+		agrees := func(id codec.NodeID) bool {
+			j := positionOf(id)
+			return r.canFollow(j, i) && r.logs.last(r.node(j).log).Compare(r.logs.last(log)) <= 0
+		}
+		if m := r.logs.membership(log).membership; quorums.Elects(m, agrees) && quorums.Writes(m, agrees) {
+			return true
+		}
+	}
+	return false
+}
+
+// canDoWithout reports whether the cluster must heal while a node is down. The other nodes must be
+// intact, and be quorums of every membership that any node goes by.
+func (r *run) canDoWithout(down codec.NodeID) bool {
+	if r.excusedFrom != 0 {
+		return false
+	}
+	helps := func(id codec.NodeID) bool { return id != down }
+	var best codec.LogID
+	for i := range r.size() {
+		log := r.node(i).log
+		if helps(idOf(i)) && r.wasRestored(idOf(i)) {
+			return false
+		}
+		if e := r.logs.membership(log); e != nil && !(quorums.Elects(e.membership, helps) && quorums.Writes(e.membership, helps)) {
+			return false
+		}
+		if helps(idOf(i)) && idOf(i) != r.cluster.witness {
+			best = later(best, r.logs.last(log))
+		}
+	}
+	if w := r.cluster.witness; w != 0 && w != down {
+		// A witness votes for no node with a shorter log, and has no entries to send. It must not
+		// get one that its leader may still lose, so only those on the missing disk are a reason.
+		last := r.logs.last(r.diskOf(positionOf(down)).log)
+		return last.Compare(best) <= 0 && !r.wasRestored(down)
+	}
+	return true
+}

@@ -1,0 +1,132 @@
+package search
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// fact is something that a node did or learned, and that the checks of the whole cluster need.
+type fact struct {
+	kind factKind
+	// id is a log ID, of which some kinds use only the leader or the index.
+	id codec.LogID
+	// log is the node's log at that moment, for the kinds that need it.
+	log logID
+}
+
+type factKind uint8
+
+const (
+	factTold         factKind = iota // the node was told that it went back
+	factHeard                        // a peer that knew id.Index to be committed has answered its greeting
+	factVoted                        // it has voted for a candidate, which may be itself
+	factAcknowledged                 // it has acknowledged the entries up to id
+	factFollowed                     // it has accepted a message of the leader id.Leader
+	factWon                          // it has won the election of id.Leader
+	factLeads                        // it has begun to lead under id.Leader, elected or resumed
+	factCommitted                    // as leader it has committed id.Index
+	factRead                         // its read was confirmed, with id.Index
+)
+
+// factsID is the number of a list of facts.
+type factsID uint32
+
+// observer implements [replica.Observer]. It records the facts of an input in their order.
+//
+// Owner: the [node] it is part of.
+type observer struct {
+	n     *node
+	facts []fact
+	// status and log are those before the step that is being observed.
+	status consensus.Status
+	log    logID
+	// notices counts those of this round that were looked at.
+	notices int
+}
+
+func (o *observer) add(f fact) {
+	if !slices.Contains(o.facts, f) {
+		o.facts = append(o.facts, f)
+	}
+}
+
+func (o *observer) noteArrival(p *packet) {
+	if p.answersGreeting() {
+		o.add(fact{kind: factHeard, id: codec.LogID{Index: p.senderCommit}})
+	}
+}
+
+func (o *observer) readNotices() {
+	notices := o.n.work.Notices
+	for _, notice := range notices[o.notices:] {
+		if _, is := notice.(event.NodeWentBack); is {
+			o.add(fact{kind: factTold})
+		}
+	}
+	o.notices = len(notices)
+}
+
+func (o *observer) endRound() {
+	o.readNotices()
+	o.notices = 0
+	for _, answer := range o.n.work.Reads {
+		if answer.Step == replica.ReadConfirmed {
+			o.add(fact{kind: factRead, id: codec.LogID{Index: answer.Index}})
+		}
+	}
+}
+
+func (o *observer) Stepped(in *consensus.Input, out *consensus.Output) {
+	now := o.n.member.Status()
+	o.readNotices()
+	o.notePromises(in, out)
+	for _, e := range out.Events {
+		if e.Kind == consensus.ElectionWon {
+			o.add(fact{kind: factWon, id: codec.LogID{Leader: e.Vote.Leader}, log: o.log})
+		}
+	}
+	led := o.status.Role == consensus.Leader
+	if !led && now.Role == consensus.Leader {
+		o.add(fact{kind: factLeads, id: codec.LogID{Leader: now.Vote.Leader}, log: o.n.storage.written.log})
+	}
+	// A leader may commit and step down in one step. If its vote has changed, it was told the
+	// commit index by its successor.
+	if led && now.Vote == o.status.Vote && now.Commit > o.status.Commit {
+		o.add(fact{kind: factCommitted, id: codec.LogID{Index: now.Commit}, log: o.log})
+	}
+	o.n.checkStep(in, out, &o.status, o.log)
+	o.status, o.log = *now, o.n.storage.written.log
+}
+
+// notePromises records the votes and acknowledgements of a step. They count from when the node
+// decides on them, since it can't take back one that waits for the disk.
+func (o *observer) notePromises(in *consensus.Input, out *consensus.Output) {
+	now, m := o.n.member.Status(), &in.Message
+	isMessage := in.Kind == consensus.InputMessage
+	grants := isMessage && m.Kind == codec.MessageVote && !m.PreVote && now.Vote == m.Vote
+	if grants || (out.Write.HasVote && now.Role >= consensus.Candidate) {
+		o.add(fact{kind: factVoted})
+	}
+	fromLeader := isMessage && (m.Kind == codec.MessageAppend || m.Kind == codec.MessageHeartbeat)
+	if !(fromLeader || in.Kind == consensus.InputInstall) || now.Vote != m.Vote {
+		return
+	}
+	o.add(fact{kind: factFollowed, id: codec.LogID{Leader: m.Vote.Leader}})
+	core := o.n.member.Core()
+	if m.Kind != codec.MessageHeartbeat && core.Holds(m.Log) {
+		last, _ := core.LogIDAt(core.Verified())
+		o.add(fact{kind: factAcknowledged, id: last})
+	}
+}
+
+func (o *observer) Proposed(codec.FrameMeta, pipeline.Traces) {}
+func (o *observer) Committed(codec.Index)                     {}
+
+func (o *observer) Forwarded(replica.TraceParent, string, int) (func(pipeline.StageTime), func(codec.LogID, error)) {
+	return nil, nil
+}

@@ -1,0 +1,38 @@
+package search
+
+import "testing"
+
+// TestExcusesAreNarrow checks from which index on a run is excused. The cluster forms with three entries.
+func TestExcusesAreNarrow(t *testing.T) {
+	for _, c := range []struct {
+		name, steps string
+		want        uint8
+	}{
+		{"a node that has not counted yet", copied + lagging + "restore1", 0},
+		{"a node that has lost nothing", copied + "restore1 elect3 talk13", 0},
+		{"a node that was told before it voted", copied + lagging + "restore1 talk12 elect3 talk13", 0},
+		{"a node that votes before it was told", copied + lagging + "restore1 elect3 talk13", 4},
+		{"a later copy", "write2 settle " + copied + lagging + "restore1 elect3 talk13", 5},
+		{"all holders", copied + lagging + "restore1 restore2", 4},
+	} {
+		s := Scenario{cluster: three, start: c.steps}
+		if r := s.begin(newExactMemo(&s), nil); r.fault != "" || r.excusedFrom != c.want {
+			t.Errorf("%s: excused from %d, want %d; fault %q", c.name, r.excusedFrom, c.want, r.fault)
+		}
+	}
+}
+
+// TestReplacedEntryIsAFault takes the excuse from a run that replaces committed entries.
+func TestReplacedEntryIsAFault(t *testing.T) {
+	s := Scenario{cluster: three, start: abandoning}
+	r := s.begin(newExactMemo(&s), nil)
+	if r.fault != "" || r.abandoned == 0 {
+		t.Fatalf("no committed entry was replaced; fault %q", r.fault)
+	}
+	replacing := r.committed
+	r.committed, r.excusedFrom = r.logLists.items[r.abandoned][0], 0
+	r.checkCommit(0, replacing, three.membership(three.first))
+	if want := "node 1 commits T2-N1-4 in place of the committed entry T1-N2-4"; r.fault != want {
+		t.Errorf("fault %q, want %q", r.fault, want)
+	}
+}

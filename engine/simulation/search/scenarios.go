@@ -1,0 +1,92 @@
+package search
+
+import "slices"
+
+// The clusters.
+var (
+	three       = cluster{first: members{voters: "123"}}
+	threeByTerm = cluster{first: members{voters: "123"}, oneLeaderPerTerm: true, noPreVote: true}
+	withWitness = cluster{first: members{voters: "123"}, witness: 3}
+	withLearner = cluster{first: members{voters: "123", learners: "4"}}
+	withLeases  = cluster{first: members{voters: "123"}, leases: true}
+	two         = cluster{first: members{voters: "12"}}
+	soleVoter   = cluster{first: members{voters: "2", learners: "1"}}
+	fewCommit   = cluster{first: members{voters: "1234", election: 3, write: 2}}
+	fewElect    = cluster{first: members{voters: "1234", election: 2, write: 3}}
+
+	// shrinking removes a follower or the leader, or demotes the leader. The last change is unsafe.
+	shrinking = cluster{first: members{voters: "123"}, changes: []members{
+		{voters: "12"}, {voters: "13"}, {voters: "13", learners: "2"}, {voters: "123", election: 1, write: 1},
+	}}
+	// growing adds a node as a learner and promotes it. The promotion alone must be refused.
+	growing = cluster{first: members{voters: "12"}, changes: []members{
+		{voters: "12", learners: "3"}, {voters: "123"},
+	}}
+	growingByWitness = cluster{first: growing.first, changes: growing.changes, witness: 3}
+	// moving replaces all voters, so that the halves of the joint membership have no node in common.
+	moving = cluster{first: members{voters: "2", learners: "13"}, changes: []members{{voters: "13"}}}
+	// replacing exchanges one voter for the learner.
+	replacing = cluster{first: withLearner.first, changes: []members{{voters: "124"}, {voters: "134"}}}
+)
+
+// The starts.
+const (
+	// copied and backedUp give each node a copy of its disk: one of a running node, or of a closed one.
+	copied   = "copy1 copy2 copy3 "
+	backedUp = "backup1 settle backup3 settle backup2 settle beat2 settle "
+	// lagging commits an entry that node 3 has missed.
+	lagging = "write2 talk12 cut23 "
+	// deposed elects node 1 while node 2, which has an uncommitted entry, notices nothing.
+	deposed = "write2 cut12 cut23 elect1 talk13 "
+	// abandoning restores nodes 1 and 3, which go on without the entries that node 2 has committed.
+	abandoning = copied + "write2 write2 write2 settle restore1 restore3 elect1 talk13 beat1 talk13 "
+	// overwritable is figure 8 of the Raft paper: nodes 2 and 3 have different uncommitted entries
+	// at one index, of which that of node 3 is the later one.
+	overwritable = "write2 cut12 cut23 elect3 split31.4 crash3 crash2 "
+)
+
+// Scenarios returns all scenarios, the cheap ones first.
+func Scenarios() []Scenario {
+	var all []Scenario
+	for effort, set := range [...][]Scenario{Seconds: ofSeconds, Minutes: ofMinutes, Hour: ofAnHour} {
+		for _, s := range slices.Clone(set) {
+			s.Effort = Effort(effort)
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+var ofSeconds = []Scenario{
+	{Name: "elect", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 1}},
+	{Name: "crash", cluster: three, bounds: bounds{writes: 1, elections: 1, crashes: 1}},
+	{Name: "stall", cluster: three, bounds: bounds{writes: 1, elections: 1, stalls: 1}},
+	{Name: "term", cluster: threeByTerm, bounds: bounds{elections: 2}},
+	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 2}},
+	{Name: "witness", cluster: withWitness, heals: true, bounds: bounds{writes: 1, stalls: 1, crashes: 1}},
+	{Name: "learner", cluster: withLearner, bounds: bounds{writes: 1, elections: 1}},
+	{Name: "sole-voter", cluster: soleVoter, heals: true, bounds: bounds{writes: 1, crashes: 1, stalls: 1}},
+	{Name: "few-commit", cluster: fewCommit, bounds: bounds{writes: 1, elections: 1}},
+	{Name: "few-elect", cluster: fewElect, bounds: bounds{writes: 1, elections: 1}},
+	{Name: "shrink", cluster: shrinking, heals: true, bounds: bounds{changes: 1}},
+	{Name: "grow", cluster: growing, heals: true, bounds: bounds{changes: 2, crashes: 1}},
+	{Name: "grow-witness", cluster: growingByWitness, heals: true, bounds: bounds{changes: 2, purges: 1}},
+	{Name: "move", cluster: moving, heals: true, bounds: bounds{changes: 1, elections: 1}},
+	{Name: "replace", cluster: replacing, bounds: bounds{changes: 1}},
+	{Name: "snapshot", cluster: three, start: lagging, heals: true, bounds: bounds{purges: 1, writes: 1, ticks: 1}},
+	{Name: "transfer", cluster: three, heals: true, bounds: bounds{writes: 1, transfers: 1}},
+	{Name: "read", cluster: three, bounds: bounds{writes: 1, elections: 1, reads: 1}},
+	{Name: "lease", cluster: withLeases, bounds: bounds{elections: 1, reads: 1, ticks: 2}},
+	{Name: "restore", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "restore-backup", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "restore-restart", cluster: three, start: copied + lagging + "beat2 talk12 restore2", bounds: bounds{elections: 1, closes: 1}},
+	{Name: "restore-two", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
+	{Name: "restore-witness", cluster: withWitness, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
+	{Name: "restore-pair", cluster: two, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "abandoned", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 1}},
+	{Name: "deposed", cluster: three, start: deposed, heals: true, bounds: bounds{crashes: 1}},
+}
+
+var ofMinutes = []Scenario{}
+
+var ofAnHour = []Scenario{}

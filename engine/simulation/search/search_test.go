@@ -1,0 +1,91 @@
+package search
+
+import (
+	"flag"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
+)
+
+var (
+	scenarioFlag = flag.String("scenario", "", "scenarios to search, separated by commas, in place of the usual ones; all for the set of an hour")
+	stepsFlag    = flag.String("steps", "", "steps for TestReplay to take in -scenario")
+	packetsFlag  = flag.Bool("packets", false, "show the packets in TestReplay")
+)
+
+func named(t *testing.T, name string) *Scenario {
+	t.Helper()
+	all := Scenarios()
+	i := slices.IndexFunc(all, func(s Scenario) bool { return s.Name == name })
+	if i < 0 {
+		t.Fatalf("there is no scenario %q; scenarios.go lists them", name)
+	}
+	return &all[i]
+}
+
+// chosen returns the scenarios that the flags and the form of the tests ask for.
+func chosen(t *testing.T) (scenarios []Scenario) {
+	switch *scenarioFlag {
+	case "all":
+		return Scenarios()
+	case "":
+		most := testenv.Pick(Seconds, Minutes)
+		return slices.DeleteFunc(Scenarios(), func(s Scenario) bool { return s.Effort > most })
+	}
+	for name := range strings.SplitSeq(*scenarioFlag, ",") {
+		scenarios = append(scenarios, *named(t, name))
+	}
+	return scenarios
+}
+
+func reportFault(t *testing.T, s *Scenario, o *Outcome) {
+	t.Helper()
+	t.Fatalf("FAULT in %s after %d steps: %s\n%s\nReplay, and add -packets to see those:\n"+
+		"go test ./engine/simulation/search -run Replay -scenario %s -steps '%s'",
+		s.Name, o.Length, o.Fault, o.Trace, s.Name, o.Steps)
+}
+
+// TestSearch searches each scenario to its end. .ci/evidence reads its output.
+func TestSearch(t *testing.T) {
+	t.Logf("there are %d scenarios", len(Scenarios()))
+	for _, s := range chosen(t) {
+		t.Run(s.Name, func(t *testing.T) {
+			t.Parallel()
+			result := s.Search()
+			if result.Fault != nil {
+				reportFault(t, &s, result.Fault)
+			}
+			limited := 0
+			for _, count := range result.Limits {
+				limited += count
+			}
+			t.Logf("searched %s | %s | %s | %d states, %d of single nodes, depth %d, %d excused, %d need an operator, %d unconfirmed",
+				s.Name, s.Cluster(), s.Bounds(), result.States, result.NodeStates, result.Depth, result.Excused, limited, result.Unconfirmed)
+			for _, reason := range slices.Sorted(maps.Keys(result.Limits)) {
+				t.Logf("limit: %s: %d", reason, result.Limits[reason])
+			}
+		})
+	}
+}
+
+// TestReplay takes the steps of a trace that TestSearch has printed.
+func TestReplay(t *testing.T) {
+	if *scenarioFlag == "" {
+		t.Skip("only with -scenario and -steps")
+	}
+	s, detail := named(t, *scenarioFlag), WithoutPackets
+	if *packetsFlag {
+		detail = WithPackets
+	}
+	outcome, err := s.Replay(*stepsFlag, detail)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if outcome.Fault != "" {
+		reportFault(t, s, &outcome)
+	}
+	t.Logf("no fault:\n%s", outcome.Trace)
+}
