@@ -19,9 +19,10 @@ const (
 	streamHeap  = 48 << 20
 )
 
-// heap returns the bytes of all objects that are not yet freed.
+// heap returns the bytes that the last garbage collection found in use. Garbage is left out, since
+// its amount depends on how much CPU time the collector gets.
 func heap() int64 {
-	s := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+	s := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(s)
 	return int64(s[0].Value.Uint64())
 }
