@@ -127,7 +127,7 @@ func New(cfg Config, st codec.LogState, now Instant) (*Core, error) {
 		return nil, fmt.Errorf("%w: start at instant %d, want at least 0", ErrConfig, now)
 	}
 	c := &Core{
-		cfg: cfg, floor: cfg.floorAt(cfg.Floor),
+		cfg: cfg, floor: cfg.floorAt(cfg.Floor), committedElsewhere: cfg.Committed,
 		rng:  rand.New(rand.NewPCG(cfg.Seed, uint64(cfg.Node))),
 		now:  now,
 		vote: st.Vote,
@@ -147,7 +147,7 @@ func New(cfg Config, st codec.LogState, now Instant) (*Core, error) {
 	if c.fatal != nil {
 		return nil, c.fatal
 	}
-	c.resume = cfg.RestoreLeader && st.CleanClose && st.Vote.Committed && c.spent && c.jump == nil && c.electable()
+	c.resume = cfg.RestoreLeader && st.CleanClose && st.Vote.Committed && c.spent && c.jump == nil && c.electable() && !c.lacksEntries()
 	c.election.reset(c)
 	if st.Vote.Committed && !c.spent {
 		c.election.leaseEnd = now.Add(cfg.ElectionTimeoutMin)

@@ -15,11 +15,16 @@ import (
 // membership: the entry that made it a voter again is later than any in its old log, and without that entry a candidate does
 // not need its vote. The floor is for a node that missed all later memberships, and asks for votes under an old one.
 
-// MoreThanAny is the floor while an unreachable node may know of a later entry. The node then votes for no candidate.
+// MoreThanAny is the floor while an unreachable node may know of a later entry or vote. The node
+// then counts in no quorum: it votes for no candidate, and its answers help no leader to commit,
+// to confirm a read or to keep a lease. It still takes entries, which tell it who the voters are.
 var MoreThanAny = codec.LogID{Leader: codec.LeaderID{Term: math.MaxUint64}}
 
 // BelowFloor reports whether this node has not caught up yet. Its membership may then be one of the past.
 func (c *Core) BelowFloor() bool { return c.log.last.Compare(c.floor) < 0 }
+
+// countsInQuorums reports whether others may rely on this node's answers; see [MoreThanAny].
+func (c *Core) countsInQuorums() bool { return c.floor != MoreThanAny }
 
 // LacksFormer is another name for [Core.BelowFloor].
 func (c *Core) LacksFormer() bool { return c.BelowFloor() }
@@ -28,6 +33,15 @@ func (c *Core) LacksFormer() bool { return c.BelowFloor() }
 // knows to be committed. The node would refuse any other candidate with such a log.
 func (c *Core) lacksEntries() bool {
 	return c.BelowFloor() || (!c.disputed && c.log.last.Compare(c.committedElsewhere) < 0)
+}
+
+// predatesLoss reports whether a leader is older than an entry that this node knows it lacks. The
+// node may have forgotten its vote for the later leader, so it must not help the older one.
+func (c *Core) predatesLoss(leader codec.LeaderID) bool {
+	predates := func(entry codec.LogID) bool { return c.log.last.Compare(entry) < 0 && leader.Compare(entry.Leader) < 0 }
+	// A removal takes the log but not the vote, and its floor may be rounded up.
+	restored := c.floor != c.cfg.Former && c.countsInQuorums()
+	return (restored && predates(c.floor)) || (!c.disputed && predates(c.committedElsewhere))
 }
 
 // floorAt returns the floor of a node whose restored disk must catch up to an entry. The floor of a removal always applies.
@@ -42,22 +56,38 @@ func (cfg *Config) floorAt(entry codec.LogID) codec.LogID {
 func (c *Core) wentBack(in *Input) {
 	lacked := c.BelowFloor()
 	c.floor = c.cfg.floorAt(in.Log)
-	lacks := c.BelowFloor()
-	if lacked && !lacks {
+	c.recallVote(in.Message.Vote)
+	if lacked && !c.BelowFloor() {
 		// The deadline may have passed while the node could not be elected. Without a new timeout
 		// it would campaign at once.
 		c.election.reset(c)
 	}
-	if !lacks {
-		return
-	}
-	// An attempt to resume a leadership may have begun before the loss was known, and does not
-	// check the floor again. A campaign can't be won any more, and no timeout would end it.
-	c.resume = false
-	if c.role == Candidate {
-		c.stepDown()
+	if c.BelowFloor() {
+		// Nothing that began before the loss was known checks the floor again, and no timeout
+		// would end a campaign that can't be won any more.
+		c.resume = false
+		if c.role >= Candidate {
+			c.stepDown()
+		}
 	}
 }
+
+// recallVote moves to the greatest vote that the other voters have, since this node may have cast
+// it and forgotten that.
+func (c *Core) recallVote(seen codec.Vote) {
+	v := uncommitted(seen)
+	if m := c.members.membership; m != nil && m.Mode == codec.OneLeaderPerTerm {
+		// The forgotten vote may have gone to a rival of the same term. A spent vote for itself
+		// makes this node refuse both, and still lets it follow the winner.
+		v.Leader.Node = c.cfg.Node
+	}
+	if v.Leader.Term > 0 && v != c.vote && c.covers(v) {
+		c.moveVote(v, v.Leader.Node == c.cfg.Node)
+	}
+}
+
+// VoteIsDurable reports whether the write of this node's vote has completed.
+func (c *Core) VoteIsDurable() bool { return c.voteSeq <= c.flushedSeq }
 
 // noteCommitted sets an entry that candidates must have. Among sound disks, no candidate without it could win anyway. So unlike a
 // floor, it may be set without proof that this node has lost anything.
@@ -67,8 +97,11 @@ func (c *Core) wentBack(in *Input) {
 func (c *Core) noteCommitted(in *Input) {
 	c.committedElsewhere, c.disputed = in.Log, in.Disputed
 	if c.lacksEntries() {
-		// The entry may be of the leadership to be resumed, which would use its log ID again.
+		// The entry may be of this node's own leadership, which would use its log ID again.
 		c.resume = false
+		if c.role == Leader {
+			c.stepDown()
+		}
 	}
 }
 

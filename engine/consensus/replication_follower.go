@@ -6,11 +6,11 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// follow accepts the sender as leader unless a greater vote is known here, or the sender is not a member and the
+// follow accepts the sender as leader unless a later one is known here, or the sender is not a member and the
 // current leader is alive.
 func (c *Core) follow(from codec.NodeID, m *codec.Message) bool {
 	unknownSender := c.members.membership != nil && c.members.position(from) < 0
-	if !c.covers(m.Vote) || (unknownSender && m.Vote != c.vote && c.leaderIsAlive()) {
+	if !c.covers(m.Vote) || c.predatesLoss(m.Vote.Leader) || (unknownSender && m.Vote != c.vote && c.leaderIsAlive()) {
 		return false
 	}
 	if m.Vote != c.vote {
@@ -34,7 +34,12 @@ func (c *Core) leaderIsAlive() bool {
 // answer returns a reply to a leader's request, without a status. Commit carries the state of this node's state
 // machine; versions before 0.3 ignore it.
 func (c *Core) answer(m *codec.Message) codec.Message {
-	return codec.Message{Kind: m.Kind + 1, Vote: c.vote, Commit: codec.Index(c.apply), Stream: m.Stream, Stamp: m.Stamp}
+	reply := codec.Message{Kind: m.Kind + 1, Vote: c.vote, Commit: codec.Index(c.apply), Stream: m.Stream, Stamp: m.Stamp}
+	if !c.countsInQuorums() {
+		// A leader of any version confirms reads, leases and its own quorum by the stamp.
+		reply.Stamp = 0
+	}
+	return reply
 }
 
 func (c *Core) refuseLeader(in *Input, lane codec.Lane) {
@@ -133,6 +138,10 @@ func (c *Core) appendRequest(in *Input) {
 
 // acknowledge confirms the entries up to last, which match the leader's log, once they are durable.
 func (c *Core) acknowledge(to codec.NodeID, reply codec.Message, last codec.Index) {
+	if !c.countsInQuorums() {
+		// Acknowledging committed entries commits nothing, and lets the leader send more.
+		last = min(last, c.commit)
+	}
 	reply.Status = codec.StatusOK
 	reply.Log, _ = c.log.idAt(last)
 	// The leader counts this answer towards a commit, so a crash must not take back what it says.

@@ -118,7 +118,7 @@ func (c *Core) snapshotPace(losses int) time.Duration {
 func (c *Core) snapshotTimer(p *progress) {
 	switch {
 	case c.now < p.snapshot.at:
-	case c.alive(p) && (!p.lost || c.acceptReversion(p)):
+	case c.reachable(p) && (!p.lost || c.acceptReversion(p)):
 		c.askSnapshot(p)
 	default:
 		p.snapshot.at = c.now.Add(c.cfg.ElectionTimeoutMax)
@@ -126,6 +126,12 @@ func (c *Core) snapshotTimer(p *progress) {
 }
 
 func (c *Core) alive(p *progress) bool { return p.answered > c.now.Add(-c.cfg.ElectionTimeoutMax) }
+
+// reachable is [Core.alive] for a peer that may count in no quorum. Such a peer may need the
+// snapshot to learn who the voters are.
+func (c *Core) reachable(p *progress) bool {
+	return c.alive(p) || (p.heard != 0 && p.heard > c.now.Add(-c.cfg.ElectionTimeoutMax))
+}
 
 func (c *Core) snapshotLost(in *Input) {
 	if p := c.peer(in.Peer); p != nil && p.snapshot.active {

@@ -90,6 +90,8 @@ type Config struct {
 	// Floor is the Log of the last [InputWentBack] before this start. The caller stores it, since a node that has lost entries
 	// must not forget that at a restart.
 	Floor codec.LogID
+	// Committed is the Log of the last [InputCommitted] before this start, if the caller has stored it.
+	Committed codec.LogID
 	// Seed initializes the core's random numbers. The same seed and inputs give the same run.
 	Seed uint64
 	// Life is a random number that differs in each life of the node; ids of forwarded reads derive from it. It may be 0
@@ -166,7 +168,8 @@ const (
 	// InputBarrier: append a blank entry. Leader only.
 	InputBarrier
 	// InputWentBack: this node's disk was restored from an older copy and the node must catch up to entry Log. A zero
-	// Log says that it has. See floor.go.
+	// Log says that it has. Message.Vote, if set, is the greatest vote of the other voters, which this node takes for its
+	// own. See floor.go.
 	InputWentBack
 	// InputApply: the state of this node's state machine changed to Apply. It starts as current. If Index is not 0, the node
 	// asks for a snapshot that reaches that committed entry, and the caller applies only earlier ones. See apply.go.
@@ -180,7 +183,7 @@ const (
 	// the leadership ends. Other roles ignore it.
 	InputLeaseKeeper
 	// InputCommitted: another node knows entry Log to be committed, so no candidate without it gets this node's vote, and
-	// this node is not elected without it, unless Disputed is set. It replaces the last such entry; zero means none. See floor.go.
+	// unless Disputed is set, this node neither leads without it nor follows an older leader. It replaces the last such entry; zero means none. See floor.go.
 	InputCommitted
 	// InputAnswered: Peer has answered a forwarded proposal under Message.Vote, so its entry Log is committed. A node that follows
 	// this leadership need not wait for the next heartbeat to apply it. Other roles ignore it.

@@ -93,10 +93,21 @@ func (k *checker) excusesReplacement(old ghostEntry, by codec.LeaderID) bool {
 }
 
 // mayLack reports whether a leader may lack a committed entry: one of its voters has forgotten the entry, or has forgotten
-// the vote and acknowledged the entry afterwards. The leader then gets a history of its own.
+// a vote and acknowledged the entry afterwards. That is the vote for this leader, or for the one
+// whose entries made its log the later one. The leader then gets a history of its own.
 func (k *checker) mayLack(l *node, h *history, e ghostEntry) bool {
 	voters := k.votersOf(l)
-	if !k.excusesEntry(voters, e) && !k.excusesVote(voters, l.status.Vote.Leader.Term) {
+	var elected codec.LogID // the end of its log when it was elected
+	for _, entry := range l.ghost.mem.entries {
+		if entry.id.Leader != l.status.Vote.Leader {
+			elected = entry.id
+		}
+	}
+	forgotVote := func() bool {
+		return k.excusesVote(voters, l.status.Vote.Leader.Term) ||
+			(elected.Leader.Compare(e.id.Leader) > 0 && k.excusesVote(voters, elected.Leader.Term))
+	}
+	if !k.excusesEntry(voters, e) && !forgotVote() {
 		return false
 	}
 	k.branch(h, commonPrefix(h.committed, l.ghost.mem.entries))

@@ -131,7 +131,7 @@ func (s *run) isSplit() bool {
 // node has any more. It reports whether there was such a node.
 func (s *run) liftFloors() (lifted bool) {
 	for _, n := range s.nodes {
-		if !n.up || len(n.lapses) == 0 || !s.waitsInVain(n) {
+		if !n.up || !n.wentBack || !s.waitsInVain(n) {
 			continue
 		}
 		s.tracef("an operator lifts the floor of node %d", n.id)
@@ -153,6 +153,7 @@ func (s *run) waitsInVain(n *node) bool {
 		return !s.canSupply(standing.Floor.Entry)
 	}
 	silent := func(id codec.NodeID) bool { return id != n.id && m.IsVoter(id) && s.node(id).lost() }
+	rest := func(id codec.NodeID) bool { return id == n.id || silent(id) }
 	return slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return silent(o.ID) }) &&
-		writes(m, func(id codec.NodeID) bool { return id == n.id || silent(id) })
+		(writes(m, rest) || elects(m, rest))
 }

@@ -14,8 +14,8 @@ type Floor struct {
 	Removed codec.LogID
 	// Since is the number of the first epoch after that removal, 0 if the group never was removed.
 	Since uint32
-	// RolledBack is the entry that the node must catch up to because its disk was restored from an older copy, zero for none.
-	// It is [consensus.MoreThanAny] if too few peers have reported where their logs end.
+	// RolledBack is [consensus.MoreThanAny] if the node knows that its disk was restored from an older copy. Otherwise it is an
+	// entry that a peer has reported as committed and that the log lacks, or zero.
 	RolledBack codec.LogID
 }
 
@@ -25,8 +25,11 @@ func (b *Book) Floor(state *codec.LogState) Floor {
 	return Floor{Removed: removed, Since: since, RolledBack: b.savedFloor()}
 }
 
-// SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a crash comes between them, or
-// a number does not fit, the checksum differs and the floor is read as [consensus.MoreThanAny], which is always safe.
+// floorTermMax is the term of [consensus.MoreThanAny] as a [floorRecord] holds it.
+const floorTermMax = 1<<48 - 1
+
+// SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a crash comes between them,
+// the checksum differs, and the first one is read alone.
 func (b *Book) SaveFloor(floor codec.LogID) {
 	self := b.registry.self
 	b.write(self, &floorRecord{term: uint64(floor.Leader.Term), index: uint64(floor.Index)}, ignored)
@@ -45,10 +48,14 @@ func (b *Book) savedFloor() codec.LogID {
 		Index:  codec.Index(entry.index),
 	}
 	switch {
-	case !hasEntry && !hasLeader:
+	case !hasEntry:
 		return codec.LogID{}
-	case !hasEntry || !hasLeader || floorChecksum(floor) != leader.checksum:
+	case entry.term == floorTermMax:
 		return consensus.MoreThanAny
+	case !hasLeader || floorChecksum(floor) != leader.checksum:
+		// The floor is rounded down. A greater one could make a node with a sound disk refuse the
+		// leader that has the entry.
+		floor.Leader.Node = 0
 	}
 	return floor
 }

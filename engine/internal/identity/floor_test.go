@@ -56,11 +56,12 @@ func TestFormer(t *testing.T) {
 	}
 }
 
-// TestFloorOfARestoredDisk: it outlives restarts and the removal of its group, and half of a change is never read as a lower floor.
+// TestFloorOfARestoredDisk: it outlives restarts and the removal of its group, and half of a change keeps its term and index.
 func TestFloorOfARestoredDisk(t *testing.T) {
 	t.Parallel()
 	first := codec.LogID{Leader: codec.LeaderID{Term: 7, Node: 1<<63 + 5}, Index: 90}
 	second := codec.LogID{Leader: codec.LeaderID{Term: 8, Node: 2}, Index: 95}
+	rounded := codec.LogID{Leader: codec.LeaderID{Term: 8}, Index: 95}
 	for _, group := range []codec.GroupID{firstGroup, 7} {
 		log := wal.NewMemory()
 		book := func() *Book { return NewRegistry(1, log).Book(group, nil) }
@@ -76,13 +77,15 @@ func TestFloorOfARestoredDisk(t *testing.T) {
 		half := func() { book().write(1, &floorRecord{uint64(second.Leader.Term), uint64(second.Index)}, ignored) }
 		check("at first", codec.LogID{})
 		half()
-		check("half of the first one", consensus.MoreThanAny)
+		check("half of the first one", rounded)
 		book().SaveFloor(first)
 		check("a whole one", first)
 		book().Registry().Forget(group)
 		check("after a removal", first)
 		half()
-		check("half of the next one", consensus.MoreThanAny)
+		check("half of the next one", rounded)
+		book().write(1, &floorRecord{term: uint64(consensus.MoreThanAny.Leader.Term)}, ignored)
+		check("half of an unknown one", consensus.MoreThanAny)
 		book().SaveFloor(consensus.MoreThanAny)
 		check("an unknown one", consensus.MoreThanAny)
 		book().SaveFloor(codec.LogID{})

@@ -143,6 +143,10 @@ func (t *Table) accept(p *peer, in *codec.Packet, frame *codec.FrameMeta) (forCo
 	if control.IsVote(m) {
 		p.cluster.noteVote(m, t.member.Now())
 	}
+	if m.Kind == codec.MessageVoteReply && m.Stamp == t.reportNonce() {
+		t.handleReport(p, m)
+		return false
+	}
 	if m.Kind == codec.MessageVoteReply && p.cluster.verifiedFor != t.core.Vote().Leader {
 		if t.core.Leads() {
 			t.handleProbeReply(p, control.VoteInfoOf(m))

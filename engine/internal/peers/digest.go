@@ -26,9 +26,6 @@ type digestState struct {
 	sum   control.LogDigest
 	// ahead is a digest that precedes a reply to an append, of an entry that this leader did not have yet; else zero.
 	ahead control.Digest
-	// matched is the greatest index at which the peer's digest was the same as this log's. It
-	// is lowered when either log may have changed below it, since a floor is given up on this proof.
-	matched codec.Index
 }
 
 func (d *digestState) noteReported(m control.Digest) { d.entry, d.sum = m.Entry, m.Sum }
@@ -71,6 +68,9 @@ func (t *Table) handleDigest(p *peer, m control.Digest) {
 	if !t.core.Holds(m.Entry) {
 		if m.WithAppends { // the peer may believe that this log still has the entry, and has diverged
 			p.hello.schedule()
+		}
+		// A leader's digests only probe where its entries can begin.
+		if m.WithAppends && p.id != t.member.Status().Leader {
 			t.sendOtherCommitted(p, m.Entry)
 		}
 		if m.WithAppends && t.core.Leads() {
@@ -110,7 +110,6 @@ func (t *Table) compareDigest(p *peer, m control.Digest) (answer bool) {
 	case endsFrame && theirs == ours:
 		// The logs are the same up to the entry. That ends a conflict only if it covers the place
 		// where they differed, since diverged logs still share their beginning.
-		p.digest.matched = max(p.digest.matched, m.Entry.Index)
 		if p.conflict.kind == Diverged && m.Entry.Index >= p.conflict.divergedAt.Index {
 			p.conflict.clear()
 		}

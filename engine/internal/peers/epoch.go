@@ -17,10 +17,11 @@ func epochAfter(e control.Epoch, nonce uint16) control.Epoch {
 	return next
 }
 
-// endsRollback reports whether a node began an epoch because it had caught up after a rollback. It
-// has forgotten some earlier epochs, so [Table.endRollback] names none. The only other epoch
-// without predecessors is a disk's first.
-func endsRollback(e control.Epoch) bool { return e.Previous == 0 && e.Number != 1 }
+// succeeds reports whether a peer that knows one epoch accepts another, once the node has caught up.
+func succeeds(now, known control.Epoch) bool {
+	now.Term, now.Index = known.Term, known.Index
+	return !rolledBack(known, now)
+}
 
 // removedSince reports whether the group was removed from a node after its known epoch. The node has lost its log since, by
 // design, and kept its vote.

@@ -149,7 +149,9 @@ func (t *Table) AddVoteInfo(to codec.NodeID, m *codec.Message) {
 }
 
 // Probe asks a node for the fingerprint of its cluster.
-func (t *Table) Probe(id codec.NodeID) {
+func (t *Table) Probe(id codec.NodeID) { t.member.SendControl(id, t.probe()) }
+
+func (t *Table) probe() control.ClusterProbe {
 	status := t.core.Status()
 	probe := control.ClusterProbe{
 		Sender: codec.LeaderID{Term: max(status.Vote.Leader.Term, 1), Node: t.cfg.Node},
@@ -161,7 +163,7 @@ func (t *Table) Probe(id codec.NodeID) {
 	if status.Role == consensus.Leader {
 		probe.LastLog = status.LastLog
 	}
-	t.member.SendControl(id, probe)
+	return probe
 }
 
 // needsProbe reports whether this node leads and must not send to a peer yet, since that could make a node of another cluster follow

@@ -48,6 +48,11 @@ type helloState struct {
 	committed codec.LogID
 	// otherCommitted is an entry that it has reported as committed, and that contradicts this node's; zero for none.
 	otherCommitted codec.LogID
+	// contradicted is set once the peer has been sent this node's entry in the place of otherCommitted.
+	contradicted bool
+	// told is set once the peer has told this process that its disk went back, and reported once it has answered
+	// [Table.askForReport] since.
+	told, reported bool
 }
 
 // schedule sends Hellos from the end of this round on.
@@ -55,13 +60,7 @@ func (h *helloState) schedule() { h.attempts, h.sendAt = helloAttempts, 0 }
 
 func (h *helloState) noteLogEnd(last codec.LogID) {
 	h.reportedEnd, h.newestEnd = true, last
-	h.raiseLogEnd(last)
-}
-
-func (h *helloState) raiseLogEnd(last codec.LogID) {
-	if last.Compare(h.logEnd) > 0 {
-		h.logEnd = last
-	}
+	h.logEnd = later(h.logEnd, last)
 }
 
 // Reaches reports whether a peer was heard since packets to it were last lost.
@@ -82,9 +81,10 @@ func (t *Table) NoteDisconnected(id codec.NodeID) (wasReachable bool) {
 func (t *Table) sendHellos() {
 	now := t.member.Now()
 	for _, p := range t.peers {
+		awaited := t.awaitsReport(p.id)
 		// If a peer remembered an epoch that a crash then erased here, it would take this disk for
 		// an older copy at the next start.
-		if p.hello.attempts == 0 || now < p.hello.sendAt || t.store.DurableEpoch() != t.disk.epoch.Number {
+		if (p.hello.attempts == 0 && !awaited) || now < p.hello.sendAt || t.store.DurableEpoch() != t.disk.epoch.Number {
 			continue
 		}
 		t.askLevel(p)
@@ -92,7 +92,10 @@ func (t *Table) sendHellos() {
 			t.SendDigest(p.id, t.startLog)
 		}
 		t.member.SendControl(p.id, control.Hello{Epoch: t.ownProgress(), LastLog: t.member.Status().LastLog})
-		p.hello.attempts--
+		if awaited {
+			t.askForReport(p)
+		}
+		p.hello.attempts = max(p.hello.attempts-1, 0)
 		p.hello.sendAt = now.Add(t.cfg.HeartbeatInterval)
 	}
 }
@@ -105,20 +108,15 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 		known = control.Epoch{Term: known.Term}
 		t.member.Step(consensus.Input{Kind: consensus.InputAllowReversion, Peer: p.id})
 	}
+	// An answer may have been lost with the connection.
+	p.hello.contradicted = false
 	if !sameEpoch(known, m.Epoch) {
-		// The peer may have lost the entries that were compared. That includes the epoch that ends
-		// a rollback, since the peer began none while a leader replaced its entries.
-		p.digest.matched = 0
-	}
-	// A peer begins an epoch when it starts or a leader replaces its entries, so what was found
-	// out about its log may be outdated. If the logs still differ, the digests show that again.
-	// The epoch that ends a rollback only says that the peer has caught up.
-	logMayDiffer := !sameEpoch(known, m.Epoch) && !endsRollback(m.Epoch)
-	if logMayDiffer {
+		// A peer begins an epoch when it starts or a leader replaces its entries, so what was found
+		// out about its log may be outdated. If the logs still differ, the digests show that again.
 		p.hello.otherCommitted = codec.LogID{}
-	}
-	if logMayDiffer && p.conflict.kind == Diverged {
-		p.conflict.clear()
+		if p.conflict.kind == Diverged {
+			p.conflict.clear()
+		}
 	}
 	switch {
 	case sameEpoch(known, m.Epoch): // a Hello may be late, and this node know more about the epoch by now
@@ -159,8 +157,7 @@ func (t *Table) handleRolledBack(p *peer, m control.RolledBack) {
 }
 
 func (t *Table) sendStaleDisk(to codec.NodeID, remembered control.Epoch) {
-	committed, _ := t.core.LogIDAt(t.member.Status().Commit)
-	t.member.SendControl(to, control.StaleDisk{Remembered: remembered, Committed: committed})
+	t.member.SendControl(to, control.StaleDisk{Remembered: remembered, Committed: t.lastCommitted()})
 }
 
 func (t *Table) recordProgressIfDue() {

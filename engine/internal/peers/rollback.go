@@ -9,63 +9,57 @@ import (
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
-// Rule 8: what a node does when it learns that its own disk was restored from an older copy. It has forgotten votes, and perhaps
-// committed entries, so it stays out of elections until it has caught up.
+// Rule 8: what a node does when it learns that its own disk was restored from an older copy. It has
+// forgotten votes and acknowledgements, so it recovers as in Viewstamped Replication (Liskov and
+// Cowling 2012, section 4.3).
 //
-//	start --> diskUnconfirmed --StaleDisk--> diskRolledBack <-- start with a stored floor
-//	                 |                             |
-//	                 +--------- caught up ---------+--> diskCurrent
+//	node that went back                          each voter
+//	  |-- ClusterProbe, with a nonce ---------->
+//	  |<-- its vote and its last entry ---------   the report
 //
-// A StaleDisk that comes later sets no floor. The node has caught up with a leader, so its cluster has moved on, and the peer that
-// still holds the lost entries has a diverged log.
-
-// diskHealth is what a node knows about its own disk.
-type diskHealth uint8
-
-const (
-	// diskUnconfirmed: no peer has complained, but the node has not caught up since its process started.
-	diskUnconfirmed diskHealth = iota
-	// diskRolledBack: a peer remembers more than the disk has. The core has a floor.
-	diskRolledBack
-	// diskCurrent: the node has caught up since its process started.
-	diskCurrent
-)
+// The node counts in no quorum until so many voters have reported that the rest are no quorum with
+// it. Each quorum that it was ever part of then includes a voter that has reported. It takes the
+// greatest of their votes, and the greatest log end is its floor.
+//
+// Only the fact that it went back is stored. After a restart the voters report again.
 
 // diskState is this node's part in rules 7 and 8.
 type diskState struct {
-	health diskHealth
 	// epoch is this node's epoch. Its Number is 0 before the first round.
 	epoch control.Epoch
-	// resumeAt is the least number for the epoch after a rollback: above all that peers remember. It is 0 without a rollback.
-	resumeAt uint32
-	// floor is the stored floor, zero for none.
+	// wentBack is set from when the node is told until its log and vote on disk have caught up.
+	wentBack bool
+	// floor is the one that the core has. Invariant: it is zero unless wentBack is set.
 	floor codec.LogID
-	// inherited is the floor with which this process started, if enough peers had reported the ends of their logs by then.
-	inherited codec.LogID
-	// reportedAgain says that a peer has reported a rollback to this process. It may be a second one, after which the inherited
-	// floor is too low.
-	reportedAgain bool
-	// upheld says that a quorum has shown to have this node's committed log, against a log that contradicts it.
-	// compareAt is when peers may be asked for that again. See abandoned.go.
-	upheld    bool
+	// vote is the greatest one that a voter has reported, and recalled the one that the core was given.
+	vote, recalled codec.Vote
+	// committed is an entry that a member has reported as committed, and that is not flushed here;
+	// zero for none. See committed.go.
+	committed codec.LogID
+	// stored is the floor in the store.
+	stored codec.LogID
+	// settled is set once it is too late for a floor; see [Table.hasSettled].
+	settled bool
+	// compareAt is when peers are next asked whether their logs were abandoned.
 	compareAt consensus.Instant
-	// committedElsewhere and disputed are what the core was last given by [Table.updateCommitted].
-	committedElsewhere codec.LogID
-	disputed           bool
 	// recordAt is when a leader next stores the progress of its peers.
 	recordAt consensus.Instant
 }
 
-// newDiskState continues where the last process stopped: a node that had not caught up is still rolled back.
-func newDiskState(since uint32, floor codec.LogID) diskState {
-	d := diskState{health: diskUnconfirmed, epoch: control.Epoch{Since: since}, floor: floor}
-	if !floor.IsZero() {
-		d.health, d.resumeAt = diskRolledBack, 1
-	}
-	if floor != consensus.MoreThanAny {
-		d.inherited = floor
-	}
+// newDiskState continues where the last process stopped.
+func newDiskState(cfg *Config) diskState {
+	d := diskState{epoch: control.Epoch{Since: cfg.Since}, floor: cfg.Floor, committed: cfg.Committed}
+	d.wentBack = !d.floor.IsZero()
+	d.stored = later(d.floor, d.committed)
 	return d
+}
+
+// later returns the greater of two log IDs.
+func later(a, b codec.LogID) codec.LogID {
+	if a.Compare(b) < 0 {
+		return b
+	}
+	return a
 }
 
 // beginEpoch begins an epoch, also in the middle of a process's life: peers then forget what they found out about this log.
@@ -73,6 +67,11 @@ func (t *Table) beginEpoch(e control.Epoch) {
 	e.Since = t.disk.epoch.Since
 	t.disk.epoch = e
 	t.store.SaveEpoch(t.cfg.Node, e)
+	t.greetAll()
+}
+
+// greetAll schedules a Hello to each node that may remember this disk.
+func (t *Table) greetAll() {
 	for _, id := range t.store.Nodes() {
 		// An outsider may have become a member after this disk was copied.
 		if id != t.cfg.Node && (t.store.IsMember(id) || t.isOutsider(t.find(id))) {
@@ -101,83 +100,68 @@ func (t *Table) provesRollback(m control.StaleDisk) bool {
 	return wasTold && rolledBack(m.Remembered, own)
 }
 
-// handleStaleDisk handles a peer's word that this disk is an older copy. The floor is set at once, since the next packet may ask
-// for a vote.
+// handleStaleDisk handles a peer's word that this disk is an older copy.
 func (t *Table) handleStaleDisk(p *peer, m control.StaleDisk) {
-	if !t.provesRollback(m) {
+	d, own := &t.disk, t.ownProgress()
+	if !d.wentBack && !t.provesRollback(m) {
 		return
 	}
-	d, own := &t.disk, t.ownProgress()
-	isNew := d.resumeAt <= m.Remembered.Number
-	d.resumeAt = max(d.resumeAt, m.Remembered.Number+1)
-	d.reportedAgain = true
-	// The floor must cover what this peer knows to be committed, and its HelloAck may come later
-	// or never.
-	p.hello.raiseLogEnd(m.Committed)
-	if d.health == diskCurrent {
-		// It is too late for a floor; see the top of this file. The node still needs an epoch
-		// above the remembered one, or the peer would report the same rollback after each Hello.
-		t.endRollback()
-	} else {
-		d.health = diskRolledBack
-		t.updateFloor()
+	t.noteCommitted(p, m.Committed)
+	// A peer goes on remembering entries that were given up, so its word counts once.
+	isNews := !d.wentBack && !p.hello.told && !t.hasSettled() && p.hello.otherCommitted.IsZero()
+	p.hello.told = true
+	if isNews {
+		d.wentBack = true
+		for _, voter := range t.peers {
+			voter.hello.reported = false
+		}
 	}
-	// This lets a leader forget what the node had acknowledged, and refill its log. That is safe
-	// only now that the floor, if one is needed, is set.
-	t.member.SendControl(p.id, control.RolledBack{Epoch: own, DivergedAt: p.conflict.divergedAt})
-	if isNew {
+	// The floor is set at once, since the next packet may ask for a vote. It is stored before the
+	// new epoch, which hides the rollback from some peers.
+	t.updateFloors()
+	if isNews || !succeeds(d.epoch, m.Remembered) {
+		// The predecessors of the epoch would differ from those that peers remember, so it names none.
+		t.beginEpoch(control.Epoch{Number: max(m.Remembered.Number, own.Number) + 1, Nonce: t.nonce()})
 		t.member.Notice(event.NodeWentBack{ToldBy: p.id, Last: own.Index, Known: m.Remembered.Index})
 	}
+	// This lets a leader forget what the node had acknowledged, and refill its log.
+	t.member.SendControl(p.id, control.RolledBack{Epoch: own, DivergedAt: p.conflict.divergedAt})
 }
 
 // checkOwnDisk makes the transitions that need no message.
 func (t *Table) checkOwnDisk() {
-	d, status := &t.disk, t.member.Status()
+	d := &t.disk
 	if d.epoch.Number == 0 {
 		t.beginEpoch(t.nextEpoch())
-		if t.core.BelowFloor() && !d.floor.IsZero() {
-			t.member.Notice(event.NodeWentBack{Last: status.LastLog.Index, Known: d.floor.Index})
+		if d.wentBack {
+			t.member.Notice(event.NodeWentBack{Last: t.member.Status().LastLog.Index})
 		}
 	}
-	// This comes before caughtUp, which would otherwise wait for the end of an abandoned log.
-	if d.health != diskCurrent {
-		t.checkAbandoned()
-	}
-	wasRolledBack := d.health == diskRolledBack
-	if d.health != diskCurrent && t.caughtUp() {
-		d.health = diskCurrent
-	}
-	switch {
-	case d.health == diskRolledBack:
-		t.updateFloor()
-	case wasRolledBack:
-		t.endRollback()
-	case !d.floor.IsZero() && status.Flushed.Compare(d.floor) >= 0:
-		// The stored floor goes only once the entries are flushed. Before that, a crash could take
-		// them away again, and the node would restart with neither the entries nor a floor.
-		t.storeFloor(codec.LogID{})
-	}
-	if !d.committedElsewhere.IsZero() {
-		t.updateCommitted()
+	d.settled = t.hasSettled()
+	if !d.stored.IsZero() {
+		t.updateFloors()
+		t.askIfAbandoned()
 	}
 }
 
-// caughtUp reports whether this log has every entry that the node can ever have acknowledged, or whether it is too late to ask.
-func (t *Table) caughtUp() bool {
-	status := t.member.Status()
-	if status.Role == consensus.Leader || t.soleVoter {
-		// A leader takes entries from no other node, and a sole voter has no leader to wait for.
+// hasSettled reports whether the cluster has gone on with this node since its process started. A
+// peer that remembers more has an abandoned log then, and a floor would only stop the cluster.
+//
+// That takes a commit beyond all that was reported. Catching up with a leader is not enough, since
+// that may be a deposed one, or may have been restored as well.
+func (t *Table) hasSettled() bool {
+	if t.disk.settled || t.soleVoter {
 		return true
 	}
-	// Reports of other peers are not enough without a leader, since those may have been restored
-	// as well. With five voters, restored nodes could confirm each other before they hear the one
-	// that remembers more, take its warning as too late, and elect one of themselves.
-	return t.hearsLeader() && t.enoughReported() && status.LastLog.Compare(t.highestLogEnd()) >= 0
+	status := t.member.Status()
+	if t.disk.wentBack || (status.Role != consensus.Leader && !t.find(status.Leader).hello.reportedEnd) {
+		return false
+	}
+	return t.lastCommitted().Compare(later(t.startLog, t.highestLogEnd())) > 0
 }
 
 // highestLogEnd returns the greatest last entry that a peer has reported, except in abandoned logs.
-func (t *Table) highestLogEnd() codec.LogID {
-	highest := t.disk.inherited
+func (t *Table) highestLogEnd() (highest codec.LogID) {
 	for _, p := range t.peers {
 		if p.hello.logEnd.Compare(highest) > 0 && !t.abandoned(p) {
 			highest = p.hello.logEnd
@@ -186,66 +170,115 @@ func (t *Table) highestLogEnd() codec.LogID {
 	return highest
 }
 
-// enoughReported reports whether this node's lost entries can't have committed anything after [Table.highestLogEnd]. That is so if
-// the leader has reported where its log ends, or so many voters have that the others are no quorum with this node. A node that is
-// a write quorum by itself waits for all other voters.
+// awaitsReport reports whether this node went back, and has no report from a voter yet.
+func (t *Table) awaitsReport(id codec.NodeID) bool {
+	if !t.disk.wentBack {
+		return false
+	}
+	m, p := t.core.Membership(), t.find(id)
+	if id == t.cfg.Node || m == nil || !m.IsVoter(id) {
+		return false
+	}
+	// Nodes that reject each other exchange no votes, so the end of the log is all that they report.
+	return !p.hello.reported && (p.conflict.kind == NoConflict || !p.hello.reportedEnd)
+}
+
+// Unreported returns the voters that a node which went back has not heard yet.
+func (t *Table) Unreported() (ids []codec.NodeID) {
+	if m := t.core.Membership(); m != nil {
+		for _, n := range m.Nodes {
+			if t.awaitsReport(n.ID) {
+				ids = append(ids, n.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// enoughReported reports whether the voters that are still silent are no quorum with this node. A
+// node that is a quorum by itself waits for all.
 func (t *Table) enoughReported() bool {
-	reported := func(id codec.NodeID) bool { return t.find(id).hello.reportedEnd }
-	if t.hearsLeader() && reported(t.member.Status().Leader) {
-		return true
-	}
-	m := t.core.Membership()
-	if m == nil {
-		return false
-	}
-	silent := func(n codec.Node) bool { return n.ID != t.cfg.Node && m.IsVoter(n.ID) && !reported(n.ID) }
-	return !slices.ContainsFunc(m.Nodes, silent) || !consensus.CanCommit(m, func(id codec.NodeID) bool { return !reported(id) })
+	m, silent := t.core.Membership(), t.Unreported()
+	rest := func(id codec.NodeID) bool { return id == t.cfg.Node || slices.Contains(silent, id) }
+	return m != nil && (len(silent) == 0 || (!consensus.CanCommit(m, rest) && !consensus.CanElect(m, rest)))
 }
 
-// hearsLeader reports whether this process has recently heard a leader. The one in a restored copy does not count before that,
-// since others may have replaced it. Nor does one with an abandoned log, which says nothing about this one.
-func (t *Table) hearsLeader() bool {
-	status := t.member.Status()
-	gotEntries := status.LastLog.Leader == status.Vote.Leader
-	if status.Leader == 0 || (!gotEntries && t.abandoned(t.find(status.Leader))) {
-		return false
-	}
-	return t.core.HearsLeader(max(t.member.Now(), t.startedAt.Add(t.cfg.ElectionTimeoutMin)))
+// reportNonce is the stamp of a request for a report. The answer repeats it, which tells it from
+// one that a process before the rollback asked for.
+func (t *Table) reportNonce() int64 { return int64(mix(t.cfg.Life)>>2 | 1<<62) }
+
+// askForReport sends a probe, which every version answers with its vote and its last entry.
+func (t *Table) askForReport(p *peer) {
+	probe := t.probe()
+	probe.SentAt = t.reportNonce()
+	t.member.SendControl(p.id, probe)
 }
 
-// updateFloor gives the core the floor of a rolled-back node. While that is unknown, the node votes for nobody.
-func (t *Table) updateFloor() {
-	d, floor := &t.disk, consensus.MoreThanAny
-	// The highest reported end is a safe floor only if the voters that are still silent can't have
-	// committed anything later with this node. A stored floor has passed that test in an earlier
-	// process, and holds unless the disk may have been restored once more.
-	inheritedHolds := !d.inherited.IsZero() && !d.reportedAgain
-	if inheritedHolds || t.enoughReported() {
-		floor = t.highestLogEnd()
+// handleReport handles the answer to [Table.askForReport].
+func (t *Table) handleReport(p *peer, m *codec.Message) {
+	p.hello.reported = true
+	p.hello.noteLogEnd(m.Log)
+	// A grant repeats the vote of the request.
+	if m.Status == codec.StatusRefused && m.Vote.Compare(t.disk.vote) > 0 {
+		t.disk.vote = m.Vote
 	}
-	t.storeFloor(floor)
-	t.member.Step(consensus.Input{Kind: consensus.InputWentBack, Log: floor})
 }
 
-// endRollback lifts the floor of a node that has caught up, and begins an epoch that its peers accept.
-func (t *Table) endRollback() {
+// updateFloors gives the core and the store all that the reports imply.
+func (t *Table) updateFloors() {
 	d := &t.disk
-	if !d.floor.IsZero() {
-		// The log has caught up, but perhaps only in memory. The floor stays on disk in case of a
-		// crash, until [Table.checkOwnDisk] finds those entries flushed.
-		t.storeFloor(t.highestLogEnd())
+	t.updateCommitted()
+	if d.wentBack {
+		t.advanceRecovery()
 	}
-	// Peers would see another rollback in a number that they have seen before, or in predecessors
-	// that differ from the ones they remember. So the number is higher, and the epoch names none.
-	t.beginEpoch(control.Epoch{Number: max(d.resumeAt, d.epoch.Number+1), Nonce: t.nonce()})
-	d.resumeAt = 0
-	t.member.Step(consensus.Input{Kind: consensus.InputWentBack})
+	t.storeFloor()
+}
+
+// advanceRecovery sets the floor of a node that went back, and lifts it once the node has caught up.
+func (t *Table) advanceRecovery() {
+	if !t.enoughReported() {
+		t.setFloor(consensus.MoreThanAny, codec.Vote{})
+		return
+	}
+	floor := t.highestLogEnd()
+	t.setFloor(floor, t.disk.vote)
+	// Until both are on disk, a crash could take them away again, and the node would restart with
+	// neither them nor a floor.
+	if t.member.Status().Flushed.Compare(floor) >= 0 && t.core.VoteIsDurable() {
+		t.endRecovery()
+	}
+}
+
+func (t *Table) setFloor(floor codec.LogID, vote codec.Vote) {
+	if d := &t.disk; floor != d.floor || vote != d.recalled {
+		d.floor, d.recalled = floor, vote
+		t.member.Step(consensus.Input{Kind: consensus.InputWentBack, Log: floor, Message: codec.Message{Vote: vote}})
+	}
+}
+
+func (t *Table) endRecovery() {
+	t.disk.wentBack = false
+	t.setFloor(codec.LogID{}, codec.Vote{})
+	// Peers that remembered more entries have not stored the current epoch yet.
+	t.greetAll()
+}
+
+// storeFloor makes the floor outlast a restart.
+func (t *Table) storeFloor() {
+	d, floor := &t.disk, t.disk.committed
+	if d.wentBack {
+		floor = consensus.MoreThanAny
+	}
+	if floor != d.stored {
+		d.stored = floor
+		t.store.SaveFloor(floor)
+	}
 }
 
 // Floor is what keeps a node that has lost entries from voting.
 type Floor struct {
 	// Entry is the one that a candidate needs for the node's vote. It is zero if that is not known
-	// yet: the node then votes for nobody, until more voters have reported where their logs end.
+	// yet: the node then counts in no quorum, until more voters have reported where their logs end.
 	Entry codec.LogID
 	// Last is the last entry that the node has.
 	Last codec.LogID
@@ -254,11 +287,7 @@ type Floor struct {
 // Floor returns the floor of a restored disk, or the entry that a member has reported as committed,
 // if this log has not reached it.
 func (t *Table) Floor() (f Floor, below bool) {
-	d := &t.disk
-	f = Floor{Entry: d.committedElsewhere, Last: t.member.Status().LastLog}
-	if d.health == diskRolledBack && d.floor.Compare(f.Entry) > 0 {
-		f.Entry = d.floor
-	}
+	f = Floor{Entry: later(t.disk.floor, t.disk.committed), Last: t.member.Status().LastLog}
 	if f.Entry.Compare(f.Last) <= 0 {
 		return Floor{}, false
 	}
@@ -268,78 +297,16 @@ func (t *Table) Floor() (f Floor, below bool) {
 	return f, true
 }
 
-// LiftFloor gives up the entries that this node has lost, at an operator's word. The node goes on as
-// one that has caught up, so no further report sets a floor in this process.
+// LiftFloor gives up the entries that this node has lost, at an operator's word. No further report
+// sets a floor in this process.
 func (t *Table) LiftFloor() {
 	d := &t.disk
-	wasRolledBack := d.health == diskRolledBack
-	d.health = diskCurrent
-	// The floor is cleared first. endRollback would otherwise store one for the entries that are
-	// being given up, and it would be back after a restart.
-	t.storeFloor(codec.LogID{})
-	if wasRolledBack {
-		t.endRollback()
+	d.settled = true
+	if d.wentBack {
+		// Only entries are given up. The votes that were reported still protect other leaders.
+		t.setFloor(codec.LogID{}, d.vote)
+		t.endRecovery()
 	}
-	t.updateCommitted()
-}
-
-// storeFloor makes the floor outlast a restart.
-func (t *Table) storeFloor(floor codec.LogID) {
-	if floor != t.disk.floor {
-		t.disk.floor = floor
-		t.store.SaveFloor(floor)
-	}
-}
-
-// Only a leader knows what its members have acknowledged, and nobody knows what is durable on the leader. So if the leader itself
-// returns from a copy that was made while it ran, no peer can prove that. Its peers report their last committed entry instead, and
-// until a node has caught up, it votes for no candidate without that entry, and can't win without it. That is not stored, since
-// there is no proof of a loss.
-
-// sendCommitted tells a member that has just started or reconnected the last committed entry.
-func (t *Table) sendCommitted(p *peer) {
-	entry, _ := t.core.LogIDAt(t.member.Status().Commit)
-	if entry.Index > SharedEntries && p.level.understands(codec.Level2) && t.store.IsMember(p.id) {
-		t.member.SendControl(p.id, control.Committed{Entry: entry})
-	}
-}
-
-func (t *Table) handleCommitted(p *peer, m control.Committed) {
-	if t.level > codec.Level1 && t.disk.health != diskCurrent {
-		contradicts := t.core.ExcludesCommitted(m.Entry)
-		if contradicts {
-			p.hello.otherCommitted = m.Entry
-		}
-		if !contradicts || m.Entry.Compare(p.hello.committed) > 0 { // it may be an earlier one, in answer to a digest
-			p.hello.committed = m.Entry
-		}
-		t.updateCommitted() // at once, since the next packet may ask for a vote
-	}
-}
-
-// updateCommitted gives the core the last entry that a member has reported as committed, if this log lacks it.
-func (t *Table) updateCommitted() {
-	var required codec.LogID
-	last, undisputed := t.member.Status().LastLog, false
-	for _, p := range t.peers {
-		// This node will never get the entries of a rejected peer or an abandoned log. Requiring
-		// them would make it refuse the candidates of its own cluster.
-		counts := t.disk.health != diskCurrent && p.conflict.kind == NoConflict && !t.abandoned(p)
-		if !counts || p.hello.committed.Compare(last) <= 0 || !t.store.IsMember(p.id) {
-			continue
-		}
-		if p.hello.committed.Compare(required) > 0 {
-			required = p.hello.committed
-		}
-		// A peer that has committed other entries than this node may be of an earlier cluster, and
-		// without digests no quorum can prove that. Its word alone must not bar this node from
-		// leading. If it can prove that this disk was restored, the floor does that.
-		excludes := t.core.ExcludesCommitted
-		undisputed = undisputed || (!excludes(p.hello.committed) && !excludes(p.hello.otherCommitted))
-	}
-	disputed := !required.IsZero() && !undisputed
-	if d := &t.disk; required != d.committedElsewhere || disputed != d.disputed {
-		d.committedElsewhere, d.disputed = required, disputed
-		t.member.Step(consensus.Input{Kind: consensus.InputCommitted, Log: required, Disputed: disputed})
-	}
+	t.setCommitted(codec.LogID{})
+	t.storeFloor()
 }

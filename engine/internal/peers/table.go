@@ -106,7 +106,7 @@ func NewTable(cfg Config, store Store, member Member, core *consensus.Core, stat
 		startLog: core.Status().LastLog, startedAt: member.Now(),
 		fingerprint: store.Fingerprint(),
 		history:     newHistory(core, cfg.Witness, state),
-		disk:        newDiskState(cfg.Since, cfg.Floor),
+		disk:        newDiskState(&cfg),
 	}
 	memberships := append([]codec.MembershipRecord{state.Base.Membership, state.Snapshot.Membership}, state.Memberships...)
 	if i := slices.IndexFunc(memberships, func(m codec.MembershipRecord) bool { return isFirst(m.ID) }); i >= 0 {
@@ -217,12 +217,10 @@ func (t *Table) AfterWrite(w *codec.LogWrite, frame *codec.FrameMeta, received c
 // noteReplaced is called when a leader has replaced all entries after an index. Logs that diverged there may match now, and a new
 // epoch tells the peers so.
 func (t *Table) noteReplaced(after codec.Index) {
-	if t.disk.epoch.Number > 0 && t.disk.health != diskRolledBack { // a rolled-back node begins one once it has caught up
+	if t.disk.epoch.Number > 0 {
 		t.beginEpoch(t.nextEpoch())
 	}
 	for _, p := range t.peers {
-		// The entries that take these places have not been compared with any peer's.
-		p.digest.matched = min(p.digest.matched, after)
 		if p.conflict.kind == Diverged && p.conflict.divergedAt.Index > after {
 			p.conflict.clear()
 		}

@@ -78,7 +78,12 @@ func New(cfg Config, state codec.LogState, now consensus.Instant, p Parts) (*Rep
 	// lacks. The core must know that before its first vote, or it could elect a candidate without
 	// them.
 	floor := p.Peers.Floor(&state)
-	cfg.Former, cfg.Floor = floor.Removed, floor.RolledBack
+	cfg.Former = floor.Removed
+	if floor.RolledBack == consensus.MoreThanAny {
+		cfg.Floor = floor.RolledBack
+	} else {
+		cfg.Committed = floor.RolledBack
+	}
 	cfg.LeaseKeepers = true
 	core, err := consensus.New(cfg.Config, state, now)
 	if err == nil {

@@ -21,9 +21,10 @@ type Standing struct {
 	Floor      peers.Floor       // what keeps it from voting, if BelowFloor is set
 	BelowFloor bool              // it has no leader, and lacks entries that it may have acknowledged
 
-	noQuorum  string  // names the voters that prevent a quorum; "" if a leader is heard
-	wrongNode string  // names a node that answers at another one's address; "" if there is a leader
-	cfg       *Config // of the member
+	unreported string  // names the voters that a node which went back waits for
+	noQuorum   string  // names the voters that prevent a quorum; "" if a leader is heard
+	wrongNode  string  // names a node that answers at another one's address; "" if there is a leader
+	cfg        *Config // of the member
 }
 
 // facts are all that can change while a leader is heard. They are compared after each step.
@@ -86,16 +87,17 @@ func (s *Standing) Why() string {
 	}
 	reasons := []string{why, s.noQuorum}
 	if s.BelowFloor {
-		reasons = append(reasons, floorBlocks(s.Floor))
+		reasons = append(reasons, s.floorBlocks())
 	}
 	return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; ")
 }
 
 // floorBlocks is the reason of a node that withholds its vote.
-func floorBlocks(f peers.Floor) string {
+func (s *Standing) floorBlocks() string {
+	f := s.Floor
 	rule := fmt.Sprintf("it votes only for a node that has reached its floor, entry %v", f.Entry)
 	if f.Entry.IsZero() {
-		rule = "its floor lets it vote for nobody until more voters have reported where their logs end"
+		rule = "its floor lets it count in no quorum until more voters have reported where their logs end" + s.unreported
 	}
 	return fmt.Sprintf("its log ends at %v and may lack committed entries, so %s; "+
 		"start the nodes that have them, or if those are lost, see millrace lift-floor", f.Last, rule)
@@ -200,6 +202,9 @@ func (r *Replica) standingWith(known facts) Standing {
 	} else {
 		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
 		now.Floor, now.BelowFloor = r.table.Floor()
+		if ids := r.table.Unreported(); ids != nil {
+			now.unreported = fmt.Sprintf(" (voters %v have not)", ids)
+		}
 		if absent := r.Absent(); absent != nil {
 			now.noQuorum = QuorumLacks(absent)
 			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.book.OtherDisk(id) != nil }); i >= 0 {

@@ -1,0 +1,79 @@
+package peers
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+)
+
+// Rule 8, for a rollback that nobody can prove. Only a leader knows what its members have
+// acknowledged, and nobody knows what is durable on the leader. So each node tells a member that
+// starts its last committed entry, which becomes that member's floor. With sound disks that changes
+// nothing: no candidate without the entry could win, and no older leader could commit.
+
+// lastCommitted returns the last entry that this node knows to be committed.
+func (t *Table) lastCommitted() codec.LogID {
+	entry, _ := t.core.LogIDAt(t.member.Status().Commit)
+	return entry
+}
+
+// sendCommitted tells a member of a committed entry.
+func (t *Table) sendCommitted(p *peer, entry codec.LogID) {
+	if entry.Index > SharedEntries && p.level.understands(codec.Level2) && t.store.IsMember(p.id) {
+		t.member.SendControl(p.id, control.Committed{Entry: entry})
+	}
+}
+
+func (t *Table) handleCommitted(p *peer, m control.Committed) {
+	if t.level == codec.Level1 {
+		return
+	}
+	t.noteCommitted(p, m.Entry)
+	// Each of the two nodes takes the other's answer for a question, so it is given only once.
+	if t.core.ExcludesCommitted(m.Entry) && !p.hello.contradicted {
+		p.hello.contradicted = t.sendOtherCommitted(p, m.Entry)
+	}
+	t.updateFloors() // at once, since the next packet may ask for a vote
+}
+
+// noteCommitted records an entry that a peer knows to be committed.
+func (t *Table) noteCommitted(p *peer, entry codec.LogID) {
+	if t.core.ExcludesCommitted(entry) {
+		p.hello.otherCommitted = entry
+	}
+	p.hello.committed = later(p.hello.committed, entry)
+	p.hello.logEnd = later(p.hello.logEnd, entry)
+}
+
+// updateCommitted raises the floor to the last entry that a member has reported as committed, and
+// lifts it once that is flushed here.
+func (t *Table) updateCommitted() {
+	// This node will never get the entries of a rejected peer or an abandoned log. Requiring them
+	// would make it refuse the candidates of its own cluster.
+	ignored := func(p *peer) bool { return p.conflict.kind != NoConflict || t.abandoned(p) }
+	floor := t.disk.committed
+	mayHaveSet := func(p *peer) bool { return ignored(p) && p.hello.committed.Compare(floor) >= 0 }
+	if t.core.ExcludesCommitted(floor) || slices.ContainsFunc(t.peers, mayHaveSet) {
+		floor = codec.LogID{}
+	}
+	if !t.hasSettled() {
+		for _, p := range t.peers {
+			if !ignored(p) && t.store.IsMember(p.id) {
+				floor = later(floor, p.hello.committed)
+			}
+		}
+	}
+	if t.member.Status().Flushed.Compare(floor) >= 0 {
+		floor = codec.LogID{}
+	}
+	t.setCommitted(floor)
+}
+
+func (t *Table) setCommitted(entry codec.LogID) {
+	if entry != t.disk.committed {
+		t.disk.committed = entry
+		t.member.Step(consensus.Input{Kind: consensus.InputCommitted, Log: entry})
+	}
+}
