@@ -103,3 +103,67 @@ func TestNodeWithoutACommittedEntryStillAsks(t *testing.T) {
 	l.step(Input{Kind: InputCommitted})
 	l.lead(2)
 }
+
+func TestNoLeaderOlderThanALostEntry(t *testing.T) {
+	t.Parallel()
+	later := at(7, 2, 40)
+	for _, kind := range []InputKind{InputWentBack, InputCommitted} {
+		l := shortLog(t)
+		l.step(Input{Kind: kind, Log: later})
+		want(t, "heartbeat", l.only(l.heartbeat(won(6, 1), l.last(), 0).Now).Status, codec.StatusRefused)
+		want(t, "append", l.only(l.frame(won(6, 1), l.last(), by(6, 1), 1, 0).Now).Status, codec.StatusRefused)
+		want(t, "the entry's leader", l.only(l.heartbeat(won(7, 2), l.last(), 0).AfterFlush).Status, codec.StatusOK)
+	}
+}
+
+func TestLeaderThatLacksEntriesStepsDown(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []InputKind{InputWentBack, InputCommitted} {
+		l := leadPurged(t)
+		l.step(Input{Kind: kind, Log: codec.LogID{Leader: l.c.vote.Leader, Index: 100}})
+		want(t, "role", l.c.role, Follower)
+	}
+}
+
+func TestUnknownFloorCountsInNoQuorum(t *testing.T) {
+	t.Parallel()
+	l := shortLog(t)
+	l.step(Input{Kind: InputWentBack, Log: MoreThanAny})
+	out := l.frame(won(6, 1), l.last(), by(6, 1), 5, 4)
+	want(t, "last entry", l.last(), at(6, 1, 7))
+	ack := l.only(out.AfterFlush)
+	want(t, "acknowledged", ack.Log, at(6, 1, 4))
+	want(t, "stamp of the acknowledgement", ack.Stamp, 0)
+	l.flush()
+	want(t, "stamp of a heartbeat reply", l.only(l.heartbeat(won(6, 1), l.last(), 4).Now).Stamp, 0)
+
+	l.step(Input{Kind: InputWentBack, Log: lostEntry})
+	ack = l.only(l.frame(won(6, 1), l.last(), by(6, 1), 1, 4).AfterFlush)
+	want(t, "acknowledged with a known floor", ack.Log, at(6, 1, 8))
+	want(t, "stamp with a known floor", ack.Stamp, int64(l.now))
+}
+
+// The snapshot may be the only way for such a peer to learn which voters it must ask.
+func TestSnapshotForAPeerThatCountsInNoQuorum(t *testing.T) {
+	t.Parallel()
+	l := leadSending(t)
+	for end := l.now.Add(10 * testTimeouts); l.now < end; l.now = l.now.Add(10 * ms) {
+		l.beat(2, codec.Message{Log: l.last()})
+		l.hear(3, codec.Message{Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Vote: l.c.vote, Stream: l.c.lead.base})
+	}
+	l.step(Input{Kind: InputSnapshotLost, Peer: 3})
+	want(t, "receiver", l.asks(l.wait(testHeartbeat)).To, 3)
+}
+
+// With one leader per term, the forgotten vote may have gone to any candidate of the reported term.
+func TestRecalledTermHasNoSecondVote(t *testing.T) {
+	t.Parallel()
+	l := shortLog(t)
+	l.step(Input{Kind: InputWentBack, Log: l.last(), Message: codec.Message{Vote: asked(8, 2)}})
+	l.flush()
+	for _, candidate := range []codec.NodeID{1, 2} {
+		want(t, "vote", l.only(l.voteRequest(asked(8, candidate), l.last()).Now).Status, codec.StatusRefused)
+	}
+	want(t, "the old leader", l.only(l.heartbeat(won(6, 1), l.last(), 0).Now).Status, codec.StatusRefused)
+	want(t, "the winner", l.only(l.heartbeat(won(8, 2), l.last(), 0).AfterFlush).Status, codec.StatusOK)
+}

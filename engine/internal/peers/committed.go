@@ -19,9 +19,9 @@ func (t *Table) lastCommitted() codec.LogID {
 	return entry
 }
 
-// sendCommitted tells a member of a committed entry.
+// sendCommitted tells a peer of a committed entry.
 func (t *Table) sendCommitted(p *peer, entry codec.LogID) {
-	if entry.Index > SharedEntries && p.level.understands(codec.Level2) && t.store.IsMember(p.id) {
+	if entry.Index > SharedEntries && p.level.understands(codec.Level2) {
 		t.member.SendControl(p.id, control.Committed{Entry: entry})
 	}
 }

@@ -153,7 +153,9 @@ func (t *Table) handleAnnounce(p *peer, m control.Announce) {
 	if before.phase == levelAnnounced && before.last == m.Level {
 		p.level.askAt, p.level.reported = before.askAt, before.reported
 	}
-	t.sendCommitted(p, t.lastCommitted())
+	if t.store.IsMember(p.id) {
+		t.sendCommitted(p, t.lastCommitted())
+	}
 	if m.WantsReply {
 		t.member.SendControl(p.id, control.Announce{Level: t.level})
 	}

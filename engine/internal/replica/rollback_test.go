@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -176,7 +178,7 @@ func TestCommittedIsToldToAPeerThatDoesNotAsk(t *testing.T) {
 }
 
 // toldByNode3 restarts members 1 and 2 of a group, and has member 3 tell them that they were rolled
-// back and where its log ends, given their last entry. Member 3 says nothing else.
+// back and where its log ends, given their last entry. Member 3 reports that end, and says nothing else.
 func toldByNode3(t *testing.T, end func(last codec.LogID) codec.LogID, lost func(*codec.Packet) bool) *group {
 	g, leader, _ := led(t, 3)
 	g.submit(leader, "x")
@@ -188,11 +190,20 @@ func toldByNode3(t *testing.T, end func(last codec.LogID) codec.LogID, lost func
 		m := g.members[id]
 		m.restart(func(state *codec.LogState) { state.Commit = last.Index })
 		g.pass(timeout / 50)
+		m.receiveFrom(3, control.Announce{Level: codec.Level2})
 		m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 10}, Committed: end(last)})
-		m.receiveFrom(3, control.Hello{Epoch: m.book.Epoch(3), LastLog: end(last)})
 		m.round()
 	}
-	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 || p.Node == 3 || lost(p) }
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		if p.Node == 3 && p.Message.Kind == codec.MessageVote {
+			reply := p.Message
+			reply.Kind, reply.Status = codec.MessageVoteReply, codec.StatusRefused
+			reply.Vote, reply.Log = codec.Vote{Leader: end(last).Leader}, end(last)
+			asker := g.members[from]
+			asker.mail.Packets = append(asker.mail.Packets, codec.Packet{Node: 3, Message: reply})
+		}
+		return from == 3 || p.Node == 3 || lost(p)
+	}
 	g.pass(10 * timeout)
 	return g
 }
@@ -220,9 +231,10 @@ func (g *group) firstTwoLed() bool {
 	return g.members[1].Status().Role == consensus.Leader || g.members[2].Status().Role == consensus.Leader
 }
 
+// The proof must not depend on digests, since a witness has none.
 func TestAbandonedLogSetsNoFloor(t *testing.T) {
 	t.Parallel()
-	g := toldByNode3(t, otherEntryAt, nothingLost)
+	g := toldByNode3(t, otherEntryAt, digestsLost)
 	if !g.firstTwoLed() {
 		t.Fatalf("no leader: %s", g.members[1].Standing().Why())
 	}
@@ -233,23 +245,19 @@ func TestAbandonedLogSetsNoFloor(t *testing.T) {
 	}
 }
 
-// TestFloorStaysWithoutAQuorumsProof: the node's own log may be the abandoned one. If a restart
-// leaves only the stored floor, that may hide a true one, so the voters have to report again.
-func TestFloorStaysWithoutAQuorumsProof(t *testing.T) {
+// A node with an abandoned log answers each Hello with the same report, since it will always
+// remember more entries.
+func TestRepeatedReportBeginsNoEpoch(t *testing.T) {
 	t.Parallel()
-	g := toldByNode3(t, otherEntryAt, digestsLost)
-	if g.firstTwoLed() || !g.members[1].Standing().BelowFloor {
-		t.Fatal("a node gave up its floor on a contradiction alone")
+	g := toldByNode3(t, otherEntryAt, nothingLost)
+	m := g.members[1]
+	epoch := m.book.Epoch(m.id)
+	for range 3 {
+		m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 10, Index: 1000}})
+		g.pass(timeout)
 	}
-	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 || p.Node == 3 }
-	for _, id := range []codec.NodeID{1, 2} {
-		m := g.members[id]
-		commit := m.Status().Commit
-		m.restart(func(state *codec.LogState) { state.Commit = commit })
-	}
-	g.pass(10 * timeout)
-	if s := g.members[1].Standing(); g.firstTwoLed() || !s.BelowFloor || !s.Floor.Entry.IsZero() {
-		t.Fatalf("the floor is %+v, want one that waits for the third voter's report", s.Floor)
+	if now := m.book.Epoch(m.id); now != epoch || len(noticesOf[event.NodeWentBack](m)) != 1 {
+		t.Errorf("the epoch went from %+v to %+v, with the notices %+v", epoch, now, noticesOf[event.NodeWentBack](m))
 	}
 }
 
@@ -270,36 +278,54 @@ func TestFloorOfALongerLogStaysUntilLifted(t *testing.T) {
 	g.until("a leader", g.firstTwoLed)
 }
 
-// TestLongerAbandonedLogIsFoundOut: its node answers the digest of a committed entry with its own entry there.
+// TestLongerAbandonedLogIsFoundOut: its node answers a committed entry with its own entry there.
+// Versions up to 0.9 answer only a digest, and a witness has none to send.
 func TestLongerAbandonedLogIsFoundOut(t *testing.T) {
 	t.Parallel()
-	g := toldByNode3(t, otherEntryAfter, nothingLost)
-	ours := g.members[1].Status().LastLog
-	asked := map[codec.NodeID]bool{}
-	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
-		if p.Node == 3 && digestsLost(p) {
-			asked[from] = true
-			g.members[from].receiveFrom(3, control.Committed{Entry: otherEntryAt(ours)})
+	for _, asks := range []func(*codec.Packet) bool{digestsLost, isCommitted} {
+		g := toldByNode3(t, otherEntryAfter, nothingLost)
+		ours := g.members[1].Status().LastLog
+		g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+			if p.Node == 3 && asks(p) {
+				g.members[from].receiveFrom(3, control.Committed{Entry: otherEntryAt(ours)})
+			}
+			return from == 3 || p.Node == 3
 		}
-		return from == 3 || p.Node == 3
+		g.until("a leader", g.firstTwoLed)
 	}
-	g.until("a leader", g.firstTwoLed)
-	if !asked[1] || !asked[2] {
-		t.Errorf("only %v have asked", asked)
-	}
+}
 
+func isCommitted(p *codec.Packet) bool { return p.Message.Kind == codec.MessageCommitted }
+
+func TestOtherCommittedEntryIsAnswered(t *testing.T) {
+	t.Parallel()
 	g, leader, follower := led(t, 3)
+	g.submit(leader, "x")
 	g.pass(timeout)
-	committed, answered := leader.Status().LastLog, false
+	committed, answers := leader.Status().LastLog, 0
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
-		answered = answered || (p.Message.Kind == codec.MessageCommitted && control.Decode(p) == control.Committed{Entry: committed})
+		if isCommitted(p) && control.Decode(p) == (control.Committed{Entry: committed}) {
+			answers++
+		}
 		return false
 	}
-	sum := leader.DigestAt(committed.Index)
-	leader.receiveFrom(follower.id, control.Digest{Entry: otherEntryAt(committed), Sum: sum, WithAppends: true})
-	leader.round()
-	if !answered {
-		t.Error("a node does not say which entry it has committed instead")
+	other := control.Committed{Entry: otherEntryAt(committed)}
+	for i, c := range []struct {
+		message control.Message
+		answers int
+	}{
+		{control.Digest{Entry: other.Entry, Sum: leader.DigestAt(committed.Index), WithAppends: true}, 1},
+		{other, 1},
+		{other, 0}, // it may be the answer to that answer
+		{control.Hello{Epoch: leader.book.Epoch(follower.id)}, 0},
+		{other, 1},
+	} {
+		answers = 0
+		leader.receiveFrom(follower.id, c.message)
+		leader.round()
+		if answers != c.answers {
+			t.Errorf("message %d, %+v, has %d answers, want %d", i, c.message, answers, c.answers)
+		}
 	}
 }
 
@@ -320,9 +346,12 @@ func TestRestoredLeaderIsNotElectedByALaggard(t *testing.T) {
 	leader.restart(func(state *codec.LogState) { state.Commit = kept.Index })
 	g.until("the node is told", func() bool { return leader.Standing().BelowFloor })
 	g.lost = without(holder)
-	g.pass(10 * timeout)
-	if leader.Status().Role == consensus.Leader || laggard.Status().Role == consensus.Leader {
-		t.Fatalf("a node leads without %v", holder.Status().LastLog)
+	for _, when := range []string{"at once", "after a restart"} {
+		g.pass(10 * timeout)
+		if leader.Status().Role == consensus.Leader || laggard.Status().Role == consensus.Leader {
+			t.Fatalf("%s, a node leads without %v", when, holder.Status().LastLog)
+		}
+		leader.restart(func(state *codec.LogState) { state.Commit = kept.Index })
 	}
 
 	leader.mail.Asks = []Ask{LiftFloor{&answers{}}}
@@ -334,81 +363,86 @@ func without(m *member) func(codec.NodeID, *codec.Packet) bool {
 	return func(from codec.NodeID, p *codec.Packet) bool { return from == m.id || p.Node == m.id }
 }
 
-// keepsFloorInDispute has a peer report a rollback and a log that contradicts the member's last
-// committed entry. It reports whether the member takes that log for its floor.
-func (m *member) keepsFloorInDispute(peer codec.NodeID) bool {
-	committed, _ := m.core.LogIDAt(m.Status().Commit)
-	other := otherEntryAt(committed)
-	m.receiveFrom(peer, control.StaleDisk{Remembered: control.Epoch{Number: 10}, Committed: other})
-	m.receiveFrom(peer, control.Hello{Epoch: m.book.Epoch(peer), LastLog: other})
-	m.round()
-	floor, _ := m.table.Floor()
-	return floor.Entry == other
-}
-
-// TestDigestMatchEndsWithThePeersEpoch: a peer that begins an epoch may have another log than the
-// one that was compared.
-func TestDigestMatchEndsWithThePeersEpoch(t *testing.T) {
-	t.Parallel()
-	for _, newEpoch := range []bool{false, true} {
-		g, leader, m := led(t, 3)
-		g.pass(timeout)
-		shorter := leader.Status().LastLog
-		g.submit(leader, "x")
-		g.pass(timeout)
-		last := leader.Status().LastLog
-		g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
-		m.restart(func(state *codec.LogState) { state.Commit = last.Index })
-		g.pass(timeout / 50)
-
-		m.receiveFrom(leader.id, control.Digest{Entry: last, Sum: leader.DigestAt(last.Index)})
-		hello := control.Hello{Epoch: m.book.Epoch(leader.id), LastLog: last}
-		if newEpoch {
-			hello.Epoch.Number++
-			hello.LastLog = shorter
-		}
-		m.receiveFrom(leader.id, hello)
-		if keeps := m.keepsFloorInDispute(6 - leader.id - m.id); keeps != newEpoch {
-			t.Errorf("the peer has a new epoch: %v; the floor stays: %v", newEpoch, keeps)
-		}
-	}
-}
-
-// TestDigestMatchEndsWithATruncation: a match at entries that a leader has replaced since proves
-// nothing about those that are committed in their place.
-func TestDigestMatchEndsWithATruncation(t *testing.T) {
-	t.Parallel()
-	g, old, follower := led(t, 3)
-	leader := g.members[6-old.id-follower.id]
+// restoredBesideLeader returns three members. back was restored to before an entry that it had
+// committed with the leader, and has been told so. It does not hear the third member.
+func restoredBesideLeader(t *testing.T) (g *group, leader, back, third *member) {
+	g, leader, back = led(t, 3)
+	third = g.members[6-leader.id-back.id]
 	g.pass(timeout)
-	shared := old.Status().LastLog
-	g.lost = without(old)
-	for range 3 {
-		old.mail.Asks = []Ask{Barrier{&answers{}}}
-		g.pass(timeout / 50)
-	}
-	g.until("another leader", func() bool { return leader.Status().Commit > shared.Index })
-	if leader.Status().Role != consensus.Leader {
-		leader, follower = follower, leader
-	}
+	kept := back.Status().LastLog
+	g.lost = without(third)
+	g.submit(leader, "x")
+	back.MemoryGroup.Submit(&codec.LogWrite{Seq: back.written + 1, HasTruncate: true, Truncate: kept.Index})
+	back.restart(func(state *codec.LogState) { state.Commit = kept.Index })
+	leader.mail.Downs = []codec.NodeID{back.id}
+	g.until("the node is told", func() bool { return len(noticesOf[event.NodeWentBack](back)) > 0 })
+	return g, leader, back, third
+}
 
-	// The follower reports the old leader's uncommitted entries, and the leader a far later one,
-	// which keeps the old leader from catching up.
-	old.restart(func(state *codec.LogState) { state.Commit = shared.Index })
-	g.pass(timeout / 50)
-	last, far := old.Status().LastLog, leader.Status().LastLog
-	far.Index += 100
-	old.receiveFrom(follower.id, control.Digest{Entry: last, Sum: old.DigestAt(last.Index)})
-	old.receiveFrom(leader.id, control.Hello{Epoch: old.book.Epoch(leader.id), LastLog: far})
+// TestLeadersWordIsNotEnough: the silent voter may have elected a later leader with the restored one.
+func TestLeadersWordIsNotEnough(t *testing.T) {
+	t.Parallel()
+	for name, remedy := range map[string]func(g *group, back *member){
+		"the voter returns":   func(g *group, _ *member) { g.lost = nil },
+		"the floor is lifted": func(_ *group, back *member) { back.mail.Asks = []Ask{LiftFloor{&answers{}}} },
+	} {
+		g, leader, back, third := restoredBesideLeader(t)
+		commit := leader.Status().Commit
+		leader.mail.Asks = []Ask{Barrier{&answers{}}}
+		g.pass(10 * timeout)
+		if s := leader.Status(); s.Commit != commit || s.Role == consensus.Leader {
+			t.Fatalf("the leader went on with a node that does not know its own votes: %+v", s)
+		}
+		if why := back.Standing().Why(); !strings.Contains(why, fmt.Sprintf("voters [%d] have not", third.id)) {
+			t.Errorf("the reason does not name the silent voter: %s", why)
+		}
+		remedy(g, back)
+		g.until("a commit after "+name, func() bool { return back.Status().Commit > commit })
+	}
+}
+
+// TestRestoredNodeRecallsItsVote: the node may have voted for the candidate, which can still win.
+func TestRestoredNodeRecallsItsVote(t *testing.T) {
+	t.Parallel()
+	g, leader, back, third := restoredBesideLeader(t)
+	g.pass(timeout / 5)
+	forgotten := codec.Vote{Leader: codec.LeaderID{Term: leader.Status().Vote.Leader.Term + 5, Node: third.id}}
+	third.restart(func(state *codec.LogState) { state.Vote = forgotten })
+	back.syncing = true
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
-		return without(old)(from, p) && without(follower)(from, p)
+		return without(third)(from, p) && without(leader)(from, p)
 	}
-	g.until("the entries are replaced", func() bool { return old.Status().Commit > shared.Index })
-	if commit := old.Status().Commit; commit > last.Index {
-		t.Fatalf("the commit index %d is beyond the match at %v", commit, last)
+	g.pass(timeout / 5)
+	if vote := back.Status().Vote; vote != forgotten {
+		t.Fatalf("the vote is %v, want %v", vote, forgotten)
 	}
-	if !old.keepsFloorInDispute(leader.id) {
-		t.Error("the node gave up its floor for a match at entries that it no longer has")
+	stored := func() codec.LogID { return back.book.Floor(&codec.LogState{}).RolledBack }
+	if stored() != consensus.MoreThanAny {
+		t.Errorf("the stored floor is %v before the vote is durable", stored())
+	}
+	back.syncing, back.flushed = false, back.written
+	g.until("the floor is gone", func() bool { return stored().IsZero() })
+}
+
+// TestReportOfAnEarlierProcessDoesNotCount: it may be older than the votes that were lost.
+func TestReportOfAnEarlierProcessDoesNotCount(t *testing.T) {
+	t.Parallel()
+	g, _, back, third := restoredBesideLeader(t)
+	var reports []codec.Packet
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		late := from == third.id && p.Node == back.id
+		if late && p.Message.Kind == codec.MessageVoteReply {
+			reports = append(reports, codec.Packet{Node: from, Message: p.Message})
+		}
+		return late
+	}
+	g.until("the voter reports", func() bool { return len(reports) > 0 })
+	back.restartWith(func(c *Config) { c.Life++ })
+	g.pass(timeout / 50)
+	back.mail.Packets = append(back.mail.Packets, reports[0])
+	g.pass(timeout)
+	if got := back.table.Unreported(); !slices.Equal(got, []codec.NodeID{third.id}) {
+		t.Errorf("the node waits for %v, want %d", got, third.id)
 	}
 }
 
