@@ -83,6 +83,8 @@ func (c *Core) recallVote(seen codec.Vote) {
 	}
 	if v.Leader.Term > 0 && v != c.vote && c.covers(v) {
 		c.moveVote(v, v.Leader.Node == c.cfg.Node)
+		// The node may also have promised a lease to a leader that it no longer knows.
+		c.election.leaseEnd = c.now.Add(c.cfg.ElectionTimeoutMin)
 	}
 }
 

@@ -159,8 +159,11 @@ func TestSnapshotForAPeerThatCountsInNoQuorum(t *testing.T) {
 func TestRecalledTermHasNoSecondVote(t *testing.T) {
 	t.Parallel()
 	l := shortLog(t)
+	l.c.switches.NoElections = true
 	l.step(Input{Kind: InputWentBack, Log: l.last(), Message: codec.Message{Vote: asked(8, 2)}})
 	l.flush()
+	want(t, "vote during a forgotten lease", l.only(l.voteRequest(asked(9, 2), l.last()).Now).Status, codec.StatusRefused)
+	l.now = l.now.Add(l.c.cfg.ElectionTimeoutMin)
 	for _, candidate := range []codec.NodeID{1, 2} {
 		want(t, "vote", l.only(l.voteRequest(asked(8, candidate), l.last()).Now).Status, codec.StatusRefused)
 	}

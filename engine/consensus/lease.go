@@ -13,7 +13,7 @@ func (c *Core) leaseRuns(candidate codec.NodeID) bool {
 	if c.role == Leader {
 		return !c.leaseWaived() && c.now < c.quorumAnswered().Add(c.cfg.ElectionTimeoutMin)
 	}
-	return c.now < c.election.leaseEnd && c.vote.Leader.Node != candidate
+	return c.now < c.election.leaseEnd && (!c.vote.Committed || c.vote.Leader.Node != candidate)
 }
 
 // leaseWaived reports whether this leader has given up its lease: a peer that it asked to campaign may still do so,

@@ -113,7 +113,7 @@ func (k *checker) message(n *node, have *seen) {
 	if ordered && m.Kind == codec.MessageTransfer {
 		k.obeyed(n, have)
 	}
-	if own := moved && st.Vote.Leader.Node == n.id && !st.Vote.Committed; own && have.role != consensus.Leader &&
+	if own := moved && st.Role == consensus.Candidate; own && have.role != consensus.Leader &&
 		(!ordered || m.Kind != codec.MessageTransfer) && n.now < have.leaseEnd && have.vote.Leader.Node != n.id {
 		k.s.violate("node %d campaigns as %v during the lease of %v, which lasts until %d; now is %d", n.id, st.Vote, have.vote, have.leaseEnd, n.now)
 	}
@@ -140,7 +140,7 @@ func (k *checker) message(n *node, have *seen) {
 		}
 		k.ledWithoutLease[st.Vote.Leader] = true
 	}
-	if moved && !st.Vote.Committed {
+	if moved && !st.Vote.Committed && n.in.Kind != consensus.InputWentBack {
 		have.leaseEnd = n.now
 	}
 	have.learnerMayCampaign = have.learnerMayCampaign && (!moved || st.Vote.Leader.Node == n.id)
@@ -148,7 +148,7 @@ func (k *checker) message(n *node, have *seen) {
 		n.transferred = st.Vote.Leader // to get above a learner's vote; the other nodes' leases don't block it
 		k.s.rises++
 	}
-	if moved && st.Vote.Leader.Node == n.id && !st.Vote.Committed && !k.mayLead(n, have) {
+	if moved && st.Role == consensus.Candidate && !k.mayLead(n, have) {
 		k.s.violate("node %d campaigns as %v in the membership %v", n.id, st.Vote, describe(have.member))
 	}
 }

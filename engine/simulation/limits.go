@@ -131,7 +131,7 @@ func (s *run) isSplit() bool {
 // node has any more. It reports whether there was such a node.
 func (s *run) liftFloors() (lifted bool) {
 	for _, n := range s.nodes {
-		if !n.up || !n.wentBack || !s.waitsInVain(n) {
+		if !n.up || !(n.wentBack || s.hasFloorOfStray(n)) || !s.waitsInVain(n) {
 			continue
 		}
 		s.tracef("an operator lifts the floor of node %d", n.id)
@@ -141,6 +141,14 @@ func (s *run) liftFloors() (lifted bool) {
 		lifted = true
 	}
 	return lifted
+}
+
+// hasFloorOfStray reports whether a node's floor is an entry of a node with files of an earlier cluster.
+func (s *run) hasFloorOfStray(n *node) bool {
+	floor := n.member.Standing().Floor.Entry
+	return slices.ContainsFunc(s.nodes, func(o *node) bool {
+		return o.fromEarlierCluster && !floor.IsZero() && o.status.LastLog.Compare(floor) >= 0
+	})
 }
 
 // waitsInVain reports whether a node has a floor that it can never reach.
