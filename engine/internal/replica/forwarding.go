@@ -124,6 +124,22 @@ func (w *forwarding) refuseIfLate(f *Forward, ahead int) bool {
 	return true
 }
 
+// refuseAged refuses the proposals in line that have used up a quarter of their time. An overloaded
+// leader would admit them ahead of newer ones, just before their deadlines, and answer too late.
+func (w *forwarding) refuseAged() {
+	r := w.r
+	w.line = slices.DeleteFunc(w.line, func(f *Forward) bool {
+		waited := time.Duration(r.now - f.arrived)
+		if !f.deadline.set || f.abandoned != nil || waited <= f.Timeout/4 {
+			return false
+		}
+		w.lineBytes -= f.cost
+		w.overloaded++
+		r.answerFailed(f.Caller, &pipeline.OverloadError{})
+		return true
+	})
+}
+
 // needs returns how long a proposal will take behind so many bytes in line, 0 if there is no overload.
 func (w *forwarding) needs(ahead int) time.Duration {
 	a := pipeline.Allowance{Forecast: w.window.Forecast(), Margin: w.window.Margin()}
@@ -459,6 +475,7 @@ func (w *forwarding) replied(p *codec.Packet) {
 	if err == nil && refusal.Reason == codec.RefusalOverload {
 		// The backlog is the leader's. Proposals that waited here too would be at a disadvantage there.
 		w.window = newForwardWindow()
+		w.refuseAged()
 	}
 	if err == nil && refusal.Reason == codec.RefusalBusy {
 		w.takeBack(f)
