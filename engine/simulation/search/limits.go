@@ -13,6 +13,7 @@ const (
 	limitNoVoterHasIt
 	limitFloorLost
 	limitDiverged
+	limitDenied
 	limitEnd
 )
 
@@ -20,6 +21,7 @@ var limitNames = [limitEnd]string{
 	limitNoVoterHasIt: "only a witness or a learner has the last entry",
 	limitFloorLost:    "a node waits for an entry whose holders were restored too",
 	limitDiverged:     "no quorum has logs that agree",
+	limitDenied:       "the leader waits for AllowReversion",
 }
 
 // limit returns why a cluster that has failed to heal could not.
@@ -29,7 +31,7 @@ func (r *run) limit() limit {
 	}
 	// best is the greatest last entry of a node that may lead.
 	var best, ofAny, ofReplaced codec.LogID
-	waits := false
+	waits, denied := false, false
 	for i := range r.size() {
 		n := r.node(i)
 		last := r.logs.last(n.log)
@@ -41,6 +43,7 @@ func (r *run) limit() limit {
 			ofReplaced = later(ofReplaced, r.logs.last(r.disks.values[d].log))
 		}
 		waits = waits || n.wentBack
+		denied = denied || n.denied
 	}
 	switch {
 	case ofAny != best:
@@ -49,6 +52,9 @@ func (r *run) limit() limit {
 		return limitFloorLost
 	case !r.hasAgreeingQuorum():
 		return limitDiverged
+	case denied && r.excusedFrom != 0:
+		// The node has taken other entries in place of those that it lost, and so can't tell.
+		return limitDenied
 	}
 	return noLimit
 }

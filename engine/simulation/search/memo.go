@@ -2,6 +2,7 @@ package search
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -25,6 +26,8 @@ type nodeState struct {
 	role   consensus.Role
 
 	stalled, hasPending bool
+	// denied is set on a leader if a peer denies entries that it had acknowledged.
+	denied bool
 	// These are from [consensus.Status] and [consensus.Core.HearsLeader].
 	wentBack, blocked, hearsLeader bool
 }
@@ -170,6 +173,7 @@ func (m *memo) stateOf(n *node, from stateID, in input) stateID {
 		parent: from, via: in, disk: d, log: n.storage.written.log,
 		vote: status.Vote, commit: status.Commit, role: status.Role,
 		stalled: n.stalled, hasPending: len(n.storage.pending) > 0,
+		denied:   slices.ContainsFunc(n.member.Core().Peers(nil), func(p consensus.PeerStatus) bool { return p.Lost }),
 		wentBack: status.WentBack, blocked: status.Blocked, hearsLeader: n.member.Core().HearsLeader(n.now),
 	})
 	i := positionOf(n.id)

@@ -1,8 +1,6 @@
 package search
 
-import (
-	"fmt"
-)
+import "fmt"
 
 // Outcome is the result of a run without any merging of states.
 type Outcome struct {
@@ -25,8 +23,8 @@ const (
 	WithPackets
 )
 
-// Replay takes steps from the scenario's start, whatever its bounds, and checks the last state as the
-// search does. It returns an error if the text is not a list of possible steps.
+// Replay takes steps from the scenario's start, whatever its bounds, and checks that the last state
+// heals. It returns an error if the text is not a list of possible steps.
 func (s *Scenario) Replay(text string, detail Detail) (Outcome, error) {
 	steps, err := parseSteps(text, &s.cluster)
 	if err != nil {
@@ -35,7 +33,9 @@ func (s *Scenario) Replay(text string, detail Detail) (Outcome, error) {
 	if err := checkCopies(append(s.startSteps(), steps...)); err != nil {
 		return Outcome{}, err
 	}
-	return s.replay(steps, &trace{showsPackets: detail == WithPackets}), nil
+	healing := *s
+	healing.heals = true
+	return healing.replay(steps, &trace{showsPackets: detail == WithPackets}), nil
 }
 
 func checkCopies(steps []step) error {
