@@ -42,7 +42,7 @@ func (r *run) limit() limit {
 		for _, d := range r.diskLists.items[r.replaced[i]] {
 			ofReplaced = later(ofReplaced, r.logs.last(r.disks.values[d].log))
 		}
-		waits = waits || n.wentBack
+		waits = waits || n.belowFloor
 		denied = denied || n.denied
 	}
 	switch {

@@ -28,8 +28,8 @@ type nodeState struct {
 	stalled, hasPending bool
 	// denied is set on a leader if a peer denies entries that it had acknowledged.
 	denied bool
-	// These are from [consensus.Status] and [consensus.Core.HearsLeader].
-	wentBack, blocked, hearsLeader bool
+	// belowFloor is set while the node waits for an entry, and blocked while a leader refuses writes.
+	belowFloor, blocked, hearsLeader bool
 }
 
 // transition is the result of an input.
@@ -173,8 +173,9 @@ func (m *memo) stateOf(n *node, from stateID, in input) stateID {
 		parent: from, via: in, disk: d, log: n.storage.written.log,
 		vote: status.Vote, commit: status.Commit, role: status.Role,
 		stalled: n.stalled, hasPending: len(n.storage.pending) > 0,
-		denied:   slices.ContainsFunc(n.member.Core().Peers(nil), func(p consensus.PeerStatus) bool { return p.Lost }),
-		wentBack: status.WentBack, blocked: status.Blocked, hearsLeader: n.member.Core().HearsLeader(n.now),
+		denied:     slices.ContainsFunc(n.member.Core().Peers(nil), func(p consensus.PeerStatus) bool { return p.Lost }),
+		belowFloor: status.WentBack || n.member.Standing().BelowFloor,
+		blocked:    status.Blocked, hearsLeader: n.member.Core().HearsLeader(n.now),
 	})
 	i := positionOf(n.id)
 	m.live[i], m.liveAt[i] = n, id

@@ -83,7 +83,7 @@ func (r *run) restore(i int) {
 		r.excuse(r.logs.shared(had.log, copied.log)+1, "the copy is from before a change of the membership")
 	}
 	for j := range r.size() {
-		r.floorLost = r.floorLost || (j != i && r.node(j).wentBack)
+		r.floorLost = r.floorLost || (j != i && r.node(j).belowFloor)
 	}
 	r.restart(i, r.copies[i])
 	r.excuseIfOnNoDisk()

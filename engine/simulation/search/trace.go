@@ -93,7 +93,7 @@ func (r *run) describe(i int) string {
 	if r.unaware[i].told {
 		text += ", told that it went back"
 	}
-	if n.wentBack {
+	if n.belowFloor {
 		text += ", below its floor"
 	}
 	return text

@@ -157,6 +157,7 @@ func (r *run) restart(i int, d diskID) {
 		}
 	}
 	r.lives[i]++
+	r.readNeeds[i] = 0
 	r.start(i, d)
 }
 
