@@ -64,7 +64,7 @@ type progress struct {
 	// keepsLease says that the peer has promised to keep this leader's lease. The promise covers messages sent after keepsSince.
 	keepsLease bool
 	keepsSince Instant
-	// heard is when the last answer arrived, also one that has no stamp and counts in no quorum.
+	// heard is when the last answer without a stamp arrived. Such an answer counts in no quorum.
 	heard Instant
 	// heartbeatAnswered is when the newest answered heartbeat was sent.
 	heartbeatAnswered Instant

@@ -304,7 +304,9 @@ func (c *Core) answers(p *progress, m *codec.Message) bool {
 		c.stepDown()
 		return false
 	}
-	p.heard = c.now
+	if m.Stamp == 0 {
+		p.heard = c.now
+	}
 	// Leases and reads count from when the message was sent, not from when its answer arrived. The
 	// answer may have been delayed for so long that the peer has voted for another node since.
 	if stamp := Instant(m.Stamp); stamp >= c.lead.since && stamp <= c.now {

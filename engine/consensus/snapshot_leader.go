@@ -130,7 +130,7 @@ func (c *Core) alive(p *progress) bool { return p.answered > c.now.Add(-c.cfg.El
 // reachable is [Core.alive] for a peer that may count in no quorum. Such a peer may need the
 // snapshot to learn who the voters are.
 func (c *Core) reachable(p *progress) bool {
-	return c.alive(p) || (p.heard != 0 && p.heard > c.now.Add(-c.cfg.ElectionTimeoutMax))
+	return max(p.answered, p.heard) > c.now.Add(-c.cfg.ElectionTimeoutMax)
 }
 
 func (c *Core) snapshotLost(in *Input) {

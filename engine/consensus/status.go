@@ -73,6 +73,7 @@ func (c *Core) Peers(dst []PeerStatus) []PeerStatus {
 			WindowBytes:   p.window.bytes,
 			Since:         p.since,
 			LastAnswer:    p.answered,
+			LastHeard:     max(p.answered, p.heard),
 			Lost:          p.lost,
 			Snapshot:      p.snapshot.active,
 			Outpaced:      p.outpaced,

@@ -388,6 +388,7 @@ type PeerStatus struct {
 	WindowBytes   int     // current size, adapted to the peer
 	Since         Instant // when this leader got the peer
 	LastAnswer    Instant // when the newest answered message was sent, 0 for none
+	LastHeard     Instant // LastAnswer, or when a later answer arrived that counts in no quorum; see [MoreThanAny]
 	// Lost says that the peer denies entries up to Match, which it had acknowledged: its log lost durable entries. It
 	// does not count towards commits and gets no entries until it proves that it holds them.
 	Lost bool

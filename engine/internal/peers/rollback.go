@@ -238,6 +238,10 @@ func (t *Table) updateFloors() {
 func (t *Table) advanceRecovery() {
 	if !t.enoughReported() {
 		t.setFloor(consensus.MoreThanAny, codec.Vote{})
+		// The copy may be from before this node met a voter, and only peers in the table are asked.
+		for _, id := range t.Unreported() {
+			t.add(id)
+		}
 		return
 	}
 	floor := t.highestLogEnd()

@@ -107,7 +107,7 @@ func (g *Group) sendRound() {
 		}
 		g.checkDraftLevel(s)
 		g.unblock(s, &g.peers[i])
-		s.alive = g.peers[i].LastAnswer.Add(g.cfg.ElectionTimeoutMax) > now
+		s.alive = g.peers[i].LastHeard.Add(g.cfg.ElectionTimeoutMax) > now
 		g.noteHeld(s)
 		g.tellProgress(s)
 		return false
