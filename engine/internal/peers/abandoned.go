@@ -34,7 +34,7 @@ func (t *Table) askIfAbandoned() {
 	t.disk.compareAt = now.Add(t.cfg.HeartbeatInterval)
 	entry := t.lastCommitted()
 	for _, p := range t.peers {
-		if p.hello.logEnd.Compare(floor.Last) > 0 && !t.abandoned(p) {
+		if later(p.hello.logEnd, p.hello.committed).Compare(floor.Last) > 0 && !t.abandoned(p) {
 			// A witness has no digests, and only a digest shows other entries under the same log ID.
 			t.sendCommitted(p, entry)
 			t.SendDigest(p.id, entry)

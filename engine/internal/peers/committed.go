@@ -44,7 +44,6 @@ func (t *Table) noteCommitted(p *peer, entry codec.LogID) {
 		p.hello.otherCommitted = entry
 	}
 	p.hello.committed = later(p.hello.committed, entry)
-	p.hello.logEnd = later(p.hello.logEnd, entry)
 }
 
 // updateCommitted raises the floor to the last entry that a member has reported as committed, and

@@ -154,17 +154,24 @@ func (t *Table) hasSettled() bool {
 		return true
 	}
 	status := t.member.Status()
-	if t.disk.wentBack || (status.Role != consensus.Leader && !t.find(status.Leader).hello.reportedEnd) {
+	leader := &t.find(status.Leader).hello
+	if t.disk.wentBack || (status.Role != consensus.Leader && !leader.reportedEnd) {
 		return false
 	}
-	return t.lastCommitted().Compare(later(t.startLog, t.highestLogEnd())) > 0
+	return t.lastCommitted().Compare(later(later(t.startLog, leader.logEnd), t.highestLogEnd())) > 0
 }
 
-// highestLogEnd returns the greatest last entry that a peer has reported, except in abandoned logs.
+// highestLogEnd returns the greatest last entry that a voter has reported, except in abandoned
+// logs. Of other nodes only committed entries count, since they may never be elected with the rest.
 func (t *Table) highestLogEnd() (highest codec.LogID) {
+	m := t.core.Membership()
 	for _, p := range t.peers {
-		if p.hello.logEnd.Compare(highest) > 0 && !t.abandoned(p) {
-			highest = p.hello.logEnd
+		end := p.hello.committed
+		if m != nil && m.IsVoter(p.id) {
+			end = later(end, p.hello.logEnd)
+		}
+		if end.Compare(highest) > 0 && !t.abandoned(p) {
+			highest = end
 		}
 	}
 	return highest
