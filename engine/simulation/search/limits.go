@@ -30,8 +30,8 @@ func (r *run) limit() limit {
 		return noLimit
 	}
 	// best is the greatest last entry of a node that may lead.
-	var best, ofAny, ofReplaced codec.LogID
-	waits, denied := false, false
+	var best, ofAny codec.LogID
+	floorLost, denied := false, false
 	for i := range r.size() {
 		n := r.node(i)
 		last := r.logs.last(n.log)
@@ -39,16 +39,13 @@ func (r *run) limit() limit {
 		if n.log != 0 && idOf(i) != r.cluster.witness && r.logs.membership(n.log).membership.IsVoter(idOf(i)) {
 			best = later(best, last)
 		}
-		for _, d := range r.diskLists.items[r.replaced[i]] {
-			ofReplaced = later(ofReplaced, r.logs.last(r.disks.values[d].log))
-		}
-		waits = waits || n.belowFloor
+		floorLost = floorLost || r.waitsForLostEntry(i)
 		denied = denied || n.denied
 	}
 	switch {
 	case ofAny != best:
 		return limitNoVoterHasIt
-	case r.floorLost && waits && ofReplaced.Compare(best) > 0:
+	case floorLost:
 		return limitFloorLost
 	case !r.hasAgreeingQuorum():
 		return limitDiverged
@@ -57,6 +54,20 @@ func (r *run) limit() limit {
 		return limitDenied
 	}
 	return noLimit
+}
+
+// waitsForLostEntry reports whether a node's floor is an entry that a peer had before its own
+// restore, and that no node has now.
+func (r *run) waitsForLostEntry(i int) bool {
+	floor, peerHad := r.node(i).floor, false
+	holds := func(d *disk) bool { return r.logs.holds(d.log, floor) }
+	for j := range r.size() {
+		if r.logs.holds(r.node(j).log, floor) {
+			return false
+		}
+		peerHad = peerHad || (j != i && r.everHad(holds)(idOf(j)))
+	}
+	return peerHad
 }
 
 func later(a, b codec.LogID) codec.LogID {

@@ -24,12 +24,14 @@ type nodeState struct {
 	vote   codec.Vote
 	commit codec.Index
 	role   consensus.Role
+	// floor is the entry that the node waits for, zero for none. It may be [consensus.MoreThanAny].
+	floor codec.LogID
 
 	stalled, hasPending bool
 	// denied is set on a leader if a peer denies entries that it had acknowledged.
 	denied bool
-	// belowFloor is set while the node waits for an entry, and blocked while a leader refuses writes.
-	belowFloor, blocked, hearsLeader bool
+	// blocked is set while a leader refuses writes.
+	blocked, hearsLeader bool
 }
 
 // transition is the result of an input.
@@ -173,9 +175,9 @@ func (m *memo) stateOf(n *node, from stateID, in input) stateID {
 		parent: from, via: in, disk: d, log: n.storage.written.log,
 		vote: status.Vote, commit: status.Commit, role: status.Role,
 		stalled: n.stalled, hasPending: len(n.storage.pending) > 0,
-		denied:     slices.ContainsFunc(n.member.Core().Peers(nil), func(p consensus.PeerStatus) bool { return p.Lost }),
-		belowFloor: status.WentBack || n.member.Standing().BelowFloor,
-		blocked:    status.Blocked, hearsLeader: n.member.Core().HearsLeader(n.now),
+		denied:  slices.ContainsFunc(n.member.Core().Peers(nil), func(p consensus.PeerStatus) bool { return p.Lost }),
+		floor:   n.observer.floor(),
+		blocked: status.Blocked, hearsLeader: n.member.Core().HearsLeader(n.now),
 	})
 	i := positionOf(n.id)
 	m.live[i], m.liveAt[i] = n, id

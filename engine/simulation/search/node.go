@@ -124,7 +124,7 @@ func (n *node) start(d *disk, life uint8) error {
 		return err
 	}
 	n.member.Start(n.applier, state.Snapshot.ID.Index)
-	n.observer.status, n.observer.log = n.member.Core().Status(), d.log
+	n.observer.begin()
 	for peer := codec.NodeID(1); int(peer) <= n.cluster.size(); peer++ {
 		if peer == n.id {
 			continue

@@ -45,8 +45,29 @@ type observer struct {
 	// status and log are those before the step that is being observed.
 	status consensus.Status
 	log    logID
+	// floors are the newest that the core was given: that of a node that went back, and an entry that
+	// a peer has committed.
+	floors [2]codec.LogID
 	// notices counts those of this round that were looked at.
 	notices int
+}
+
+// begin is called before the first round.
+func (o *observer) begin() {
+	member := o.n.member
+	o.status, o.log = member.Core().Status(), o.n.storage.written.log
+	if o.status.WentBack {
+		o.floors[0] = consensus.MoreThanAny
+	}
+	o.floors[1] = member.Standing().Floor.Entry
+}
+
+// floor returns the entry that the node waits for, zero for none.
+func (o *observer) floor() codec.LogID {
+	if floor := later(o.floors[0], o.floors[1]); floor.Compare(o.status.LastLog) > 0 {
+		return floor
+	}
+	return codec.LogID{}
 }
 
 func (o *observer) add(f fact) {
@@ -85,6 +106,12 @@ func (o *observer) Stepped(in *consensus.Input, out *consensus.Output) {
 	now := o.n.member.Status()
 	o.readNotices()
 	o.notePromises(in, out)
+	switch in.Kind {
+	case consensus.InputWentBack:
+		o.floors[0] = in.Log
+	case consensus.InputCommitted:
+		o.floors[1] = in.Log
+	}
 	for _, e := range out.Events {
 		if e.Kind == consensus.ElectionWon {
 			o.add(fact{kind: factWon, id: codec.LogID{Leader: e.Vote.Leader}, log: o.log})

@@ -23,8 +23,6 @@ type promise struct {
 	unaware  [nodesMax]unawareNode
 	// excusedFrom is the first index for which nothing is promised, 0 for none.
 	excusedFrom uint8
-	// floorLost is set if a node was restored while another one waited to catch up, perhaps with it.
-	floorLost bool
 }
 
 // unawareNode describes a restored node until it first votes or acknowledges. It is zero for other
@@ -81,9 +79,6 @@ func (r *run) restore(i int) {
 	// Such a node asks the wrong voters what it has lost.
 	if was, is := r.logs.membership(had.log), r.logs.membership(copied.log); was != is {
 		r.excuse(r.logs.shared(had.log, copied.log)+1, "the copy is from before a change of the membership")
-	}
-	for j := range r.size() {
-		r.floorLost = r.floorLost || (j != i && r.node(j).belowFloor)
 	}
 	r.restart(i, r.copies[i])
 	r.excuseIfOnNoDisk()

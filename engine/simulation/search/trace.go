@@ -3,6 +3,8 @@ package search
 import (
 	"fmt"
 	"strings"
+
+	"github.com/millrace/millrace/engine/consensus"
 )
 
 // trace describes a replay in words.
@@ -93,8 +95,10 @@ func (r *run) describe(i int) string {
 	if r.unaware[i].told {
 		text += ", told that it went back"
 	}
-	if n.belowFloor {
-		text += ", below its floor"
+	if n.floor == consensus.MoreThanAny {
+		text += ", waits for reports"
+	} else if !n.floor.IsZero() {
+		text += fmt.Sprint(", floor ", n.floor)
 	}
 	return text
 }
