@@ -161,7 +161,7 @@ func (r *run) unhealed(writes *[nodesMax]codec.LogID) string {
 		}
 		for _, member := range m.Nodes {
 			j := positionOf(member.ID)
-			if r.runs(j) && r.node(j).log != n.log && r.logs.last(r.node(j).log) != r.logs.last(n.log) && r.canFollow(j, i) {
+			if r.runs(j) && r.logs.last(r.node(j).log) != r.logs.last(n.log) && !r.mayStayApart(j, i) {
 				return "a member never catches up"
 			}
 		}

@@ -84,6 +84,15 @@ func (r *run) canFollow(i, leader int) bool {
 	return r.logs.reusedID(ours.log, theirs.log).IsZero() && r.logs.shared(ours.log, theirs.log) >= ours.commit
 }
 
+// mayStayApart reports whether a leader may refuse node i. That includes a node with an entry of an
+// abandoned history, even if it does not know that the entry was committed there.
+func (r *run) mayStayApart(i, leader int) bool {
+	ours := r.node(i).log
+	differsAt := r.logs.shared(ours, r.node(leader).log) + 1
+	isAbandoned := differsAt <= r.logs.length(ours) && r.wasCommitted(r.logs.upTo(ours, differsAt))
+	return isAbandoned || !r.canFollow(i, leader)
+}
+
 // hasAgreeingQuorum reports whether some node has a quorum that can vote for it and follow it.
 func (r *run) hasAgreeingQuorum() bool {
 	for i := range r.size() {
