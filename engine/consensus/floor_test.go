@@ -170,3 +170,15 @@ func TestRecalledTermHasNoSecondVote(t *testing.T) {
 	want(t, "the old leader", l.only(l.heartbeat(won(6, 1), l.last(), 0).Now).Status, codec.StatusRefused)
 	want(t, "the winner", l.only(l.heartbeat(won(8, 2), l.last(), 0).AfterFlush).Status, codec.StatusOK)
 }
+
+// A node that went back may have committed another entry than the one that it had acknowledged.
+// The caller must be able to refuse the heartbeat that names it, or the node would stop.
+func TestHeartbeatCanContradict(t *testing.T) {
+	t.Parallel()
+	l := shortLog(t)
+	l.heartbeat(won(6, 1), l.last(), 2)
+	m := codec.Message{Kind: codec.MessageHeartbeat, Vote: won(7, 2), Log: at(7, 2, 2)}
+	want(t, "another entry", l.c.Contradicts(&m), true)
+	m.Log = l.last()
+	want(t, "the same entry", l.c.Contradicts(&m), false)
+}

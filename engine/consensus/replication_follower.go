@@ -82,12 +82,12 @@ func (c *Core) contradicts(id codec.LogID) bool {
 // ExcludesCommitted reports whether no log can have both this entry and all that are committed here.
 func (c *Core) ExcludesCommitted(id codec.LogID) bool { return !id.IsZero() && c.contradicts(id) }
 
-// Contradicts reports whether an established leader's append or snapshot shows that its log lacks an entry committed
+// Contradicts reports whether an established leader's append, heartbeat or snapshot shows that its log lacks an entry committed
 // here. Passing it to Step would end in [ErrCommittedConflict]. It returns false for a log that began with a recovery,
 // which becomes obsolete instead.
 func (c *Core) Contradicts(m *codec.Message) bool {
-	extendsLog := m.Kind == codec.MessageAppend || m.Kind == codec.MessageSnapshot
-	if !extendsLog || !c.contradicts(m.Log) || !m.Vote.Committed || m.Vote.Compare(c.vote) < 0 {
+	namesEntry := m.Kind == codec.MessageAppend || m.Kind == codec.MessageHeartbeat || m.Kind == codec.MessageSnapshot
+	if !namesEntry || !c.contradicts(m.Log) || !m.Vote.Committed || m.Vote.Compare(c.vote) < 0 {
 		return false
 	}
 	_, recovered := c.log.recovered()

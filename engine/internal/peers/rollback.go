@@ -190,6 +190,9 @@ func (t *Table) awaitsReport(id codec.NodeID) bool {
 	return !p.hello.reported && (p.conflict.kind == NoConflict || !p.hello.reportedEnd)
 }
 
+// AwaitsReports reports whether this node went back, and counts in no quorum yet.
+func (t *Table) AwaitsReports() bool { return t.disk.floor == consensus.MoreThanAny }
+
 // Unreported returns the voters that a node which went back has not heard yet.
 func (t *Table) Unreported() (ids []codec.NodeID) {
 	if m := t.core.Membership(); m != nil {

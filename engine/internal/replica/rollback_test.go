@@ -401,6 +401,15 @@ func TestLeadersWordIsNotEnough(t *testing.T) {
 	}
 }
 
+// A leader may stay, or be elected again and again, by voters that are too few to commit.
+func TestFloorIsReportedBesideALeader(t *testing.T) {
+	t.Parallel()
+	_, _, back, _ := restoredBesideLeader(t)
+	if s := back.Standing(); s.Leader.ID == 0 || !s.BelowFloor {
+		t.Errorf("the leader is %d, and the node is below a floor: %v; want both", s.Leader.ID, s.BelowFloor)
+	}
+}
+
 // TestRestoredNodeRecallsItsVote: the node may have voted for the candidate, which can still win.
 func TestRestoredNodeRecallsItsVote(t *testing.T) {
 	t.Parallel()

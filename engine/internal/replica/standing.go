@@ -19,7 +19,7 @@ type Standing struct {
 	Membership *codec.Membership // the effective one; nil if the member knows none
 	Excluded   error             // why no other node can be its leader; nil if one may
 	Floor      peers.Floor       // what keeps it from voting, if BelowFloor is set
-	BelowFloor bool              // it has no leader, and lacks entries that it may have acknowledged
+	BelowFloor bool              // it may lack entries that it has acknowledged, and no leader alone can mend that
 
 	unreported string  // names the voters that a node which went back waits for
 	noQuorum   string  // names the voters that prevent a quorum; "" if a leader is heard
@@ -29,14 +29,15 @@ type Standing struct {
 
 // facts are all that can change while a leader is heard. They are compared after each step.
 type facts struct {
-	Leads     bool
-	leader    codec.NodeID
-	Silent    codec.NodeID // the leader that doesn't count, because it has been silent for too long or was not heard since this node started; else 0
-	Vote      codec.Vote
-	Cluster   uint64        // tells apart clusters of the same name; 0 if this member does not know that of its own
-	MemberAt  codec.LogID   // entry of the membership
-	Committed bool          // that entry is, as far as the member knows
-	Removed   *RemovedError // from the cluster; nil as far as the member knows
+	Leads         bool
+	leader        codec.NodeID
+	Silent        codec.NodeID // the leader that doesn't count, because it has been silent for too long or was not heard since this node started; else 0
+	Vote          codec.Vote
+	Cluster       uint64        // tells apart clusters of the same name; 0 if this member does not know that of its own
+	MemberAt      codec.LogID   // entry of the membership
+	Committed     bool          // that entry is, as far as the member knows
+	awaitsReports bool          // its disk went back, and it counts in no quorum yet
+	Removed       *RemovedError // from the cluster; nil as far as the member knows
 }
 
 // Has reports whether a node is a member.
@@ -103,14 +104,14 @@ func (s *Standing) floorBlocks() string {
 		"start the nodes that have them, or if those are lost, see millrace lift-floor", f.Last, rule)
 }
 
-// LiftFloor asks a member without a leader to give up the entries that it has lost. It changes
+// LiftFloor asks a member to give up the entries that it has lost. It changes
 // nothing unless [Standing].BelowFloor is set.
 type LiftFloor struct{ Caller Caller }
 
 func (l LiftFloor) begin(r *Replica) {
 	r.updateStanding()
-	// Lifting the floor may lose committed entries. A member that has a leader gets them back by
-	// itself, so the request counts only if it is still stuck at this moment.
+	// Lifting the floor may lose committed entries. A member may get them back by itself at any time,
+	// so the request counts only if it is still stuck at this moment.
 	if r.standing.BelowFloor {
 		r.table.LiftFloor()
 	}
@@ -186,7 +187,7 @@ func (r *Replica) updateStanding() {
 func (r *Replica) currentFacts() facts {
 	known := facts{
 		Silent: r.silentLeader(), Vote: r.status.Vote, Cluster: r.table.Fingerprint(), MemberAt: r.status.MemberAt, Committed: !r.members.uncommitted,
-		Removed: r.removal.removed,
+		Removed: r.removal.removed, awaitsReports: r.table.AwaitsReports(),
 	}
 	if !r.shutdown.over && known.Silent == 0 {
 		known.Leads, known.leader = r.status.Role == consensus.Leader, r.status.Leader
@@ -197,11 +198,13 @@ func (r *Replica) currentFacts() facts {
 // standingWith adds the leader to the facts, or the reasons why there is none.
 func (r *Replica) standingWith(known facts) Standing {
 	now := Standing{facts: known, Membership: r.core.Membership(), cfg: &r.cfg}
+	if known.leader == 0 || known.awaitsReports {
+		now.Floor, now.BelowFloor = r.table.Floor()
+	}
 	if known.leader != 0 {
 		now.Leader = r.Leader()
 	} else {
 		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
-		now.Floor, now.BelowFloor = r.table.Floor()
 		if ids := r.table.Unreported(); ids != nil {
 			now.unreported = fmt.Sprintf(" (voters %v have not)", ids)
 		}
