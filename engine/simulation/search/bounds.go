@@ -108,6 +108,7 @@ func (c *choices) offerAt(i int) {
 	// With leases it matters who has heard the leader after the timeout, so that is a step of its own.
 	offer(n.log != 0 && !leads && !r.cluster.leases, stepElect)
 	offer(n.log != 0 && !leads && r.cluster.leases, stepCampaign)
+	offer(n.hearsLeader && !leads && r.cluster.leases, stepForget)
 	offer(leads, stepBeat)
 	offer(leads, stepLapse)
 	// A former leader waits for some time before it resumes with the answers of a mere quorum.

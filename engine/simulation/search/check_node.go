@@ -46,6 +46,8 @@ func (n *node) checkStep(in *consensus.Input, out *consensus.Output, before *con
 		n.violate("campaigns, although it is a witness")
 	case in.Message.Kind == codec.MessageVote && in.Message.PreVote && now.Vote == in.Message.Vote && now.Vote != before.Vote:
 		n.violate("takes a pre-vote for a vote")
+	case out.Write.HasTruncate && logs.holds(logBefore, now.LastLog):
+		n.violate("truncates its log for the entry %v, which it has already", now.LastLog)
 	case out.Write.Membership != nil && now.Role == consensus.Leader:
 		n.checkChange(logs.membership(logBefore), out.Write.Membership)
 	}

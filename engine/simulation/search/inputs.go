@@ -16,26 +16,28 @@ type input struct {
 
 type inputKind uint16
 
+// The steps of the same name say what most of these mean.
 const (
-	inputStart      inputKind = iota // arg is the disk, and peer the number of the life
-	inputClose                       // the node takes no input afterwards
-	inputInitialize                  //
-	inputPackets                     // arg is the queue that arrives from peer
-	inputDisconnect                  // from peer
-	inputHeartbeat                   // a heartbeat interval passes
-	inputWait                        // more than half an election timeout passes
-	inputTimeout                     // an election timeout passes
-	inputLapse                       // so much time passes that a leader must step down
-	inputCampaign                    //
-	inputWrite                       // arg is the value
-	inputRead                        //
-	inputTransfer                    // to peer
-	inputChange                      // arg is a position in [cluster].changes
-	inputSnapshot                    //
-	inputPurge                       //
-	inputStall                       //
-	inputFlushOne                    //
-	inputFlush                       // ends the stall
+	inputStart inputKind = iota // arg is the disk, and peer the number of the life
+	inputClose
+	inputInitialize
+	inputPackets    // arg is the queue that arrives from peer
+	inputDisconnect // from peer
+	inputHeartbeat
+	inputWait
+	inputTimeout
+	inputLapse
+	inputCampaign
+	inputForget
+	inputWrite // arg is the value
+	inputRead
+	inputTransfer // to peer
+	inputChange   // arg is a position in [cluster].changes
+	inputSnapshot
+	inputPurge
+	inputStall
+	inputFlushOne
+	inputFlush // ends the stall
 )
 
 // feed gives a node an input.
@@ -91,6 +93,8 @@ func (n *node) request(in input) {
 	switch in.kind {
 	case inputCampaign:
 		n.command(consensus.Input{Kind: consensus.InputElect})
+	case inputForget:
+		n.command(consensus.Input{Kind: consensus.InputForgetLeader})
 	case inputWrite:
 		n.fail(n.member.Propose(&pipeline.Proposal{Data: []byte{byte(in.arg)}}, n.Answer))
 		// Any request ends the wait for further proposals.

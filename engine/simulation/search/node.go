@@ -150,13 +150,14 @@ func (n *node) run() {
 		if flushes {
 			n.storage.flush(len(n.storage.pending))
 		}
-		hasMail := len(n.mail.Trusted)+len(n.mail.Packets)+len(n.mail.Cold) > 0 || n.mail.Apply != nil
 		// A leader waits a nanosecond to tell the messages after a read from those before it.
-		isDue := n.work.Deadline <= n.now+1
-		if isDue {
-			n.now = max(n.now, n.work.Deadline)
+		if _, out := n.member.Newest(); out.Deadline == n.now+1 {
+			n.now++
+			n.mail.Asks = append(n.mail.Asks, replica.Command{Caller: n, Input: consensus.Input{Kind: consensus.InputTick}})
 		}
-		if !flushes && !hasMail && !isDue && len(n.snapshots.wanted) == 0 {
+		m := &n.mail
+		hasMail := len(m.Trusted)+len(m.Packets)+len(m.Cold)+len(m.Asks) > 0 || m.Apply != nil
+		if !flushes && !hasMail && n.work.Deadline > n.now && len(n.snapshots.wanted) == 0 {
 			return
 		}
 	}

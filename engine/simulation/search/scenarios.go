@@ -8,7 +8,7 @@ var (
 	threeByTerm = cluster{first: members{voters: "123"}, oneLeaderPerTerm: true, noPreVote: true}
 	withWitness = cluster{first: members{voters: "123"}, witness: 3}
 	withLearner = cluster{first: members{voters: "123", learners: "4"}}
-	withLeases  = cluster{first: members{voters: "123"}, leases: true}
+	withLeases  = cluster{first: members{voters: "123"}, leases: true, noPreVote: true}
 	two         = cluster{first: members{voters: "12"}}
 	soleVoter   = cluster{first: members{voters: "2", learners: "1"}}
 	fewCommit   = cluster{first: members{voters: "1234", election: 3, write: 2}}
@@ -18,6 +18,8 @@ var (
 	shrinking = cluster{first: members{voters: "123"}, changes: []members{
 		{voters: "12"}, {voters: "13"}, {voters: "13", learners: "2"}, {voters: "123", election: 1, write: 1},
 	}}
+	// parting removes the leader of two, which the other node needs until it has that entry.
+	parting = cluster{first: two.first, changes: []members{{voters: "1"}}}
 	// growing adds a node as a learner and promotes it. The promotion alone must be refused.
 	growing = cluster{first: members{voters: "12"}, changes: []members{
 		{voters: "12", learners: "3"}, {voters: "123"},
@@ -41,8 +43,9 @@ const (
 	// abandoning restores nodes 1 and 3, which go on without the entries that node 2 has committed.
 	abandoning = copied + "write2 write2 write2 settle restore1 restore3 elect1 talk13 beat1 talk13 "
 	// overwritable is figure 8 of the Raft paper: nodes 2 and 3 have different uncommitted entries
-	// at one index, of which that of node 3 is the later one.
-	overwritable = "write2 cut12 cut23 elect3 split31.4 crash3 crash2 "
+	// at one index, of which that of node 3 is the later one. Node 2 leads again, and has begun to
+	// send its entry to node 1.
+	overwritable = "write2 cut12 cut23 elect3 split31.4 crash3 crash2 elect2 talk12 elect2 split21.8 "
 )
 
 // Scenarios returns all scenarios, the cheap ones first.
@@ -62,13 +65,26 @@ var ofSeconds = []Scenario{
 	{Name: "crash", cluster: three, bounds: bounds{writes: 1, elections: 1, crashes: 1}},
 	{Name: "stall", cluster: three, bounds: bounds{writes: 1, elections: 1, stalls: 1}},
 	{Name: "term", cluster: threeByTerm, bounds: bounds{elections: 2}},
-	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 2}},
+	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 1, packets: 1}},
 	{Name: "witness", cluster: withWitness, heals: true, bounds: bounds{writes: 1, stalls: 1, crashes: 1}},
 	{Name: "learner", cluster: withLearner, bounds: bounds{writes: 1, elections: 1}},
 	{Name: "sole-voter", cluster: soleVoter, heals: true, bounds: bounds{writes: 1, crashes: 1, stalls: 1}},
 	{Name: "few-commit", cluster: fewCommit, bounds: bounds{writes: 1, elections: 1}},
 	{Name: "few-elect", cluster: fewElect, bounds: bounds{writes: 1, elections: 1}},
 	{Name: "shrink", cluster: shrinking, heals: true, bounds: bounds{changes: 1}},
+	{Name: "shrink-elect", cluster: shrinking, bounds: bounds{changes: 1, elections: 1}},
+	{Name: "shrink-early", cluster: shrinking, start: "elect1 split13.4", bounds: bounds{changes: 1}},
+	{Name: "part", cluster: parting, heals: true, bounds: bounds{changes: 1, crashes: 1, splits: 1}},
+	{Name: "resend", cluster: three, start: "write2 write2 split21.1", heals: true, bounds: bounds{crashes: 1}},
+	{Name: "witness-elect", cluster: withWitness, heals: true, bounds: bounds{writes: 1, elections: 1}},
+	{Name: "late-answer", cluster: fewElect, start: "write2 write2 split21.1 elect3 talk34 talk23 elect2", bounds: bounds{}},
+	{Name: "late-snapshot", cluster: three, start: lagging + "snapshot2 talk23 cut23 beat2 write2", bounds: bounds{ticks: 2}},
+	{Name: "read-early", cluster: three, start: "write2 talk12 elect1 split13.4", bounds: bounds{reads: 1}},
+	{Name: "read-learner", cluster: withLearner, start: "elect1 talk13", bounds: bounds{reads: 1}},
+	{Name: "lease-transfer", cluster: withLeases, bounds: bounds{transfers: 1, reads: 1}},
+	{Name: "lease-early", cluster: withLeases, start: "write2 talk12 timeout campaign1 split13.2 split13.2 stall3 talk13 beat1", bounds: bounds{reads: 1}},
+	{Name: "lease-late-answer", cluster: withLeases, start: "beat2 split21.1 timeout", bounds: bounds{elections: 1, reads: 1, splits: 1}},
+	{Name: "lease-late-transfer", cluster: withLeases, start: "transfer21 timeout lane21.2 split12.1", bounds: bounds{reads: 1, splits: 1}},
 	{Name: "grow", cluster: growing, heals: true, bounds: bounds{changes: 2, crashes: 1}},
 	{Name: "grow-witness", cluster: growingByWitness, heals: true, bounds: bounds{changes: 2, purges: 1}},
 	{Name: "move", cluster: moving, heals: true, bounds: bounds{changes: 1, elections: 1}},
@@ -76,7 +92,7 @@ var ofSeconds = []Scenario{
 	{Name: "snapshot", cluster: three, start: lagging, heals: true, bounds: bounds{purges: 1, writes: 1, ticks: 1}},
 	{Name: "transfer", cluster: three, heals: true, bounds: bounds{writes: 1, transfers: 1}},
 	{Name: "read", cluster: three, bounds: bounds{writes: 1, elections: 1, reads: 1}},
-	{Name: "lease", cluster: withLeases, bounds: bounds{elections: 1, reads: 1, ticks: 2}},
+	{Name: "lease", cluster: withLeases, bounds: bounds{elections: 1, reads: 1, ticks: 1}},
 	{Name: "restore", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 1, restores: 1}},
 	{Name: "restore-backup", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
 	{Name: "restore-restart", cluster: three, start: copied + lagging + "beat2 talk12 restore2", bounds: bounds{elections: 1, closes: 1}},

@@ -32,6 +32,7 @@ const (
 	stepBeat
 	stepWait
 	stepLapse
+	stepForget
 	stepTransfer
 	stepChange
 	stepSnapshot
@@ -58,7 +59,7 @@ var stepKinds = [...]struct {
 	stepSplit:    {"split", "$i and $j begin an exchange, $j receives first, and it pauses after turn $n", splits},
 	stepLane:     {"lane", "$j receives only the $l lane from $i", packets},
 	stepPacket:   {"packet", "$j receives one packet on the $l lane from $i", packets},
-	stepShip:     {"ship", "$j receives the snapshot from $i", unbounded},
+	stepShip:     {"ship", "$j receives a snapshot from $i", unbounded},
 	stepCut:      {"cut", "the connections between $i and $j break", cuts},
 	stepWrite:    {"write", "a client writes at $i", writes},
 	stepRead:     {"read", "a client reads at $i", reads},
@@ -68,6 +69,7 @@ var stepKinds = [...]struct {
 	stepBeat:     {"beat", "a heartbeat interval passes at $i", ticks},
 	stepWait:     {"wait", "more than half an election timeout passes at $i", ticks},
 	stepLapse:    {"lapse", "$i hears nobody for more than an election timeout", ticks},
+	stepForget:   {"forget", "$i is asked to forget its leader", ticks},
 	stepTransfer: {"transfer", "$i is asked to transfer its leadership to $j", transfers},
 	stepChange:   {"change", "$i is asked to change the membership to $m", changes},
 	stepSnapshot: {"snapshot", "$i takes a snapshot and purges its log", purges},
@@ -92,17 +94,17 @@ func (r *run) apply(s step) {
 	case stepSplit:
 		r.talk(i, j, int(s.arg))
 	case stepLane:
-		r.deliverLane(i, j, codec.Lane(s.arg))
-	case stepPacket:
 		begin, end := r.network.span(r.queues[i][j], codec.Lane(s.arg))
-		r.deliver(i, j, begin, min(begin+1, end))
+		r.deliver(i, j, begin, end)
+	case stepPacket:
+		r.deliverOne(i, j, codec.Lane(s.arg))
 	case stepShip:
-		r.deliverLane(i, j, codec.LaneSnapshot)
+		r.deliverOne(i, j, codec.LaneSnapshot)
 	case stepSettle:
 		r.settle()
 	case stepCut:
 		r.disconnect(i, j)
-		r.give(i, input{kind: inputDisconnect, peer: uint16(idOf(j))})
+		r.disconnect(j, i)
 	case stepTimeout:
 		r.passTimeout()
 	case stepElect:
@@ -132,6 +134,7 @@ func (r *run) apply(s step) {
 var plainInputs = [len(stepKinds)]inputKind{
 	stepCampaign: inputCampaign, stepBeat: inputHeartbeat, stepWait: inputWait, stepLapse: inputLapse,
 	stepPurge: inputPurge, stepStall: inputStall, stepSync: inputFlushOne, stepFlush: inputFlush,
+	stepForget: inputForget,
 }
 
 func (r *run) applyToNode(i int, s step) {

@@ -119,12 +119,6 @@ func (r *run) talk(i, j, turnsMax int) (turns int) {
 	return turns
 }
 
-// deliverLane delivers all packets of one lane, and reports whether there were any.
-func (r *run) deliverLane(from, to int, lane codec.Lane) bool {
-	begin, end := r.network.span(r.queues[from][to], lane)
-	return r.deliver(from, to, begin, end)
-}
-
 // settle delivers packets until none is left.
 func (r *run) settle() {
 	for range deliveriesMax {
@@ -134,18 +128,24 @@ func (r *run) settle() {
 		for i := range r.size() {
 			for j := i + 1; j < r.size(); j++ {
 				r.talk(i, j, deliveriesMax)
-				r.deliverLane(i, j, codec.LaneSnapshot)
-				r.deliverLane(j, i, codec.LaneSnapshot)
+				r.deliverOne(i, j, codec.LaneSnapshot)
+				r.deliverOne(j, i, codec.LaneSnapshot)
 			}
 		}
 	}
 	r.violate("the nodes exchange messages without end")
 }
 
-// disconnect drops the packets between two nodes, and tells j.
+// deliverOne delivers the oldest packet of a lane, if there is one.
+func (r *run) deliverOne(from, to int, lane codec.Lane) {
+	begin, end := r.network.span(r.queues[from][to], lane)
+	r.deliver(from, to, begin, min(begin+1, end))
+}
+
+// disconnect drops the messages from i to j, and tells i. Snapshots have a connection of their own.
 func (r *run) disconnect(i, j int) {
-	r.queues[i][j], r.queues[j][i] = 0, 0
-	r.give(j, input{kind: inputDisconnect, peer: uint16(idOf(i))})
+	_, r.queues[i][j] = r.network.take(r.queues[i][j], 0, r.messages(i, j))
+	r.give(i, input{kind: inputDisconnect, peer: uint16(idOf(j))})
 }
 
 // restart ends a node's life and begins the next on a disk. No step is needed for a node that stays
@@ -153,7 +153,8 @@ func (r *run) disconnect(i, j int) {
 func (r *run) restart(i int, d diskID) {
 	for j := range r.size() {
 		if j != i {
-			r.disconnect(i, j)
+			r.queues[i][j], r.queues[j][i] = 0, 0
+			r.disconnect(j, i)
 		}
 	}
 	r.lives[i]++
