@@ -23,7 +23,8 @@ the node's floor. Nothing changes without --accept-loss.
 
 With --accept-loss, these nodes vote again. Acknowledged writes that the new leader lacks are then
 lost for good, and a node that still has them is refused or overwritten. So start all nodes that you
-can first, and copy the directory of any node that may have more. Nodes with a leader are left alone.`,
+can first, and copy the directory of any node that may have more.
+Nodes that a leader is filling again are left alone.`,
 		Example: "  millrace lift-floor\n  millrace lift-floor 1 2 --accept-loss",
 		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
 			s, err := c.look(ctx)

@@ -12,7 +12,7 @@ import (
 func (s *run) abandonLog(l *node, followers []*node, m *codec.Membership) bool {
 	away, restored := followers[0], append(slices.Clone(followers[1:]), l)
 	isRestored := func(id codec.NodeID) bool { return slices.Contains(restored, s.node(id)) }
-	special := func(n codec.Node) bool { return n.Witness || !m.IsVoter(n.ID) }
+	special := func(n codec.Node) bool { return (n.Witness && n.ID == away.id) || !m.IsVoter(n.ID) }
 	if len(s.groups) > 1 || slices.ContainsFunc(m.Nodes, special) || !elects(m, isRestored) || !writes(m, isRestored) {
 		return false
 	}

@@ -124,7 +124,7 @@ func (k *checker) message(n *node, have *seen) {
 	case ordered && m.Kind == codec.MessageVote:
 		k.noteLearner(n, have)
 		k.voted(n, have)
-	case ordered && (m.Kind == codec.MessageAppend || m.Kind == codec.MessageHeartbeat) && m.Vote == st.Vote:
+	case ordered && (m.Kind == codec.MessageAppend || m.Kind == codec.MessageHeartbeat) && m.Vote == st.Vote && !refusesLeader(n.out):
 		have.leaseEnd, have.learnerMayCampaign = n.now.Add(k.s.shape.timeout), false
 	case n.in.Kind == consensus.InputForgetLeader && !n.out.Refused:
 		if n.leaseReads {
@@ -164,6 +164,14 @@ func (k *checker) noteLearner(n *node, have *seen) {
 	if n.now >= have.leaseEnd || have.vote.Leader.Node == n.in.Peer {
 		have.learnerMayCampaign = have.learnerMayCampaign || have.role == consensus.Learner && n.in.Message.Log.Compare(n.status.LastLog) < 0
 	}
+}
+
+// refusesLeader reports whether a step refuses an append or a heartbeat, which promises no lease.
+func refusesLeader(out *consensus.Output) bool {
+	return slices.ContainsFunc(out.Now, func(q consensus.Send) bool {
+		kind := q.Message.Kind
+		return (kind == codec.MessageAppendReply || kind == codec.MessageHeartbeatReply) && q.Message.Status == codec.StatusRefused
+	})
 }
 
 // asked checks that answering a pre-vote changes nothing, except that it may let a learner campaign. It skips steps

@@ -26,6 +26,8 @@ const (
 	LimitLevel
 	// LimitWitness is that a restored disk had the only copy of a witness's last entry (docs/data.md, "Older copies").
 	LimitWitness
+	// LimitState is that restored disks had the only sound copies of a damaged snapshot (docs/data.md, "Older copies").
+	LimitState
 	// LimitSplit is that restored disks have split the nodes, and no part has a quorum (docs/data.md, "Older copies").
 	LimitSplit
 	// LimitStrayLeader is a limit of the simulator, which can't check a leader that began with files of an earlier cluster.
@@ -44,6 +46,7 @@ func (l Limit) String() string {
 		LimitImports:     "different imports",
 		LimitLevel:       "an old version needs a snapshot",
 		LimitWitness:     "only a witness has an entry",
+		LimitState:       "no sound snapshot is left",
 		LimitSplit:       "no quorum of equal logs",
 		LimitStrayLeader: "a node of an earlier cluster leads",
 		LimitRepetition:  "a repeated run differs",
@@ -59,6 +62,8 @@ func (s *run) limitReached() Limit {
 		return LimitLevel
 	case s.onlyWitnessHasEntry():
 		return LimitWitness
+	case s.lostLastState():
+		return LimitState
 	case s.isSplit():
 		return LimitSplit
 	}
@@ -103,6 +108,18 @@ func (s *run) onlyWitnessHasEntry() bool {
 		}
 		return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.forgotEntry(entries[len(entries)-1]) })
 	})
+}
+
+// lostLastState reports whether the leader has lost its snapshot, and a restore has taken the log
+// of every other node back to before it.
+func (s *run) lostLastState() bool {
+	l := s.newestLeader()
+	if l == nil || !l.status.WantsSnapshot {
+		return false
+	}
+	others := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return n == l || n.lost() || n.witness || n.fromEarlierCluster })
+	reaches := func(n *node) bool { return n.ghost.mem.last().Index >= l.status.Purged.Index }
+	return !slices.ContainsFunc(others, reaches) && slices.ContainsFunc(others, func(n *node) bool { return n.wentBack })
 }
 
 // canSupply reports whether a running node that can lead has a log that reaches an entry.

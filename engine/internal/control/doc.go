@@ -10,7 +10,8 @@
 //	RolledBack     a restored node, that peer  after StaleDisk                        as leader, fills the node's log again
 //	Diverged       a node without a digest     for each packet of a rejected peer     fails the calls that wait for the sender
 //	ClusterProbe   any node, a peer            before a leader replicates to it;      answers as to a pre-vote, with its VoteInfo
-//	                                           before a cluster is initialized
+//	                                           before a cluster is initialized;
+//	                                           while the node went back
 //	RemovalQuery   a node without a leader     once per election timeout              answers if it knows of the removal
 //	RemovalReply   a member, the asker         after a RemovalQuery                   reports that it was removed
 //	GroupGone      a host without the group    after a RemovalQuery                   the same, if no quorum is left
@@ -24,7 +25,8 @@
 //	LeaseTerms     the leader, each member     after an election or a broken          keeps the lease, or learns that it may
 //	                                           connection                             hold an early election
 //	LeaseAck       a member, the leader        after LeaseTerms                       counts the member towards its lease
-//	Committed      any node, a member          after its Announce                     votes for no candidate without that entry
+//	Committed      any node, a member          after its Announce; to find out        votes for no candidate without that entry,
+//	                                           whether a longer log was abandoned     or answers with its own in that place
 //	ClockQuery     the leader, each voter      after an election, then every 5 s      answers with its wall clock
 //	                                           while it writes the time
 //	ClockReply     a voter, the leader         after a ClockQuery                     lets the time leap if a majority agrees

@@ -42,19 +42,12 @@
 //     ignore each other until one of the logs is replaced. A node answers each packet that it ignores for this reason with its
 //     digest. The sender then finds the difference too, or replies with a digest that shows that the logs match again.
 //  6. Committed entries stay (admit.go). A node ignores a leader whose log contradicts an entry that is committed here.
-//  7. A disk that was restored from an older copy is detected if a running node remembers more about it (hello.go). Every node
-//     remembers the epochs of its peers, which exposes a copy from before the node's last start. A copy from after that start has
-//     the right epoch, and only lacks entries. Only the leader knows how many a member has acknowledged. It stores that number when a
-//     connection ends, when its leadership ends, and every ten seconds. So such a copy goes unnoticed if the leader crashes in
-//     between. A copy of the leader itself is never noticed, but a running node that has its committed entries tells each
-//     node that starts. Until that node has caught up, it neither votes for a candidate without those entries nor is elected
-//     without them. It can still be elected if they contradict its own committed entries (rollback.go). A longer log
-//     of an earlier cluster looks like a real loss until its node has answered a digest, or an operator lifts the floor.
-//  8. A node that lost entries has a floor (rollback.go): the last entry that it may once have acknowledged. Until its log reaches
-//     the floor, it can't lead, and it votes only for candidates whose logs do. While a node that it has not heard may have later
-//     entries, it votes for nobody. The floor is stored, so a restart changes nothing. engine/consensus/floor.go enforces it.
-//     A log that contradicts the node's committed entries does not count, once a quorum has shown that it has them (abandoned.go).
-//     An operator can lift a floor.
+//  7. A disk that was restored from an older copy is detected if a running node remembers more about it (hello.go): a later
+//     epoch, or, as its leader, more entries.
+//  8. A node that knows it went back counts in no quorum until so many voters have reported that the rest are no quorum with it.
+//     It then follows no leader older than any that they know, and votes only for a log that reaches the highest end, its floor
+//     (rollback.go). An entry that a member reports as committed is a floor too (committed.go). Floors are stored, and an
+//     operator can lift them. A log that contradicts the node's committed entries sets none (abandoned.go).
 //  9. The later recovery wins (engine/consensus/superseded.go). If a cluster that lost its quorum was recovered twice, from
 //     different copies, the nodes of the first recovery take the state of the second.
 //  10. A node is told that it was removed only by a peer that knows it as a former member, or whose log has just proved to be the
@@ -66,23 +59,16 @@
 //
 // # Situations
 //
-// One of three disks is restored from an older copy. A peer that remembers more tells the node (7). The node votes for nobody until
-// a leader, or both other nodes, have reported where their logs end. The latest end is its floor (8). A leader then fills its log. No
-// acknowledged write is lost.
+// Rules 7 and 8 promise that a committed entry is never replaced if a voter still has it, and each restored node was told that it
+// went back, or that the entry is committed, before it first voted or acknowledged. Package search checks that, and
+// docs/data.md has the limits.
 //
-// Two of three disks are restored, and the third node runs. The two set their floor to the end of the longest log, usually the third
-// node's. They elect that node, and it fills their logs. Only writes that those two alone had acknowledged are lost. If a running
-// learner knows such a write to be committed, they elect nobody, and the cluster can be recovered from the learner's directory.
+// Two of three disks are restored, and the third node runs. It tells them, and they elect it, since its log sets their floors.
 //
-// Two of three disks are restored, and the third node is down. If both copies are from one moment, nobody can tell, and the two go
-// on from there. If one copy remembers a later epoch of the other node, that node votes for nobody until the third returns. Once the
-// two have elected a leader, their log differs from the third node's, because every leader first writes an entry. The third node
-// stays apart if it knows that its own later entries were committed (6), or if log IDs were used twice (5). Otherwise its later
-// entries are overwritten, so copy its directory before you start it. If it is heard before the first election after a restart, the
-// two take its word for a new rollback, until they find that its log contradicts theirs (8). If its log is longer, and it runs a version
-// before 0.7 or has purged the place, that takes its election. If it is stopped before, their floors stay until it runs again, or an operator lifts them.
-//
-// All disks are restored to one moment. Nobody can tell. The cluster continues from there.
+// Two of three disks are restored to one moment, and the third node is down. Nobody can tell, so they go on. The third node then
+// stays apart if it knows that its own later entries were committed (6), or if log IDs were used twice (5). If they restart
+// beside it, they take its word for a new rollback until they find that its log contradicts theirs (8). If its log is longer, and
+// it runs a version before 0.7 or has purged the place, that takes its election or an operator.
 //
 // A node of an earlier cluster with the same name appears. Members know its ID with another disk, and refuse the connection (1).
 // Under an unknown ID, it is ignored if its cluster began differently (3). If that began with the same members, a voter may still
