@@ -13,6 +13,7 @@ const (
 	limitNoVoterHasIt
 	limitFloorLost
 	limitDiverged
+	limitDenied
 	limitEnd
 )
 
@@ -20,6 +21,7 @@ var limitNames = [limitEnd]string{
 	limitNoVoterHasIt: "only a witness or a learner has the last entry",
 	limitFloorLost:    "a node waits for an entry whose holders were restored too",
 	limitDiverged:     "no quorum has logs that agree",
+	limitDenied:       "the leader waits for AllowReversion",
 }
 
 // limit returns why a cluster that has failed to heal could not.
@@ -28,8 +30,8 @@ func (r *run) limit() limit {
 		return noLimit
 	}
 	// best is the greatest last entry of a node that may lead.
-	var best, ofAny, ofReplaced codec.LogID
-	waits := false
+	var best, ofAny codec.LogID
+	floorLost, denied := false, false
 	for i := range r.size() {
 		n := r.node(i)
 		last := r.logs.last(n.log)
@@ -37,20 +39,35 @@ func (r *run) limit() limit {
 		if n.log != 0 && idOf(i) != r.cluster.witness && r.logs.membership(n.log).membership.IsVoter(idOf(i)) {
 			best = later(best, last)
 		}
-		for _, d := range r.diskLists.items[r.replaced[i]] {
-			ofReplaced = later(ofReplaced, r.logs.last(r.disks.values[d].log))
-		}
-		waits = waits || n.wentBack
+		floorLost = floorLost || r.waitsForLostEntry(i)
+		denied = denied || n.denied
 	}
 	switch {
 	case ofAny != best:
 		return limitNoVoterHasIt
-	case r.floorLost && waits && ofReplaced.Compare(best) > 0:
+	case floorLost:
 		return limitFloorLost
 	case !r.hasAgreeingQuorum():
 		return limitDiverged
+	case denied && r.excusedFrom != 0:
+		// The node has taken other entries in place of those that it lost, and so can't tell.
+		return limitDenied
 	}
 	return noLimit
+}
+
+// waitsForLostEntry reports whether a node's floor is an entry that a peer had before its own
+// restore, and that no node has now.
+func (r *run) waitsForLostEntry(i int) bool {
+	floor, peerHad := r.node(i).floor, false
+	holds := func(d *disk) bool { return r.logs.holds(d.log, floor) }
+	for j := range r.size() {
+		if r.logs.holds(r.node(j).log, floor) {
+			return false
+		}
+		peerHad = peerHad || (j != i && r.everHad(holds)(idOf(j)))
+	}
+	return peerHad
 }
 
 func later(a, b codec.LogID) codec.LogID {
@@ -65,6 +82,15 @@ func later(a, b codec.LogID) codec.LogID {
 func (r *run) canFollow(i, leader int) bool {
 	ours, theirs := r.node(i), r.node(leader)
 	return r.logs.reusedID(ours.log, theirs.log).IsZero() && r.logs.shared(ours.log, theirs.log) >= ours.commit
+}
+
+// mayStayApart reports whether a leader may refuse node i. That includes a node with an entry of an
+// abandoned history, even if it does not know that the entry was committed there.
+func (r *run) mayStayApart(i, leader int) bool {
+	ours := r.node(i).log
+	differsAt := r.logs.shared(ours, r.node(leader).log) + 1
+	isAbandoned := differsAt <= r.logs.length(ours) && r.wasCommitted(r.logs.upTo(ours, differsAt))
+	return isAbandoned || !r.canFollow(i, leader)
 }
 
 // hasAgreeingQuorum reports whether some node has a quorum that can vote for it and follow it.
