@@ -34,6 +34,8 @@ type helloState struct {
 	// attempts is how many Hellos are still to be sent, the next one at sendAt.
 	attempts int
 	sendAt   consensus.Instant
+	// epoch is the one in the peer's last Hello, and rolledBackIn the one in its last RolledBack.
+	epoch, rolledBackIn control.Epoch
 	// logEnd is the greatest last entry that the peer has reported to this process. It is only a lower bound until
 	// reportedEnd is set.
 	logEnd      codec.LogID
@@ -110,7 +112,10 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 	}
 	// An answer may have been lost with the connection.
 	p.hello.contradicted = false
-	if !sameEpoch(known, m.Epoch) {
+	// The epoch of a peer that went back is not stored, so it is compared with the last Hello too.
+	isNew := !sameEpoch(known, m.Epoch) && !sameEpoch(p.hello.epoch, m.Epoch)
+	p.hello.epoch = m.Epoch
+	if isNew {
 		// A peer begins an epoch when it starts or a leader replaces its entries, so what was found
 		// out about its log may be outdated. If the logs still differ, the digests show that again.
 		p.hello.otherCommitted = codec.LogID{}
@@ -153,7 +158,11 @@ func (t *Table) handleHelloAck(p *peer, m control.HelloAck) {
 // handleRolledBack lets a leader fill the log of a peer that has confirmed its rollback, and so has a floor.
 func (t *Table) handleRolledBack(p *peer, m control.RolledBack) {
 	t.member.Step(consensus.Input{Kind: consensus.InputAllowReversion, Peer: p.id})
-	t.member.Notice(event.PeerWentBack{Peer: p.id, Last: m.Epoch.Index, Known: t.store.Epoch(p.id).Index})
+	// A node with an abandoned log tells its peers again with each Hello, for as long as it runs.
+	if !sameEpoch(p.hello.rolledBackIn, m.Epoch) {
+		p.hello.rolledBackIn = m.Epoch
+		t.member.Notice(event.PeerWentBack{Peer: p.id, Last: m.Epoch.Index, Known: t.store.Epoch(p.id).Index})
+	}
 }
 
 func (t *Table) sendStaleDisk(to codec.NodeID, remembered control.Epoch) {

@@ -261,6 +261,18 @@ func TestRepeatedReportBeginsNoEpoch(t *testing.T) {
 	}
 }
 
+func TestRollbackOfAPeerIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	_, leader, follower := led(t, 3)
+	for range 3 {
+		leader.receiveFrom(follower.id, control.RolledBack{Epoch: control.Epoch{Number: 11, Nonce: 1}})
+		leader.round()
+	}
+	if notices := noticesOf[event.PeerWentBack](leader); len(notices) != 1 {
+		t.Errorf("got the notices %+v, want one", notices)
+	}
+}
+
 func TestFloorOfALongerLogStaysUntilLifted(t *testing.T) {
 	t.Parallel()
 	g := toldByNode3(t, otherEntryAfter, nothingLost)
