@@ -7,8 +7,10 @@ import (
 
 // Result is the result of a search.
 type Result struct {
-	// Fault is a shortest run that breaks a rule. If it is nil, the search was complete.
+	// Fault is a shortest run that breaks a rule. It is nil if there is none.
 	Fault *Outcome
+	// Stopped is set if the search has run out of room. It has tried all runs of up to Depth steps then.
+	Stopped bool
 	// States counts the states of the cluster, and NodeStates those of single nodes. Depth is the
 	// number of steps to the most distant state.
 	States, NodeStates, Depth int
@@ -50,6 +52,13 @@ type searcher struct {
 
 const chunkStates = 1 << 12
 
+// statesMax and nodeStatesMax keep a search within a few minutes and 4 GB. They count states, so
+// the result is the same on every machine.
+const (
+	statesMax     = 8_000_000
+	nodeStatesMax = 2_000_000
+)
+
 // Search tries every order of steps within the scenario's bounds, and stops at the first fault.
 func (s *Scenario) Search() Result {
 	x := &searcher{
@@ -58,9 +67,9 @@ func (s *Scenario) Search() Result {
 	}
 	first := s.begin(x.memo, nil)
 	x.visit(&first, origin{})
-	for x.result.Fault == nil && len(x.next) > 0 {
+	for x.result.Fault == nil && !x.result.Stopped && len(x.next) > 0 {
 		x.searchDepth()
-		if len(x.next) > 0 {
+		if len(x.next) > 0 && !x.result.Stopped {
 			x.result.Depth++
 		}
 	}
@@ -75,6 +84,10 @@ func (x *searcher) searchDepth() {
 	var possible choices
 	var from, to run
 	for i, chunk := range chunks {
+		if len(x.origins) > statesMax || len(x.memo.states) > nodeStatesMax {
+			x.result.Stopped = true
+			return
+		}
 		chunks[i] = nil
 		for k := range chunk {
 			from = run{memo: x.memo, world: chunk[k].world, left: chunk[k].left}

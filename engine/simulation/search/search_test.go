@@ -2,6 +2,7 @@ package search
 
 import (
 	"flag"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -58,12 +59,19 @@ func TestSearch(t *testing.T) {
 			if result.Fault != nil {
 				reportFault(t, &s, result.Fault)
 			}
+			bounds := s.Bounds()
+			if result.Stopped {
+				bounds += fmt.Sprintf("; only runs of up to %d steps", result.Depth)
+			}
+			if result.Stopped && s.Effort < Hour {
+				t.Errorf("the search is too large for its set: %s", bounds)
+			}
 			limited := 0
 			for _, count := range result.Limits {
 				limited += count
 			}
 			t.Logf("searched %s | %s | %s | %d states, %d of single nodes, depth %d, %d excused, %d need an operator, %d unconfirmed",
-				s.Name, s.Cluster(), s.Bounds(), result.States, result.NodeStates, result.Depth, result.Excused, limited, result.Unconfirmed)
+				s.Name, s.Cluster(), bounds, result.States, result.NodeStates, result.Depth, result.Excused, limited, result.Unconfirmed)
 			for _, reason := range slices.Sorted(maps.Keys(result.Limits)) {
 				t.Logf("limit: %s: %d", reason, result.Limits[reason])
 			}
