@@ -43,6 +43,7 @@ func (r *Raft) Alive(ctx context.Context) error {
 //     directory. It names the node's [Floor] if that keeps it from voting.
 //   - A [QuorumError]: the leader does not respond. Both this and a NotLeaderError name the
 //     unresponsive voters if those prevent a quorum.
+//   - One that names the voters which a node with a restored directory must still hear; see [Floor].
 //   - A [DiskStallError].
 //   - One that wraps [ErrNoState]: the state machine is waiting for a snapshot, or is loading one.
 //   - A [LagError]: the node had not applied all committed entries when ctx ended.
@@ -127,6 +128,8 @@ func (l *loop) obstacle() error {
 	switch {
 	case standing.Leader.ID == 0:
 		return standing.NotLeading()
+	case standing.BelowFloor:
+		return fmt.Errorf("%s is not ready: %s", l.raft.name(), standing.FloorBlocks())
 	case !l.Member.Core().HearsLeader(now):
 		return withAbsent(&QuorumError{Node: id, Leader: s.Leader, Waited: l.cfg.ElectionTimeoutMin, Group: l.raft.groupInErrors()}, l.Member.Absent())
 	case s.WantsSnapshot:

@@ -353,6 +353,10 @@ func (c *Core) voteRequest(in *Input) {
 	reply := codec.Message{
 		Kind: codec.MessageVoteReply, Status: codec.StatusOK, Vote: m.Vote, Log: c.log.last, Stamp: m.Stamp, PreVote: m.PreVote,
 	}
+	if !c.countsInQuorums() && !m.Log.IsZero() {
+		// Even a refusal counts for a leader that asks to resume; see restore.go.
+		reply.Stamp = stampOfNoQuorum
+	}
 	switch {
 	case !c.grants(in.Peer, m):
 		if !c.leaseRuns(in.Peer) {

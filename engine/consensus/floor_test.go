@@ -182,3 +182,21 @@ func TestHeartbeatCanContradict(t *testing.T) {
 	m.Log = l.last()
 	want(t, "the same entry", l.c.Contradicts(&m), false)
 }
+
+func TestNoResumeByANodeThatCountsInNoQuorum(t *testing.T) {
+	t.Parallel()
+	for floor, role := range map[codec.LogID]Role{MoreThanAny: Follower, {}: Leader} {
+		cfg, st := testConfig(1), logOf(won(6, 1), testMembership(one, 3), by(6, 1))
+		cfg.RestoreLeader, st.CleanClose = true, true
+		c, err := New(cfg, st, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, voter := &testCore{t: t, c: c, node: 1}, shortLog(t)
+		voter.step(Input{Kind: InputWentBack, Log: floor})
+		question := l.only(to(l.wait(0).Now, 3, codec.MessageVote))
+		l.hear(3, voter.only(voter.hear(1, question).Now))
+		l.wait(cfg.ElectionTimeoutMin / 2)
+		want(t, "role beside a voter with the floor "+floor.String(), c.role, role)
+	}
+}

@@ -36,11 +36,17 @@ func (c *Core) resumeReply(position int, m *codec.Message) {
 		c.resume, e.asking = false, codec.Vote{}
 		return
 	}
+	if m.Stamp == stampOfNoQuorum {
+		return
+	}
 	e.asked[position] = true
 	if c.mayResume() {
 		c.resumeLeadership()
 	}
 }
+
+// stampOfNoQuorum marks the answer of a node that may have forgotten a later vote; see [MoreThanAny].
+const stampOfNoQuorum = -1
 
 func (c *Core) mayResume() bool {
 	asked := c.election.asked

@@ -38,6 +38,18 @@ func (c *Core) StatusTo(s *Status) {
 // must not change it.
 func (c *Core) Membership() *codec.Membership { return c.members.membership }
 
+// MembershipsInForce returns the newest membership that is known to be committed, and all later ones.
+// A later leader may still remove those. The caller must not change them.
+func (c *Core) MembershipsInForce() (inForce []*codec.Membership) {
+	for _, m := range c.log.memberships {
+		if m.id.Index <= c.commit {
+			inForce = inForce[:0]
+		}
+		inForce = append(inForce, m.membership)
+	}
+	return inForce
+}
+
 // Flushed returns the last entry that is durable on this node.
 func (c *Core) Flushed() codec.LogID { return c.log.flushedID() }
 
@@ -94,7 +106,7 @@ func (c *Core) Unproven(id codec.NodeID) bool {
 
 // Silent returns how long the peer has not answered this leader, or has been its peer.
 func (p *PeerStatus) Silent(now Instant) time.Duration {
-	return time.Duration(now - max(p.LastAnswer, p.Since))
+	return time.Duration(now - max(p.LastAnswer, p.LastHeard, p.Since))
 }
 
 // QuorumAnswered returns when the newest message that a write quorum has answered was sent, but at least when this node

@@ -29,7 +29,7 @@ func (b *Book) Floor(state *codec.LogState) Floor {
 const floorTermMax = 1<<48 - 1
 
 // SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a crash comes between them,
-// the checksum differs, and the first one is read alone.
+// the floor keeps the node ID of the previous one, and so does not fall below that. Versions up to 0.9 notice it by the checksum.
 func (b *Book) SaveFloor(floor codec.LogID) {
 	self := b.registry.self
 	b.write(self, &floorRecord{term: uint64(floor.Leader.Term), index: uint64(floor.Index)}, ignored)
@@ -41,7 +41,8 @@ func (b *Book) savedFloor() codec.LogID {
 	var leader floorLeaderRecord
 	r := b.registry
 	r.mu.Lock()
-	hasEntry, hasLeader := b.read(r.self, &entry), b.read(r.self, &leader)
+	hasEntry := b.read(r.self, &entry)
+	b.read(r.self, &leader)
 	r.mu.Unlock()
 	floor := codec.LogID{
 		Leader: codec.LeaderID{Term: codec.Term(entry.term), Node: codec.NodeID(leader.node)},
@@ -52,10 +53,6 @@ func (b *Book) savedFloor() codec.LogID {
 		return codec.LogID{}
 	case entry.term == floorTermMax:
 		return consensus.MoreThanAny
-	case !hasLeader || floorChecksum(floor) != leader.checksum:
-		// The floor is rounded down. A greater one could make a node with a sound disk refuse the
-		// leader that has the entry.
-		floor.Leader.Node = 0
 	}
 	return floor
 }

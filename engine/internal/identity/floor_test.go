@@ -83,7 +83,7 @@ func TestFloorOfARestoredDisk(t *testing.T) {
 		book().Registry().Forget(group)
 		check("after a removal", first)
 		half()
-		check("half of the next one", rounded)
+		check("half of the next one", codec.LogID{Leader: codec.LeaderID{Term: 8, Node: first.Leader.Node}, Index: 95})
 		book().write(1, &floorRecord{term: uint64(consensus.MoreThanAny.Leader.Term)}, ignored)
 		check("half of an unknown one", consensus.MoreThanAny)
 		book().SaveFloor(consensus.MoreThanAny)

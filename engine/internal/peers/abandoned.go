@@ -38,6 +38,10 @@ func (t *Table) askIfAbandoned() {
 			// A witness has no digests, and only a digest shows other entries under the same log ID.
 			t.sendCommitted(p, entry)
 			t.SendDigest(p.id, entry)
+			// A learner that has the entries campaigns only after it has refused a request.
+			if m := t.core.Membership(); m != nil && !m.IsVoter(p.id) && t.store.IsMember(p.id) && !floor.Entry.IsZero() {
+				t.Probe(p.id)
+			}
 		}
 	}
 }

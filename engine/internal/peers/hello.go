@@ -36,8 +36,8 @@ type helloState struct {
 	sendAt   consensus.Instant
 	// epoch is the one in the peer's last Hello, and rolledBackIn the one in its last RolledBack.
 	epoch, rolledBackIn control.Epoch
-	// logEnd is the greatest last entry that the peer has reported to this process. It is only a lower bound until
-	// reportedEnd is set.
+	// logEnd is the greatest last entry that the peer has reported to this process, if reportedEnd is set. It
+	// falls only with a new epoch of the peer, since a late packet must not lower a floor.
 	logEnd      codec.LogID
 	reportedEnd bool
 	// newestEnd is the last entry in its newest report. It is less than logEnd if a leader has cut the peer's log since.
@@ -119,6 +119,10 @@ func (t *Table) handleHello(p *peer, m control.Hello) {
 		// A peer begins an epoch when it starts or a leader replaces its entries, so what was found
 		// out about its log may be outdated. If the logs still differ, the digests show that again.
 		p.hello.otherCommitted = codec.LogID{}
+		if !rolledBack(known, m.Epoch) {
+			// A sound disk loses only entries that were not committed, and no node may have them now.
+			p.hello.logEnd = m.LastLog
+		}
 		if p.conflict.kind == Diverged {
 			p.conflict.clear()
 		}

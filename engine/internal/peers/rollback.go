@@ -161,13 +161,12 @@ func (t *Table) hasSettled() bool {
 	return t.lastCommitted().Compare(later(later(t.startLog, leader.logEnd), t.highestLogEnd())) > 0
 }
 
-// highestLogEnd returns the greatest last entry that a voter has reported, except in abandoned
-// logs. Of other nodes only committed entries count, since they may never be elected with the rest.
+// highestLogEnd returns the greatest last entry that a member has reported, except in abandoned
+// logs. Of other nodes only committed entries count, since nobody would elect them for the rest.
 func (t *Table) highestLogEnd() (highest codec.LogID) {
-	m := t.core.Membership()
 	for _, p := range t.peers {
 		end := p.hello.committed
-		if m != nil && m.IsVoter(p.id) {
+		if t.store.IsMember(p.id) || p.hello.reported {
 			end = later(end, p.hello.logEnd)
 		}
 		if end.Compare(highest) > 0 && !t.abandoned(p) {
@@ -179,14 +178,12 @@ func (t *Table) highestLogEnd() (highest codec.LogID) {
 
 // awaitsReport reports whether this node went back, and has no report from a voter yet.
 func (t *Table) awaitsReport(id codec.NodeID) bool {
-	if !t.disk.wentBack {
-		return false
-	}
-	m, p := t.core.Membership(), t.find(id)
-	if id == t.cfg.Node || m == nil || !m.IsVoter(id) {
+	isVoter := func(m *codec.Membership) bool { return m.IsVoter(id) }
+	if !t.disk.wentBack || id == t.cfg.Node || !slices.ContainsFunc(t.core.MembershipsInForce(), isVoter) {
 		return false
 	}
 	// Nodes that reject each other exchange no votes, so the end of the log is all that they report.
+	p := t.find(id)
 	return !p.hello.reported && (p.conflict.kind == NoConflict || !p.hello.reportedEnd)
 }
 
@@ -195,9 +192,12 @@ func (t *Table) AwaitsReports() bool { return t.disk.floor == consensus.MoreThan
 
 // Unreported returns the voters that a node which went back has not heard yet.
 func (t *Table) Unreported() (ids []codec.NodeID) {
-	if m := t.core.Membership(); m != nil {
+	if !t.disk.wentBack {
+		return nil
+	}
+	for _, m := range t.core.MembershipsInForce() {
 		for _, n := range m.Nodes {
-			if t.awaitsReport(n.ID) {
+			if t.awaitsReport(n.ID) && !slices.Contains(ids, n.ID) {
 				ids = append(ids, n.ID)
 			}
 		}
@@ -207,10 +207,17 @@ func (t *Table) Unreported() (ids []codec.NodeID) {
 
 // enoughReported reports whether the voters that are still silent are no quorum with this node. A
 // node that is a quorum by itself waits for all.
+//
+// That must hold in each membership that is in force. The newest one may come from a deposed
+// leader, and leave out the very voter that knows of a later one.
 func (t *Table) enoughReported() bool {
-	m, silent := t.core.Membership(), t.Unreported()
-	rest := func(id codec.NodeID) bool { return id == t.cfg.Node || slices.Contains(silent, id) }
-	return m != nil && (len(silent) == 0 || (!consensus.CanCommit(m, rest) && !consensus.CanElect(m, rest)))
+	rest := func(id codec.NodeID) bool { return id == t.cfg.Node || t.awaitsReport(id) }
+	lacksReports := func(m *codec.Membership) bool {
+		anySilent := slices.ContainsFunc(m.Nodes, func(n codec.Node) bool { return m.IsVoter(n.ID) && t.awaitsReport(n.ID) })
+		return anySilent && (consensus.CanCommit(m, rest) || consensus.CanElect(m, rest))
+	}
+	inForce := t.core.MembershipsInForce()
+	return len(inForce) > 0 && !slices.ContainsFunc(inForce, lacksReports)
 }
 
 // reportNonce is the stamp of a request for a report. The answer repeats it, which tells it from

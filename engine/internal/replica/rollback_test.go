@@ -413,6 +413,59 @@ func TestLeadersWordIsNotEnough(t *testing.T) {
 	}
 }
 
+// TestRemovalOfTheSilentVoterEndsNoWait: the leader that proposes it may be a deposed one.
+func TestRemovalOfTheSilentVoterEndsNoWait(t *testing.T) {
+	t.Parallel()
+	g, leader, back, _ := restoredBesideLeader(t)
+	commit := leader.Status().Commit
+	pair := codec.NewMembership(codec.SeveralLeadersPerTerm,
+		codec.Node{ID: leader.id, Address: fmt.Sprint("node ", leader.id)}, codec.Node{ID: back.id, Address: fmt.Sprint("node ", back.id)})
+	if err := leader.book.Complete(&pair); err != nil {
+		t.Fatal(err)
+	}
+	leader.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputChange, Membership: &pair}}}
+	g.until("the node has the change", func() bool { return back.Status().MemberAt.Index > commit })
+	g.pass(10 * timeout)
+	if leader.Status().Commit != commit || !back.table.AwaitsReports() {
+		t.Errorf("the commit index went from %d to %d", commit, leader.Status().Commit)
+	}
+}
+
+// TestLiftedFloorKeepsReportedVotes: an operator gives up entries, not the promises to later leaders.
+func TestLiftedFloorKeepsReportedVotes(t *testing.T) {
+	t.Parallel()
+	g, leader, back, _ := restoredBesideLeader(t)
+	later := codec.Vote{Leader: codec.LeaderID{Term: 40, Node: leader.id}}
+	leader.restart(func(state *codec.LogState) { state.Vote = later })
+	back.restart(func(*codec.LogState) {})
+	g.pass(timeout / 5)
+	back.mail.Asks = []Ask{LiftFloor{&answers{}}}
+	back.round()
+	if vote := back.Status().Vote; vote != later {
+		t.Errorf("the vote is %v, want %v", vote, later)
+	}
+}
+
+// TestSilentVotersMustNotElectEither: they can't commit with the restored node, but may have won a
+// term with its vote.
+func TestSilentVotersMustNotElectEither(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 4)
+	first := g.firstMembership()
+	first.Configs[0].Quorum = codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: 2, Write: 3}
+	g.members[1].mail.Asks = []Ask{Initialize{&answers{}, first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.pass(2 * timeout)
+	g.lost = without(g.members[4])
+	back := g.members[2]
+	back.restart(func(*codec.LogState) {})
+	g.pass(timeout / 50)
+	back.receiveFrom(1, control.StaleDisk{Remembered: control.Epoch{Number: 10}})
+	g.pass(timeout / 2)
+	if silent := back.table.Unreported(); !back.table.AwaitsReports() || !slices.Equal(silent, []codec.NodeID{4}) {
+		t.Errorf("the node waits: %v, for %v; want it to wait for node 4", back.table.AwaitsReports(), silent)
+	}
+}
+
 // A leader may stay, or be elected again and again, by voters that are too few to commit.
 func TestFloorIsReportedBesideALeader(t *testing.T) {
 	t.Parallel()

@@ -88,13 +88,13 @@ func (s *Standing) Why() string {
 	}
 	reasons := []string{why, s.noQuorum}
 	if s.BelowFloor {
-		reasons = append(reasons, s.floorBlocks())
+		reasons = append(reasons, s.FloorBlocks())
 	}
 	return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; ")
 }
 
-// floorBlocks is the reason of a node that withholds its vote.
-func (s *Standing) floorBlocks() string {
+// FloorBlocks is the reason of a node that withholds its vote.
+func (s *Standing) FloorBlocks() string {
 	f := s.Floor
 	rule := fmt.Sprintf("it votes only for a node that has reached its floor, entry %v", f.Entry)
 	if f.Entry.IsZero() {
@@ -200,14 +200,14 @@ func (r *Replica) standingWith(known facts) Standing {
 	now := Standing{facts: known, Membership: r.core.Membership(), cfg: &r.cfg}
 	if known.leader == 0 || known.awaitsReports {
 		now.Floor, now.BelowFloor = r.table.Floor()
+		if ids := r.table.Unreported(); ids != nil {
+			now.unreported = fmt.Sprintf(" (voters %v have not)", ids)
+		}
 	}
 	if known.leader != 0 {
 		now.Leader = r.Leader()
 	} else {
 		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
-		if ids := r.table.Unreported(); ids != nil {
-			now.unreported = fmt.Sprintf(" (voters %v have not)", ids)
-		}
 		if absent := r.Absent(); absent != nil {
 			now.noQuorum = QuorumLacks(absent)
 			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.book.OtherDisk(id) != nil }); i >= 0 {

@@ -100,6 +100,8 @@ var ofSeconds = []Scenario{
 	{Name: "restore-two", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
 	{Name: "restore-witness", cluster: withWitness, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
 	{Name: "restore-pair", cluster: two, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "restore-remove", cluster: shrinking, start: backedUp + "elect1 talk13 restore1", bounds: bounds{writes: 1, changes: 1}},
+	{Name: "restore-pair-stall", cluster: two, start: "backup1 settle backup2 settle beat2 settle stall1 write2 talk12 restore2", heals: true, bounds: bounds{crashes: 1}},
 	{Name: "abandoned", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 1}},
 	{Name: "deposed", cluster: three, start: deposed, heals: true, bounds: bounds{crashes: 1}},
 }
@@ -121,6 +123,7 @@ var ofMinutes = []Scenario{
 	{Name: "restore-read", cluster: three, start: copied, bounds: bounds{elections: 1, restores: 1, reads: 1}},
 	{Name: "restore-snapshot", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, restores: 2, purges: 1}},
 	{Name: "restore-learner", cluster: withLearner, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, restores: 2}},
+	{Name: "restore-learner-backup", cluster: withLearner, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
 	{Name: "restore-change", cluster: shrinking, start: "copy1 copy2", heals: true, bounds: bounds{changes: 1, elections: 1, restores: 1}},
 	{Name: "restore-stall", cluster: three, start: "copy1 write2 talk12 cut23 restore1", heals: true, bounds: bounds{stalls: 1, crashes: 1}},
 	{Name: "abandoned-elect", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 2, elections: 1}},
@@ -150,5 +153,6 @@ var ofAnHour = []Scenario{
 	{Name: "large-restore-witness", cluster: withWitness, start: copied, heals: true, bounds: bounds{writes: 2, elections: 1, restores: 2}},
 	{Name: "large-restore-learner", cluster: withLearner, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
 	{Name: "large-restore-snapshot", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1, purges: 1}},
+	{Name: "large-restore-change", cluster: shrinking, start: backedUp, bounds: bounds{writes: 1, elections: 1, restores: 1, changes: 1}},
 	{Name: "large-restore-lease", cluster: withLeases, start: copied, bounds: bounds{elections: 1, reads: 1, ticks: 2, restores: 1}},
 }
