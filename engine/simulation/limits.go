@@ -170,15 +170,17 @@ func (s *run) hasFloorOfStray(n *node) bool {
 
 // waitsInVain reports whether a node has a floor that it can never reach.
 func (s *run) waitsInVain(n *node) bool {
-	standing, m := n.member.Standing(), n.core.Membership()
+	standing := n.member.Standing()
 	switch {
-	case !standing.BelowFloor || m == nil:
+	case !standing.BelowFloor:
 		return false
 	case !standing.Floor.Entry.IsZero():
 		return !s.canSupply(standing.Floor.Entry)
 	}
-	silent := func(id codec.NodeID) bool { return id != n.id && m.IsVoter(id) && s.node(id).lost() }
-	rest := func(id codec.NodeID) bool { return id == n.id || silent(id) }
-	return slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return silent(o.ID) }) &&
-		(writes(m, rest) || elects(m, rest))
+	return slices.ContainsFunc(n.core.MembershipsInForce(), func(m *codec.Membership) bool {
+		silent := func(id codec.NodeID) bool { return id != n.id && m.IsVoter(id) && s.node(id).lost() }
+		rest := func(id codec.NodeID) bool { return id == n.id || silent(id) }
+		return slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return silent(o.ID) }) &&
+			(writes(m, rest) || elects(m, rest))
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/wal"
 )
 
 // TestRolledBackNodeGivesNoVoteAtOnce: a node learns that its disk was rolled back, and is asked for a vote in the same round. It
@@ -464,6 +465,26 @@ func TestSilentVotersMustNotElectEither(t *testing.T) {
 	if silent := back.table.Unreported(); !back.table.AwaitsReports() || !slices.Equal(silent, []codec.NodeID{4}) {
 		t.Errorf("the node waits: %v, for %v; want it to wait for node 4", back.table.AwaitsReports(), silent)
 	}
+}
+
+// TestVoterThatWasNeverMetIsAsked: followers need no connection to each other before that.
+func TestVoterThatWasNeverMetIsAsked(t *testing.T) {
+	t.Parallel()
+	g, leader, back, third := restoredBesideLeader(t)
+	back.log = wal.NewMemory()
+	back.restart(func(*codec.LogState) {})
+	if err := back.book.Registry().Verify(leader.id, leader.log.Incarnation()); err != nil {
+		t.Fatal(err)
+	}
+	asked := false
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		asked = asked || (from == back.id && p.Node == third.id && p.Message.Stamp >= 1<<62)
+		return without(third)(from, p)
+	}
+	back.mail.Asks = []Ask{Initialize{&answers{}, g.firstMembership()}}
+	g.pass(timeout / 50)
+	back.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 10}})
+	g.until("the voter is asked", func() bool { return asked })
 }
 
 // A leader may stay, or be elected again and again, by voters that are too few to commit.
