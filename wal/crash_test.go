@@ -113,47 +113,6 @@ func tearing(seed uint64) vfs.Crash {
 	return vfs.Crash{Seed: seed, KeepBlock: 0.7, TornBlock: 0.3, KeepName: 0.9, Garbage: 0.3}
 }
 
-// A sync fails once, and the system marks the data as written although it was not. The log acknowledges nothing; after a
-// restart it can read the data, and must write it again before it reports it.
-func TestFailedSyncIsNeverTrusted(t *testing.T) {
-	t.Parallel()
-	injected := 0
-	for n := 1; ; n++ {
-		for _, effect := range []vfs.Effect{vfs.Fail, vfs.Drop} {
-			w, syncs, spare := newWorld(), 0, false
-			w.fault.Before(func(o vfs.Op, _ string) {
-				if o == vfs.OpSync {
-					syncs++
-					spare = spare || syncs == n && preparing()
-				}
-			})
-			w.fault.Inject(vfs.OpSync, n, effect, syscall.EIO)
-			err := w.script(4)
-			w.fault.Before(nil)
-			if w.fault.Injected() == 0 {
-				if err != nil {
-					t.Fatal(err)
-				}
-				if injected == 0 {
-					t.Fatal("nothing was injected")
-				}
-				return
-			}
-			injected++
-			if spare && err != nil || !spare && !errors.Is(err, syscall.EIO) {
-				t.Fatalf("sync %d failed: %v, want EIO unless it is the next segment's: %v", n, err, spare)
-			}
-			w.mem.Kill()
-			if err := w.open(); err != nil {
-				t.Fatalf("sync %d failed (%v), restart: %v", n, effect, err)
-			}
-			if err := w.survives(w.mem.Crash(vfs.LoseAll())); err != nil {
-				t.Fatalf("sync %d failed (%v), restart, power cut: %v", n, effect, err)
-			}
-		}
-	}
-}
-
 // Make each operation fail in each way, in a new directory and in one that needs repair. The log stops and tells each group
 // once. After a restart no acknowledged write is missing.
 func TestFaultAtEveryOperation(t *testing.T) {

@@ -43,11 +43,15 @@
 //     completely, not at all, or as a prefix of its parts: vote, jump, truncation, frame, purge,
 //     removal.
 //   - Errors: after a failed write or sync the log acknowledges nothing more, tells each group once, and never retries,
-//     because the state of the disk is unknown. Opening the log again repairs it.
-//   - Full disks: while there is still room, the log asks groups to purge ([Log.AskSnapshots]). On
-//     a full disk it deletes its spare files, then asks others to free space ([Log.OnFullDisk]),
-//     and rewrites the data that was not durable. A full disk counts as a failed write only if
-//     nothing is left to delete.
+//     because the state of the disk is unknown. Opening the log again repairs it: Open drops the newest
+//     segment from the cache, and writes its end again (see "Failed syncs" in package [vfs]).
+//   - Full disks: while there is still room, the log asks groups to purge ([Log.AskSnapshots]). If
+//     the disk refuses a write, the log deletes its spare files, then asks others to free space
+//     ([Log.OnFullDisk]), and repeats the write. That counts as a failed write only if nothing is left
+//     to delete. A disk that reports the lack of space only at the sync, as thin volumes and NFS
+//     do, stops the log like any failed sync.
+//   - Backups: a copy of a closed log that shares its files through hard links keeps its content. The log
+//     reuses no such segment, and continues in a copy of the newest one if the disk has room for it.
 //   - File descriptors: if the process has none left, the log waits for one, and writes wait with it. Open does not wait.
 //   - Integrity: Open verifies every byte, and each read from disk verifies the record again.
 //     Truncated entries are never returned. Damage that a read finds does not end the log: once the
@@ -69,7 +73,7 @@
 // which was never acknowledged, from damage:
 //
 //	damage                                         result of Open
-//	bad record at the end, not known durable       cut off and saved in a .broken file, if the disk has room
+//	bad record at the end, not known durable       cut off with a warning, and saved in a .broken file if the disk has room
 //	bad record known durable                       error with file and offset; no file is changed
 //	first or middle segment missing                error
 //	no file of the log in wal                      [ErrNoLog], which is not damage: the volume may not be mounted
@@ -85,6 +89,10 @@
 // means durable data. It can't distinguish a torn write from later damage to the last batch of a log that was not closed
 // cleanly. If such damage turned the start of the batch into zeros and no other record of it is left, it looks like the end
 // of the log, and nothing is saved.
+//
+// Each batch writes the last page of the log again. A disk without protection against power loss may
+// destroy the page that it is writing, and with it the earlier batches in that page. Open takes that for
+// a torn write, and so only warns. If the page became zeros and began with a record, Open does not notice.
 //
 // # Reading the code
 //

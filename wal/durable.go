@@ -54,7 +54,13 @@ func parseHint(b []byte, log uint32) (w durableHint) {
 }
 
 func (h durableHint) write(fsys vfs.FS, dir string, log uint32) error {
-	f, err := fsys.OpenFile(filepath.Join(dir, hintName), os.O_CREATE|os.O_WRONLY, filePerm)
+	name := filepath.Join(dir, hintName)
+	if vfs.Linked(fsys, name) { // a backup with a newer hint than its segments would not open
+		if err := fsys.Remove(name); err != nil {
+			return err
+		}
+	}
+	f, err := fsys.OpenFile(name, os.O_CREATE|os.O_WRONLY, filePerm)
 	if err != nil {
 		return err
 	}

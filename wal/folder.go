@@ -15,8 +15,7 @@ type folderSync struct {
 
 // start begins a sync that covers all present names.
 func (f *folderSync) start() {
-	// A running sync may have missed the newest name. A failed one is never repeated, since a
-	// second one could succeed without the names.
+	// A running sync may have missed the newest name. After a failed one, the log stops.
 	if f.wait() != nil {
 		return
 	}

@@ -158,15 +158,10 @@ func readMark(fsys vfs.FS, dir string, log uint32) (*mark, error) {
 	return f, nil
 }
 
+// write replaces the RECLAIMED file. The caller syncs the directory.
 func (m *mark) write(fsys vfs.FS, dir string, log uint32) error {
 	slices.SortFunc(m.groups, func(x, y markGroup) int { return cmp.Compare(x.id, y.id) })
-	if err := writeAtomic(fsys, filepath.Join(dir, markName), m.append(nil, log)); err != nil {
-		return err
-	}
-	if err := fsys.SyncDir(dir); err != nil {
-		return fmt.Errorf("wal: sync directory %s: %w", dir, err)
-	}
-	return nil
+	return writeAtomic(fsys, filepath.Join(dir, markName), m.append(nil, log))
 }
 
 // markBehind returns the mark for deleting the first n segments. Its groups are not sorted.

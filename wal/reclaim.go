@@ -131,12 +131,16 @@ func (r *reclaimer) makeRoom(err error) bool {
 // unlink deletes or recycles the oldest segments.
 func (r *reclaimer) unlink(gone []*segmentInfo, mark *mark) error {
 	l := r.log
+	// Each attempt writes a whole new file, so none relies on a sync that has failed.
 	err := mark.write(l.fsys, l.cfg.Dir, l.fingerprint)
 	for r.makeRoom(err) {
 		err = mark.write(l.fsys, l.cfg.Dir, l.fingerprint)
 	}
 	if err != nil {
 		return err
+	}
+	if err := l.fsys.SyncDir(l.cfg.Dir); err != nil {
+		return fmt.Errorf("sync directory %s: %w", l.cfg.Dir, err)
 	}
 	r.close()
 	l.reader.forgetUpTo(mark.last)

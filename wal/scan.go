@@ -94,6 +94,9 @@ type scan struct {
 type tailState struct {
 	size     int64          // size of its records in the chain
 	unproven []recordOffset // its records that no later record proves durable
+	// unprovenBytes are those records as the scan verified them. A second read could return something
+	// else, if they were only in the cache.
+	unprovenBytes []byte
 }
 
 type recordOffset struct {
@@ -211,6 +214,11 @@ func (s *scan) segment(i int) error {
 	before := s.tail
 	s.accepted, s.tail = append(s.accepted, i), tailState{}
 	s.catalog.begin(seg)
+	defer func() {
+		if s.tailSegment() == seg {
+			s.tail.unprovenBytes = bytes.Clone(b[s.tail.provenBytes():s.tail.size])
+		}
+	}()
 	for int(s.tail.size) < len(b) {
 		offset := s.tail.size
 		r, err := readRecord(b[offset:], s.log)

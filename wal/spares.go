@@ -168,9 +168,10 @@ func (s *spares) takeAt(i int) spare {
 }
 
 // keep renames a dead segment to a spare, or returns false if the segment should be deleted. The file must not be reused
-// before [spares.add], when its old name is durably gone.
+// before [spares.add], when its old name is durably gone. A segment with another hard link is never reused, since that
+// would overwrite a backup.
 func (s *spares) keep(seg *segmentInfo) (kept spare, ok bool, err error) {
-	if s == nil || seg.bytes < s.segmentBytes || s.keepBytes < 0 || seg.damaged {
+	if s == nil || seg.bytes < s.segmentBytes || s.keepBytes < 0 || seg.damaged || vfs.Linked(s.fsys, seg.name) {
 		return spare{}, false, nil
 	}
 	s.mu.Lock()

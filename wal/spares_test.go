@@ -541,41 +541,6 @@ func TestReaderClosesReclaimedSegments(t *testing.T) {
 	}
 }
 
-// TestFullDiskFoundAtTheSync: like NFS, the file system takes every write, and reports at the sync that it lost them for lack of room. The log
-// uses that of its spare files, and what it acknowledged survives.
-func TestFullDiskFoundAtTheSync(t *testing.T) {
-	t.Parallel()
-	w := newWorldOf(1)
-	w.cfg.SpareBytes = 150 << 10
-	disk := &fullDisk{w.mem, []string{w.cfg.Dir, segmentFolderOf(&w.cfg)}, 300 << 10}
-	w.fault.InjectIf(vfs.OpSync, func() bool { return disk.used() > disk.bytes }, vfs.Drop, syscall.ENOSPC)
-	if err := w.open(); err != nil {
-		t.Fatal(err)
-	}
-	g := w.groups[0]
-	for range 3 {
-		for range 40 {
-			g.append(1, 4000)
-			w.pump()
-		}
-		if g.err != nil || w.fault.Injected() > 0 {
-			t.Fatalf("%v, %d faults", g.err, w.fault.Injected())
-		}
-		g.purge(1)
-		for range 50 {
-			w.pump()
-		}
-	}
-	spares := w.log.Stats().SpareSegments
-	g.append(1, 140_000) // a segment of its own, which fits once the spare files are gone
-	if w.pump(); g.err != nil || w.fault.Injected() == 0 || spares == 0 {
-		t.Fatalf("%v, %d faults, %d spare files", g.err, w.fault.Injected(), spares)
-	}
-	if err := w.survives(w.mem.Crash(vfs.LoseAll())); err != nil {
-		t.Error(err)
-	}
-}
-
 // TestOthersGiveWayToTheLog: a full disk stops the log only if nothing else on it can be deleted.
 func TestOthersGiveWayToTheLog(t *testing.T) {
 	t.Parallel()

@@ -24,7 +24,7 @@ func sites() (found []string) {
 	for {
 		f, more := frames.Next()
 		name := f.Function[strings.LastIndex(f.Function, "/")+1:]
-		below := strings.HasPrefix(name, "retryfs.") || strings.HasPrefix(name, "vfs.") && !strings.HasPrefix(name, "vfs.MkdirAll")
+		below := strings.HasSuffix(f.File, "/retryfs.go") || (strings.HasPrefix(name, "vfs.") && !strings.HasPrefix(name, "vfs.MkdirAll"))
 		if !strings.HasSuffix(f.File, "_test.go") && !below {
 			found = append(found, fmt.Sprintf("%s:%d", f.File[strings.LastIndex(f.File, "/")+1:], f.Line))
 		}

@@ -261,4 +261,9 @@ func (a *tidwallAppender) open(last uint64) error {
 }
 
 // Close implements appender. tidwall/wal syncs before it closes, which is not needed.
-func (a *tidwallAppender) Close() error { return errors.Join(a.log.Close(), a.setTail("")) }
+func (a *tidwallAppender) Close() error {
+	err := errors.Join(a.log.Close(), a.setTail(""))
+	// If that sync fails, tidwall/wal leaves its file open, and only the garbage collector can close it.
+	a.log = nil
+	return err
+}

@@ -139,7 +139,7 @@ func TestPowerCutAnywhere(t *testing.T) {
 	fault := vfs.NewFault(mem)
 	fault.SetFree(10 << 30)
 	p := newPlay(t, fault)
-	cuts := []vfs.Crash{vfs.LoseAll(), vfs.KeepAll()}
+	cuts := []vfs.Crash{vfs.LoseAll(), vfs.KeepAll(), {KeepName: 1, KeepBlock: 1, DestroyPage: 0.5, Garbage: 0.5}}
 	for seed := range uint64(8) {
 		cuts = append(cuts, vfs.RandomCrash(seed))
 	}
@@ -261,7 +261,7 @@ func TestDiskFullForLong(t *testing.T) {
 }
 
 // TestDataLostByFailedSync simulates a failed sync after which the data can be read but is never written. The next run must
-// write it again before it relies on it.
+// not rely on it, not even after writing it again.
 func TestDataLostByFailedSync(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()

@@ -64,8 +64,12 @@ func (s *Store) Free(pause func(bytes int) error) error {
 }
 
 func (s *Store) shrink(name string, pause func(bytes int) error) (err error) {
-	// After a crash the old name must not refer to a truncated file.
-	if err := s.fs.SyncDir(s.cfg.Dir); err != nil {
+	// After a crash the old name must not refer to a truncated file. The lock keeps this sync from
+	// taking the error that is due to a new snapshot's name, since the system reports it only once.
+	s.names.Lock()
+	err = s.fs.SyncDir(s.cfg.Dir)
+	s.names.Unlock()
+	if err != nil {
 		return err
 	}
 	f, err := s.fs.OpenFile(s.path(name), os.O_RDWR, 0)

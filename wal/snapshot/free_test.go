@@ -140,3 +140,24 @@ func TestRemovedAtOnce(t *testing.T) {
 		t.Errorf("the copy has %d bytes, want %d: %v", info.Size(), first.Size, err)
 	}
 }
+
+// The system reports a failed sync of a directory only once. So Free must not sync it between the
+// rename and the sync of a new snapshot, during which the store holds names.
+func TestFreeTakesNoErrorFromANewSnapshot(t *testing.T) {
+	t.Parallel()
+	fault := vfs.NewFault(vfs.NewMem())
+	s := freeing(t, fault)
+	locked := false
+	fault.Before(func(op vfs.Op, _ string) {
+		if op != vfs.OpSyncDir {
+			return
+		}
+		if locked = !s.names.TryLock(); !locked {
+			s.names.Unlock()
+		}
+	})
+	if err := s.Free(func(int) error { return nil }); err != nil || !locked {
+		t.Errorf("%v; the names were locked during the sync: %v", err, locked)
+	}
+	fault.Before(nil)
+}

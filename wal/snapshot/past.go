@@ -96,6 +96,9 @@ func (s *Store) writePasts() error {
 			n++
 		}
 	}
+	if err := s.preparePasts(); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
 	f, err := s.fs.OpenFile(s.pastName(), os.O_CREATE|os.O_WRONLY, filePerm)
 	if err != nil {
 		return err
@@ -108,4 +111,13 @@ func (s *Store) writePasts() error {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
+}
+
+// preparePasts makes it safe to overwrite the .past file. A backup may share it, or its last sync may have failed.
+func (s *Store) preparePasts() error {
+	if vfs.Linked(s.fs, s.pastName()) {
+		return s.fs.Remove(s.pastName())
+	}
+	_, err := vfs.Reread(s.fs, s.pastName())
+	return err
 }

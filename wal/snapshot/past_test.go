@@ -1,6 +1,11 @@
 package snapshot
 
 import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -54,5 +59,41 @@ func TestPasts(t *testing.T) {
 		if got := parsePasts(b[:at]); got != nil {
 			t.Fatalf("cut to %d bytes it reads as %v", at, got)
 		}
+	}
+}
+
+// A past that is stored after a failed sync of the file survives a reboot.
+func TestPastAfterAFailedSync(t *testing.T) {
+	t.Parallel()
+	mem := vfs.NewMem()
+	fault := vfs.NewFault(mem)
+	s := open(t, testConfig(fault))
+	info := mustTake(t, s, Meta{Base: baseAt(1, 5), Past: codec.Past{Origin: 1, Digest: 50}}, stateOf(1, 100))
+	past := codec.Past{Origin: 1, Digest: 60}
+	fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+	if err := s.SetPast(info, past); !errors.Is(err, syscall.EIO) {
+		t.Fatalf("%v, want EIO", err)
+	}
+	if err := errors.Join(s.SetPast(info, past), mem.SyncDir(filepath.Dir(s.pastName()))); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := open(t, testConfig(mem.Crash(vfs.LoseAll()))).Newest(); got.Past != past {
+		t.Errorf("after a reboot the past is %+v, want %+v", got.Past, past)
+	}
+}
+
+func TestPastsOfAHardLinkedCopyAreLeftAlone(t *testing.T) {
+	t.Parallel()
+	cfg := testConfig(vfs.OS{})
+	cfg.Dir = filepath.Join(t.TempDir(), "snapshots")
+	s := open(t, cfg)
+	first := mustTake(t, s, Meta{Base: baseAt(1, 5), Past: codec.Past{Origin: 1, Digest: 50}}, stateOf(1, 100))
+	backup := s.pastName() + ".backup"
+	if err := os.Link(s.pastName(), backup); err != nil || !vfs.Linked(cfg.FS, backup) {
+		t.Skipf("SKIPPED: hard links can't be made or counted here: %v", err)
+	}
+	mustTake(t, s, Meta{Base: baseAt(1, 6), Past: codec.Past{Origin: 1, Digest: 60}}, stateOf(2, 100))
+	if got, err := os.ReadFile(backup); err != nil || !bytes.Equal(got, appendPasts(nil, []Info{first})) {
+		t.Errorf("the copy holds %v, %v; want only the first past", parsePasts(got), err)
 	}
 }

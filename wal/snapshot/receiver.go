@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 // Receiver receives the file of a snapshot in order. It verifies each part as soon as it is complete, so that a damaged
@@ -88,13 +89,17 @@ func (s *Store) dropPart(r *Receiver, part codec.SnapshotID) error {
 	return errors.Join(err, s.remove(name, "transfer ended"))
 }
 
-// resume verifies the existing part of the file and truncates the rest. It also rewrites that part: if an earlier sync
-// failed, the data may be readable but not on the disk.
+// resume verifies the existing part of the file and truncates the rest. If an earlier sync failed, the
+// cache has data that the disk lacks. So resume reads from the disk, and rewrites what it keeps, for
+// systems that don't drop their cache.
 func (r *Receiver) resume() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	size, err := r.file.Size()
-	if err != nil {
+	if err != nil || size == 0 {
+		return err
+	}
+	if _, err := vfs.Reread(r.store.fs, r.store.path(partName(r.id))); err != nil {
 		return err
 	}
 	var buf []byte
@@ -104,7 +109,8 @@ func (r *Receiver) resume() error {
 		if err == nil {
 			err = r.take(b)
 		}
-		if errors.Is(err, codec.ErrCorrupt) || errors.Is(err, codec.ErrVersion) || errors.Is(err, ErrForeign) {
+		lost := errors.Is(err, codec.ErrCorrupt) || errors.Is(err, ErrUnreadable) // a failed sync leaves either
+		if lost || errors.Is(err, codec.ErrVersion) || errors.Is(err, ErrForeign) {
 			break
 		}
 		if err == nil {

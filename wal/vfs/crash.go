@@ -18,6 +18,10 @@ type Crash struct {
 	KeepName float64
 	// Garbage is the probability that a lost block beyond the old end of its file contains random data instead of zeros.
 	Garbage float64
+	// DestroyPage is the probability that a page of [PageBytes] that was being written loses all its
+	// content, even the bytes that were durable. It then holds zeros, or random data with the probability
+	// Garbage. Disks without protection against power loss may do that. [RandomCrash] leaves it at 0.
+	DestroyPage float64
 }
 
 // LoseAll loses all data that was not synced.
@@ -109,14 +113,45 @@ func (s *crasher) file(n *memNode) *memNode {
 	}
 	blocks := make([]int64, 0, len(n.dirty))
 	for b := range n.dirty {
-		blocks = append(blocks, b)
+		if _, failed := n.failed[b]; !failed {
+			blocks = append(blocks, b)
+		}
 	}
 	slices.Sort(blocks)
 	for _, b := range blocks {
 		from, to := int(b*BlockBytes), int((b+1)*BlockBytes)
 		s.block(n, data, from, min(to, len(data)))
 	}
+	if s.c.DestroyPage > 0 {
+		s.destroyPages(data, blocks)
+	}
 	return &memNode{data: data, disk: slices.Clone(data), dirty: map[int64]struct{}{}}
+}
+
+// destroyPages decides about each page that has one of the blocks, which are sorted.
+func (s *crasher) destroyPages(data []byte, blocks []int64) {
+	previous := -1
+	for _, b := range blocks {
+		from := int(b*BlockBytes) / PageBytes * PageBytes
+		if from == previous || from >= len(data) {
+			continue
+		}
+		previous = from
+		if s.r.Float64() >= s.c.DestroyPage {
+			continue
+		}
+		page := data[from:min(from+PageBytes, len(data))]
+		clear(page)
+		if s.r.Float64() < s.c.Garbage {
+			s.scramble(page)
+		}
+	}
+}
+
+func (s *crasher) scramble(b []byte) {
+	for i := range b {
+		b[i] = byte(s.r.Uint32())
+	}
 }
 
 func (s *crasher) size(disk, seen int) int {
@@ -146,8 +181,6 @@ func (s *crasher) block(n *memNode, data []byte, from, to int) {
 		return
 	}
 	if garbage && from >= len(n.disk) {
-		for i := from; i < to; i++ {
-			data[i] = byte(s.r.Uint32())
-		}
+		s.scramble(data[from:to])
 	}
 }

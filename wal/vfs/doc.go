@@ -14,8 +14,24 @@
 // since the last sync survives or is lost separately. Real file systems keep more, for example complete renames, but a log
 // that survives Mem does not depend on it.
 //
+// # Failed syncs
+//
+// After a failed sync, the cache of a file says nothing about the disk. Linux marks the pages as
+// clean and reports the error only once, so the data can be read and the next sync succeeds. Writing
+// the data again may not help either: on ext4 under Linux 6.12 the pages stay in an unwritten extent,
+// and read as zeros after a reboot. Only pages that have left the cache can be written again. Until they
+// are, reading them returns old data, zeros or an error.
+//
+// So a sync that failed is never repeated. Its file is deleted, truncated to nothing, or left alone
+// until [Reread] has dropped it from the cache. Since a process can't know how the previous one ended,
+// it calls Reread for each file that it continues. The effect [Drop] makes Mem behave in the same way.
+//
+// A directory can't be read again like that. A new process syncs it and trusts the result, which is
+// right for file systems that accept no more changes once their journal has failed.
+//
 // # Reading the code
 //
-// vfs.go has the interface. os.go, owned.go, direct.go, lock_unix.go and space_unix.go are the real file system, and
-// syncer.go with ring_linux.go and seccomp_linux.go syncs its files. mem.go, crash.go, rot.go and fault.go are for tests.
+// vfs.go has the interface. os.go, owned.go, direct.go, reread_linux.go, lock_unix.go and space_unix.go are the real
+// file system, and syncer.go with ring_linux.go and seccomp_linux.go syncs its files. mem.go, crash.go, rot.go and
+// fault.go are for tests.
 package vfs

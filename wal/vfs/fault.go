@@ -50,8 +50,9 @@ const (
 	Short
 	// Ignore does nothing and reports success.
 	Ignore
-	// Drop makes a file's sync fail and loses the unsynced data: it can still be read, but no later sync writes it, as on
-	// Linux after a failed fsync. Without [Mem] below, or for other operations, it is Fail.
+	// Drop makes a file's sync fail and loses the unsynced blocks. They can still be read, but no later
+	// sync writes them, even if they are written again, until [Reread] or a truncation drops them from
+	// the cache. Without [Mem] below, or for other operations, it is Fail.
 	Drop
 	// Stray writes the data to half the intended offset and reports success. At offset 0, and for other operations, it is
 	// Ignore.
@@ -124,6 +125,15 @@ func (f *Fault) FreeBytes(dir string) (int64, error) {
 
 // CheckDirect asks the wrapped file system, for [CheckDirect]. It is not counted.
 func (f *Fault) CheckDirect(name string) error { return CheckDirect(f.fs, name) }
+
+// Reread asks the wrapped file system, for [Reread]. It is not counted.
+func (f *Fault) Reread(name string) error {
+	done, err := Reread(f.fs, name)
+	if err == nil && !done {
+		return pathError("reread", name, errors.ErrUnsupported)
+	}
+	return err
+}
 
 // Count returns how many operations of a kind were requested.
 func (f *Fault) Count(op Op) int {
@@ -271,8 +281,15 @@ func (f *faultFile) Truncate(size int64) error {
 }
 
 // Sync implements [File].
-func (f *faultFile) Sync() error {
-	return f.fault.do(OpSync, f.name, f.file.Sync, func(r rule) error {
+func (f *faultFile) Sync() error { return f.sync(f.file.Sync) }
+
+// SyncRange is used by [Syncer.Overwrite]. It counts as [OpSync].
+func (f *faultFile) SyncRange(offset, bytes int64) error {
+	return f.sync(func() error { return syncRange(f.file, offset, bytes) })
+}
+
+func (f *faultFile) sync(run func() error) error {
+	return f.fault.do(OpSync, f.name, run, func(r rule) error {
 		if m, ok := f.file.(*memFile); ok && r.effect == Drop {
 			m.dropUnsynced()
 		}

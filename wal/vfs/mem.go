@@ -33,6 +33,7 @@ type memNode struct {
 	data     []byte
 	disk     []byte
 	dirty    map[int64]struct{}
+	failed   map[int64]struct{} // blocks of a failed sync, which never reach the disk while they are cached
 	names    map[string]*memNode
 	diskName map[string]*memNode
 }
@@ -116,6 +117,22 @@ func (m *Mem) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 
 // CheckDirect is used by [CheckDirect]. Files that are opened with [Direct] check the alignment.
 func (m *Mem) CheckDirect(string) error { return nil }
+
+// Reread is used by [Reread].
+func (m *Mem) Reread(name string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.node(name)
+	if n == nil {
+		return pathError("reread", name, fs.ErrNotExist)
+	}
+	m.sync(n)
+	if len(n.failed) > 0 && !m.volatile {
+		copy(n.data, n.disk)
+	}
+	n.failed = nil
+	return nil
+}
 
 // ReadDir implements [FS].
 func (m *Mem) ReadDir(name string) ([]string, error) {
@@ -328,6 +345,7 @@ func (n *memNode) truncate(size int64) {
 		n.data = n.data[:size]
 	}
 	n.touch(min(old, size), max(old, size))
+	maps.DeleteFunc(n.failed, func(b int64, _ struct{}) bool { return b*BlockBytes >= size })
 }
 
 // Truncate implements [File].
@@ -348,27 +366,61 @@ func (f *memFile) Sync() error {
 	if f.closed {
 		return pathError("sync", f.name, fs.ErrClosed)
 	}
-	n := f.node
-	if f.mem.volatile {
-		clear(n.dirty)
-		return nil
-	}
-	n.disk = resize(n.disk, len(n.data))
-	for b := range n.dirty {
-		if from := b * BlockBytes; from < int64(len(n.data)) {
-			copy(n.disk[from:], n.data[from:min(from+BlockBytes, int64(len(n.data)))])
-		}
-	}
-	clear(n.dirty)
+	f.mem.sync(f.node)
 	return nil
 }
 
-// dropUnsynced simulates kernels that mark pages as clean after a failed sync: the data can be read, but no later sync
-// writes it.
+func (m *Mem) sync(n *memNode) {
+	if !m.volatile {
+		n.disk = resize(n.disk, len(n.data))
+		for b := range n.dirty {
+			n.store(b)
+		}
+	}
+	clear(n.dirty)
+}
+
+// store copies a block to the disk, as far as it lies within the durable size.
+func (n *memNode) store(block int64) {
+	from := block * BlockBytes
+	to := min(from+BlockBytes, int64(len(n.data)), int64(len(n.disk)))
+	if _, failed := n.failed[block]; !failed && from < to {
+		copy(n.disk[from:to], n.data[from:to])
+	}
+}
+
+// SyncRange is used by [Syncer.Overwrite]. It syncs only the blocks with the given bytes, and not
+// the size of the file.
+func (f *memFile) SyncRange(offset, bytes int64) error {
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
+	if f.closed {
+		return pathError("sync", f.name, fs.ErrClosed)
+	}
+	n := f.node
+	for b := offset / BlockBytes; b*BlockBytes < offset+bytes; b++ {
+		n.store(b)
+		if (b+1)*BlockBytes <= int64(len(n.disk)) { // otherwise the block still waits for the size
+			delete(n.dirty, b)
+		}
+	}
+	return nil
+}
+
+// dropUnsynced simulates a failed sync; see [Drop].
 func (f *memFile) dropUnsynced() {
 	f.mem.mu.Lock()
 	defer f.mem.mu.Unlock()
-	clear(f.node.dirty)
+	n := f.node
+	if n.failed == nil {
+		n.failed = map[int64]struct{}{}
+	}
+	for b := range n.dirty {
+		if b*BlockBytes < int64(len(n.data)) { // truncated blocks have no page that could fail
+			n.failed[b] = struct{}{}
+			delete(n.dirty, b)
+		}
+	}
 }
 
 // Size implements [File].

@@ -104,11 +104,9 @@ func (o *Owned) OpenFile(name string, flag int, perm fs.FileMode) (File, error) 
 	if o.below(name) == nil {
 		return o.OS.OpenFile(name, flag, perm)
 	}
-	if flag&os.O_TRUNC != 0 && flag&os.O_CREATE != 0 {
-		if info, err := o.OS.Stat(name); err == nil && info.Links > 1 {
-			if err := o.OS.Remove(name); err != nil {
-				return nil, err
-			}
+	if flag&os.O_TRUNC != 0 && flag&os.O_CREATE != 0 && Linked(o.OS, name) {
+		if err := o.OS.Remove(name); err != nil {
+			return nil, err
 		}
 	}
 	f, err := o.OS.OpenFile(name, flag|noFollow, perm)

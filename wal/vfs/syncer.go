@@ -2,8 +2,11 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
+	"syscall"
 	"time"
 )
 
@@ -63,7 +66,10 @@ func (s *Syncer) Sync(f File) error {
 
 // Overwrite has the effect and the errors of f.WriteAt and f.Sync, in one request. It does not sync other changes to
 // the file. The bytes must lie within the file's durable size: before Linux 6.7, ext4 may not sync a size that a
-// direct write has changed.
+// direct write has changed. Only an error that wraps [ErrBeforeSync] allows another attempt.
+//
+// If f has a method SyncRange(offset, bytes int64) error, as the files of [Mem] do, Overwrite calls
+// that in place of Sync.
 func (s *Syncer) Overwrite(f File, b []byte, offset int64) error {
 	file, isOS := f.(osFile)
 	began := time.Now()
@@ -77,16 +83,44 @@ func (s *Syncer) Overwrite(f File, b []byte, offset int64) error {
 				return err
 			}
 		case err != nil:
-			return &os.PathError{Op: "write", Path: file.Name(), Err: err}
+			return ringWriteError(file.Name(), len(b), err)
 		case n == len(b):
 			return nil
 		}
 		// After a short write the rest may not be aligned, so all is written again.
 	}
 	if _, err := f.WriteAt(b, offset); err != nil {
-		return err
+		return fmt.Errorf("%w: %w", ErrBeforeSync, err)
+	}
+	return syncRange(f, offset, int64(len(b)))
+}
+
+func syncRange(f File, offset, bytes int64) error {
+	if part, ok := f.(interface {
+		SyncRange(offset, bytes int64) error
+	}); ok {
+		return part.SyncRange(offset, bytes)
 	}
 	return f.Sync()
+}
+
+// reservedBytesMax is more than a file system reserves for the metadata of a write.
+const reservedBytesMax = 8 << 20
+
+// ringWriteError returns the error of a request that both writes and syncs. The kernel does not say
+// which half has failed, so it counts as the sync, unless the file system had no room for the write.
+// An overwrite needs room if its blocks are shared, as on XFS after a copy with reflinks.
+func ringWriteError(name string, bytes int, cause error) error {
+	err := &os.PathError{Op: "write", Path: name, Err: cause}
+	refused := errors.Is(cause, syscall.EDQUOT)
+	if errors.Is(cause, syscall.ENOSPC) {
+		free, known := FreeBytes(OS{}, filepath.Dir(name))
+		refused = known && free < int64(bytes)+reservedBytesMax
+	}
+	if refused {
+		return fmt.Errorf("%w: %w", ErrBeforeSync, err)
+	}
+	return err
 }
 
 // HasRing reports whether the last call went through io_uring.

@@ -23,7 +23,8 @@ type File interface {
 	io.WriterAt
 	// Truncate changes the size. New bytes are zero.
 	Truncate(size int64) error
-	// Sync makes the content and size durable, but not the name; see [FS].SyncDir.
+	// Sync makes the content and size durable, but not the name; see [FS].SyncDir. After an error,
+	// another Sync proves nothing; see [Reread].
 	Sync() error
 	// Size returns the current size in bytes.
 	Size() (int64, error)
@@ -127,6 +128,32 @@ func Age(fsys FS, name string) time.Duration {
 		return 0
 	}
 	return max(0, age)
+}
+
+// Reread syncs a file and drops it from the cache, so that reads show what the disk holds, and writes
+// reach it. Call it before you continue a file of which a sync may have failed; see the package
+// documentation.
+//
+// It does nothing and returns false if the file system has no method Reread(name string) error, or
+// if that returns [errors.ErrUnsupported]. [OS] has the method only on Linux. A wrapper of a file
+// system should pass it on. After an error, treat the file as after any failed sync.
+func Reread(fsys FS, name string) (done bool, err error) {
+	f, ok := fsys.(interface{ Reread(name string) error })
+	if !ok {
+		return false, nil
+	}
+	err = f.Reread(name)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Linked reports whether a file is known to have another hard link, for example in a backup.
+// Changing the file would change that copy too.
+func Linked(fsys FS, name string) bool {
+	info, err := fsys.Stat(name)
+	return err == nil && info.Links > 1
 }
 
 // ReadFile returns the content of a file. It uses buf if that is large enough.

@@ -328,3 +328,84 @@ func TestVolatile(t *testing.T) {
 	}
 	check(t, writeSynced(t, after, "/file", "again").Close())
 }
+
+// durableFile returns a durable file "f" of two pages of ones, opened through a Fault.
+func durableFile(t *testing.T) (*Mem, *Fault, File) {
+	t.Helper()
+	m := NewMem()
+	check(t, write(t, m, "f", 0, bytes.Repeat([]byte{1}, 2*PageBytes)).Sync())
+	check(t, m.SyncDir("/"))
+	fault := NewFault(m)
+	f, err := fault.OpenFile("f", os.O_RDWR, 0)
+	check(t, err)
+	return m, fault, f
+}
+
+// Blocks of a failed sync reach the disk only if they are written after they have left the cache.
+func TestRewriteDoesNotHealAFailedSync(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		drop           func(FS, File) error
+		cached, onDisk byte // after drop, and after the rewrite
+	}{
+		{"cached", func(FS, File) error { return nil }, 2, 1},
+		{"reread", func(fsys FS, _ File) error { _, err := Reread(fsys, "f"); return err }, 1, 2},
+		{"truncated", func(_ FS, f File) error { return errors.Join(f.Truncate(0), f.Truncate(1)) }, 0, 2},
+	} {
+		m, fault, f := durableFile(t)
+		fault.Inject(OpSync, 1, Drop, syscall.EIO)
+		write(t, m, "f", 0, []byte{2})
+		if err := f.Sync(); !errors.Is(err, syscall.EIO) {
+			t.Fatal(err)
+		}
+		check(t, c.drop(fault, f))
+		if got := contents(t, m, "f")[0]; got != c.cached {
+			t.Errorf("%s: reads %d, want %d", c.name, got, c.cached)
+		}
+		write(t, m, "f", 0, []byte{2})
+		unsynced := m.Crash(KeepAll())
+		check(t, f.Sync())
+		for _, disk := range []*Mem{unsynced, m.Crash(LoseAll())} {
+			if got := contents(t, disk, "f")[0]; got != c.onDisk {
+				t.Errorf("%s: the disk has %d, want %d", c.name, got, c.onDisk)
+			}
+		}
+	}
+}
+
+func TestOverwriteSyncsOnlyItsBytes(t *testing.T) {
+	m, _, f := durableFile(t)
+	write(t, m, "f", PageBytes, bytes.Repeat([]byte{3}, 2*PageBytes))
+	check(t, new(Syncer).Overwrite(f, bytes.Repeat([]byte{2}, PageBytes), 0))
+	want := slices.Concat(bytes.Repeat([]byte{2}, PageBytes), bytes.Repeat([]byte{1}, PageBytes))
+	if got := contents(t, m.Crash(LoseAll()), "f"); got != string(want) {
+		t.Errorf("the disk has %d bytes, from %d to %d; want a page of twos and a page of ones", len(got), got[0], got[len(got)-1])
+	}
+}
+
+func TestOverwriteTellsWriteFromSync(t *testing.T) {
+	for _, op := range []Op{OpWrite, OpSync} {
+		_, fault, f := durableFile(t)
+		fault.Inject(op, 1, Fail, syscall.ENOSPC)
+		err := new(Syncer).Overwrite(f, []byte{2}, 0)
+		if !errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrBeforeSync) != (op == OpWrite) {
+			t.Errorf("the %v fails: %v", op, err)
+		}
+	}
+	// A request of the ring does both. The file system has room, so the lack of space is below it.
+	if err := ringWriteError(filepath.Join(t.TempDir(), "f"), 1, syscall.ENOSPC); errors.Is(err, ErrBeforeSync) {
+		t.Errorf("on a file system with room: %v", err)
+	}
+}
+
+func TestCrashDestroysThePageBeingWritten(t *testing.T) {
+	m, _, _ := durableFile(t)
+	write(t, m, "f", PageBytes-1, []byte{2})
+	for _, garbage := range []float64{0, 1} {
+		got := []byte(contents(t, m.Crash(Crash{DestroyPage: 1, Garbage: garbage}), "f"))
+		count := func(page int, value byte) int { return bytes.Count(got[page*PageBytes:][:PageBytes], []byte{value}) }
+		if count(0, 1) > PageBytes/100 || (count(0, 0) == PageBytes) != (garbage == 0) || count(1, 1) != PageBytes {
+			t.Errorf("garbage %v: the written page has %d old bytes and %d zeros, the other %d old bytes", garbage, count(0, 1), count(0, 0), count(1, 1))
+		}
+	}
+}

@@ -197,6 +197,7 @@ var innerErrors = map[string]string{
 	"wal.ErrNotHeld":                "told as a PurgedError, or read again",
 	"wal.ErrStale":                  "read again",
 	"wal.ErrGroupOpen":              "a node opens its group once",
+	"vfs.ErrBeforeSync":             "the log frees space and writes again, or stops with ErrPoisoned",
 	"snapshot.ErrNotHeld":           "another one is taken",
 	"snapshot.ErrUnreadable":        "another one is taken",
 	"snapshot.ErrOffset":            "between sender and receiver",

@@ -38,15 +38,28 @@ type FS struct {
 	stop    func()
 
 	mu   sync.Mutex
-	dirs map[string]*os.File // nil after Close, and if directories are not kept open
+	dirs map[string]*directory // nil after Close, and if directories are not kept
+}
+
+// directory is a directory that has been synced.
+//
+// Owner: none. The system reports an error to only one of the syncs that share a descriptor, so they
+// take turns.
+type directory struct {
+	file *os.File // nil unless it is on the real file system
+
+	// turn is full during a sync, and guards failed. It is a channel because the time of
+	// testing/synctest stands still while a goroutine waits for a mutex.
+	turn   chan struct{}
+	failed error // of the first sync that failed
 }
 
 // New returns an FS that uses fsys. With keepDirs it keeps synced directories open, so that syncing them again needs no new
-// descriptor.
+// descriptor, and once a sync of a directory has failed, all later ones return that error.
 func New(fsys vfs.FS, logger *slog.Logger, keepDirs bool) *FS {
 	f := &FS{FS: fsys, logger: logger, started: make(chan struct{}), stopped: make(chan struct{})}
 	if keepDirs {
-		f.dirs = map[string]*os.File{}
+		f.dirs = map[string]*directory{}
 	}
 	f.stop = sync.OnceFunc(func() { close(f.stopped) })
 	return f
@@ -68,7 +81,9 @@ func (f *FS) Close() (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, d := range f.dirs {
-		err = errors.Join(err, d.Close())
+		if d.file != nil {
+			err = errors.Join(err, d.file.Close())
+		}
 	}
 	f.dirs = nil
 	return err
@@ -130,33 +145,62 @@ func (f *FS) ReadDir(name string) (names []string, err error) {
 
 // SyncDir implements [vfs.FS].
 func (f *FS) SyncDir(name string) error {
-	if vfs.IsOS(f.FS) {
+	// Only opening the directory can lack a descriptor, so this never repeats a sync that has failed.
+	return f.Try(func() error {
 		d, err := f.dir(name)
 		if err != nil {
 			return err
 		}
-		if d != nil {
-			return d.Sync()
+		if d == nil {
+			return f.FS.SyncDir(name)
 		}
-	}
-	return f.Try(func() error { return f.FS.SyncDir(name) }) // only opening the directory can lack a descriptor, so a failed sync is never repeated
+		return d.sync(f.FS, name)
+	})
 }
 
-// dir returns an open directory, or nil if directories are not kept open.
-func (f *FS) dir(name string) (d *os.File, err error) {
+// dir returns a directory, or nil if directories are not kept.
+func (f *FS) dir(name string) (d *directory, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if d = f.dirs[name]; d != nil || f.dirs == nil {
 		return d, nil
 	}
-	err = f.Try(func() (err error) {
-		d, err = os.Open(name)
+	d = &directory{turn: make(chan struct{}, 1)}
+	if vfs.IsOS(f.FS) {
+		if d.file, err = os.Open(name); err != nil {
+			return nil, err
+		}
+	}
+	f.dirs[name] = d
+	return d, nil
+}
+
+func (d *directory) sync(fsys vfs.FS, name string) (err error) {
+	d.turn <- struct{}{}
+	defer func() { <-d.turn }()
+	switch {
+	case d.failed != nil:
+		return d.failed
+	case d.file != nil:
+		err = d.file.Sync()
+	default:
+		err = fsys.SyncDir(name)
+	}
+	if !OutOfFiles(err) {
+		d.failed = err
+	}
+	return err
+}
+
+// Reread is used by [vfs.Reread].
+func (f *FS) Reread(name string) error {
+	return f.Try(func() error {
+		done, err := vfs.Reread(f.FS, name)
+		if err == nil && !done {
+			return errors.ErrUnsupported
+		}
 		return err
 	})
-	if err == nil {
-		f.dirs[name] = d
-	}
-	return d, err
 }
 
 // FreeBytes is used by [vfs.FreeBytes].

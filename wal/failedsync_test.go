@@ -1,0 +1,242 @@
+package wal
+
+import (
+	"errors"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
+	"github.com/millrace/millrace/wal/vfs"
+)
+
+// Each sync fails in turn, and the system marks the data as written although it was not. The log
+// acknowledges nothing. After a restart the cache still has the data, and the log must not build on it.
+func TestFailedSyncIsNeverTrusted(t *testing.T) {
+	t.Parallel()
+	step := testenv.Pick(len(ways), 1) // by default, the ways take turns
+	for i, way := range ways {
+		for _, effect := range []vfs.Effect{vfs.Fail, vfs.Drop} {
+			n := 1 + i%step
+			for failSync(t, way, n, effect) {
+				n += step
+			}
+			if n < 20 {
+				t.Errorf("%v: the run has fewer than %d syncs", way, n)
+			}
+		}
+	}
+}
+
+// failSync makes the nth sync of a run fail, and reports whether there was one.
+func failSync(t *testing.T, way way, n int, effect vfs.Effect) (reached bool) {
+	t.Helper()
+	w, syncs, spare := newWorld(), 0, false
+	way.set(&w.cfg)
+	w.fault.Before(func(o vfs.Op, _ string) {
+		if o == vfs.OpSync {
+			syncs++
+			spare = spare || (syncs == n && preparing())
+		}
+	})
+	w.fault.Inject(vfs.OpSync, n, effect, syscall.EIO)
+	err := w.script(4)
+	w.fault.Before(nil)
+	var want error
+	if reached = w.fault.Injected() > 0; reached && !spare {
+		want = syscall.EIO
+	}
+	if !errors.Is(err, want) {
+		t.Fatalf("%v, sync %d: %v, want %v", way, n, err, want)
+	}
+	if !reached {
+		return false
+	}
+	if err := w.restartsWhole(); err != nil {
+		t.Fatalf("%v, sync %d failed (%v), then: %v", way, n, effect, err)
+	}
+	return true
+}
+
+// restartsWhole restarts the process, writes, and checks that all acknowledged writes survive a reboot.
+func (w *world) restartsWhole() error {
+	w.mem.Kill()
+	if err := w.short(); err != nil {
+		return err
+	}
+	return errors.Join(w.groups[0].err, w.survives(w.mem.Crash(vfs.LoseAll())))
+}
+
+// roomyWorld returns an open log whose segment has room for many batches, and counts how often it asks for space.
+func roomyWorld(t *testing.T, way way) (w *world, asked *int) {
+	t.Helper()
+	w, asked = newWorldOf(1), new(int)
+	way.set(&w.cfg)
+	w.cfg.SegmentBytes = 16 * pageBytes
+	if err := w.short(); err != nil {
+		t.Fatal(err)
+	}
+	w.log.FreeSpares()
+	w.log.OnFullDisk(func() bool {
+		*asked++
+		return *asked < 10
+	})
+	return w, asked
+}
+
+// A thin volume or NFS takes every write, and reports at the sync that it had no room. Freeing space does not bring the data back.
+func TestFullDiskAtTheSyncStopsTheLog(t *testing.T) {
+	t.Parallel()
+	for _, way := range ways {
+		for _, size := range []int{100, 20 * pageBytes} { // within a segment, and at its end
+			w, asked := roomyWorld(t, way)
+			w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.ENOSPC)
+			g := w.groups[0]
+			g.append(1, size)
+			w.pump()
+			if !errors.Is(g.err, ErrPoisoned) || !errors.Is(g.err, syscall.ENOSPC) || *asked > 0 {
+				t.Errorf("%v, %d bytes: %v, after asking for space %d times; want a stop at once", way, size, g.err, *asked)
+			}
+			if err := w.restartsWhole(); err != nil {
+				t.Errorf("%v, %d bytes: %v", way, size, err)
+			}
+		}
+	}
+}
+
+// A disk that refuses a write has lost nothing, whether the write is a step of its own or a part of the sync.
+func TestFullDiskBeforeTheSyncDoesNotStopTheLog(t *testing.T) {
+	t.Parallel()
+	for _, way := range []way{{BackendDirect, WritesBuffered}, {BackendDirect, WritesDirect}} {
+		w, asked := roomyWorld(t, way)
+		w.fault.Inject(vfs.OpWrite, 1, vfs.Short, syscall.ENOSPC)
+		w.groups[0].append(1, 3*pageBytes)
+		w.pump()
+		if err := errors.Join(w.groups[0].err, w.survives(w.mem.Crash(vfs.LoseAll()))); err != nil || *asked != 1 {
+			t.Fatalf("%v: %v, after asking for space %d times", way, err, *asked)
+		}
+		w.fault.Inject(vfs.OpWrite, 1, vfs.Short, syscall.ENOSPC)
+		w.fault.Inject(vfs.OpTruncate, 1, vfs.Fail, syscall.ENOSPC)
+		if err := errors.Join(w.close(), w.survives(w.mem.Crash(vfs.LoseAll()))); err != nil || w.fault.Injected() != 3 {
+			t.Errorf("%v, at the close: %v, after %d faults", way, err, w.fault.Injected())
+		}
+	}
+}
+
+// The reclaimer frees space to write its mark again, but never to repeat the sync of the mark's directory.
+func TestFullDiskAtTheDirectorySyncStopsTheLog(t *testing.T) {
+	t.Parallel()
+	w, asked := roomyWorld(t, ways[0])
+	ofMark := false
+	w.fault.Before(func(_ vfs.Op, name string) { ofMark = name == w.cfg.Dir })
+	once := true
+	w.fault.InjectIf(vfs.OpSyncDir, func() bool {
+		fails := ofMark && once
+		once = once && !fails
+		return fails
+	}, vfs.Fail, syscall.ENOSPC)
+	g := w.groups[0]
+	for range 10 {
+		g.append(1, 8*pageBytes)
+		g.purge(1)
+		w.pump()
+	}
+	if !errors.Is(g.err, syscall.ENOSPC) || *asked > 0 || w.log.Stats().ReclaimedSegments > 0 {
+		t.Errorf("%v, after asking for space %d times: %+v", g.err, *asked, w.log.Stats())
+	}
+}
+
+// rereading is a file system whose Reread only returns an error.
+type rereading struct {
+	vfs.FS
+	err error
+}
+
+func (r rereading) Reread(string) error { return r.err }
+
+// A write that fails in the background after its process has ended is reported to the sync in Reread, and to no later one.
+func TestFailedRereadFailsOpen(t *testing.T) {
+	t.Parallel()
+	w, _ := roomyWorld(t, ways[0])
+	w.mem.Kill()
+	if _, err := w.openLog(rereading{w.mem, syscall.EIO}); !errors.Is(err, syscall.EIO) {
+		t.Errorf("Open: %v, want EIO", err)
+	}
+}
+
+// Where the cache can't be dropped, Open makes what it reads durable by writing it again.
+func TestOpenRewritesWithoutReread(t *testing.T) {
+	t.Parallel()
+	w, _ := roomyWorld(t, ways[0])
+	tail := place{fs: w.mem, cfg: w.cfg}.tail(t)
+	w.mem.Kill()
+	w.fault = vfs.NewFault(rereading{w.mem, errors.ErrUnsupported})
+	w.fault.SetFree(1)
+	rewritten := false
+	w.fault.Before(func(o vfs.Op, name string) {
+		rewritten = rewritten || (o == vfs.OpWrite && name == tail && within("(*scan).settle"))
+	})
+	if err := w.open(); err != nil || !rewritten {
+		t.Errorf("Open: %v; the last batch was rewritten: %v", err, rewritten)
+	}
+}
+
+// A disk destroys the page that it is writing, with many acknowledged batches in it. The log can't prevent that, but must warn.
+func TestDestroyedLastPageIsAWarning(t *testing.T) {
+	t.Parallel()
+	for _, garbage := range []float64{0, 1} {
+		w, _ := roomyWorld(t, way{BackendDirect, WritesDirect})
+		g := w.groups[0]
+		for w.log.Stats().BytesWritten < pageBytes*3/2 {
+			g.append(1, 20)
+			w.pump()
+		}
+		acknowledged := g.last()
+		var left *vfs.Mem
+		w.fault.Before(func(o vfs.Op, _ string) {
+			if o == vfs.OpSync && left == nil {
+				left = w.mem.Crash(vfs.Crash{DestroyPage: 1, Garbage: garbage})
+			}
+		})
+		g.append(1, 20)
+		w.pump()
+
+		var warnings strings.Builder
+		w.cfg.Logger = slog.New(slog.NewTextHandler(&warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		l, err := w.openLog(left)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, state := openGroup(t, l, 0, func(uint64, error) {})
+		if len(state.Frames) > int(acknowledged)-5 || !strings.Contains(warnings.String(), "acknowledged entries are lost") {
+			t.Errorf("garbage %v: %d of %d entries are left, and the warnings are %q", garbage, len(state.Frames), acknowledged, &warnings)
+		}
+		mustClose(t, l)
+	}
+}
+
+// A failed sync leaves records only in the cache, which may lose them at any time. Open makes durable
+// what it has verified, also if the disk is too full to write anything that it already holds.
+func TestOpenKeepsWhatItHasReadFromTheCache(t *testing.T) {
+	t.Parallel()
+	for _, free := range []int64{0, 1} { // unknown, and nearly none
+		w, _ := roomyWorld(t, ways[0])
+		w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+		w.groups[0].append(1, 3*pageBytes)
+		w.pump()
+		tail := place{fs: w.mem, cfg: w.cfg}.tail(t)
+		w.fault.SetFree(free)
+		w.fault.Before(func(o vfs.Op, name string) {
+			if o == vfs.OpSyncDir && name == filepath.Dir(tail) { // after the scan
+				if err := w.mem.Reread(tail); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		if err := w.restartsWhole(); err != nil {
+			t.Errorf("%d bytes free: %v", free, err)
+		}
+	}
+}
