@@ -3,9 +3,12 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 
@@ -54,60 +57,232 @@ func (w *noiseWriter) submit(t *testing.T, count, size int) {
 	}
 }
 
-// A busy log, which syncs through io_uring where there is one, keeps its acknowledged writes when the power fails.
-func TestExt4PowerCutOfABusyLog(t *testing.T) {
-	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.New(t, testenv.DiskDir(t), "disk", 96<<20) })
+// write submits frames and waits until they are durable.
+func (w *noiseWriter) write(t *testing.T, count, size int) error {
+	t.Helper()
+	w.submit(t, count, size)
+	return w.wait(w.seq)
 }
+
+// A busy log, which syncs through io_uring where there is one, keeps its acknowledged writes when the
+// power of a disk with a volatile cache fails.
+func TestExt4PowerCutOfABusyLog(t *testing.T) { powerCutOfABusyLog(t, loopdisk.Make, 96<<20) }
 
 func TestXFSPowerCutOfABusyLog(t *testing.T) {
-	powerCutOfABusyLog(t, func(t *testing.T) *loopdisk.Disk { return disktest.NewXFS(t, testenv.DiskDir(t), "disk", 320<<20) })
+	disktest.NeedXFS(t)
+	powerCutOfABusyLog(t, loopdisk.MakeXFS, 320<<20)
 }
 
-func powerCutOfABusyLog(t *testing.T, newDisk func(*testing.T) *loopdisk.Disk) {
+// busyDisk is a disk with a volatile cache, and the log on it.
+type busyDisk struct {
+	*loopdisk.Cached
+	cfg          Config
+	acknowledged codec.Index
+}
+
+func newBusyDisk(t *testing.T, format loopdisk.Format, bytes int64, way way) *busyDisk {
+	t.Helper()
+	d := &busyDisk{Cached: disktest.NewCached(t, format, testenv.DiskDir(t), bytes)}
+	d.cfg = testConfig(filepath.Join(d.Dir, "node"))
+	d.cfg.SegmentBytes, d.cfg.Node = staggeredBytesMin, 2
+	way.set(&d.cfg)
+	return d
+}
+
+// lost opens the log, and returns an error if it lacks acknowledged entries.
+func (d *busyDisk) lost(t *testing.T) error {
+	t.Helper()
+	l, err := Open(d.cfg)
+	if err != nil {
+		return err
+	}
+	defer mustClose(t, l)
+	if held := newNoiseWriter(t, l).last; held < d.acknowledged {
+		return fmt.Errorf("%d entries, %d were acknowledged: %w", held, d.acknowledged, codec.ErrCorrupt)
+	}
+	return nil
+}
+
+// writeAndCut writes to a log, cuts the power and turns it on again. Each round has another length.
+func (d *busyDisk) writeAndCut(t *testing.T, l *Log, round int) {
+	t.Helper()
+	w := newNoiseWriter(t, l)
+	for range 60 - 9*round {
+		if err := w.write(t, 8, 900); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d.acknowledged = w.last
+	if round%2 == 1 { // the cut meets a write
+		w.submit(t, 8, 900)
+	}
+	cutErr := d.Cut()
+	if closeErr := l.Close(); cutErr != nil || closeErr == nil {
+		t.Fatalf("cut: %v; the log closed with %v, want an error", cutErr, closeErr)
+	}
+	runtime.GC() // tidwall/wal leaves its file to the collector if the sync in its Close fails
+
+	// Any program on this machine may sync all disks just before the cut. The control run shows that cuts lose data.
+	if err := d.PowerOn(); err != nil && !errors.Is(err, loopdisk.ErrNothingTaken) {
+		t.Fatal(err)
+	}
+}
+
+const busyRounds = 6
+
+func powerCutOfABusyLog(t *testing.T, format loopdisk.Format, bytes int64) {
 	cuts := 0
 	for _, way := range append(ways, way{BackendDirect, WritesNoIOUring}) {
 		t.Run(way.String(), func(t *testing.T) {
-			disk := newDisk(t)
-			cfg := testConfig(filepath.Join(disk.Dir, "node"))
-			cfg.SegmentBytes, cfg.Node = staggeredBytesMin, 2
-			way.set(&cfg)
-			acknowledged := codec.Index(0)
-			for round := range 6 {
-				l, err := Open(cfg)
+			disk := newBusyDisk(t, format, bytes, way)
+			for round := range busyRounds {
+				l, err := Open(disk.cfg)
 				if err != nil {
 					t.Fatal(err)
 				}
-				w := newNoiseWriter(t, l)
-				if w.last < acknowledged {
-					t.Errorf("after cut %d: %d entries, %d were acknowledged", round, w.last, acknowledged)
-				}
-				for range 60 - 9*round {
-					w.submit(t, 8, 900)
-					if err := w.wait(w.seq); err != nil {
-						t.Fatal(err)
-					}
-				}
-				acknowledged = w.last
+				disk.writeAndCut(t, l, round)
+				cuts++
 				direct := way.writes == WritesDirect
-				if s := l.Stats(); s.DirectWrites != direct || way.writes == WritesNoIOUring && s.RingSyncs > 0 {
+				if s := l.Stats(); s.DirectWrites != direct || (way.writes == WritesNoIOUring && s.RingSyncs > 0) {
 					t.Errorf("direct writes: %v, want %v; %d syncs through io_uring", s.DirectWrites, direct, s.RingSyncs)
 				}
 				syncsCounted.add(Stats{}, l.Stats())
-				if round%2 == 1 { // the cut meets a write
-					w.submit(t, 8, 900)
+				if err := disk.lost(t); err != nil {
+					t.Fatalf("after cut %d: %v", round, err)
 				}
-				cutErr := disk.Cut()
-				if closeErr := l.Close(); cutErr != nil || closeErr == nil {
-					t.Fatalf("cut: %v; the log closed with %v, want an error", cutErr, closeErr)
-				}
-				if err := disk.PowerOn(); err != nil {
-					t.Fatal(err)
-				}
-				cuts++
 			}
 		})
 	}
 	t.Logf("%d power cuts", cuts)
+}
+
+// The control run: without syncs, the same cuts must lose acknowledged writes. The writes are direct
+// and stay within one preallocated segment, so they reach the device, and only its cache can lose them.
+func TestControlPowerCutOfABusyLogWithoutSyncs(t *testing.T) {
+	disk := newBusyDisk(t, loopdisk.Make, 96<<20, way{BackendDirect, WritesDirect})
+	disk.cfg.SegmentBytes, disk.cfg.Node = 8<<20, 1
+	for round := range busyRounds {
+		fsys := vfs.NewFault(vfs.OS{})
+		l, err := OpenSimulation(disk.cfg, Simulation{FS: fsys, Random: rand.NewChaCha8([32]byte{})})
+		if err != nil || !l.Stats().DirectWrites {
+			t.Fatalf("%v; want a log with direct writes", err)
+		}
+		fsys.InjectIf(vfs.OpSync, func() bool { return true }, vfs.Ignore, nil)
+		disk.writeAndCut(t, l, round)
+		if err := disk.lost(t); errors.Is(err, codec.ErrCorrupt) {
+			t.Logf("without syncs, cut %d shows: %v", round, err)
+			return
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Error("a log without syncs has lost nothing, so these power cuts can't show a missing sync")
+}
+
+// The pool of a thin volume is full for a moment, so that a sync fails. The log stops although it could
+// free space, and is opened again with the failed pages still in the cache. All that it acknowledges
+// survives a reboot. Newer kernels than Linux 6.12 forgive more here; see .ci/on-kernel.
+func TestFailedSyncOnAThinVolume(t *testing.T) {
+	for _, way := range ways {
+		t.Run(way.String(), func(t *testing.T) {
+			disk, pool := disktest.NewThin(t, t.TempDir(), 32<<20)
+			cfg := testConfig(filepath.Join(disk.Dir, "node"))
+			cfg.SegmentBytes = 1 << 20
+			way.set(&cfg)
+			// run opens the log and lets work write to it. It returns the number of entries that the log had.
+			run := func(work func(*Log, *noiseWriter)) codec.Index {
+				l, err := Open(cfg)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer l.Close()
+				w := newNoiseWriter(t, l)
+				held := w.last
+				work(l, w)
+				return held
+			}
+			var acknowledged codec.Index
+			run(func(l *Log, w *noiseWriter) {
+				// A direct write meets the full pool before any sync, and may be repeated once there is room.
+				l.OnFullDisk(func() bool { return way.writes != WritesDirect && pool.Free() })
+				pool.Fill(t)
+				for w.write(t, 1, 200_000) == nil {
+					if acknowledged = w.last; acknowledged > 40 {
+						t.Error("the log goes on after a failed sync")
+						return
+					}
+				}
+			})
+			pool.Free()
+			held := run(func(_ *Log, w *noiseWriter) {
+				if w.last < acknowledged {
+					t.Errorf("after the restart: %d entries, %d were acknowledged", w.last, acknowledged)
+				}
+				if err := errors.Join(w.write(t, 3, 5000), w.write(t, 3, 5000)); err != nil {
+					t.Fatal(err)
+				}
+			})
+			runtime.GC() // as after a power cut
+			if err := errors.Join(disk.Unmount(), disk.Mount()); err != nil {
+				t.Fatal(err)
+			}
+			if got := run(func(*Log, *noiseWriter) {}); got != held+6 {
+				t.Errorf("after the reboot: %d entries, %d were acknowledged", got, held+6)
+			}
+		})
+	}
+}
+
+// On XFS, a segment that shares its blocks with a copy needs room to be overwritten. A full disk then
+// refuses the request that both writes and syncs, and the log must free space and go on.
+func TestXFSFullBeforeADirectWrite(t *testing.T) {
+	disk := disktest.NewXFS(t, testenv.DiskDir(t), "disk", 320<<20)
+	cfg := testConfig(filepath.Join(disk.Dir, "node"))
+	cfg.SegmentBytes, cfg.Node, cfg.Writes = 8<<20, 1, WritesDirect
+	l, err := OpenSimulation(cfg, Simulation{FS: vfs.OS{}, Random: rand.NewChaCha8([32]byte{}), Manual: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, l)
+	w := newNoiseWriter(t, l)
+	if err := loopdisk.Run("cp", "--reflink=always", segmentName(segmentFolderOf(&cfg), 1), filepath.Join(disk.Dir, "copy")); err != nil {
+		t.Skip("SKIPPED: no reflinks:", err)
+	}
+	old := filepath.Join(disk.Dir, "old")
+	if err := allocate(old, 32<<20); err != nil {
+		t.Fatal(err)
+	}
+	fillAtOnce(disk.Dir)
+	asked := false
+	l.OnFullDisk(func() bool {
+		first := !asked
+		asked = true
+		return first && os.Truncate(old, 0) == nil // XFS would free a deleted file in the background
+	})
+	w.submit(t, 1, 4<<20)
+	l.Pump()
+	if err := w.wait(w.seq); err != nil || !asked {
+		t.Errorf("%v; the log has asked for space: %v", err, asked)
+	}
+}
+
+// allocate creates a file with blocks for so many bytes.
+func allocate(name string, bytes int64) error {
+	f, err := os.Create(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return syscall.Fallocate(int(f.Fd()), 0, 0, bytes)
+}
+
+// fillAtOnce fills the disk of a directory without writing to it.
+func fillAtOnce(dir string) {
+	for n, piece := 0, int64(1<<30); piece >= 4096; n++ {
+		if allocate(filepath.Join(dir, fmt.Sprint("ballast", n)), piece) != nil {
+			piece /= 4
+		}
+	}
 }
 
 // tmpfs accepts O_DIRECT since Linux 6.6, but has nothing behind its cache.
@@ -132,14 +307,6 @@ func TestNoDirectWritesOnTmpfs(t *testing.T) {
 // When another program fills a large disk at once, a log with tidwall/wal still asks for room before a write fails.
 func TestExt4FilledAtOnce(t *testing.T) {
 	disk := disktest.New(t, testenv.DiskDir(t), "disk", 1500<<20)
-	allocate := func(name string, bytes int64) error {
-		f, err := os.Create(filepath.Join(disk.Dir, name))
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		return syscall.Fallocate(int(f.Fd()), 0, 0, bytes)
-	}
 	cfg := testConfig(filepath.Join(disk.Dir, "node"))
 	cfg.Backend, cfg.SegmentBytes = BackendTidwall, SegmentBytesDefault
 	l, err := Open(cfg)
@@ -147,7 +314,7 @@ func TestExt4FilledAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer mustClose(t, l)
-	if err := allocate("old", 8<<20); err != nil {
+	if err := allocate(filepath.Join(disk.Dir, "old"), 8<<20); err != nil {
 		t.Fatal(err)
 	}
 	l.OnFullDisk(func() bool {
@@ -156,14 +323,11 @@ func TestExt4FilledAtOnce(t *testing.T) {
 	})
 	w := newNoiseWriter(t, l)
 	for i := range 75 {
-		w.submit(t, 1, 20_000)
-		if err := w.wait(w.seq); err != nil {
+		if err := w.write(t, 1, 20_000); err != nil {
 			t.Fatalf("write %d: %v", i+1, err)
 		}
-		for n, piece := 0, int64(1<<30); i == 1 && piece >= 4096; n++ {
-			if allocate(fmt.Sprint("ballast", n), piece) != nil {
-				piece /= 4
-			}
+		if i == 1 {
+			fillAtOnce(disk.Dir)
 		}
 	}
 	if _, err := os.Stat(filepath.Join(disk.Dir, "old")); err == nil {

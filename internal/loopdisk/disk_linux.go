@@ -56,12 +56,14 @@ func MakeXFS(file, dir string, bytes int64) (*Disk, error) {
 }
 
 // Make creates an ext4 file system of the given size in a new file, and the directory for it. It doesn't mount it.
-func Make(file, dir string, bytes int64) (*Disk, error) {
+func Make(file, dir string, bytes int64) (*Disk, error) { return makeExt4(file, dir, bytes) }
+
+func makeExt4(file, dir string, bytes int64, options ...string) (*Disk, error) {
 	if err := create(file, dir, bytes); err != nil {
 		return nil, err
 	}
 	// Reserve no blocks for root, or nodes that run as root would find room on a full disk.
-	return &Disk{File: file, Dir: dir}, Run("mkfs.ext4", "-q", "-F", "-m", "0", file)
+	return &Disk{File: file, Dir: dir}, Run("mkfs.ext4", append(options, "-q", "-F", "-m", "0", file)...)
 }
 
 // Mount mounts the file system through a loop device that is freed with the mount. ext4's journal commits only every
@@ -115,11 +117,17 @@ func (d *Disk) Cut() error {
 		err = nil
 	}
 	if err == nil {
-		if err = unix.IoctlSetPointerInt(int(dir.Fd()), ext4Shutdown, noLogFlush); err != nil {
-			err = fmt.Errorf("EXT4_IOC_SHUTDOWN of %s: %w", d.Dir, err)
-		}
+		err = shutDown(dir)
 	}
 	return errors.Join(err, dir.Close())
+}
+
+// shutDown stops the file system of a directory.
+func shutDown(dir *os.File) error {
+	if err := unix.IoctlSetPointerInt(int(dir.Fd()), ext4Shutdown, noLogFlush); err != nil {
+		return fmt.Errorf("EXT4_IOC_SHUTDOWN of %s: %w", dir.Name(), err)
+	}
+	return nil
 }
 
 // PowerOn mounts the file system again, as it was on the disk, and checks that the cut removed unsynced data. If it

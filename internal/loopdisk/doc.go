@@ -8,6 +8,8 @@
 //     of write and fsync, that happened in 45 of 400 cuts: jbd2 takes a transaction that is neither running nor
 //     being committed, because the journal was aborted, for one that is on the disk. So writes that are confirmed
 //     during a cut prove nothing.
-//   - The file keeps everything that ext4 passed to the device without a flush, which a disk with a cache of its
-//     own may lose.
+//   - A [Disk] keeps everything that ext4 passed to the device without a flush, which a disk with a cache of its
+//     own may lose. [Cached] has such a cache.
+//
+// [Disk.Thin] makes a disk whose syncs can fail while its file system goes on.
 package loopdisk
