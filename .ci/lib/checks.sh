@@ -38,6 +38,28 @@ root_tests() {
     summarized -C "$1" -tags root -run "$2" .
 }
 
+# older_kernel runs the power cuts and the failed syncs on Linux 6.12, the kernel of Debian 13. Its ext4
+# loses pages that are written again after a failed sync, which newer kernels keep.
+older_kernel() {
+    local what="power cuts and failed syncs on Linux 6.12" need
+    if [ "$(uname -sm)" != "Linux x86_64" ]; then
+        left_out "$what (not Linux on x86-64)"
+        return
+    fi
+    for need in qemu-system-x86_64:qemu-system-x86 busybox:busybox mkfs.ext4:e2fsprogs mkfs.xfs:xfsprogs losetup:mount; do
+        if ! ensure "${need%:*}" "${need#*:}"; then
+            left_out "$what (no ${need%:*})"
+            return
+        fi
+    done
+    if ! unpack_kernel 6.12 "$scratch/kernel"; then
+        left_out "$what (no package of that kernel)"
+        return
+    fi
+    summarized -tags root -count 1 -p 1 -timeout 15m -exec "$PWD/.ci/on-kernel $scratch/kernel" \
+        -run 'PowerCutOfABusyLog|FailedSyncOnAThinVolume' ./wal ./wal/snapshot
+}
+
 # module FILE lints and tests a nested module. A second module file in a folder, NAME.mod, is for the
 # same code with other versions and the build tag NAME.
 module() {

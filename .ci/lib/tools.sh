@@ -42,3 +42,12 @@ ensure_promtool() {
     fi
     have promtool
 }
+
+# unpack_kernel VERSION FOLDER unpacks Debian's newest kernel of a version, such as 6.12, into a new
+# folder. Installing it would change how this machine boots.
+unpack_kernel() {
+    local package
+    apt_ready || return 1
+    package=$(apt-cache search --names-only "^linux-image-${1//./\\.}\\.[0-9]+.*-cloud-amd64(-unsigned)?\$" | cut -d ' ' -f 1 | sort -V | tail -n 1)
+    [ "$package" ] && mkdir "$2" && (cd "$2" && apt_get download "$package" && dpkg-deb -x ./*.deb .)
+}

@@ -81,6 +81,8 @@ func (t *tree) engineChecks(commit int) []check {
 	checks := []check{
 		{name: "upgrades", command: "upgrades", required: anyOf(engine, below("cluster_benchmark/upgrade/"))},
 		{name: "certified SHA-256", command: "certified_hash", touched: filesOf("wal/snapshot")},
+		{name: "Linux 6.12", command: "older_kernel",
+			touched: anyOf(filesOf("wal"), filesOf("wal/snapshot"), filesOf("wal/vfs"), below("wal/internal/", "internal/loopdisk/", ".ci/on-kernel"))},
 		{name: "invariants", command: "invariants", required: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica")),
 			affected: t.sourcesOf("engine/simulation")},
 	}
