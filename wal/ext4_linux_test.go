@@ -3,6 +3,7 @@
 package wal
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -121,8 +122,13 @@ func (d *busyDisk) writeAndCut(t *testing.T, l *Log, round int) {
 		t.Fatalf("cut: %v; the log closed with %v, want an error", cutErr, closeErr)
 	}
 	runtime.GC() // tidwall/wal leaves its file to the collector if the sync in its Close fails
+	powerOn(t, d.Cached)
+}
 
-	// Any program on this machine may sync all disks just before the cut. The control run shows that cuts lose data.
+// powerOn accepts a cut that took nothing, since any program on this machine may have synced all
+// disks just before it. The control run shows that cuts lose data.
+func powerOn(t *testing.T, d *loopdisk.Cached) {
+	t.Helper()
 	if err := d.PowerOn(); err != nil && !errors.Is(err, loopdisk.ErrNothingTaken) {
 		t.Fatal(err)
 	}
@@ -177,6 +183,31 @@ func TestControlPowerCutOfABusyLogWithoutSyncs(t *testing.T) {
 		}
 	}
 	t.Error("a log without syncs has lost nothing, so these power cuts can't show a missing sync")
+}
+
+// One request that writes and syncs flushes the disk's cache. A log avoids io_uring after a slow
+// request, so on a busy machine its power cuts may miss that path. A new Syncer always takes it.
+func TestPowerCutAfterAnOverwrite(t *testing.T) {
+	disk := disktest.NewCached(t, loopdisk.Make, testenv.DiskDir(t), 16<<20)
+	name, page := filepath.Join(disk.Dir, "file"), vfs.Aligned(pageBytes)
+	if err := errors.Join(writeAtomic(vfs.OS{}, name, page), vfs.OS{}.SyncDir(disk.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	f, err := vfs.OS{}.OpenFile(name, os.O_RDWR|vfs.Direct, filePerm)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var syncer vfs.Syncer
+	copy(page, "synced")
+	err = syncer.Overwrite(f, page, 0)
+	t.Logf("through io_uring: %v", syncer.HasRing())
+	if err := errors.Join(err, syncer.Close(), f.Close(), disk.Cut()); err != nil {
+		t.Fatal(err)
+	}
+	powerOn(t, disk)
+	if got, err := os.ReadFile(name); err != nil || !bytes.Equal(got, page) {
+		t.Errorf("after the cut the file begins with %.6q, %v; want %.6q", got, err, page)
+	}
 }
 
 // The pool of a thin volume is full for a moment, so that a sync fails. The log stops although it could

@@ -57,7 +57,7 @@ older_kernel() {
         return
     fi
     summarized -tags root -count 1 -p 1 -timeout 15m -exec "$PWD/.ci/on-kernel $scratch/kernel" \
-        -run 'PowerCutOfABusyLog|FailedSyncOnAThinVolume' ./wal ./wal/snapshot
+        -run 'PowerCutOfABusyLog|PowerCutAfterAnOverwrite|FailedSyncOnAThinVolume' ./wal ./wal/snapshot
 }
 
 # module FILE lints and tests a nested module. A second module file in a folder, NAME.mod, is for the
