@@ -22,7 +22,7 @@ const root = "../.."
 // TestPlantedApplyAndBuild checks that the old text of every planted bug exists. With -planted it also compiles all of
 // them, combining those that don't overlap.
 func TestPlantedApplyAndBuild(t *testing.T) {
-	rest := planted.Load(t, root)
+	rest := planted.Load(t, root, "testdata/planted")
 	for i := range rest {
 		p := &rest[i]
 		if p.What == "" || len(p.Edits) == 0 {
@@ -64,7 +64,7 @@ func TestPlantedAreFound(t *testing.T) {
 	if *plantedFlag == "few" {
 		seeds, names = 60, plantedDefault
 	}
-	all, tried := planted.Load(t, root), 0
+	all, tried := planted.Load(t, root, "testdata/planted"), 0
 	defer func() { t.Logf("%d of %d planted bugs, each looked for in %d seeds", tried, len(all), seeds) }()
 	for _, p := range all {
 		if *plantedFlag != "all" && !slices.Contains(names, p.Name) {

@@ -75,6 +75,14 @@ func (n *node) checkChange(before *entry, next *codec.Membership) {
 	}
 }
 
+// checkAsked checks that a new leader has heard an election quorum, also if it only resumes.
+func (n *node) checkAsked(answered [nodesMax]bool) {
+	answered[positionOf(n.id)] = true
+	if !quorums.Elects(n.member.Core().Membership(), func(id codec.NodeID) bool { return answered[positionOf(id)] }) {
+		n.violate("leads without an answer from an election quorum")
+	}
+}
+
 // checkSteppedDown checks a node that has heard nobody for longer than an election timeout.
 func (n *node) checkSteppedDown() {
 	core := n.member.Core()

@@ -33,6 +33,8 @@
 // completes its writes one by one (stalls). Snapshots always arrive in a step of their own. A node
 // that is down or cut off needs no step, since it is one to which nobody talks.
 //
+// A search that outgrows its room stops, and reports up to how many steps it has tried all runs.
+//
 // Clocks move only by steps, and the search decides who campaigns. A leader's clock stands still
 // while its followers time out, as in a frozen process, unless it has a lease.
 //

@@ -9,8 +9,8 @@ import (
 )
 
 // From every state the cluster must be able to heal: if the faults end and time passes, a leader
-// commits a new entry, all members get it, and then nobody writes any more. That must work with
-// all nodes, and without any one node that the intact others can do without.
+// commits a new entry, all members get it, and then the nodes store no further epochs or floors.
+// That must work with all nodes, and without any one node that the intact others can do without.
 
 const (
 	// healRoundsMax bounds the rounds of a healing. Each is a heartbeat interval or an election, so
@@ -223,7 +223,7 @@ func (r *run) comesToRest() bool {
 		}
 		quiet++
 		for i := range r.size() {
-			// Without pre-votes, a node that stays apart stores a vote for each campaign.
+			// Only records count. Without pre-votes, a node that stays apart stores a vote for each campaign.
 			if r.disks.values[r.states[before[i]].disk].records != r.diskOf(i).records {
 				quiet = 0
 			}

@@ -12,16 +12,18 @@ const (
 	noLimit limit = iota
 	limitNoVoterHasIt
 	limitFloorLost
+	limitFloorDiverged
 	limitDiverged
 	limitDenied
 	limitEnd
 )
 
 var limitNames = [limitEnd]string{
-	limitNoVoterHasIt: "only a witness or a learner has the last entry",
-	limitFloorLost:    "a node waits for an entry whose holders were restored too",
-	limitDiverged:     "no quorum has logs that agree",
-	limitDenied:       "the leader waits for AllowReversion",
+	limitNoVoterHasIt:  "only a witness or a learner has the last entry",
+	limitFloorLost:     "a node waits for an entry whose holders were restored too",
+	limitFloorDiverged: "a node waits for an entry of a log with other entries under the same log IDs",
+	limitDiverged:      "no quorum has logs that agree",
+	limitDenied:        "the leader waits for AllowReversion",
 }
 
 // limit returns why a cluster that has failed to heal could not.
@@ -31,7 +33,7 @@ func (r *run) limit() limit {
 	}
 	// best is the greatest last entry of a node that may lead.
 	var best, ofAny codec.LogID
-	floorLost, denied := false, false
+	var floorLost, floorDiverged, denied bool
 	for i := range r.size() {
 		n := r.node(i)
 		last := r.logs.last(n.log)
@@ -40,6 +42,7 @@ func (r *run) limit() limit {
 			best = later(best, last)
 		}
 		floorLost = floorLost || r.waitsForLostEntry(i)
+		floorDiverged = floorDiverged || r.waitsForDivergedLog(i)
 		denied = denied || n.denied
 	}
 	switch {
@@ -47,6 +50,8 @@ func (r *run) limit() limit {
 		return limitNoVoterHasIt
 	case floorLost:
 		return limitFloorLost
+	case floorDiverged:
+		return limitFloorDiverged
 	case !r.hasAgreeingQuorum():
 		return limitDiverged
 	case denied && r.excusedFrom != 0:
@@ -68,6 +73,20 @@ func (r *run) waitsForLostEntry(i int) bool {
 		peerHad = peerHad || (j != i && r.everHad(holds)(idOf(j)))
 	}
 	return peerHad
+}
+
+// waitsForDivergedLog reports whether a node's floor is in a log that it can't take. The logs differ
+// only after its committed entries, so it can't tell which of them the cluster has given up.
+func (r *run) waitsForDivergedLog(i int) bool {
+	n := r.node(i)
+	for j := range r.size() {
+		theirs := r.node(j).log
+		diverged := !r.logs.reusedID(n.log, theirs).IsZero() && r.logs.shared(n.log, theirs) >= n.commit
+		if diverged && !n.floor.IsZero() && r.logs.holds(theirs, n.floor) {
+			return true
+		}
+	}
+	return false
 }
 
 func later(a, b codec.LogID) codec.LogID {

@@ -48,6 +48,8 @@ type observer struct {
 	// floors are the newest that the core was given: that of a node that went back, and an entry that
 	// a peer has committed.
 	floors [2]codec.LogID
+	// answered has the nodes that have answered a request for a vote in this life.
+	answered [nodesMax]bool
 	// notices counts those of this round that were looked at.
 	notices int
 }
@@ -107,6 +109,10 @@ func (o *observer) Stepped(in *consensus.Input, out *consensus.Output) {
 	o.readNotices()
 	o.notePromises(in, out)
 	switch in.Kind {
+	case consensus.InputMessage:
+		if in.Message.Kind == codec.MessageVoteReply {
+			o.answered[positionOf(in.Peer)] = true
+		}
 	case consensus.InputWentBack:
 		o.floors[0] = in.Log
 	case consensus.InputCommitted:
@@ -119,6 +125,7 @@ func (o *observer) Stepped(in *consensus.Input, out *consensus.Output) {
 	}
 	led := o.status.Role == consensus.Leader
 	if !led && now.Role == consensus.Leader {
+		o.n.checkAsked(o.answered)
 		o.add(fact{kind: factLeads, id: codec.LogID{Leader: now.Vote.Leader}, log: o.n.storage.written.log})
 	}
 	// A leader may commit and step down in one step. If its vote has changed, it was told the

@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// The promise for restored disks: a committed entry is never replaced if one disk still has it and
+// The promise for restored disks: a committed entry is never replaced if a voter still has it and
 // each restored node, before it first voted or acknowledged, was told that it went back or heard
 // from a node that knew the entry was committed.
 //
@@ -85,19 +85,25 @@ func (r *run) restore(i int) {
 }
 
 // excuseIfOnNoDisk excuses committed entries that all their holders have lost. A witness has only
-// their headers.
+// their headers, and a learner speaks only for those that it knows to be committed.
 func (r *run) excuseIfOnNoDisk() {
 	if !r.anyRestored() {
 		return
 	}
 	var held codec.Index
+	m := r.logs.membership(r.committed).membership
 	for i := range r.size() {
+		d := r.diskOf(i)
+		has := r.logs.shared(d.log, r.committed)
+		if !m.IsVoter(idOf(i)) {
+			has = min(has, d.commit)
+		}
 		if idOf(i) != r.cluster.witness {
-			held = max(held, r.logs.shared(r.diskOf(i).log, r.committed))
+			held = max(held, has)
 		}
 	}
 	if held < r.logs.length(r.committed) {
-		r.excuse(held+1, "no disk has that entry any more")
+		r.excuse(held+1, "no voter has that entry any more")
 	}
 }
 

@@ -1,7 +1,5 @@
 package search
 
-import "slices"
-
 // The clusters.
 var (
 	three       = cluster{first: members{voters: "123"}}
@@ -42,6 +40,10 @@ const (
 	deposed = "write2 cut12 cut23 elect1 talk13 "
 	// abandoning restores nodes 1 and 3, which go on without the entries that node 2 has committed.
 	abandoning = copied + "write2 write2 write2 settle restore1 restore3 elect1 talk13 beat1 talk13 "
+	// abandoningLater does the same to node 3 alone, and the abandoned log ends in the later leader ID.
+	abandoningLater = copied + "lapse2 elect2 talk23 write2 write2 write2 talk23 cut12 restore3 elect1 talk13 beat1 talk13 "
+	// succeeded restores node 1 after it has committed an entry as leader. Node 2 has noticed neither.
+	succeeded = backedUp + "elect1 talk13 restore1 "
 	// overwritable is figure 8 of the Raft paper: nodes 2 and 3 have different uncommitted entries
 	// at one index, of which that of node 3 is the later one. Node 2 leads again, and has begun to
 	// send its entry to node 1.
@@ -52,7 +54,7 @@ const (
 func Scenarios() []Scenario {
 	var all []Scenario
 	for effort, set := range [...][]Scenario{Seconds: ofSeconds, Minutes: ofMinutes, Hour: ofAnHour} {
-		for _, s := range slices.Clone(set) {
+		for _, s := range set {
 			s.Effort = Effort(effort)
 			all = append(all, s)
 		}
@@ -61,60 +63,85 @@ func Scenarios() []Scenario {
 }
 
 var ofSeconds = []Scenario{
+	// Elections and replication.
 	{Name: "elect", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 1}},
-	{Name: "crash", cluster: three, bounds: bounds{writes: 1, elections: 1, crashes: 1}},
-	{Name: "stall", cluster: three, bounds: bounds{writes: 1, elections: 1, stalls: 1}},
 	{Name: "term", cluster: threeByTerm, bounds: bounds{elections: 2}},
-	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 1, packets: 1}},
+	{Name: "stall", cluster: three, bounds: bounds{writes: 1, elections: 1, stalls: 1}},
+	{Name: "resend", cluster: three, start: "write2 write2 split21.1", heals: true, bounds: bounds{crashes: 1}},
+	{Name: "deposed", cluster: three, start: deposed, heals: true, bounds: bounds{crashes: 1}},
+	{Name: "truncate", cluster: fewElect, start: "write2 write2 talk12 cut12 elect3 talk34 talk13", bounds: bounds{crashes: 1}},
+	{Name: "late-answer", cluster: fewElect, start: "write2 write2 split21.1 elect3 talk34 talk23 elect2", bounds: bounds{}},
+	{Name: "packets", cluster: threeByTerm, bounds: bounds{writes: 2, packets: unlimited}},
+	{Name: "transfer", cluster: three, heals: true, bounds: bounds{writes: 1, transfers: 1}},
+
+	// Other clusters.
 	{Name: "witness", cluster: withWitness, heals: true, bounds: bounds{writes: 1, stalls: 1, crashes: 1}},
+	{Name: "witness-elect", cluster: withWitness, heals: true, bounds: bounds{writes: 1, elections: 1}},
 	{Name: "learner", cluster: withLearner, bounds: bounds{writes: 1, elections: 1}},
 	{Name: "sole-voter", cluster: soleVoter, heals: true, bounds: bounds{writes: 1, crashes: 1, stalls: 1}},
-	{Name: "few-commit", cluster: fewCommit, bounds: bounds{writes: 1, elections: 1}},
-	{Name: "few-elect", cluster: fewElect, bounds: bounds{writes: 1, elections: 1}},
+	{Name: "few-commit", cluster: fewCommit, heals: true, bounds: bounds{writes: 1}},
+	{Name: "few-elect", cluster: fewElect, heals: true, bounds: bounds{writes: 1}},
+
+	// Changes of the membership, and snapshots.
 	{Name: "shrink", cluster: shrinking, heals: true, bounds: bounds{changes: 1}},
 	{Name: "shrink-elect", cluster: shrinking, bounds: bounds{changes: 1, elections: 1}},
 	{Name: "shrink-early", cluster: shrinking, start: "elect1 split13.4", bounds: bounds{changes: 1}},
 	{Name: "part", cluster: parting, heals: true, bounds: bounds{changes: 1, crashes: 1, splits: 1}},
-	{Name: "resend", cluster: three, start: "write2 write2 split21.1", heals: true, bounds: bounds{crashes: 1}},
-	{Name: "witness-elect", cluster: withWitness, heals: true, bounds: bounds{writes: 1, elections: 1}},
-	{Name: "late-answer", cluster: fewElect, start: "write2 write2 split21.1 elect3 talk34 talk23 elect2", bounds: bounds{}},
-	{Name: "late-snapshot", cluster: three, start: lagging + "snapshot2 talk23 cut23 beat2 write2", bounds: bounds{ticks: 2}},
-	{Name: "read-early", cluster: three, start: "write2 talk12 elect1 split13.4", bounds: bounds{reads: 1}},
-	{Name: "read-learner", cluster: withLearner, start: "elect1 talk13", bounds: bounds{reads: 1}},
-	{Name: "lease-transfer", cluster: withLeases, bounds: bounds{transfers: 1, reads: 1, splits: 1}},
-	{Name: "lease-forget", cluster: withLeases, start: "forget1 forget3", bounds: bounds{elections: 1, reads: 1}},
-	{Name: "lease-early", cluster: withLeases, start: "write2 talk12 timeout campaign1 split13.2 split13.2 stall3 talk13 beat1", bounds: bounds{reads: 1}},
-	{Name: "lease-late-answer", cluster: withLeases, start: "beat2 split21.1 timeout", bounds: bounds{elections: 1, reads: 1, splits: 1}},
-	{Name: "lease-late-transfer", cluster: withLeases, start: "transfer21 timeout lane21.2 split12.1", bounds: bounds{reads: 1, splits: 1}},
 	{Name: "grow", cluster: growing, heals: true, bounds: bounds{changes: 2, crashes: 1}},
 	{Name: "grow-witness", cluster: growingByWitness, heals: true, bounds: bounds{changes: 2, purges: 1}},
 	{Name: "move", cluster: moving, heals: true, bounds: bounds{changes: 1, elections: 1}},
 	{Name: "replace", cluster: replacing, bounds: bounds{changes: 1}},
 	{Name: "snapshot", cluster: three, start: lagging, heals: true, bounds: bounds{purges: 1, writes: 1, ticks: 1}},
-	{Name: "transfer", cluster: three, heals: true, bounds: bounds{writes: 1, transfers: 1}},
+	{Name: "late-snapshot", cluster: three, start: lagging + "snapshot2 talk23 cut23 beat2 write2", bounds: bounds{ticks: 2}},
+
+	// Reads.
 	{Name: "read", cluster: three, bounds: bounds{writes: 1, elections: 1, reads: 1}},
+	{Name: "read-early", cluster: three, start: "write2 talk12 elect1 split13.4", bounds: bounds{reads: 1}},
+	{Name: "read-learner", cluster: withLearner, start: "elect1 talk13", bounds: bounds{reads: 1}},
 	{Name: "lease", cluster: withLeases, bounds: bounds{elections: 1, reads: 1, ticks: 1}},
-	{Name: "restore", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 1, restores: 1}},
-	{Name: "restore-backup", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
-	{Name: "restore-restart", cluster: three, start: copied + lagging + "beat2 talk12 restore2", bounds: bounds{elections: 1, closes: 1}},
-	{Name: "restore-two", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
-	{Name: "restore-witness", cluster: withWitness, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
+	{Name: "lease-early", cluster: withLeases, start: "write2 talk12 timeout campaign1 split13.2 split13.2 stall3 talk13 beat1", bounds: bounds{reads: 1}},
+	{Name: "lease-forget", cluster: withLeases, start: "forget1 forget3", bounds: bounds{elections: 1, reads: 1}},
+	{Name: "lease-transfer", cluster: withLeases, bounds: bounds{transfers: 1, reads: 1, splits: 1}},
+	{Name: "lease-late-answer", cluster: withLeases, start: "beat2 split21.1 timeout", bounds: bounds{elections: 1, reads: 1, splits: 1}},
+	{Name: "lease-late-transfer", cluster: withLeases, start: "transfer21 timeout lane21.2 split12.1", bounds: bounds{reads: 1, splits: 1}},
+
+	// Restored disks.
 	{Name: "restore-pair", cluster: two, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "restore-two", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
+	{Name: "restore-restart", cluster: three, start: copied + lagging + "beat2 talk12 restore2", bounds: bounds{elections: 1, closes: 1}},
+	{Name: "restore-deposed", cluster: three, start: succeeded, bounds: bounds{writes: 1, reads: 1}},
+	{Name: "restore-winner", cluster: three, start: backedUp + "elect1 split13.4 restore1", bounds: bounds{elections: 1}},
+	{Name: "restore-holder", cluster: three, start: backedUp + lagging + "restore1", bounds: bounds{elections: 1}},
+	{Name: "restore-candidate", cluster: three, start: "backup1 settle " + lagging + "restore1", bounds: bounds{elections: 1}},
+	{Name: "restore-voter", cluster: threeByTerm, start: backedUp + lagging + "restore1 split13.1", bounds: bounds{elections: 1}},
+	{Name: "restore-late", cluster: three, start: copied + "elect1 talk13 beat1 talk13 restore1", bounds: bounds{writes: 1}},
+	{Name: "restore-denial", cluster: three, start: "copy1 stall2 write2 talk12 restore1", heals: true, bounds: bounds{writes: 1}},
+
+	// Logs that a cluster has given up.
+	{Name: "forked", cluster: three, start: copied + "write2 elect3 talk13 restore1 talk12", heals: true, bounds: bounds{closes: 1}},
+	{Name: "reused", cluster: three, start: "backup2 wait2 talk12 write2 split21.1 restore2 wait2 talk23", heals: true, bounds: bounds{writes: 2, ticks: 1}},
 	{Name: "abandoned", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 1}},
-	{Name: "deposed", cluster: three, start: deposed, heals: true, bounds: bounds{crashes: 1}},
+	{Name: "abandoned-later", cluster: three, start: abandoningLater + "close1 close3", heals: true, bounds: bounds{closes: 1}},
+	{Name: "abandoned-later-witness", cluster: withWitness, start: abandoningLater + "close1 close3", heals: true, bounds: bounds{closes: 1}},
 }
 
 var ofMinutes = []Scenario{
-	{Name: "crash-heal", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 1, crashes: 1}},
+	{Name: "crash", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 1, crashes: 1}},
+	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 1, packets: 1}},
 	{Name: "elect-twice", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 2}},
 	{Name: "close", cluster: three, heals: true, bounds: bounds{writes: 1, closes: 2}},
-	{Name: "packets", cluster: threeByTerm, bounds: bounds{writes: 1, transfers: 1, packets: unlimited}},
 	{Name: "term-crash", cluster: threeByTerm, bounds: bounds{elections: 2, crashes: 1}},
 	{Name: "snapshot-elect", cluster: three, start: lagging, heals: true, bounds: bounds{purges: 2, elections: 1}},
 	{Name: "witness-snapshot", cluster: withWitness, start: lagging, heals: true, bounds: bounds{purges: 1, elections: 1, crashes: 1}},
 	{Name: "move-crash", cluster: moving, heals: true, bounds: bounds{changes: 1, elections: 1, crashes: 1, splits: 1}},
 	{Name: "replace-elect", cluster: replacing, bounds: bounds{changes: 1, elections: 1}},
-	{Name: "restore-heal", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "few-commit-elect", cluster: fewCommit, heals: true, bounds: bounds{writes: 1, elections: 1}},
+	{Name: "few-elect-elect", cluster: fewElect, heals: true, bounds: bounds{writes: 1, elections: 1}},
+
+	{Name: "restore", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "restore-backup", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "restore-witness", cluster: withWitness, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
+	{Name: "restore-resume", cluster: three, start: "backup2 wait2 talk12 write2 write2 talk12 restore2 wait2", heals: true, bounds: bounds{writes: 2, splits: 1}},
 	{Name: "restore-split", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 1, restores: 1, splits: 1}},
 	{Name: "restore-majority", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 2}},
 	{Name: "restore-term", cluster: threeByTerm, start: copied, heals: true, bounds: bounds{elections: 2, restores: 1}},
@@ -139,6 +166,7 @@ var ofAnHour = []Scenario{
 	{Name: "large-replace", cluster: replacing, heals: true, bounds: bounds{changes: 1, elections: 1, splits: 1}},
 	{Name: "large-read", cluster: three, bounds: bounds{writes: 1, elections: 1, reads: 2, splits: 1}},
 	{Name: "large-lease", cluster: withLeases, bounds: bounds{elections: 1, reads: 1, ticks: 2, transfers: 1}},
+
 	{Name: "large-restore-close", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 1, restores: 1, closes: 1}},
 	{Name: "large-restore-crash", cluster: three, start: backedUp, bounds: bounds{writes: 1, elections: 1, restores: 1, crashes: 1}},
 	{Name: "large-restore-elect", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 2, restores: 1}},

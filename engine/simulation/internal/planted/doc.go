@@ -1,7 +1,7 @@
 // Package planted builds the engine with deliberate bugs, for the tests that judge the simulator
 // and the search by what they find.
 //
-// engine/simulation/testdata/planted/NAME.txt describes a bug in a line that starts with "# ". Each
+// A file NAME.txt in a folder testdata/planted describes a bug in a line that starts with "# ". Each
 // change follows as "--- file PATH", the old text, "--- becomes", and the new text. The changes are
 // passed to the go command as an overlay, so no file of the module is modified.
 package planted

@@ -20,10 +20,10 @@ type Bug struct {
 	root       string
 }
 
-// Load returns all bugs of the module in the directory root, ordered by name.
-func Load(t *testing.T, root string) []Bug {
+// Load returns the bugs in a folder, ordered by name. root is the module's directory.
+func Load(t *testing.T, root, folder string) []Bug {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(root, "engine/simulation/testdata/planted/*.txt"))
+	names, err := filepath.Glob(filepath.Join(folder, "*.txt"))
 	if err != nil || len(names) == 0 {
 		t.Fatalf("%d planted bugs, %v", len(names), err)
 	}
