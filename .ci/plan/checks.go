@@ -96,7 +96,12 @@ func (t *tree) engineChecks(commit int) []check {
 }
 
 // withoutGoroutines lists the packages in which the race detector has nothing to find.
-var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensus", "engine/simulation", "cluster_benchmark/report"}
+var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensus", "engine/simulation", searchFolder, "cluster_benchmark/report"}
+
+// searchFolder is the package of the search. Its long form tests the packages in searched.
+const searchFolder = "engine/simulation/search"
+
+var searched = []string{"engine/consensus", "engine/internal/identity", "engine/internal/peers", "engine/internal/replica"}
 
 // packageChecks returns the checks of one package.
 func (t *tree) packageChecks(folder string) (checks []check) {
@@ -111,7 +116,13 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 			command: fmt.Sprintf("root_tests %s ^(%s)$", folder, strings.Join(p.rootTests, "|"))})
 	}
 	if p.hasLongForm {
-		checks = append(checks, check{name: "long " + folder, command: "long " + folder, touched: own, affected: imports})
+		long := check{name: "long " + folder, command: "long " + folder, touched: own, affected: imports}
+		if folder == searchFolder {
+			long.required = func(file string) bool {
+				return path.Ext(file) == ".go" && !isTest(file) && slices.Contains(searched, path.Dir(file))
+			}
+		}
+		checks = append(checks, long)
 	}
 	if strings.HasPrefix(folder, peersFolder+"/") {
 		return checks // other libraries, which take long to build

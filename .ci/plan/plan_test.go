@@ -47,6 +47,23 @@ func TestChecksFollowTheirFiles(t *testing.T) {
 	}
 }
 
+func TestProtocolChangesRequireTheSearch(t *testing.T) {
+	for file, want := range map[string][]string{
+		"engine/internal/peers/new.go": {"required long " + searchFolder},
+		searchFolder + "/new.go":       {"touched long " + searchFolder},
+		"engine/internal/host/new.go":  nil,
+	} {
+		t.Run(file, func(t *testing.T) {
+			t.Parallel()
+			s := newSample(t)
+			s.write(searchFolder+"/long_test.go", "package search\n\nvar effort = testenv.Pick(1, 2)\n")
+			base := s.commit()
+			s.write(file, "package "+filepath.Base(filepath.Dir(file)))
+			s.wantChosen(base, want...)
+		})
+	}
+}
+
 func TestDependenciesMatterToAllCode(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
