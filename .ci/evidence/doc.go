@@ -11,8 +11,13 @@
 //	go run ./.ci/evidence chaos-groups --duration 1h
 //	go run ./.ci/evidence chaos-direct --duration 1h
 //	go run ./.ci/evidence planted -planted all
+//	go run ./.ci/evidence search -parallel 2
+//	go run ./.ci/evidence search-planted
 //
 // A step saves the output of its command in this folder, in place of the previous one, with the command and the commit. The page's tables are made from
 // these files alone. Without a step, the program lists the commands, and fails if the page has other figures than the files.
 // It then rewrites the page, so outputs from several clones can be copied together. The step log-disks needs root.
+//
+// The step search takes about an hour of processor time, and -parallel is the number of scenarios that run at once. With -scenario
+// and a list of names it runs only those, and adds its output to that of other parts from the same commit.
 package main

@@ -21,7 +21,7 @@ const (
 type step struct {
 	name, title string
 	command     string
-	figures     func(*output) []string // nil for planted bugs, which have a table of their own
+	figures     func(*output) []string // nil for a step with a section of its own; see [sections]
 }
 
 var steps = []step{
@@ -35,6 +35,13 @@ var steps = []step{
 	{"chaos-groups", "fault injection, 16 groups", "./bench.sh chaos --groups 16", injected},
 	{"chaos-direct", "fault injection, direct writes on all nodes", "./bench.sh chaos --wal-writes direct", injected},
 	{"planted", "planted bugs", "go test -count 1 -timeout 0 ./engine/simulation -run TestPlantedAreFound -v", nil},
+	{"search", "search", "go test -count 1 -timeout 0 ./engine/simulation/search -run TestSearch$ -v -scenario all", nil},
+	{"search-planted", "search, planted bugs", "go test -count 1 -timeout 0 ./engine/simulation/search -run TestPlantedAreFound -v -planted all", nil},
+}
+
+// sections has the text of the steps that are no line in the first table.
+var sections = map[string]func(*output) string{
+	"planted": (*output).bugs, "search": (*output).scenarios, "search-planted": (*output).searchedBugs,
 }
 
 func main() {
@@ -50,7 +57,7 @@ func run(args []string) error {
 	}
 	if len(args) == 0 {
 		for _, s := range steps {
-			fmt.Printf("%-13s %s\n", s.name, s.command)
+			fmt.Printf("%-14s %s\n", s.name, s.command)
 		}
 		return update(false)
 	}
@@ -65,7 +72,7 @@ func run(args []string) error {
 	return fmt.Errorf("there is no step %q; go run ./%s lists them", args[0], folder)
 }
 
-// run saves the output of the command if that succeeds. Planted bugs that were not found are a result, too.
+// run saves the output of the command if that succeeds. Planted bugs that the simulator has missed are a result, too.
 func (s *step) run(more []string) error {
 	commit, err := tested()
 	if err != nil {
@@ -76,13 +83,17 @@ func (s *step) run(more []string) error {
 	c := exec.Command(words[0], words[1:]...)
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = io.MultiWriter(os.Stdout, &out), os.Stderr
-	if err := c.Run(); err != nil && (s.figures != nil || !errors.As(err, new(*exec.ExitError))) {
+	if err := c.Run(); err != nil && (s.name != "planted" || !errors.As(err, new(*exec.ExitError))) {
 		return fmt.Errorf("%s: %w; the page stays as it is", command, err)
 	}
 	if now, err := tested(); err != nil || now != commit {
 		return fmt.Errorf("the code changed from commit %s to %s during the run: %w", commit, now, err)
 	}
 	o := &output{command: command, commit: commit, text: squeeze(out.String())}
+	// The search can be run in parts, a few scenarios at a time.
+	if before, err := s.output(); s.name == "search" && err == nil && before.commit == commit && before.command != command {
+		o.command, o.text = before.command+" && "+o.command, before.text+o.text
+	}
 	if _, err := s.show(o); err != nil {
 		return err
 	}

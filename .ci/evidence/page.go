@@ -120,10 +120,10 @@ func hours(h float64) string {
 	return setting.Count(h) + " h"
 }
 
-// show returns the step's line, or the table of planted bugs.
+// show returns the step's line, or its section.
 func (s *step) show(o *output) (string, error) {
 	if s.figures == nil {
-		return o.bugs(), o.missing
+		return sections[s.name](o), o.missing
 	}
 	return fmt.Sprintf("| %s | %s | %s |\n", s.title, strings.Join(s.figures(o), " | "), o.commit), o.missing
 }
@@ -210,7 +210,7 @@ func (x *exceptions) String() string {
 func tables() (string, error) {
 	var runs, paths, starts, commands strings.Builder
 	runs.WriteString("| | runs | time | entries committed | writes acknowledged | crashes, power cuts | older disks restored | commit |\n|---|--:|--:|--:|--:|--:|--:|---|\n")
-	var bugs string
+	var own []string
 	excepted := &exceptions{counts: map[string][]string{}}
 	for _, s := range steps {
 		o, err := s.output()
@@ -227,12 +227,12 @@ func tables() (string, error) {
 			excepted.add(&s, o)
 			runs.WriteString(shown)
 		} else {
-			bugs = shown
+			own = append(own, shown)
 		}
 		fmt.Fprintf(&commands, "%s # %s\n", o.command, s.title)
 	}
-	return fmt.Sprintf("\n%s\n%s\n%s%s\n%s%s\n%s\nThese commands repeat the runs:\n\n```sh\n%s```\n\n",
-		&runs, excepted, pathsHead, &paths, startsHead, &starts, bugs, &commands), nil
+	return fmt.Sprintf("\n%s\n%s\n%s%s\n%s%s\n%s\n## Commands\n\nThese commands repeat the runs:\n\n```sh\n%s```\n\n",
+		&runs, excepted, pathsHead, &paths, startsHead, &starts, strings.Join(own, "\n"), &commands), nil
 }
 
 var (
