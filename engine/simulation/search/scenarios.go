@@ -107,9 +107,11 @@ var ofSeconds = []Scenario{
 
 	// Restored disks.
 	{Name: "restore-pair", cluster: two, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
+	{Name: "restore-pair-stall", cluster: two, start: "backup1 settle backup2 settle beat2 settle stall1 write2 talk12 restore2", heals: true, bounds: bounds{crashes: 1}},
 	{Name: "restore-two", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
 	{Name: "restore-restart", cluster: three, start: copied + lagging + "beat2 talk12 restore2", bounds: bounds{elections: 1, closes: 1}},
 	{Name: "restore-deposed", cluster: three, start: succeeded, bounds: bounds{writes: 1, reads: 1}},
+	{Name: "restore-remove", cluster: shrinking, start: backedUp + "elect1 talk13 restore1", bounds: bounds{writes: 1, changes: 1}},
 	{Name: "restore-winner", cluster: three, start: backedUp + "elect1 split13.4 restore1", bounds: bounds{elections: 1}},
 	{Name: "restore-holder", cluster: three, start: backedUp + lagging + "restore1", bounds: bounds{elections: 1}},
 	{Name: "restore-candidate", cluster: three, start: "backup1 settle " + lagging + "restore1", bounds: bounds{elections: 1}},
@@ -148,6 +150,7 @@ var ofMinutes = []Scenario{
 	{Name: "restore-read", cluster: three, start: copied, bounds: bounds{elections: 1, restores: 1, reads: 1}},
 	{Name: "restore-snapshot", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, restores: 2, purges: 1}},
 	{Name: "restore-learner", cluster: withLearner, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, restores: 2}},
+	{Name: "restore-learner-backup", cluster: withLearner, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
 	{Name: "restore-change", cluster: shrinking, start: "copy1 copy2", heals: true, bounds: bounds{changes: 1, elections: 1, restores: 1}},
 	{Name: "restore-stall", cluster: three, start: "copy1 write2 talk12 cut23 restore1", heals: true, bounds: bounds{stalls: 1, crashes: 1}},
 	{Name: "abandoned-elect", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 2, elections: 1}},
@@ -178,5 +181,14 @@ var ofAnHour = []Scenario{
 	{Name: "large-restore-witness", cluster: withWitness, start: copied, heals: true, bounds: bounds{writes: 2, elections: 1, restores: 2}},
 	{Name: "large-restore-learner", cluster: withLearner, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
 	{Name: "large-restore-snapshot", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1, purges: 1}},
+	{Name: "large-restore-change", cluster: shrinking, start: backedUp, bounds: bounds{writes: 1, elections: 1, restores: 1, changes: 1}},
 	{Name: "large-restore-lease", cluster: withLeases, start: copied, bounds: bounds{elections: 1, reads: 1, ticks: 2, restores: 1}},
+
+	// These may outgrow the room of a search.
+	{Name: "huge-crash", cluster: three, bounds: bounds{writes: 1, elections: 2, stalls: 1, crashes: 1}},
+	{Name: "huge-change", cluster: replacing, bounds: bounds{writes: 1, changes: 1, elections: 1, crashes: 1}},
+	{Name: "huge-restore-elect", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, elections: 2, restores: 2}},
+	{Name: "huge-restore-close", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 1, restores: 2, closes: 1}},
+	{Name: "huge-restore-split", cluster: threeByTerm, start: backedUp, bounds: bounds{writes: 1, elections: 2, restores: 1, splits: 1}},
+	{Name: "huge-restore-stall", cluster: three, start: backedUp + lagging, heals: true, bounds: bounds{elections: 1, restores: 1, stalls: 1, crashes: 1}},
 }

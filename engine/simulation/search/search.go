@@ -55,7 +55,7 @@ const chunkStates = 1 << 12
 // statesMax and nodeStatesMax keep a search within a few minutes and 4 GB. They count states, so
 // the result is the same on every machine.
 const (
-	statesMax     = 8_000_000
+	statesMax     = 6_000_000
 	nodeStatesMax = 2_000_000
 )
 
