@@ -35,6 +35,7 @@ func (n *node) checkClaim(m *codec.Message) {
 func (n *node) checkStep(in *consensus.Input, out *consensus.Output, before *consensus.Status, logBefore logID) {
 	now, logs := n.member.Status(), n.storage.logs
 	newest := logs.membership(n.storage.written.log)
+	isPreVote := in.Message.Kind == codec.MessageVote && in.Message.PreVote
 	switch {
 	case now.Commit < before.Commit:
 		n.violate("lowers its commit index from %d to %d", before.Commit, now.Commit)
@@ -44,7 +45,7 @@ func (n *node) checkStep(in *consensus.Input, out *consensus.Output, before *con
 		n.violate("goes by the membership of %v, but the last one in its log is %v", now.MemberAt, newest.id)
 	case n.id == n.cluster.witness && now.Role >= consensus.Candidate:
 		n.violate("campaigns, although it is a witness")
-	case in.Message.Kind == codec.MessageVote && in.Message.PreVote && now.Vote == in.Message.Vote && now.Vote != before.Vote:
+	case isPreVote && now.Vote == in.Message.Vote && now.Vote != before.Vote:
 		n.violate("takes a pre-vote for a vote")
 	case out.Write.HasTruncate && logs.holds(logBefore, now.LastLog):
 		n.violate("truncates its log for the entry %v, which it has already", now.LastLog)

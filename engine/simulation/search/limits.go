@@ -143,7 +143,8 @@ func (r *run) canDoWithout(down codec.NodeID) bool {
 		if helps(idOf(i)) && r.wasRestored(idOf(i)) {
 			return false
 		}
-		if e := r.logs.membership(log); e != nil && !(quorums.Elects(e.membership, helps) && quorums.Writes(e.membership, helps)) {
+		e := r.logs.membership(log)
+		if e != nil && !(quorums.Elects(e.membership, helps) && quorums.Writes(e.membership, helps)) {
 			return false
 		}
 		if helps(idOf(i)) && idOf(i) != r.cluster.witness {

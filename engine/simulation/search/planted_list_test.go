@@ -36,7 +36,6 @@ var foundIn = []bugList{
 	{"read-learner", "read_by_election_quorum"},
 	{"lease", "elect_ignores_lease lease_ignored transfer_unasked"},
 	{"lease-early", "lease_before_own_commit"},
-	{"lease-forget", "lease_forgotten"},
 	{"lease-transfer", "lease_kept_on_transfer"},
 	{"lease-late-answer", "lease_from_receipt"},
 	{"lease-late-transfer", "transfer_late"},
@@ -45,8 +44,10 @@ var foundIn = []bugList{
 		committed_floor_forgotten committed_not_told elected_without_committed
 		progress_by_timer_only`},
 	{"restore-deposed", `
-		each_report_begins_epoch floor_set_late one_report_suffices restored_acknowledges
+		each_report_begins_epoch floor_set_late reports_not_awaited restored_acknowledges
 		restored_confirms_reads restored_follows_deposed resumed_unasked`},
+	{"restore-remove", "silent_voter_removed"},
+	{"restore-pair-stall", "floor_from_lost_tail"},
 	{"restore-winner", "restored_forgets_vote"},
 	{"restore-holder", "groups_returned_votes_at_once"},
 	{"restore-candidate", "wins_below_floor"},
@@ -72,8 +73,10 @@ var outOfReach = []bugList{
 		lease_ends_with_connection lease_terms_ignored`},
 	{"Its frames have one entry each, and its disks complete records and entries in order.", `
 		floor_ends_before_flush frames_not_told_apart`},
-	{"The bug acts only after a restored leader has left the promise.", `
-		ack_beyond_ignored`},
+	{"The replica refuses the request before the core sees it.", `
+		lease_forgotten`},
+	{"The bug acts only in runs outside the promise.", `
+		ack_beyond_ignored learner_sets_no_floor`},
 	{"No run within the bounds needs the rule that the bug removes.", `
-		snapshot_drops_tail witness_cannot_ask`},
+		restored_helps_resume snapshot_drops_tail witness_cannot_ask`},
 }
