@@ -126,6 +126,12 @@ func (f *limitedFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
+// SyncRange passes on the sync of a direct write. Without it, that would sync the whole file, and
+// hide a missing sync of earlier writes.
+func (f *limitedFile) SyncRange(offset, bytes int64) error {
+	return f.File.(interface{ SyncRange(int64, int64) error }).SyncRange(offset, bytes)
+}
+
 // find returns a file that matches and takes up space, or "".
 func (d *disk) find(match func(name string) bool) (found string) {
 	walk(d.mem, ".", func(name string, size int64) {
