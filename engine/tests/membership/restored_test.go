@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -35,9 +36,7 @@ func backUp(t *testing.T, c *testbed.Cluster, id codec.NodeID) (restore func()) 
 	}
 }
 
-// readyAfter returns what Ready says after some virtual time.
-func readyAfter(t *testing.T, node *engine.Raft, d time.Duration) error {
-	time.Sleep(d)
+func askReady(t *testing.T, node *engine.Raft) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	return node.Ready(ctx)
@@ -45,7 +44,8 @@ func readyAfter(t *testing.T, node *engine.Raft, d time.Duration) error {
 
 // A rolling restart must not go on to the next node while this one can't replace it in a quorum.
 func TestRestoredNodeIsNotReadyBeforeTheVotersHaveReported(t *testing.T) {
-	testbed.Virtually(t, func(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Cables: true})
 		others := c.Others(c.Leader().NodeID())
 		back, third := others[0], others[1]
@@ -54,7 +54,8 @@ func TestRestoredNodeIsNotReadyBeforeTheVotersHaveReported(t *testing.T) {
 		restore()
 		c.Cables.Part([]codec.NodeID{back}, []codec.NodeID{third})
 		c.Open(back)
-		err := readyAfter(t, c.Nodes[back], 10*time.Second)
+		time.Sleep(10 * time.Second)
+		err := askReady(t, c.Nodes[back])
 		if want := fmt.Sprintf("voters [%d] have not", third); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Ready returns %v, want an error with %q", err, want)
 		}
@@ -63,7 +64,8 @@ func TestRestoredNodeIsNotReadyBeforeTheVotersHaveReported(t *testing.T) {
 
 // The copy names a voter that is gone. Only a snapshot can tell the node of its successor.
 func TestNodeRestoredToBeforeAReplacementRecovers(t *testing.T) {
-	testbed.Virtually(t, func(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
 		others := c.Others(c.Leader().NodeID())
 		back, replaced := others[0], others[1]
@@ -75,7 +77,8 @@ func TestNodeRestoredToBeforeAReplacementRecovers(t *testing.T) {
 		restore()
 		time.Sleep(time.Minute) // the leader forgets that the node has answered
 		c.Open(back)
-		if err := readyAfter(t, c.Nodes[back], time.Minute); err != nil {
+		time.Sleep(time.Minute)
+		if err := askReady(t, c.Nodes[back]); err != nil {
 			t.Error(err)
 		}
 	})
