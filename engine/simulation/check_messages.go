@@ -143,7 +143,9 @@ func (k *checker) message(n *node, have *seen) {
 	if moved && !st.Vote.Committed && n.in.Kind != consensus.InputWentBack {
 		have.leaseEnd = n.now
 	}
-	have.learnerMayCampaign = have.learnerMayCampaign && (!moved || st.Vote.Leader.Node == n.id)
+	// A learner that adopts the vote in a refusal has granted nothing, and may try again.
+	adopted := ordered && m.Kind == codec.MessageVoteReply
+	have.learnerMayCampaign = have.learnerMayCampaign && (!moved || adopted || st.Vote.Leader.Node == n.id)
 	if have.role == consensus.Leader && st.Vote.Leader.Node == n.id && !st.Vote.Committed {
 		n.transferred = st.Vote.Leader // to get above a learner's vote; the other nodes' leases don't block it
 		k.s.rises++

@@ -39,7 +39,9 @@ func (t *Table) askIfAbandoned() {
 			t.sendCommitted(p, entry)
 			t.SendDigest(p.id, entry)
 			// A learner that has the entries campaigns only after it has refused a request.
-			if m := t.core.Membership(); m != nil && !m.IsVoter(p.id) && t.store.IsMember(p.id) && !floor.Entry.IsZero() {
+			// Without a proof of a rollback, that would only disturb elections among sound disks.
+			hasKnownFloor := t.disk.wentBack && !t.AwaitsReports()
+			if hasKnownFloor && t.store.IsMember(p.id) && !t.core.Membership().IsVoter(p.id) {
 				t.Probe(p.id)
 			}
 		}
