@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	searchedLine = regexp.MustCompile(`searched (\S+) \| (.+) \| (.+) \| (\d+) states, \d+ of single nodes, depth (\d+), (\d+) excused, (\d+) need an operator, (\d+) unconfirmed`)
+	searchedLine = regexp.MustCompile(`searched (\S+) \| (.+) \| (.*) \| (\d+) states, \d+ of single nodes, depth (\d+), (\d+) excused, (\d+) need an operator, (\d+) unconfirmed`)
 	searchTime   = regexp.MustCompile(`--- PASS: TestSearch/(\S+) \(([\d.]+)s\)`)
 	searchFound  = regexp.MustCompile(`planted (\w+) is found in (\S+) after (\d+) steps`)
 	searchMissed = regexp.MustCompile(`planted (\w+) is out of reach: (.+)`)

@@ -200,3 +200,13 @@ func TestNoResumeByANodeThatCountsInNoQuorum(t *testing.T) {
 		want(t, "role beside a voter with the floor "+floor.String(), c.role, role)
 	}
 }
+
+// With one leader per term, a node follows the winner even if it has voted for a greater node ID.
+func TestWinnerWithALowerIDCanContradict(t *testing.T) {
+	t.Parallel()
+	l := shortLog(t)
+	l.heartbeat(won(6, 1), l.last(), 2)
+	l.step(Input{Kind: InputWentBack, Message: codec.Message{Vote: won(7, 2)}})
+	m := codec.Message{Kind: codec.MessageAppend, Vote: won(7, 2), Log: at(7, 2, 2)}
+	want(t, "contradicts", l.c.Contradicts(&m), true)
+}

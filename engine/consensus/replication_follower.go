@@ -87,7 +87,7 @@ func (c *Core) ExcludesCommitted(id codec.LogID) bool { return !id.IsZero() && c
 // which becomes obsolete instead.
 func (c *Core) Contradicts(m *codec.Message) bool {
 	namesEntry := m.Kind == codec.MessageAppend || m.Kind == codec.MessageHeartbeat || m.Kind == codec.MessageSnapshot
-	if !namesEntry || !c.contradicts(m.Log) || !m.Vote.Committed || m.Vote.Compare(c.vote) < 0 {
+	if !namesEntry || !c.contradicts(m.Log) || !m.Vote.Committed || !c.covers(m.Vote) {
 		return false
 	}
 	_, recovered := c.log.recovered()

@@ -25,12 +25,15 @@ func (s *run) abandonLog(l *node, followers []*node, m *codec.Membership) bool {
 	}
 	r := s.faults.rolls[ClassSetBack]
 	crashAll := func() {
-		for _, n := range s.nodes {
-			n.crash(r, false)
+		// A restart that an earlier fault has scheduled may come during the wait.
+		for !s.over() && slices.ContainsFunc(s.nodes, func(n *node) bool { return n.up }) {
+			for _, n := range s.nodes {
+				n.crash(r, false)
+			}
+			gone := false // their packets
+			s.after(2*s.shape.timeout, func() { gone = true })
+			s.loop(func() bool { return gone })
 		}
-		gone := false // their packets
-		s.after(2*s.shape.timeout, func() { gone = true })
-		s.loop(func() bool { return gone })
 	}
 	start := func(nodes ...*node) {
 		for _, n := range nodes {
