@@ -23,6 +23,20 @@ func move(c *testbed.Cluster, id codec.NodeID) {
 	c.Open(id)
 }
 
+// meet lets all nodes note each other's addresses, since a leader corrects only the address of a
+// member that it has reached at the old one. Nodes do that at once after a change of the membership.
+func meet(c *testbed.Cluster) {
+	c.T.Helper()
+	c.AwaitConnections()
+	majority := uint32(len(c.Nodes)/2 + 1)
+	changed := c.Change(engine.SetQuorum(codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: majority, Write: majority}))
+	for _, node := range c.Nodes {
+		if _, err := node.Wait(c.T.Context(), engine.FlushedAtLeast(changed.Index)); err != nil {
+			c.T.Fatal(err)
+		}
+	}
+}
+
 // ready waits until a node is ready.
 func ready(c *testbed.Cluster, id codec.NodeID) {
 	c.T.Helper()
@@ -55,6 +69,7 @@ func TestNodesMoveOneByOne(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			t.Parallel()
 			c := testbed.Start(t, testbed.Options{Nodes: size, TCP: true})
+			meet(c)
 			for round := range 2 {
 				for id := codec.NodeID(size); id >= 1; id-- {
 					move(c, id)
@@ -90,6 +105,7 @@ func TestOnlyMemberMoves(t *testing.T) {
 func TestNodeAndLeaderMissedEachOther(t *testing.T) {
 	t.Parallel()
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true})
+	meet(c)
 	c.Close(1)
 	move(c, 2)
 	ready(c, 2)
