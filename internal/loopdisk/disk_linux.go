@@ -84,7 +84,13 @@ func (d *Disk) Unmount() error {
 		return nil
 	}
 	d.mounted = false
-	return Unmount(d.Dir)
+	if err := Unmount(d.Dir); err != nil {
+		return err
+	}
+	// A mount namespace that another process has created meanwhile has a copy of the mount. That keeps
+	// the file system alive, and the next mount would get it back as it is, still without power.
+	// Removing the mount point detaches all such copies; see mount_namespaces(7).
+	return errors.Join(os.Remove(d.Dir), os.Mkdir(d.Dir, 0o700))
 }
 
 func (d *Disk) canary() string { return filepath.Join(d.Dir, fmt.Sprint("canary", d.cuts)) }

@@ -3,9 +3,12 @@
 package loopdisk_test
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/millrace/millrace/internal/loopdisk"
@@ -52,5 +55,28 @@ func TestCutRefusesTheFileSystemBelow(t *testing.T) {
 	}
 	if err := d.Cut(); err == nil || !strings.Contains(err.Error(), "not mounted") {
 		t.Errorf("the cut returns %v, want a refusal", err)
+	}
+}
+
+// TestPowerOnBesideAnotherMountNamespace: a namespace that was created while the disk was mounted
+// has a copy of that mount. The disk must get its power back all the same.
+func TestPowerOnBesideAnotherMountNamespace(t *testing.T) {
+	d := disktest.New(t, t.TempDir(), "disk", 16<<20)
+	other := exec.Command("cat")
+	other.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	input, err := other.StdinPipe()
+	if err == nil {
+		err = other.Start()
+	}
+	if err != nil {
+		t.Skipf("needs a mount namespace: %v", err)
+	}
+	defer func() { _ = errors.Join(input.Close(), other.Wait()) }()
+
+	if err := errors.Join(d.Cut(), d.PowerOn()); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(d.Dir, "file"), []byte("data"), 0o600); err != nil {
+		t.Error(err)
 	}
 }
