@@ -1,16 +1,13 @@
 package upgrade
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
-)
 
-// releasedList is the file that lists the released commits.
-const releasedList = ".ci/released"
+	"github.com/millrace/millrace/internal/release"
+)
 
 // firstOfLevels has the first release of each protocol level after level 1, which the oldest release has.
 var firstOfLevels = []string{
@@ -23,29 +20,13 @@ func commits(t *testing.T, checkout, value string) []string {
 	t.Helper()
 	switch value {
 	case "released":
-		return releases(t, checkout)
+		return release.List(t, checkout)
 	case "sample":
-		turn, err := strconv.ParseUint(command(t, checkout, nil, "git", "rev-parse", "HEAD")[:7], 16, 32)
+		turn, err := strconv.ParseUint(release.Command(t, checkout, nil, "git", "rev-parse", "HEAD")[:7], 16, 32)
 		must(t, err)
-		return sample(releases(t, checkout), int(turn))
+		return sample(release.List(t, checkout), int(turn))
 	}
 	return strings.Split(value, ",")
-}
-
-// releases returns the released commits, oldest first.
-func releases(t *testing.T, checkout string) (all []string) {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(checkout, releasedList))
-	must(t, err)
-	for line := range strings.Lines(string(text)) {
-		if !strings.HasPrefix(line, "#") {
-			all = append(all, strings.Fields(line)...)
-		}
-	}
-	if len(all) == 0 {
-		t.Fatalf("%s lists no commit", releasedList)
-	}
-	return all
 }
 
 // sample returns the oldest release, the first of each protocol level, the newest, and the one of the
@@ -64,7 +45,7 @@ func sample(all []string, turn int) (chosen []string) {
 
 // TestSample: each sample has both ends of the list and each level, and every release gets its turn.
 func TestSample(t *testing.T) {
-	all := releases(t, "../..")
+	all := release.List(t, "../..")
 	always := append([]string{all[0], all[len(all)-1]}, firstOfLevels...)
 	seen := map[string]bool{}
 	for turn := range all {

@@ -12,11 +12,12 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/release"
 	"github.com/millrace/millrace/internal/testenv"
 )
 
 var from = flag.String("upgrade.from", "",
-	`commits of this checkout to upgrade from, separated by commas; "released" for all in `+releasedList+`, or "sample" for some of those`)
+	`commits of this checkout to upgrade from, separated by commas; "released" for all in `+release.ListFile+`, or "sample" for some of those`)
 
 // stallMax bounds the time without an answer to any write. An election takes up to two seconds by default, and a client may have waited for one
 // of its writes for another second. The rest is for machines that do something else as well.

@@ -1,0 +1,3 @@
+// Package release lets tests build a program of the checkout with the engine of an earlier commit.
+// [List] returns the released commits, and [Overlay] prepares the build.
+package release
