@@ -1,0 +1,99 @@
+package scenes
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+)
+
+// leaveWithBacklog: a leader accepts rows that its own state machine needs 3 s for, and then gives up
+// its leadership. The cluster must get all of them, since ProposeAsync can't forward refused rows.
+func leaveWithBacklog(s *stage, leave func(leader *engine.Raft) error) {
+	leader := s.start(3)
+	s.machines[2].quick.Store(true)
+	s.machines[3].quick.Store(true)
+	const rows = 3 * capacity
+	a := s.send(leader, rows, row)
+	time.Sleep(300 * time.Millisecond)
+	s.fails("errors of the call", leave(leader))
+	time.Sleep(10 * time.Second)
+	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
+	s.count("callbacks", a.all.Load(), rows)
+}
+
+func backlogAtTransfer(s *stage) {
+	leaveWithBacklog(s, func(r *engine.Raft) error { return r.TransferLeadership(s.within(10*time.Second), 2) })
+}
+
+func backlogAtRemoval(s *stage) {
+	leaveWithBacklog(s, func(r *engine.Raft) error {
+		return errorOf(r.ChangeMembership(s.within(10*time.Second), engine.Remove(1)))
+	})
+}
+
+func backlogAtClose(s *stage) { leaveWithBacklog(s, (*engine.Raft).Close) }
+
+// transferBesideImport: half a minute of rows from ProposeAsync waits, and the caller of a transfer
+// has 10 s. The leadership moves, and the next leader serves writes.
+func transferBesideImport(s *stage) {
+	leader := s.start(3)
+	const rows = 30 * capacity
+	a := s.send(leader, rows, row)
+	time.Sleep(2 * time.Second)
+	s.fails("errors of the transfer", leader.TransferLeadership(s.within(10*time.Second), 2))
+	next := offer(10, time.Second, submit(s.nodes[2], engine.Proposal{Data: cheap, Forward: true})).done()
+	s.wait("slowest write afterwards", next.slowest, 2*time.Second)
+	s.mistakes("failed writes afterwards", next.failed)
+	time.Sleep(30 * time.Second)
+	s.count("callbacks", a.all.Load(), rows)
+}
+
+// leaveBesideBulk: the leadership moves while half a minute of bulk rows waits. They don't get ahead
+// of other writes on that occasion, and each is either applied or answered with an error.
+func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) {
+	leader := s.start(3)
+	const rows = 30 * capacity
+	a := s.sendBulk(leader, rows)
+	done := offerBeside(10, 8*time.Second, submit(s.nodes[3], engine.Proposal{Data: cheap, Forward: true}))
+	time.Sleep(2 * time.Second)
+	s.fails("errors of the call", leave(leader))
+	s.wait("slowest other write", done().slowest, 2*time.Second)
+	time.Sleep(30 * time.Second)
+	s.count("callbacks", a.all.Load(), rows)
+	s.mistakes("rows that were confirmed and lost", max(0, a.all.Load()-a.failed.Load()-s.machines[2].rows.Load()))
+}
+
+func bulkAtTransfer(s *stage) {
+	leaveBesideBulk(s, func(r *engine.Raft) error { return r.TransferLeadership(s.within(10*time.Second), 2) })
+}
+
+func bulkAtPriority(s *stage) {
+	leaveBesideBulk(s, func(r *engine.Raft) error {
+		return errorOf(r.ChangeMembership(s.within(10*time.Second), engine.SetNode(engine.Node{ID: 2, Priority: 1})))
+	})
+}
+
+func bulkAtClose(s *stage) { leaveBesideBulk(s, (*engine.Raft).Close) }
+
+// leaderCallbacks: a program starts a job whenever OnLeaderChange names its own node. The leader
+// publishes its MemberData after its election, which is no new leadership.
+func leaderCallbacks(s *stage) {
+	s.adjust = func(cfg *engine.Config) { cfg.MemberData = fmt.Sprint("node ", cfg.NodeID) }
+	s.open(3)
+	var starts atomic.Int64
+	for id, r := range s.nodes {
+		s.must(errorOf(r.OnLeaderChange(func(leader engine.Node, _ engine.Vote) {
+			if leader.ID == id {
+				starts.Add(1)
+			}
+		})))
+	}
+	leader := s.form(3)
+	time.Sleep(5 * time.Second)
+	s.must(leader.TransferLeadership(s.within(10*time.Second), 2))
+	time.Sleep(5 * time.Second)
+	s.count("starts of the job under two leaders", starts.Load(), 2).
+		differs("0.9 names a leadership again when the leader's data appears, so the job starts twice")
+}
