@@ -92,6 +92,15 @@ upgrades() {
     fi
 }
 
+# scenes compares what programs see with the newest release and with the present code.
+scenes() {
+    if git cat-file -e "$(grep -v '^#' .ci/released | tail -n 1)^{commit}" 2>/dev/null; then
+        go_test internal/scenes -scenes.base released
+    else
+        left_out "scenes (no history; git fetch --unshallow)"
+    fi
+}
+
 # certified_hash tests snapshots in a build whose SHA-256 has fewer methods.
 certified_hash() { GOFIPS140=v1.0.0 go_test wal/snapshot; }
 

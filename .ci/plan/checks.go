@@ -75,11 +75,15 @@ func (t *tree) moduleChecks() (checks []check) {
 	return checks
 }
 
+// sceneSources has the paths that require the scenes, besides the code that they import. A new release changes their base.
+var sceneSources = []string{"{codec,engine,netio,pipeline,wal}/", releasedList}
+
 // engineChecks returns the checks that run the engine in other ways than its tests do.
 func (t *tree) engineChecks(commit int) []check {
 	engine := t.importsOf("cluster_benchmark/upgrade/member")
 	checks := []check{
-		{name: "upgrades", command: "upgrades", required: anyOf(engine, below("cluster_benchmark/upgrade/"))},
+		{name: "upgrades", command: "upgrades", required: anyOf(engine, below("cluster_benchmark/upgrade/", "internal/release/"))},
+		{name: "scenes", command: "scenes", required: anyOf(below(sceneSources...), t.sourcesOf("internal/scenes"))},
 		{name: "certified SHA-256", command: "certified_hash", touched: filesOf("wal/snapshot")},
 		{name: "Linux 6.12", command: "older_kernel",
 			touched: anyOf(filesOf("wal"), filesOf("wal/snapshot"), filesOf("wal/vfs"), below("wal/internal/", "internal/loopdisk/", ".ci/on-kernel"))},

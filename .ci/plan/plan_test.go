@@ -64,6 +64,24 @@ func TestProtocolChangesRequireTheSearch(t *testing.T) {
 	}
 }
 
+func TestEngineChangesRequireTheScenes(t *testing.T) {
+	checks, err := repository("../..").checks(changes{}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	scenes := checks[slices.IndexFunc(checks, func(c check) bool { return c.name == "scenes" })]
+	for file, want := range map[string]verdict{
+		"engine/a.go": required, "engine/internal/replica/a.go": required, "pipeline/a.go": required, "netio/a.go": required,
+		"wal/a.go": required, "codec/a.go": required, "internal/share/a.go": required, "internal/scenes/a.go": required,
+		"internal/release/a.go": required, releasedList: required,
+		"netio/README.md": untouched, "examples/kv/a.go": untouched,
+	} {
+		if got := scenes.judge(changes{base: "base", files: []string{file}}); got != want {
+			t.Errorf("%s: the scenes are %v, want %v", file, got, want)
+		}
+	}
+}
+
 func TestDependenciesMatterToAllCode(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
@@ -216,7 +234,7 @@ func TestOrder(t *testing.T) {
 
 // TestWatchedPathsExist fails when a folder is renamed, which would leave its check blind.
 func TestWatchedPathsExist(t *testing.T) {
-	for _, prefix := range expand(slices.Concat(rustSources, rustUsers, peersUsers, reportSources, buildSources, withoutGoroutines)...) {
+	for _, prefix := range expand(slices.Concat(rustSources, rustUsers, peersUsers, reportSources, buildSources, sceneSources, withoutGoroutines)...) {
 		found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
 		if len(found) == 0 {
 			t.Errorf("%s does not exist", prefix)

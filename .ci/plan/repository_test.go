@@ -120,12 +120,13 @@ func (s *sample) plan(base string) string {
 	return out.String()
 }
 
-// wantChosen checks the verdicts and names of all checks that are not untouched.
+// wantChosen checks the verdicts and names of all checks that are not untouched. It leaves out the scenes, which
+// every sample requires, since its list of releases is newer than its release.
 func (s *sample) wantChosen(base string, want ...string) {
 	s.t.Helper()
 	var got []string
 	for line := range strings.Lines(s.plan(base)) {
-		if fields := strings.Split(line, "\t"); fields[0] != "untouched" {
+		if fields := strings.Split(line, "\t"); fields[0] != "untouched" && fields[1] != "scenes" {
 			got = append(got, fields[0]+" "+fields[1])
 		}
 	}
