@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -131,18 +130,8 @@ func (r *Raft) TransferLeadership(ctx context.Context, target NodeID) error {
 }
 
 func (r *Raft) transfer(ctx context.Context, target NodeID, choose replica.Choice) error {
-	timeout := r.cfg.ElectionTimeoutMin
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = time.Until(deadline)
-	} else {
-		// After the leader's own deadline, wait until there is a leader again, so that the answer
-		// can name it.
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout+2*r.cfg.ElectionTimeoutMax)
-		defer cancel()
-	}
-	c := newCaller("the leadership to be transferred")
-	_, err := r.ask(ctx, c, replica.Transfer{Caller: c, Target: target, Choose: choose, Timeout: max(timeout, 1)})
+	c := newCaller(replica.AwaitsTransfer)
+	_, err := r.ask(ctx, c, replica.Transfer{Caller: c, Target: target, Choose: choose, Timeout: timeLeft(ctx)})
 	return r.logCall("TransferLeadership", err, "peer", target)
 }
 

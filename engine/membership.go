@@ -135,12 +135,12 @@ func (r *Raft) Membership() EffectiveMembership {
 // After an [UnknownError], the change is in the leader's log and may or may not take effect.
 func (r *Raft) ChangeMembership(ctx context.Context, changes ...Change) (LogID, error) {
 	c := newCaller("the membership to be changed")
-	id, err := r.ask(ctx, c, r.change(c, changes))
+	id, err := r.ask(ctx, c, r.change(ctx, c, changes))
 	return id, r.logCall("ChangeMembership", err, "entry", id)
 }
 
-func (r *Raft) change(c *caller, changes []Change) replica.Change {
-	return replica.Change{Caller: c, Edit: func(now *codec.Membership) (replica.Wanted, error) {
+func (r *Raft) change(ctx context.Context, c *caller, changes []Change) replica.Change {
+	return replica.Change{Caller: c, Timeout: timeLeft(ctx), Edit: func(now *codec.Membership) (replica.Wanted, error) {
 		e, err := applyChanges(now, changes)
 		if err != nil {
 			return replica.Wanted{}, err

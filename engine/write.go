@@ -284,15 +284,20 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 	sent := &sending{}
 	f := &replica.Forward{
 		Caller: c, Proposal: pipeline.Proposal{Data: append([]byte(nil), p.Data...), Kind: kind, IfLeader: p.IfLeader, Observe: t.observe()}, Claim: sent.claim, Release: sent.release,
-		Parent: t.parent(), TraceState: t.state(),
-	}
-	if deadline, ok := ctx.Deadline(); ok {
-		f.Timeout = max(1, time.Until(deadline))
+		Parent: t.parent(), TraceState: t.state(), Timeout: timeLeft(ctx),
 	}
 	if !r.box.Ask(f) {
 		return Result{}, r.stoppedErr()
 	}
 	return r.awaitForward(ctx, c, f, sent)
+}
+
+// timeLeft returns the time until a context's deadline, at least a nanosecond, or 0 if it has none.
+func timeLeft(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return max(1, time.Until(deadline))
+	}
+	return 0
 }
 
 // sending says whether a forwarded proposal may have reached a leader. The caller and the loop both

@@ -29,6 +29,7 @@ type Applier struct {
 	sm        StateMachine
 	collector Collector
 	events    ApplierEvents
+	clock     func() time.Duration
 
 	// mu guards the fields below. A lock and not an owner, because the loop fills the queue while the goroutine
 	// works; it is held only while two slices are swapped.
@@ -78,6 +79,20 @@ type ApplierStart struct {
 	// Manual starts no goroutine: entries are applied only when the caller calls [Applier.Pump]. It is for
 	// simulations.
 	Manual bool
+	// Clock returns the time since any fixed moment. Calls of Apply are timed by it, and a slow state
+	// machine gets fewer entries in each. Nil means the system's clock, or with Manual one that stands still.
+	Clock func() time.Duration
+}
+
+func (s *ApplierStart) clock() func() time.Duration {
+	switch {
+	case s.Clock != nil:
+		return s.Clock
+	case s.Manual:
+		return func() time.Duration { return 0 }
+	}
+	start := time.Now()
+	return func() time.Duration { return time.Since(start) }
 }
 
 // itemOverhead is counted for each queued item in addition to its bytes.
@@ -127,7 +142,7 @@ func NewApplier(sm StateMachine, from ApplierStart, events ApplierEvents) (*Appl
 	}
 	a := &Applier{
 		sm: sm, collector: from.Collector, events: events, wake: make(chan struct{}, 1), done: make(chan struct{}),
-		state: state, held: from.Held, part: from.Part, manual: from.Manual,
+		state: state, held: from.Held, part: from.Part, manual: from.Manual, clock: from.clock(),
 	}
 	switch from.Compare {
 	case CompareResults:

@@ -203,7 +203,7 @@ func TestAwaitKeepsItsPlace(t *testing.T) {
 // TestFailureEndsEachItemOnce: items that were completed before the state machine fails are not ended again. A batch
 // that is ended twice would be reused by two owners.
 func TestFailureEndsEachItemOnce(t *testing.T) {
-	a := &Applier{sm: &journal{failAt: "b"}, state: appliedState{sessions: session.NewTable()}}
+	a := &Applier{clock: new(ApplierStart).clock(), sm: &journal{failAt: "b"}, state: appliedState{sessions: session.NewTable()}}
 	_, refused, told := frameWith(t, 1, "x")
 	f1, b1, lost := frameWith(t, 1, "b")
 	reached := 0

@@ -62,7 +62,8 @@ func (a *Applier) applyPortion(items []applyItem) (int, error) {
 	n, bytes := 0, 0
 	for ; n < len(items) && !items[n].frame.IsZero(); n++ {
 		f := items[n].frame
-		if n > 0 && (len(p.entries) >= a.entriesMax() || bytes+f.BodySize() > applyBytesMax) {
+		// All callers of the frames that are applied together wait for the last of them.
+		if n > 0 && (len(p.entries) >= a.pace.next() || bytes+f.BodySize() > applyBytesMax) {
 			break
 		}
 		bytes += f.BodySize()

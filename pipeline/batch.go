@@ -55,6 +55,7 @@ type Batch struct {
 	buf     []byte // space for the frame header, then the entries; nil once sealed
 	entries int
 	data    int // bytes of the entries' data
+	bulk    int // see [Batch.CountedBulk]
 	waiters []waiter
 	attrs   attrs
 	ordered bool // one of the waiters is
@@ -66,7 +67,7 @@ type Batch struct {
 
 type notice struct {
 	entry int
-	bytes int // that the entry counts for
+	bytes int // see [Batch.CountedUntilCommit]
 	fn    func(codec.LogID)
 }
 
@@ -102,13 +103,17 @@ func (b *Batch) cost() int { return len(b.buf) + b.entries*EntryOverhead }
 // Counted returns the bytes that the batch counts for in an [Intake]: its data, and [EntryOverhead] for each entry.
 func (b *Batch) Counted() int { return b.data + b.entries*EntryOverhead }
 
-// CountedUntilCommit returns the part of [Batch.Counted] whose callers asked to be told of the commit.
+// CountedUntilCommit returns the part of [Batch.Counted] whose callers asked to be told of the commit,
+// apart from bulk proposals.
 func (b *Batch) CountedUntilCommit() (bytes int) {
 	for _, n := range b.notices {
 		bytes += n.bytes
 	}
 	return bytes
 }
+
+// CountedBulk returns the part of [Batch.Counted] that is bulk proposals.
+func (b *Batch) CountedBulk() int { return b.bulk }
 
 // Kind returns the kind of every entry.
 func (b *Batch) Kind() codec.EntryKind { return b.attrs.kind }
@@ -163,8 +168,13 @@ func (b *Batch) addCaller(w waiter, e *entries) {
 	b.waiters = append(b.waiters, w)
 	b.ordered = b.ordered || w.ordered
 	b.arrival = min(b.arrival, e.arrival)
+	untilCommit := e.bytes
+	if e.bulk {
+		b.bulk += e.bytes
+		untilCommit = 0
+	}
 	if e.committed != nil {
-		b.notices = append(b.notices, notice{entry: b.entries - 1, bytes: e.bytes, fn: e.committed})
+		b.notices = append(b.notices, notice{entry: b.entries - 1, bytes: untilCommit, fn: e.committed})
 	}
 	if e.trace != nil {
 		b.traces, b.traced = append(b.traces, e.trace), append(b.traced, b.entries-1)
@@ -185,6 +195,7 @@ func (b *Batch) absorb(other *Batch) {
 	b.waiters = append(b.waiters, other.waiters...)
 	b.entries += other.entries
 	b.data += other.data
+	b.bulk += other.bulk
 	b.ordered = b.ordered || other.ordered
 	b.arrival = min(b.arrival, other.arrival)
 	other.free()
@@ -210,6 +221,8 @@ func (b *Batch) Split(bytes int) *Batch {
 	head.waiters = append(head.waiters, b.waiters[:calls]...)
 	b.buf, b.waiters = slices.Delete(b.buf, codec.FrameHeaderSize, end), slices.Delete(b.waiters, 0, calls)
 	b.entries, b.data = b.entries-entries, b.data-data
+	head.bulk = min(b.bulk, head.Counted())
+	b.bulk -= head.bulk
 
 	for len(b.notices) > 0 && b.notices[0].entry < entries {
 		head.notices, b.notices = append(head.notices, b.notices[0]), b.notices[1:]
@@ -291,6 +304,7 @@ func (b *Batch) end(waiters []waiter, answer func(*waiter)) {
 func (b *Batch) free() {
 	clear(b.waiters)
 	b.ordered, b.traced = false, nil
+	b.bulk = 0
 	b.buf, b.entries, b.data, b.waiters, b.notices, b.traces = nil, 0, 0, b.waiters[:0], nil, nil
 	batches.Put(b)
 }

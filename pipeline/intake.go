@@ -123,9 +123,9 @@ type Intake struct {
 	// don't wake it again. That happens when notifyAt bytes wait.
 	notified bool
 	notifyAt int
-	// wakes and refusals are the calls to make once the lock is released.
+	// wakes and answers are the calls to make once the lock is released.
 	wakes    bool
-	refusals []func()
+	answers  []func()
 	admitted filling
 	err      error
 	sample   sampler
@@ -137,9 +137,10 @@ type Intake struct {
 	allowance Allowance
 
 	line, bulk, aside line
-	// lead is how many more bytes were admitted from the other lines than from bulk, within a
-	// portion either way. Above 0 it is bulk's turn.
-	lead int
+	// lead is by how many bytes the other lines have exceeded their share. Above 0 it is bulk's turn.
+	lead int64
+	// turns are the bytes of [Intake.EnqueueTurn] that the newest allowance has admitted.
+	turns int
 	// departures are not yet taken, and departed is set while there are any.
 	departures []Departure
 	departed   atomic.Bool
@@ -401,7 +402,7 @@ func (in *Intake) End(err error) []*Batch {
 	defer in.unlock()
 	in.close(err)
 	in.refuseAll(err, func(t *Ticket) bool { return !t.isRun() })
-	in.admitted.portion, in.allowance.HoldBulk = 0, false
+	in.admitted.portion, in.allowance = 0, Allowance{}
 	in.admitWaiting(math.MaxInt)
 	batches, _ := in.take(nil, math.MaxInt, true)
 	return batches

@@ -33,9 +33,27 @@ type Ticket struct {
 	counted int
 	// granted is closed when the ticket stops needing memory. It is nil if it never did.
 	granted chan struct{}
-	// served is set once the caller has its answer, or has been told of the commit that it asked
-	// for. If it leaves after that, no work was wasted.
-	served atomic.Bool
+	// passed is how many bytes of asynchronous proposals have passed it while it needed memory.
+	passed int
+	// turnOnly is set if its caller keeps the data; see [Intake.EnqueueTurn].
+	turnOnly bool
+	// answered is set once a caller that waits elsewhere has its answer, and committed to when the
+	// caller was told of the commit.
+	answered  atomic.Bool
+	committed atomic.Pointer[time.Time]
+}
+
+// leavesAtCommitMax is how soon a caller leaves if the commit was all that it waited for.
+const leavesAtCommitMax = 100 * time.Millisecond
+
+// wasServed reports whether an admitted caller that leaves now has what it came for.
+func (t *Ticket) wasServed(now time.Time) bool {
+	if at := t.committed.Load(); at != nil && now.Sub(*at) <= leavesAtCommitMax {
+		if t.deadline.IsZero() || now.Before(t.deadline) {
+			return true
+		}
+	}
+	return t.answered.Load()
 }
 
 type ticketState uint8
@@ -80,15 +98,28 @@ type line struct {
 
 func (in *Intake) lines() [3]*line { return [...]*line{&in.aside, &in.line, &in.bulk} }
 
-func (l *line) push(t *Ticket) {
-	t.line, t.prev = l, l.last
-	if l.last == nil {
+// insert puts a ticket before another one, or at the end if that is nil.
+func (l *line) insert(t, next *Ticket) {
+	t.line, t.prev, t.next = l, l.before(next), next
+	if t.prev == nil {
 		l.first = t
 	} else {
-		l.last.next = t
+		t.prev.next = t
 	}
-	l.last = t
+	if next == nil {
+		l.last = t
+	} else {
+		next.prev = t
+	}
 	l.tally(t, 1)
+}
+
+// before returns the ticket before another one, or the last if that is nil.
+func (l *line) before(t *Ticket) *Ticket {
+	if t == nil {
+		return l.last
+	}
+	return t.prev
 }
 
 func (l *line) remove(t *Ticket) {
@@ -111,7 +142,7 @@ func (l *line) remove(t *Ticket) {
 
 func (l *line) moveTo(other *line, t *Ticket) {
 	l.remove(t)
-	other.push(t)
+	other.insert(t, nil)
 }
 
 // tally adds a ticket to the line's counts, or with a sign of -1 subtracts it.
@@ -174,7 +205,7 @@ func (in *Intake) Withdraw(t *Ticket, err error) bool {
 	case gone:
 		return false
 	case admitted:
-		if !t.served.Load() {
+		if !t.wasServed(in.cfg.Now()) {
 			in.noteDeparture(t)
 		}
 		t.state = gone
@@ -242,6 +273,6 @@ func (in *Intake) refuse(t *Ticket, err error) {
 			w.fn(Result{}, err)
 		})
 	default:
-		in.refusals = append(in.refusals, func() { w.fn(Result{}, err) })
+		in.answers = append(in.answers, func() { w.fn(Result{}, err) })
 	}
 }

@@ -166,9 +166,61 @@ func TestOnlyBulkIsOvertaken(t *testing.T) {
 	if in.Passed(mark) {
 		t.Error("a mark is passed while earlier calls wait")
 	}
-	if got, want := takeInPortions(t, in), "abcABdeCDfgEFGHIJ"; got != want || !in.Passed(mark) {
+	if got, want := takeInPortions(t, in), "abcABdefgCDEFGHIJ"; got != want || !in.Passed(mark) {
 		t.Errorf("appended %s, want %s", got, want)
 	}
+}
+
+func TestBulkGetsASixteenth(t *testing.T) {
+	in := newTestIntake(t, IntakeConfig{})
+	in.Allow(Allowance{})
+	proposeEach(t, in, "ABCDEFGH"+strings.Repeat("a", 70))
+	turn := strings.Repeat("a", 30)
+	if got, want := takeInPortions(t, in), "aaAB"+turn+"CD"+turn+"EF"+turn[:8]+"GH"; got != want {
+		t.Errorf("appended %s, want %s", got, want)
+	}
+}
+
+// TestSmallProposalsPassACallThatNeedsMemory: they do so by its own size, and keep their order.
+func TestSmallProposalsPassACallThatNeedsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const each = 100 + EntryOverhead
+		in := newTestIntake(t, IntakeConfig{BytesMax: 5 * each})
+		in.Allow(Allowance{})
+		lineUp(t.Context(), in, "a", 2*each)
+		waits := lineUp(t.Context(), in, "z", 3*each-EntryOverhead)
+		proposeEach(t, in, "b")
+		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte(strings.Repeat("c", 100))}, func(Result, error) {}); err != nil {
+			t.Fatal(err)
+		}
+		in.Allow(Allowance{Room: 1})
+		got := answerAll(t, in.Take(nil))
+		synctest.Wait()
+		if got += takeInPortions(t, in); got != "abcz" || <-waits != nil {
+			t.Errorf("appended %q, want abcz", got)
+		}
+	})
+}
+
+func TestPassingDoesNotKeepACallOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const each = 100 + EntryOverhead
+		in := newTestIntake(t, IntakeConfig{BytesMax: 5 * each})
+		in.Allow(Allowance{})
+		proposeEach(t, in, "aa")
+		waits := lineUp(t.Context(), in, "z", 5*each-EntryOverhead)
+		got := ""
+		for range 8 {
+			// There is space for it, so only the bound can refuse it.
+			_ = in.ProposeAsync([]byte(strings.Repeat("b", 100)), func(Result, error) {})
+			in.Allow(Allowance{Room: 1, Portion: 1})
+			got += answerAll(t, in.Take(nil))
+			synctest.Wait()
+		}
+		if got != "aabbbbbz" || <-waits != nil {
+			t.Errorf("appended %q, want the call after five others have passed it", got)
+		}
+	})
 }
 
 func TestLargeCallLeavesNoDebtToBulk(t *testing.T) {

@@ -10,11 +10,13 @@ import (
 // answers, and the node can close.
 type pace struct {
 	most int // entries for the next call; 0 before the first one
-	// single is how long a call with one entry took, 0 if unknown. perEntry says that two took much longer, so that the
-	// cost is not one of the call, such as a sync.
-	single   time.Duration
-	perEntry bool
-	cut      atomic.Bool
+	// single and before are how long the last two calls with one entry took, or a faster call since.
+	// perEntry says that two entries took much longer, so that the cost is not one of the call, such as a sync.
+	single, before time.Duration
+	perEntry       bool
+	// fixed is for other goroutines; see [Applier.CallTime].
+	fixed atomic.Int64
+	cut   atomic.Bool
 }
 
 const (
@@ -30,59 +32,54 @@ func (p *pace) took(entries int, d time.Duration) {
 	switch {
 	case entries == 1:
 		p.perEntry = p.perEntry && d > p.single/2
-		p.single = d
+		p.before, p.single = p.single, d
 	case entries == 2 && p.single > 0:
 		p.perEntry = d > p.single*3/2
 	}
 	p.single = min(p.single, d)
-	aim := callTimeMax
-	if !p.perEntry { // smaller calls would not return much sooner
-		aim = max(aim, 2*p.single)
+	fixed := min(p.single, p.before) // one of them may have met a stall
+	if p.perEntry {
+		fixed = 0
 	}
-	if d > aim || entries == p.next() {
-		fitting := int64(entries) * int64(aim) / int64(max(d, 1))
-		p.most = int(max(1, min(fitting, 4*int64(entries), applyEntriesMax)))
+	// Most state machines have no such cost. The leader's loop reads the field in each round, so
+	// writing their microseconds would only move its cache line.
+	if ms := int64(fixed.Truncate(time.Millisecond)); ms != p.fixed.Load() {
+		p.fixed.Store(ms)
+	}
+
+	aim := max(callTimeMax, 2*fixed) // smaller calls would not return much sooner
+	fitting := int64(entries) * int64(aim) / int64(max(d, 1))
+	if d > aim {
+		// Halving finds a fixed cost within a few calls, even one that is hardly above the aim.
+		p.most = int(max(1, min(fitting, int64(entries/2))))
+	} else if entries == p.next() {
+		p.most = int(min(fitting, 4*int64(entries), applyEntriesMax))
 	}
 }
+
+// CallTime returns what a call of Apply takes however few its entries are, as for a sync, in whole milliseconds.
+func (a *Applier) CallTime() time.Duration { return time.Duration(a.pace.fixed.Load()) }
 
 // Cut stops applying after the current call of Apply. Callers of later entries get an [UnknownError]: their entries
 // are in the log and will be applied at the next start.
 func (a *Applier) Cut() { a.pace.cut.Store(true) }
 
-// entriesMax limits the frames that are applied together, because all their callers wait for the last of them.
-func (a *Applier) entriesMax() int {
-	if a.manual {
-		return applyEntriesMax
-	}
-	return a.pace.next()
-}
-
-// give passes entries to the state machine, in several calls if it is slow. A simulation has only virtual time, so it
-// always uses one call.
+// give passes entries to the state machine, in several calls if it is slow.
 func (a *Applier) give(entries []Entry, results []Result) error {
 	for len(entries) > 0 {
 		if a.pace.cut.Load() {
 			return errCut
 		}
-		n := len(entries)
-		if !a.manual {
-			n = min(n, a.pace.next())
-		}
-		var began time.Time
-		timed := n > 1 || a.pace.next() == 1 || a.events.Took != nil
-		if timed {
-			began = time.Now()
-		}
+		n := min(len(entries), a.pace.next())
+		began := a.clock()
 		err := Guard("Apply", entries[0].ID.Index, entries[n-1].ID.Index, func() error { return a.sm.Apply(entries[:n:n], results[:n:n]) })
 		if err != nil {
 			return err
 		}
-		if timed {
-			d := time.Since(began)
-			a.pace.took(n, d)
-			if a.events.Took != nil {
-				a.events.Took(d)
-			}
+		d := a.clock() - began
+		a.pace.took(n, d)
+		if a.events.Took != nil {
+			a.events.Took(d)
 		}
 		entries, results = entries[n:], results[n:]
 		a.batch.ran += n

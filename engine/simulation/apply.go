@@ -27,6 +27,7 @@ func (m *machine) resume(e effect) { m.index, m.hash, m.resumed = e.index, e.has
 
 // Apply implements [pipeline.StateMachine]. The answer to an entry is its index.
 func (m *machine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+	m.n.applySpent += time.Duration(len(entries)) * m.n.load.entry
 	for i := range entries {
 		e := &entries[i]
 		m.take(e)

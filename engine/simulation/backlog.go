@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -13,11 +14,11 @@ import (
 // backlog is writes of every kind that a leader has accepted, most of which wait for admission.
 type backlog struct {
 	answers []int // how often each was answered
-	refused int
+	refused int   // apart from bulk
 }
 
 // endUnderBacklog ends a leadership while writes wait for admission: the node fails, or it transfers
-// the leadership. Each write must get exactly one answer, and a transfer must refuse none.
+// the leadership. Each write must get exactly one answer, and a transfer may refuse only bulk.
 func (s *run) endUnderBacklog() {
 	if !s.shape.overloads || s.over() {
 		return
@@ -38,7 +39,14 @@ func (s *run) endUnderBacklog() {
 		} else {
 			l.applierFailed(fmt.Errorf("injected: %w", wal.ErrPoisoned))
 		}
-		s.within(10*time.Second, func() bool { return !slices.Contains(b.answers, 0) })
+		unapplied := func() codec.Index { return l.status.LastLog.Index - l.appliedTo() }
+		most := max(unapplied(), capacity)
+		s.within(10*time.Second, func() bool {
+			if l.life == life && l.leads() && unapplied() > most {
+				s.violate("node %d has poured a backlog of %d entries into its log", l.id, unapplied())
+			}
+			return !slices.Contains(b.answers, 0)
+		})
 		if i := slices.IndexFunc(b.answers, func(n int) bool { return n != 1 }); i >= 0 {
 			s.violate("node %d answers waiting write %d of %d %d times", l.id, i, len(b.answers), b.answers[i])
 		}
@@ -56,13 +64,13 @@ func (s *run) startBacklog(l *node) *backlog {
 	w, b := &s.workload, &backlog{answers: make([]int, 3*capacity)}
 	for i := range b.answers {
 		number := w.add(op{size: overloadBytes})
+		p := &pipeline.Proposal{Data: w.data(number), Bulk: w.rng.IntN(4) == 0}
 		answer := func(r pipeline.Result, err error) {
-			if b.answers[i]++; err != nil && notDone(err) {
+			if b.answers[i]++; err != nil && notDone(err) && !p.Bulk {
 				b.refused++
 			}
 			w.answered(l, number, r, err)
 		}
-		p := &pipeline.Proposal{Data: w.data(number), Bulk: w.rng.IntN(4) == 0}
 		var err error
 		if w.rng.IntN(8) == 0 {
 			err = w.submitUntil(l, p, time.Minute, answer)

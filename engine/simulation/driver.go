@@ -1,6 +1,8 @@
 package simulation
 
 import (
+	"time"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	shared "github.com/millrace/millrace/engine/internal/host"
@@ -37,7 +39,7 @@ func (n *node) config() *lifecycle.Config {
 		Switches: n.switches, Seed: n.rng.Uint64(), Life: n.rng.Uint64(),
 	}
 	return &lifecycle.Config{
-		Replica: member, Snapshots: n.snapshotConfig(), Machine: n.stateMachine(), ManualApplier: true,
+		Replica: member, Snapshots: n.snapshotConfig(), Machine: n.stateMachine(), ManualApplier: func() time.Duration { return n.applySpent },
 		Storage: n.storage, Registry: n.registry, Transport: n.transport, Intake: n.intake, Env: n.snaps.begin(),
 	}
 }

@@ -90,6 +90,7 @@ type node struct {
 	fed         codec.Index
 	idleRounds  int
 	applying    bool
+	applySpent  time.Duration // by its state machine, which is the applier's clock
 	load        load
 	reads       []*reading // pending
 	calls       []*call    // pending

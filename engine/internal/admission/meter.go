@@ -46,11 +46,3 @@ func (m *meter) measure(now consensus.Instant, interval time.Duration) {
 	}
 	m.since, m.bytes, m.backlogged = now, 0, false
 }
-
-// timeFor returns how much of a frame's latency is due to its size, and whether that is known.
-func (m *meter) timeFor(bytes int, latency time.Duration) (time.Duration, bool) {
-	if m.capacity == 0 {
-		return 0, bytes <= startBytesMin/portions/portions
-	}
-	return time.Duration(min(float64(bytes)/m.capacity, latency.Seconds()) * float64(time.Second)), true
-}

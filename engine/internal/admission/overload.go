@@ -24,8 +24,11 @@ const (
 type overload struct {
 	// since is when the first evidence came, and until is when shedding ends without more of it.
 	since, until consensus.Instant
-	patience     pipeline.Patience
-	waste        waste
+	// countsAll voids [Frame].UntilCommit. It outlasts the shedding until no call waits, or each trial
+	// would let the whole line into the log.
+	countsAll bool
+	patience  pipeline.Patience
+	waste     waste
 }
 
 // waste sums up the callers that left after their admission, from the first of them on.
@@ -69,7 +72,10 @@ func (w *Window) NoteDeparture(d pipeline.Departure) {
 // judgeDepartures starts or prolongs an overload if enough work was wasted.
 func (w *Window) judgeDepartures() {
 	o, waste := &w.overload, &w.overload.waste
-	if waste.left.calls == 0 || w.now < waste.since.Add(w.target()/portions) {
+	if o.countsAll && !w.waiting && w.now > o.until.Add(w.Target()) {
+		o.countsAll = false
+	}
+	if waste.left.calls == 0 || w.now < waste.since.Add(w.Target()/portions) {
 		return // too soon for a frame to be applied, to compare the departures with
 	}
 	if !waste.left.isShareOf(waste.applied) {
@@ -79,13 +85,14 @@ func (w *Window) judgeDepartures() {
 	if waste.left.calls < wasteCallsMin {
 		return
 	}
-	shortest := max(shedTimeMin, shedTargetsMin*w.target())
+	shortest := max(shedTimeMin, shedTargetsMin*w.Target())
 	if o.until == 0 || w.now > o.until.Add(shortest) {
 		o.since = w.now
 	}
 	if w.now > o.until {
 		o.patience = pipeline.Patience{}
 	}
+	o.countsAll = true
 	o.until = w.now.Add(max(shortest, min(2*time.Duration(w.now-o.since), 10*shortest)))
 	if h := &waste.hungUp; h.calls >= wasteCallsMin && h.isShareOf(waste.applied) {
 		mean := h.waited / time.Duration(h.calls)
@@ -102,21 +109,19 @@ func (w *Window) Overloaded() bool {
 	return w.now < w.overload.until && w.meter.rates[0] > 0 && w.meter.rates[1] > 0
 }
 
-// Patience returns when callers hang up. It is zero unless they do, in a standing overload.
-func (w *Window) Patience() pipeline.Patience {
-	if !w.Overloaded() {
-		return pipeline.Patience{}
+// Allowance returns what an intake may admit now. It has a forecast only in a standing overload.
+func (w *Window) Allowance() pipeline.Allowance {
+	a := pipeline.Allowance{Room: w.Room(), Portion: w.Portion()}
+	if w.Overloaded() {
+		a.Forecast, a.Patience = w.forecast(), w.overload.patience
+		// A frame is answered as a whole, and together with the others of one call of the state machine.
+		a.Margin = w.Target()/portions + applyCallTime
 	}
-	return w.overload.patience
+	return a
 }
 
-// Forecast returns a function that tells how long a write will take if so many bytes are admitted before it,
-// or 0 if it would meet no backlog. The function may be called from any goroutine. It is nil unless there is
-// a standing overload.
-func (w *Window) Forecast() func(ahead int) time.Duration {
-	if !w.Overloaded() {
-		return nil
-	}
+// forecast returns [pipeline.Allowance].Forecast, which may be called from any goroutine.
+func (w *Window) forecast() func(ahead int) time.Duration {
 	rate, held := w.meter.capacity, w.held
 	unhindered := w.latency() + w.noise()
 	return func(ahead int) time.Duration {
@@ -127,7 +132,3 @@ func (w *Window) Forecast() func(ahead int) time.Duration {
 		return needs
 	}
 }
-
-// Margin returns the error that a forecast may have: a frame is answered as a whole, and together
-// with the others of one call of the state machine.
-func (w *Window) Margin() time.Duration { return w.target()/portions + applyCallTime }

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -9,14 +10,17 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// path is a pipeline with one slowest stage, and callers that always have more to write.
-type path struct {
+// model is a pipeline with one slowest stage, and callers that always have more to write.
+type model struct {
 	Window
 	// A frame takes delay, and then waits for a stage that needs fixed for all frames that are ready, and bytesPerSecond.
 	delay, fixed   time.Duration
 	bytesPerSecond float64
 	// groups makes the stage finish frames that were sent together at once, like a group commit.
 	groups bool
+	// bloated makes heartbeats wait behind the frames. entry, if not 0, is the size of every call.
+	bloated bool
+	entry   int
 
 	now, free consensus.Instant
 	sent      []sent
@@ -30,22 +34,36 @@ type sent struct {
 }
 
 // run saturates the path for a time. It returns the bytes per second, and the longest latency.
-func (p *path) run(d time.Duration) (rate float64, slowest time.Duration) {
+func (p *model) run(d time.Duration) (rate float64, slowest time.Duration) {
 	bytes := 0
 	for end := p.now.Add(d); p.now < end; p.now = p.now.Add(time.Millisecond) {
 		for len(p.sent) > 0 && p.sent[0].done <= p.now {
 			bytes, slowest = bytes+p.sent[0].bytes, max(slowest, time.Duration(p.now-p.sent[0].at))
 			p.sent, p.applied = p.sent[1:], p.applied+1
 		}
+		p.measure()
 		p.Update(p.now, p.applied, p.applied, true)
 		for p.Room() > 0 {
-			p.append(min(p.Room(), p.Portion()))
+			p.append(cmp.Or(p.entry, p.Portion()))
 		}
 	}
 	return float64(bytes) / d.Seconds(), slowest
 }
 
-func (p *path) append(bytes int) {
+// measure reports a heartbeat's round trip and a sync every 50 ms.
+func (p *model) measure() {
+	if p.now%consensus.Instant(50*time.Millisecond) != 0 {
+		return
+	}
+	trip := p.delay
+	if p.bloated && len(p.sent) > 0 {
+		trip = max(trip, time.Duration(p.now-p.sent[0].at))
+	}
+	p.NoteTrip(trip)
+	p.NoteSync(p.fixed)
+}
+
+func (p *model) append(bytes int) {
 	ready := p.now.Add(p.delay)
 	if p.fixed > 0 { // like a sync: it begins at the next multiple
 		ready = (ready/consensus.Instant(p.fixed) + 2) * consensus.Instant(p.fixed)
@@ -77,39 +95,25 @@ func TestWindowDoesNotGrowByABacklogThatWasNearlyDone(t *testing.T) {
 	}
 }
 
-func TestLateProbeDoesNotShrinkTheWindow(t *testing.T) {
-	t.Parallel()
-	p := path{groups: true, bytesPerSecond: 3e6}
-	for !p.base.inDoubt || !p.congested() || len(p.sent) != 1 {
-		if p.run(time.Millisecond); p.now > consensus.Instant(time.Minute) {
-			t.Fatal("the window sent no lone probe")
-		}
-	}
-	size := p.Size()
-	p.Update(p.now.Add(300*time.Millisecond), p.applied, p.applied, true)
-	if p.Size() < size || p.Room() > 0 {
-		t.Errorf("the size is %d and the room %d, want %d and none while the probe is out", p.Size(), p.Room(), size)
-	}
-}
-
 func TestWindowKeepsTheSlowestStageBusyAndTheBacklogShort(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
-		path    path
+		path    model
 		slowest time.Duration
 	}{
-		"a slow state machine":     {path{bytesPerSecond: 600e3}, 300 * ms},
-		"a fast one":               {path{bytesPerSecond: 1e9}, 300 * ms},
-		"a round trip of 100 ms":   {path{delay: 100 * ms, bytesPerSecond: 50e6}, 550 * ms},
-		"a round trip of a second": {path{delay: time.Second, bytesPerSecond: 10e6}, 5000 * ms},
-		"syncs of 300 ms":          {path{fixed: 300 * ms, bytesPerSecond: 100e6}, 3000 * ms},
-		"a slow group commit":      {path{groups: true, bytesPerSecond: 3e6}, 350 * ms},
+		"a slow state machine":     {model{bytesPerSecond: 600e3}, 300 * ms},
+		"a fast one":               {model{bytesPerSecond: 1e9}, 300 * ms},
+		"a round trip of 100 ms":   {model{delay: 100 * ms, bytesPerSecond: 50e6}, 550 * ms},
+		"a round trip of a second": {model{delay: time.Second, bytesPerSecond: 10e6}, 5000 * ms},
+		"syncs of 300 ms":          {model{fixed: 300 * ms, bytesPerSecond: 100e6}, 3000 * ms},
+		"large calls, a full link": {model{bloated: true, entry: 256 << 10, bytesPerSecond: 12e6}, 350 * ms},
+		"a slow group commit":      {model{groups: true, bytesPerSecond: 3e6}, 350 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := c.path
 			p.run(time.Minute)
-			rate, slowest := p.run(5 * time.Minute) // long enough for a base latency that creeps to show
+			rate, slowest := p.run(5 * time.Minute) // long enough for a latency that creeps to show
 			if rate < 0.9*p.bytesPerSecond || slowest > c.slowest {
 				t.Errorf("%.2f of the capacity within %v, want 0.9 within %v", rate/p.bytesPerSecond, slowest, c.slowest)
 			}
@@ -119,7 +123,13 @@ func TestWindowKeepsTheSlowestStageBusyAndTheBacklogShort(t *testing.T) {
 
 func TestWindowFollowsChanges(t *testing.T) {
 	t.Parallel()
-	p := path{bytesPerSecond: 10e6}
+	for name, p := range map[string]model{"small calls": {}, "large calls": {entry: 32 << 10}} {
+		t.Run(name, p.followChanges)
+	}
+}
+
+func (p model) followChanges(t *testing.T) {
+	p.bytesPerSecond = 10e6
 	for _, step := range []struct {
 		what    string
 		change  func()
@@ -141,7 +151,7 @@ func TestWindowFollowsChanges(t *testing.T) {
 }
 
 // burst offers so many bytes at once after a pause, and returns how long they took.
-func (p *path) burst(pause time.Duration, bytes int) time.Duration {
+func (p *model) burst(pause time.Duration, bytes int) time.Duration {
 	p.Update(p.now, p.applied, p.applied, false)
 	p.now = p.now.Add(pause)
 	began := p.now
@@ -162,7 +172,7 @@ func (p *path) burst(pause time.Duration, bytes int) time.Duration {
 // TestBurstsOnALongLink: the first one costs an extra round trip, and later ones none.
 func TestBurstsOnALongLink(t *testing.T) {
 	t.Parallel()
-	p := path{delay: 100 * time.Millisecond, bytesPerSecond: 1e9}
+	p := model{delay: 100 * time.Millisecond, bytesPerSecond: 1e9}
 	p.NoteTrip(p.delay)
 	for i, most := range []time.Duration{230 * time.Millisecond, 120 * time.Millisecond, 120 * time.Millisecond} {
 		if took := p.burst(3*time.Second, 12<<20); took > most {
@@ -172,7 +182,7 @@ func TestBurstsOnALongLink(t *testing.T) {
 }
 
 // leave lets so many admitted callers leave after a second, with so much time left, and runs until that is judged.
-func (p *path) leave(calls int, left time.Duration) {
+func (p *model) leave(calls int, left time.Duration) {
 	for range calls {
 		p.NoteDeparture(pipeline.Departure{Entries: 1, Waited: time.Second, Left: left, Admitted: true})
 	}
@@ -182,7 +192,7 @@ func (p *path) leave(calls int, left time.Duration) {
 // TestRestEndsAnOverloadAndKeepsTheCapacity: the next burst is neither refused nor let in at once.
 func TestRestEndsAnOverloadAndKeepsTheCapacity(t *testing.T) {
 	t.Parallel()
-	p := path{bytesPerSecond: 100e3}
+	p := model{bytesPerSecond: 100e3}
 	p.run(20 * time.Second)
 	p.leave(50, 0)
 	if p.burst(0, 0); !p.Overloaded() {
@@ -197,38 +207,39 @@ func TestRestEndsAnOverloadAndKeepsTheCapacity(t *testing.T) {
 // TestOnlyWastedWorkIsOverload: neither a backlog, nor one impatient caller, nor callers that left in line are.
 func TestOnlyWastedWorkIsOverload(t *testing.T) {
 	t.Parallel()
-	p := path{bytesPerSecond: 1e6}
+	p := model{bytesPerSecond: 1e6}
 	p.run(2 * time.Second)
 	for range 50 {
 		for range 100 {
 			p.NoteDeparture(pipeline.Departure{Entries: 1, Waited: time.Second})
 		}
-		if p.leave(1, 0); p.Forecast() != nil {
+		if p.leave(1, 0); p.Allowance().Forecast != nil {
 			t.Fatal("there is a forecast although hardly any work is wasted")
 		}
 	}
 	p.leave(50, 0)
-	if needs := p.Forecast()(1e6); needs < 1150*time.Millisecond || needs > 1300*time.Millisecond {
+	if needs := p.Allowance().Forecast(1e6); needs < 1150*time.Millisecond || needs > 1300*time.Millisecond {
 		t.Errorf("a second of work behind the window needs %v, want 1.2 s", needs)
 	}
-	if p.Patience() != (pipeline.Patience{}) {
-		t.Errorf("callers that met their deadline taught a patience of %+v", p.Patience())
+	if p.Allowance().Patience != (pipeline.Patience{}) {
+		t.Errorf("callers that met their deadline taught a patience of %+v", p.Allowance().Patience)
 	}
 	p.leave(50, time.Minute)
-	if want := (pipeline.Patience{Least: time.Second, Most: time.Second}); p.Patience() != want {
-		t.Errorf("callers that hung up taught a patience of %+v, want %+v", p.Patience(), want)
+	if want := (pipeline.Patience{Least: time.Second, Most: time.Second}); p.Allowance().Patience != want {
+		t.Errorf("callers that hung up taught a patience of %+v, want %+v", p.Allowance().Patience, want)
 	}
-	if p.run(4 * time.Second); p.Forecast() != nil {
+	if p.run(4 * time.Second); p.Allowance().Forecast != nil {
 		t.Error("there is a forecast long after the last waste, although the backlog is all that is left")
 	}
 }
 
-// TestSharedWindowDoesNotTakeOthersForDistance: the 300 ms are the backlog of other groups on the same link.
+// TestSharedWindowDoesNotTakeOthersForDistance: the 400 ms are the backlog of other groups on the same link.
 func TestSharedWindowDoesNotTakeOthersForDistance(t *testing.T) {
 	t.Parallel()
-	p := path{Window: Window{Shared: true}, delay: 300 * time.Millisecond, bytesPerSecond: 10e6}
+	p := model{Window: Window{Shared: true}, delay: 400 * time.Millisecond, bytesPerSecond: 10e6}
+	p.NoteTrip(0)
 	p.run(time.Minute)
-	if _, slowest := p.run(time.Minute); slowest > 350*time.Millisecond {
+	if _, slowest := p.run(time.Minute); slowest > 450*time.Millisecond {
 		t.Errorf("frames take up to %v, want hardly more than the others cause", slowest)
 	}
 }

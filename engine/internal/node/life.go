@@ -41,8 +41,9 @@ type Config struct {
 	Intake    *pipeline.Intake
 	Env       snapshots.Env
 
-	// ManualApplier starts no goroutine for the state machine; the driver pumps the applier.
-	ManualApplier bool
+	// ManualApplier, if not nil, starts no goroutine for the state machine; the driver pumps the applier.
+	// It returns the time that the state machine has spent so far.
+	ManualApplier func() time.Duration
 	// Idle is for a member that only asks whether it was removed. It applies nothing, so it needs no
 	// state, and can't free space.
 	Idle bool

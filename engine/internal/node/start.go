@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -222,7 +223,10 @@ func (s *starting) checkSnapshotNeeded() error {
 func (s *starting) connect() error { return s.driver.Connect() }
 
 func (s *starting) startApplier() (err error) {
-	driver, manual := s.driver, s.cfg.ManualApplier || s.cfg.Idle
+	driver, manual := s.driver, s.cfg.ManualApplier
+	if s.cfg.Idle {
+		manual = func() time.Duration { return 0 }
+	}
 	s.Applier, err = s.Snapshots.Start(s.cfg.Machine, s.Member, &s.found.Snapshot, &s.found.Log, manual, pipeline.ApplierEvents{
 		Room:   func() { driver.Post(func(*replica.Mail) {}) },
 		Failed: driver.ApplierFailed,

@@ -25,6 +25,7 @@ type change struct {
 	blockers
 	began    bool
 	since    consensus.Instant      // start of the change
+	end      consensus.Instant      // deadline of the caller
 	leader   codec.Vote             // leadership that makes the change
 	expected *codec.LogID           // entry that the next step may replace; nil for any
 	staged   codec.LogID            // entry that made the new voters learners
@@ -34,7 +35,7 @@ type change struct {
 	appended codec.LogID            // entry of the wanted membership, or of the joint one before it
 	final    codec.LogID            // entry of the wanted membership
 	failure  error                  // why a change with staged voters can't succeed
-	after    pipeline.Mark          // the writes before it precede a change that removes this leader
+	writes   lastWrites             // precede a change that removes this leader
 	removal  codec.LogID            // entry that removed those voters again
 
 	// All memberships after unaskedAfter, up to unaskedTo, are ones that the leader wrote by itself
@@ -65,6 +66,7 @@ func (c *change) caller() Caller { return c.Caller }
 func (c *change) advance(r *Replica) (done, stepped bool) {
 	if !c.began {
 		c.began, c.leader, c.since = true, r.status.Vote, r.now
+		c.end = r.deadlineAfter(c.Timeout)
 	}
 	switch {
 	case c.answerIfFinished(r):
@@ -202,7 +204,7 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 	if sameMembership(now, want) {
 		return c.finishUnchanged(r)
 	}
-	if !want.IsVoter(r.cfg.Node) && !c.flushAcceptedWrites(r) {
+	if !want.IsVoter(r.cfg.Node) && c.waitsForWrites(r) {
 		return false, false
 	}
 	if r.changeTo(want, c.expected) {
@@ -218,13 +220,12 @@ func (c *change) propose(r *Replica) (done, stepped bool) {
 	return c.refuse(r)
 }
 
-// flushAcceptedWrites hurries the writes that this leader had accepted, and reports whether they
-// are in the log. A leader that has committed its own removal could only refuse them.
-func (c *change) flushAcceptedWrites(r *Replica) bool {
-	if c.after == 0 {
-		c.after = r.admitting.flushForRemoval()
+// waitsForWrites reports whether this leader's removal should wait for the writes that it had accepted.
+func (c *change) waitsForWrites(r *Replica) bool {
+	if c.writes.mark == 0 {
+		c.writes = r.lastWrites(c.end)
 	}
-	return r.admitting.flushed(c.after)
+	return c.writes.wait(r)
 }
 
 // otherDisk returns an error if a node that is already a member as wanted came with a different data directory. That

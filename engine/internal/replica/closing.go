@@ -42,7 +42,7 @@ type closing struct {
 
 func (c Close) begin(r *Replica) {
 	x := &closing{end: r.now.Add(min(c.Timeout, time.Duration(consensus.Never-r.now))), choose: c.Choose}
-	r.admitting.flushForClose()
+	r.admitting.hurryForClose()
 	if r.status.Role == consensus.Leader && !r.cfg.NoTransferOnClose {
 		r.requests.add(x) // after the proposals made before
 	} else {
@@ -62,7 +62,9 @@ func (c *closing) advance(r *Replica) (done, stepped bool) {
 		c.began = true
 		if to := c.choose.of(r.core.Successors()); to != 0 {
 			r.notice(event.NodeCloses{Successor: to})
-			r.Step(consensus.Input{Kind: consensus.InputTransfer, Peer: to, Any: true, Timeout: max(1, min(r.cfg.ElectionTimeoutMin, time.Duration(c.end-r.now)))})
+			timeout := max(1, min(r.cfg.ElectionTimeoutMin, time.Duration(c.end-r.now)))
+			r.Step(consensus.Input{Kind: consensus.InputTransfer, Peer: to, Any: true, Timeout: timeout})
+			r.admitting.transfer.begin(r, timeout)
 			return false, true
 		}
 	} else if (r.status.Transferee != 0 || r.proposals.paused()) && r.now < c.end {

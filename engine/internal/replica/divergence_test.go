@@ -232,7 +232,7 @@ func TestMemberAddedAgainIsChecked(t *testing.T) {
 	g.pass(2 * timeout)
 	change := func(edit func(*codec.Membership)) {
 		caller := &answers{}
-		leader.mail.Asks = append(leader.mail.Asks, Change{caller, func(now *codec.Membership) (Wanted, error) {
+		leader.mail.Asks = append(leader.mail.Asks, Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
 			next := now.Clone()
 			edit(&next)
 			return Wanted{Membership: next}, nil

@@ -1,10 +1,8 @@
 package replica
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -25,12 +23,11 @@ type forwarding struct {
 	number    uint64 // of the newest one sent; starts at a random value, so that answers from before a restart never match
 	sent      map[uint64]*Forward
 	sentBytes int // Invariant: the cost of sent
-	// line has the proposals that wait for room among the sent ones, oldest first. Those that the leader refused for a lack
-	// of room come before them. Nothing is sent before pausedUntil.
-	line, refused []*Forward
-	// aside has those from the line whose callers are likely to hang up; see pipeline/admit.go.
-	aside       []*Forward
-	lineBytes   int // Invariant: the cost of line and refused
+	// line has the proposals that wait for room among the sent ones, by the rules of pipeline/admit.go.
+	// It is nil until one has to wait.
+	line *pipeline.Intake
+	// refused are those that the leader refused for a lack of room. They go first, but not before pausedUntil.
+	refused     []*Forward
 	pausedUntil timer
 	// window limits the sent proposals by time: the leader can't see those that wait for a slow link to it. A result shows
 	// that all earlier ones are done. answered is the position of the newest one with a result. movedAt is when the leader
@@ -42,8 +39,6 @@ type forwarding struct {
 	// one, which still come after a transfer. It is not set if nothing waits.
 	leader codec.NodeID
 	until  timer
-	// overloaded counts the proposals that were refused because they would have been late.
-	overloaded uint64
 }
 
 // Submitted is the outcome of a forwarded proposal in this member's own intake.
@@ -67,12 +62,7 @@ func (r *Replica) submitted(results []Submitted) {
 }
 
 func newForwarding(r *Replica) forwarding {
-	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, window: newForwardWindow()}
-}
-
-// newForwardWindow returns a window for a distant leader, since a follower does not know how far away its own is.
-func newForwardWindow() admission.Window {
-	return admission.Window{StartBytes: 4 << 20, StartLatency: 100 * time.Millisecond}
+	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, window: admission.ForForwarding()}
 }
 
 // takeNumber returns an unused number. Removal queries take theirs here too, because they are
@@ -88,7 +78,7 @@ func (w *forwarding) position(number uint64) codec.Index { return codec.Index(nu
 // noteDown empties the window if the leader's answers may be lost.
 func (w *forwarding) noteDown(peer codec.NodeID) {
 	if peer == w.leader {
-		w.window = newForwardWindow()
+		w.window = admission.ForForwarding()
 	}
 }
 
@@ -99,7 +89,7 @@ func (w *forwarding) deadline() consensus.Instant {
 // windowDeadline returns when a window without answers is given up, if a proposal waits for that.
 // A leader drops packets for which it has no room.
 func (w *forwarding) windowDeadline() consensus.Instant {
-	if w.lineBytes == 0 || w.window.Next() == 0 {
+	if !w.waits() || w.window.Next() == 0 {
 		return consensus.Never
 	}
 	return w.movedAt.Add(2 * w.r.cfg.ElectionTimeoutMax)
@@ -109,47 +99,27 @@ func (w *forwarding) pause() {
 	w.pausedUntil = timerAt(w.r.now.Add(w.r.cfg.HeartbeatInterval / 2))
 }
 
-func (w *forwarding) hasRoom() bool {
-	return !w.pausedUntil.set && w.sentBytes < w.r.cfg.Shared.Forwarded.Max(w.r.cfg.ForwardBytesMax) && w.window.Room() > 0
-}
-
-// refuseIfLate refuses a proposal that can't be answered in time behind so many bytes, and reports whether it did.
-func (w *forwarding) refuseIfLate(f *Forward, ahead int) bool {
-	r, needs := w.r, w.needs(ahead)
-	if !f.deadline.set || f.abandoned != nil || needs <= f.left(r.now) {
-		return false
+// room returns how many more bytes may be sent. The last proposal may exceed that, so its size is no disadvantage.
+func (w *forwarding) room() int {
+	if w.pausedUntil.set {
+		return 0
 	}
-	w.overloaded++
-	r.answerFailed(f.Caller, &pipeline.OverloadError{Needs: needs, Left: f.left(r.now)})
-	return true
+	return max(0, min(w.window.Room(), w.r.cfg.Shared.Forwarded.Max(w.r.cfg.ForwardBytesMax)-w.sentBytes))
 }
 
-// refuseAged refuses the proposals in line that have used up a quarter of their time. An overloaded
-// leader would admit them ahead of newer ones, just before their deadlines, and answer too late.
-func (w *forwarding) refuseAged() {
-	r := w.r
-	w.line = slices.DeleteFunc(w.line, func(f *Forward) bool {
-		waited := time.Duration(r.now - f.arrived)
-		if !f.deadline.set || f.abandoned != nil || waited <= f.Timeout/4 {
-			return false
-		}
-		w.lineBytes -= f.cost
-		w.overloaded++
-		r.answerFailed(f.Caller, &pipeline.OverloadError{})
-		return true
-	})
-}
+// waits reports whether a proposal waits for room.
+func (w *forwarding) waits() bool { return len(w.refused) > 0 || (w.line != nil && w.line.Backlog()) }
 
-// needs returns how long a proposal will take behind so many bytes in line, 0 if there is no overload.
-func (w *forwarding) needs(ahead int) time.Duration {
-	a := pipeline.Allowance{Forecast: w.window.Forecast(), Margin: w.window.Margin()}
-	return a.Needs(0, ahead)
+// counts returns how many proposals wait for room, and how many were refused because they would have been late.
+func (w *forwarding) counts() (waiting int, overloaded uint64) {
+	if w.line == nil {
+		return len(w.refused), 0
+	}
+	return len(w.refused) + w.line.Line().Calls, w.line.Refused().Overload
 }
 
 // idle reports whether no local caller waits.
-func (w *forwarding) idle() bool {
-	return len(w.sent) == 0 && len(w.line) == 0 && len(w.refused) == 0 && len(w.aside) == 0
-}
+func (w *forwarding) idle() bool { return len(w.sent) == 0 && !w.waits() }
 
 func (w *forwarding) countSent(bytes int) {
 	w.sentBytes += bytes
@@ -160,9 +130,9 @@ func (w *forwarding) countSent(bytes int) {
 func ForwardCost(data []byte) int { return len(data) + pipeline.EntryOverhead }
 
 func (f *Forward) begin(r *Replica) {
-	f.cost, f.arrived = ForwardCost(f.Proposal.Data), r.now
+	f.cost = ForwardCost(f.Proposal.Data)
 	if f.Timeout > 0 {
-		f.deadline = timerAt(r.now.Add(min(f.Timeout, time.Duration(consensus.Never-r.now))))
+		f.deadline = timerAt(r.deadlineAfter(f.Timeout))
 	}
 	r.forwarding.lineUp(f)
 }
@@ -178,11 +148,8 @@ func (f *Forward) left(now consensus.Instant) time.Duration {
 func (l abandonForward) begin(r *Replica) {
 	f, w := l.forward, &r.forwarding
 	f.abandoned = &pipeline.UnknownError{Cause: l.cause}
-	if f.ticket == nil {
-		w.window.NoteDeparture(pipeline.Departure{
-			Entries: 1, Waited: time.Duration(r.now - f.arrived), Left: cmp.Or(f.left(r.now), math.MaxInt64),
-			Admitted: w.sent[f.number] == f && f.to != 0,
-		})
+	if f.turn != nil {
+		w.line.Withdraw(f.turn, f.abandoned)
 	}
 	if f.ticket != nil {
 		r.intake.Withdraw(f.ticket, f.abandoned)
@@ -193,75 +160,68 @@ func (l abandonForward) begin(r *Replica) {
 		}
 		w.end(f, pipeline.Result{}, f.abandoned)
 	}
-	f.Proposal.Data = nil // it may stay in line for a while
+	f.Proposal.Data = nil // it may stay among the refused ones for a while
 }
 
 func (w *forwarding) lineUp(f *Forward) {
+	r := w.r
 	w.advance()
-	ahead := w.lineBytes
-	if w.window.Patience().Most > 0 { // most of the line will hang up
-		ahead = 0
+	if !w.waits() && w.room() > 0 && !w.window.Overloaded() {
+		w.send(f)
+		return
 	}
-	switch {
-	case w.refuseIfLate(f, ahead):
-	case w.lineBytes == 0 && w.hasRoom():
-		w.sendOrSetAside(f)
-	default:
-		w.line, w.lineBytes = append(w.line, f), w.lineBytes+f.cost
+	if w.line == nil {
+		// The defaults can't be out of range, and each round looks at the line without being woken.
+		w.line, _ = pipeline.NewIntake(pipeline.IntakeConfig{Now: func() time.Time { return time.Unix(0, int64(r.now)) }, Wake: func() {}})
+	}
+	var err error
+	f.turn, err = w.line.EnqueueTurn(f.cost, f.left(r.now), func(err error) {
+		if err != nil {
+			r.answerFailed(f.Caller, err)
+		} else {
+			w.send(f)
+		}
+	})
+	if err != nil {
+		r.answerFailed(f.Caller, err)
+	} else if w.room() > 0 {
+		w.advance()
 	}
 }
 
-// advance sends the waiting proposals that have room. The last one may exceed the limit, so its size is no disadvantage.
+// advance sends the waiting proposals that have room.
 func (w *forwarding) advance() {
 	r := w.r
 	if r.now >= w.windowDeadline() {
-		w.window = newForwardWindow()
+		w.window = admission.ForForwarding()
+	}
+	if w.line != nil {
+		for _, d := range w.line.TakeDepartures(nil) {
+			w.window.NoteDeparture(d)
+		}
 	}
 	w.updateWindow()
-	if w.pausedUntil.pending(r.now) {
+	if w.pausedUntil.expired(r.now) {
+		w.pausedUntil = timer{}
+	}
+	for len(w.refused) > 0 && w.room() > 0 {
+		f := w.refused[0]
+		w.refused[0], w.refused = nil, w.refused[1:]
+		w.send(f)
+	}
+	if w.line == nil {
 		return
 	}
-	w.pausedUntil = timer{}
-	for len(w.aside) > 0 && (w.aside[0].abandoned != nil || (w.hasRoom() && w.endsWaitAside(w.aside[0]))) {
-		f := w.aside[0]
-		w.aside[0], w.aside = nil, w.aside[1:]
-		if !w.refuseIfLate(f, 0) {
-			w.send(f)
-		}
-	}
-	for _, line := range [...]*[]*Forward{&w.refused, &w.line} {
-		for len(*line) > 0 && w.hasRoom() {
-			f := (*line)[0]
-			(*line)[0], *line = nil, (*line)[1:]
-			w.lineBytes -= f.cost
-			if !w.refuseIfLate(f, 0) {
-				w.sendOrSetAside(f)
-			}
-		}
+	// A proposal that is refused here, or goes to this node's own intake, leaves its room to the next.
+	for admitted := true; admitted; {
+		before, allowance := w.line.Line().Admitted, w.window.Allowance()
+		allowance.Room = w.room()
+		w.line.Allow(allowance)
+		admitted = w.line.Backlog() && w.line.Line().Admitted > before
 	}
 }
 
-func (w *forwarding) updateWindow() {
-	w.window.Update(w.r.now, w.answered, w.answered, w.lineBytes > 0)
-}
-
-// sendOrSetAside sends a proposal unless its caller is likely to hang up before the answer.
-func (w *forwarding) sendOrSetAside(f *Forward) {
-	patience := w.window.Patience()
-	if patience.Most > 0 && f.abandoned == nil && patience.RunsOut(time.Duration(w.r.now-f.arrived), w.needs(0)) {
-		w.aside = append(w.aside, f)
-		return
-	}
-	w.send(f)
-}
-
-// endsWaitAside reports whether a caller has proved patient, or there is nothing else to send.
-func (w *forwarding) endsWaitAside(f *Forward) bool {
-	if w.window.Patience().Outlasted(time.Duration(w.r.now - f.arrived)) {
-		return true
-	}
-	return w.lineBytes == 0 && w.needs(0) == 0
-}
+func (w *forwarding) updateWindow() { w.window.Update(w.r.now, w.answered, w.answered, w.waits()) }
 
 // receiver returns the node that a proposal goes to now: this one, or the leader. If there is none, wait says whether that may change soon.
 // A leader that was restarted refuses proposals until it resumes under the same vote.
@@ -346,6 +306,7 @@ func (w *forwarding) propose(f *Forward) {
 		w.r.answerFailed(f.Caller, errCallerLeft)
 		return
 	}
+	f.turn = nil // if its caller leaves, that is for the intake to judge
 	post := w.r.post
 	var err error
 	f.ticket, err = w.r.intake.Enqueue(&f.Proposal, f.left(w.r.now), func(result pipeline.Result, err error) {
@@ -362,7 +323,7 @@ func (w *forwarding) propose(f *Forward) {
 func (w *forwarding) noteLeader(leader codec.NodeID) {
 	if w.leader != 0 && w.leader != leader {
 		w.until = timerAt(w.r.now.Add(w.r.cfg.ElectionTimeoutMin))
-		w.window = newForwardWindow()
+		w.window = admission.ForForwarding()
 	}
 	w.leader = leader
 }
@@ -371,7 +332,7 @@ func (w *forwarding) round() {
 	if w.until.set {
 		w.followLeader()
 	}
-	if w.pausedUntil.set || w.lineBytes > 0 || len(w.aside) > 0 || w.window.Next() != 0 {
+	if w.pausedUntil.set || w.waits() || w.window.Next() != 0 {
 		w.advance()
 	}
 }
@@ -414,11 +375,13 @@ func (w *forwarding) sendAgain(f *Forward) {
 // endAll answers all callers when the member ends.
 func (w *forwarding) endAll(cause error) {
 	w.lose(cause, func(*Forward) bool { return true })
-	for _, f := range slices.Concat(w.refused, w.aside, w.line) {
+	for _, f := range w.refused {
 		w.r.answerFailed(f.Caller, cause)
 	}
-	w.refused, w.aside, w.line = nil, nil, nil
-	w.lineBytes = 0
+	w.refused = nil
+	if w.line != nil {
+		w.line.End(cause)
+	}
 }
 
 func (w *forwarding) lose(cause error, which func(*Forward) bool) {
@@ -454,6 +417,7 @@ func (w *forwarding) replied(p *codec.Packet) {
 		return
 	}
 	if p.Message.Status == codec.StatusOK {
+		w.window.NoteTrip(time.Duration(int64(r.now) - f.stamp))
 		// A result proves that its entry is committed, so this member can apply it without waiting
 		// for the next heartbeat. But an entry that was here before the proposal left is not the
 		// proposal's: a leader whose disk was restored has used its log ID again.
@@ -472,14 +436,8 @@ func (w *forwarding) replied(p *codec.Packet) {
 		w.sendAgain(f)
 		return
 	}
-	if err == nil && refusal.Reason == codec.RefusalOverload {
-		// The backlog is the leader's. Proposals that waited here too would be at a disadvantage there.
-		w.window = newForwardWindow()
-		w.refuseAged()
-	}
 	if err == nil && refusal.Reason == codec.RefusalBusy {
 		w.takeBack(f)
-		w.lineBytes += f.cost
 		w.refused = append(w.refused, f)
 		w.pause()
 		return

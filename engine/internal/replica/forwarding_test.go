@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
-	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -108,34 +107,6 @@ func TestAbandonedProposalIsNotSent(t *testing.T) {
 	follower.round()
 	if !follower.forwarding.idle() || len(a.errs) != 1 {
 		t.Errorf("%d wait, answered %v", len(follower.forwarding.sent), a.errs)
-	}
-}
-
-// TestAgedLineIsNotSentToAnOverloadedLeader: the leader would spend its time on writes that are
-// late anyway. A write with much time left keeps its place.
-func TestAgedLineIsNotSentToAnOverloadedLeader(t *testing.T) {
-	g, leader, follower := led(t, 3)
-	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
-	first, _ := forwarding1("first")
-	follower.mail.Asks = []Ask{first}
-	follower.round()
-
-	follower.forwarding.pausedUntil = timerAt(g.now.Add(time.Hour))
-	aged, agedAnswers := forwarding1("aged")
-	patient, patientAnswers := forwarding1("patient")
-	aged.Timeout, patient.Timeout = 2*timeout, 20*timeout
-	follower.mail.Asks = []Ask{aged, patient}
-	g.pass(timeout)
-
-	refusal := codec.Message{Kind: codec.MessageForwardReply, Status: codec.StatusRefused, Group: 1, Stream: first.number, Stamp: first.stamp}
-	data := codec.SealData(codec.AppendRefusal(make([]byte, codec.DataHeaderSize), &codec.Refusal{Reason: codec.RefusalOverload}))
-	follower.mail.Packets = append(follower.mail.Packets, codec.Packet{Node: leader.id, Message: refusal, Data: data})
-	follower.round()
-	if len(agedAnswers.errs) != 1 || !errors.Is(agedAnswers.errs[0], pipeline.ErrBusy) || len(patientAnswers.errs) != 0 {
-		t.Errorf("the aged write has the answers %v, and the patient one %v", agedAnswers.errs, patientAnswers.errs)
-	}
-	if w := &follower.forwarding; w.lineBytes != patient.cost {
-		t.Errorf("the line holds %d bytes, want %d", w.lineBytes, patient.cost)
 	}
 }
 

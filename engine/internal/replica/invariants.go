@@ -8,14 +8,12 @@ import "fmt"
 // These checks cost a few comparisons and always run. The build tag "invariants" adds a recount.
 func (r *Replica) checkInvariants() {
 	p, f, s := &r.proposals, &r.forwarding, &r.serving
-	covered, inLine := r.admitting.covered, len(f.line)+len(f.refused)
+	covered := r.admitting.covered
 	switch {
 	case covered < 0 || !plausible(p.bytes-covered, len(p.open)):
 		r.broken("%d open proposals and %d covered bytes count as %d bytes", len(p.open), covered, p.bytes)
 	case !plausible(f.sentBytes, len(f.sent)):
 		r.broken("%d forwarded proposals count as %d bytes", len(f.sent), f.sentBytes)
-	case !plausible(f.lineBytes, inLine):
-		r.broken("%d proposals in line count as %d bytes", inLine, f.lineBytes)
 	case !plausible(s.bytes, len(s.byPeer)):
 		r.broken("the proposals of %d peers count as %d bytes", len(s.byPeer), s.bytes)
 	case r.reads.open < 0 || (r.reads.open > 0 && r.reads.queued() == 0):

@@ -26,18 +26,12 @@ func (p *proposals) recount() {
 }
 
 func (w *forwarding) recount() {
-	sent, inLine := 0, 0
+	sent := 0
 	for _, f := range w.inOrder() {
 		sent += f.cost
 	}
-	for _, f := range slices.Concat(w.line, w.refused) {
-		inLine += f.cost
-	}
 	if sent != w.sentBytes {
 		w.r.broken("forwarded proposals have %d bytes, counted as %d", sent, w.sentBytes)
-	}
-	if inLine != w.lineBytes {
-		w.r.broken("proposals in line have %d bytes, counted as %d", inLine, w.lineBytes)
 	}
 }
 

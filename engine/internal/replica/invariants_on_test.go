@@ -15,9 +15,6 @@ func TestInvariantsFindCountsThatAreOffByOne(t *testing.T) {
 	wantBroken(t, "forwarded proposals have 9 bytes", func(r *Replica) {
 		r.forwarding.sent[1], r.forwarding.sentBytes = &Forward{cost: 9}, 10
 	})
-	wantBroken(t, "in line have 9 bytes", func(r *Replica) {
-		r.forwarding.refused, r.forwarding.lineBytes = []*Forward{{cost: 9}}, 10
-	})
 	wantBroken(t, "of peers have 9 bytes", func(r *Replica) { r.serving.byPeer[2], r.serving.bytes = 9, 10 })
 	wantBroken(t, "1 reads are open", func(r *Replica) {
 		r.reads.add(Read{})

@@ -26,7 +26,6 @@ func TestInvariantsFindLeftoverCounts(t *testing.T) {
 	wantBroken(t, "0 open proposals", func(r *Replica) { r.proposals.bytes++ })
 	wantBroken(t, "1 covered bytes", func(r *Replica) { r.admitting.covered++ })
 	wantBroken(t, "0 forwarded proposals", func(r *Replica) { r.forwarding.sentBytes++ })
-	wantBroken(t, "1 proposals in line", func(r *Replica) { r.forwarding.line = []*Forward{{cost: 9}} })
 	wantBroken(t, "of 0 peers", func(r *Replica) { r.serving.bytes-- })
 	wantBroken(t, "1 reads count as open", func(r *Replica) { r.reads.open++ })
 	wantBroken(t, "-1 reads count as open", func(r *Replica) { r.reads.open-- })

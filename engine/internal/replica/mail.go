@@ -105,6 +105,8 @@ type Purge struct {
 type Change struct {
 	Caller Caller
 	Edit   Edit
+	// Timeout is how long the caller will wait, 0 if unknown.
+	Timeout time.Duration
 }
 
 // Edit returns the wanted membership, given the current one.
@@ -125,9 +127,10 @@ type CaughtUp struct {
 
 // Transfer transfers the leadership, and is answered when the new leader is known.
 type Transfer struct {
-	Caller  Caller
-	Target  codec.NodeID // 0 for one of [consensus.Core.NextLeaders]
-	Choose  Choice       // nil for the first of them
+	Caller Caller
+	Target codec.NodeID // 0 for one of [consensus.Core.NextLeaders]
+	Choose Choice       // nil for the first of them
+	// Timeout is how long the caller will wait, 0 if unknown.
 	Timeout time.Duration
 }
 
@@ -162,8 +165,8 @@ type Forward struct {
 	Timeout time.Duration
 
 	cost      int
-	arrived   consensus.Instant
 	deadline  timer            // of the caller
+	turn      *pipeline.Ticket // if it had to wait in line to be sent
 	ticket    *pipeline.Ticket // while it may wait in this node's own intake
 	number    uint64           // while another node's answer is pending
 	to        codec.NodeID     // that node; 0 while no leader is known

@@ -6,7 +6,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -128,7 +127,7 @@ func (p *proposals) propose(b *pipeline.Batch) bool {
 	if err != nil {
 		panic("BUG: the intake accepted a batch that makes no frame: " + err.Error())
 	}
-	r.admitting.window.Append(admission.Frame{Last: meta.Last(), Entries: b.Entries(), Bytes: b.Counted(), UntilCommit: b.CountedUntilCommit()})
+	r.admitting.noteAppended(b, meta.Last())
 	if n, any := b.TakeNotices(); any {
 		p.watched = append(p.watched, watchedFrame{meta, n})
 	}

@@ -85,7 +85,7 @@ func (q *requests) refused(peer codec.NodeID, cause error) {
 func (q *requests) deadline() consensus.Instant {
 	at := consensus.Never
 	for _, x := range q.open {
-		if w, asks := x.(*bootstrap); asks {
+		if w, waits := x.(interface{ deadline() consensus.Instant }); waits {
 			at = min(at, w.deadline())
 		}
 	}

@@ -120,7 +120,7 @@ func (w *serving) enqueue(p *codec.Packet, proposal *pipeline.Proposal, timeout 
 	}
 	x := Submitted{answer: answer, cost: ForwardCost(proposal.Data)}
 	if timeout > 0 {
-		x.deadline = timerAt(r.now.Add(min(timeout, time.Duration(consensus.Never-r.now))))
+		x.deadline = timerAt(r.deadlineAfter(timeout))
 	}
 	post, end := r.post, w.follow(p, proposal)
 	limit := max(r.cfg.ProposalBytesMax, r.cfg.FrameBytesMax, answerBytesMin)

@@ -39,14 +39,14 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 	g := Gauges{
 		Refusals: Refusals{
 			NotLeader: r.proposals.notLeader, Leadership: r.proposals.wrongLeadership,
-			ForwardFull: r.serving.full, Overload: r.forwarding.overloaded,
+			ForwardFull: r.serving.full,
 		},
 		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.forwarding.sentBytes, TakenBytes: r.serving.bytes,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
 		Questions: r.reads.queued(),
 	}
-	g.ForwardsWaiting = len(r.forwarding.line) + len(r.forwarding.refused) + len(r.forwarding.aside)
+	g.ForwardsWaiting, g.Refusals.Overload = r.forwarding.counts()
 	a := &r.admitting
 	g.DeferredBytes, g.WindowBytes, g.Overloaded = a.covered, a.window.Size(), a.window.Overloaded()
 	if r.applier.Applied() < r.applyWatch.mark {

@@ -146,9 +146,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		changed.Cause = r.noteRole(e)
 		r.notice(changed)
 	case consensus.TransferStarted:
-		if !r.status.Blocked {
-			r.admitting.flushForTransfer()
-		}
+		r.admitting.transfer.begin(r, 0)
 		r.notice(event.TransferStarted{Target: e.Peer})
 	case consensus.TransferEnded:
 		r.requestRound() // to take the proposals that waited
@@ -171,7 +169,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 
 // noteRole returns why this leader stepped down by itself, nil if it did not.
 func (r *Replica) noteRole(e *consensus.Event) (cause error) {
-	r.admitting.resetWindow()
+	r.admitting.resetWindows()
 	if e.Before == consensus.Leader {
 		// Only this leader knows what its peers have acknowledged. Unless that is stored now, a
 		// peer could return with an older copy of its disk and go unnoticed.

@@ -1,11 +1,16 @@
 package replica
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
 )
+
+// AwaitsTransfer says in errors what the caller of a [Transfer] waited for.
+const AwaitsTransfer = "the leadership to be transferred"
 
 // transfer is a [Transfer] in progress.
 type transfer struct {
@@ -13,11 +18,15 @@ type transfer struct {
 	began  bool
 	vote   codec.Vote   // leadership being transferred
 	leader codec.NodeID // currently known
+	// until is how long a caller without a deadline waits for any leader, once the transfer has ended.
+	until timer
 }
 
 func (t Transfer) begin(r *Replica) { r.requests.add(&transfer{Transfer: t}) }
 
 func (t *transfer) caller() Caller { return t.Caller }
+
+func (t *transfer) deadline() consensus.Instant { return t.until.deadline() }
 
 func (t *transfer) advance(r *Replica) (done, stepped bool) {
 	if !t.began {
@@ -33,12 +42,21 @@ func (t *transfer) advance(r *Replica) (done, stepped bool) {
 			r.answerFailed(t.Caller, r.passOnRefusal())
 			return true, false
 		}
+		r.admitting.transfer.begin(r, t.Timeout)
 		return false, true
 	}
 	t.leader = r.status.Leader
 	switch {
-	case r.LeadsUnder(t.vote) && r.status.Transferee != 0 || t.leader == 0:
+	case r.LeadsUnder(t.vote) && r.status.Transferee != 0:
 		return false, false
+	case t.leader == 0:
+		if t.Timeout == 0 {
+			t.until.startOnce(r.now.Add(r.cfg.ElectionTimeoutMin + 2*r.cfg.ElectionTimeoutMax))
+		}
+		if !t.until.expired(r.now) {
+			return false, false
+		}
+		t.abandon(r, &pipeline.ContextError{Err: context.DeadlineExceeded, Cause: context.DeadlineExceeded, What: AwaitsTransfer})
 	case t.leader == r.cfg.Node:
 		t.abandon(r, t.failure(r))
 	case t.Target != 0 && t.leader != t.Target:

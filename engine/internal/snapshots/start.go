@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -185,7 +186,8 @@ func (g *Group) sessions(info snapshot.Info) ([]byte, error) {
 
 // Start makes an applier that starts where [Group.Pick] chose, gives it to the member, and measures the log. The
 // applier restores the state in its own time: the node votes and accepts entries while it reads gigabytes.
-func (g *Group) Start(sm pipeline.StateMachine, member *replica.Replica, b *StartPoint, log *codec.LogState, manual bool, events pipeline.ApplierEvents) (*pipeline.Applier, error) {
+// manual, if not nil, is the clock of an applier that has no goroutine.
+func (g *Group) Start(sm pipeline.StateMachine, member *replica.Replica, b *StartPoint, log *codec.LogState, manual func() time.Duration, events pipeline.ApplierEvents) (*pipeline.Applier, error) {
 	from := b.start
 	if b.restore {
 		from = pipeline.ApplierStart{}
@@ -193,7 +195,8 @@ func (g *Group) Start(sm pipeline.StateMachine, member *replica.Replica, b *Star
 	if g.collector != nil {
 		from.Collector = g.collector
 	}
-	from.Manual, from.Compare, from.Part = manual, member.Comparison(), member.UnappliedPart()
+	from.Manual, from.Clock = manual != nil, manual
+	from.Compare, from.Part = member.Comparison(), member.UnappliedPart()
 	if g.onDisk {
 		if last := member.Core().Status().LastLog; from.Held.Index > max(last.Index, from.Base.ID.Index) {
 			return nil, &pipeline.StateMachineError{Call: "Applied", First: from.Held.Index, Last: from.Held.Index,

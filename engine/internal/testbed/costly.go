@@ -13,7 +13,7 @@ import (
 // Costly is a [KeptRegister] whose entries take time. It is for tests in virtual time.
 type Costly struct {
 	*KeptRegister
-	each, pause, restore atomic.Int64
+	each, call, pause, restore atomic.Int64
 }
 
 // NewCostly returns one whose entries take no time yet.
@@ -35,12 +35,15 @@ func CostlyMachines(o Options) (Options, map[codec.NodeID]*Costly) {
 // Cost sets the time that each entry takes from now on.
 func (c *Costly) Cost(each time.Duration) { c.each.Store(int64(each)) }
 
+// CallCost sets the time that each call of Apply takes from now on, in addition to that of its entries.
+func (c *Costly) CallCost(d time.Duration) { c.call.Store(int64(d)) }
+
 // Pause makes the next call of Apply take longer.
 func (c *Costly) Pause(d time.Duration) { c.pause.Store(int64(d)) }
 
 // Apply implements [pipeline.StateMachine].
 func (c *Costly) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
-	<-time.After(time.Duration(c.pause.Swap(0) + c.each.Load()*int64(len(entries))))
+	<-time.After(time.Duration(c.pause.Swap(0) + c.call.Load() + c.each.Load()*int64(len(entries))))
 	return c.KeptRegister.Apply(entries, results)
 }
 

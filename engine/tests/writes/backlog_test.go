@@ -89,68 +89,6 @@ func TestRestoreFollowsAnImport(t *testing.T) {
 	})
 }
 
-func TestAcceptedWritesPrecedeTheEndOfALeadership(t *testing.T) {
-	t.Parallel()
-	change := func(c engine.Change) func(context.Context, *engine.Raft) error {
-		return func(ctx context.Context, r *engine.Raft) error { return testbed.Err(r.ChangeMembership(ctx, c)) }
-	}
-	for name, end := range map[string]func(context.Context, *engine.Raft) error{
-		"transfer": func(ctx context.Context, r *engine.Raft) error { return r.TransferLeadership(ctx, 2) },
-		"removal":  change(engine.Remove(1)),
-		"demotion": change(engine.Demote(1)),
-		"close":    func(_ context.Context, r *engine.Raft) error { return r.Close() },
-	} {
-		for _, bulk := range []bool{false, true} {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
-					c, machines := startCostly(t, testbed.Options{})
-					machines[2].Cost(0)
-					machines[3].Cost(0)
-					b := startBacklog(t, c.Nodes[1], bulk)
-					if err := end(t.Context(), c.Nodes[1]); err != nil {
-						t.Fatal(err)
-					}
-					if b.answers.Wait(); b.failed.Load() > 0 {
-						t.Errorf("%d accepted writes failed (bulk: %v)", b.failed.Load(), bulk)
-					}
-				})
-			})
-		}
-	}
-}
-
-func TestFailedTransferKeepsAnImportOutOfTheLog(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		o, _, _ := testbed.OnSlowDisks(t, testbed.Options{Nodes: 3, Blind: true}, time.Sleep)
-		leader := testbed.Start(t, o).Leader()
-		var imported sync.WaitGroup
-		p := engine.Proposal{Data: make([]byte, 16<<10), Bulk: true}
-		for range 2000 { // ten seconds of work for the disks
-			imported.Add(1)
-			err := leader.SubmitAsync(context.Background(), p, func(_ engine.Result, err error) {
-				if err != nil {
-					t.Error(err)
-				}
-				imported.Done()
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		defer imported.Wait()
-		time.Sleep(time.Second)
-		if err := leader.TransferLeadership(t.Context(), 2); err == nil {
-			t.Fatal("the transfer did not wait for the import")
-		}
-		began := time.Now()
-		if _, err := leader.Propose(t.Context(), nil); err != nil || time.Since(began) > time.Second {
-			t.Errorf("the next write returned %v after %v, want success within a second", err, time.Since(began))
-		}
-	})
-}
-
 func TestCommittedDoesNotWaitForTheStateMachine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -105,18 +105,22 @@ func submitTo(r *engine.Raft) func(context.Context, []byte) error {
 	}
 }
 
-// submitAsyncTo waits for the callback, even if that comes after the context has ended.
 func submitAsyncTo(r *engine.Raft) func(context.Context, []byte) error {
 	return func(ctx context.Context, data []byte) error {
-		answer := make(chan error, 1)
-		if err := r.SubmitAsync(ctx, engine.Proposal{Data: data}, func(_ engine.Result, err error) { answer <- err }); err != nil {
-			return err
-		}
-		if err := <-answer; err != nil || ctx.Err() == nil {
-			return err
-		}
-		return &engine.UnknownError{Cause: ctx.Err()} // too late for its client
+		return awaitCallback(ctx, r, engine.Proposal{Data: data})
 	}
+}
+
+// awaitCallback waits for the callback, even if that comes after the context has ended.
+func awaitCallback(ctx context.Context, r *engine.Raft, p engine.Proposal) error {
+	answer := make(chan error, 1)
+	if err := r.SubmitAsync(ctx, p, func(_ engine.Result, err error) { answer <- err }); err != nil {
+		return err
+	}
+	if err := <-answer; err != nil || ctx.Err() == nil {
+		return err
+	}
+	return &engine.UnknownError{Cause: ctx.Err()} // too late for its client
 }
 
 // hangingUp turns the deadline of each write into a cancellation, under the server's own deadline of 5 s.
@@ -331,6 +335,155 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 			t.Errorf("after %v a barrier follows %d entries of the import in order, want %d within 11 s", took, next, imported)
 		}
 	})
+}
+
+// TestBulkTakesWhatIsLeft: it gets some of the capacity even if others could use all of it.
+func TestBulkTakesWhatIsLeft(t *testing.T) {
+	t.Parallel()
+	for percent, want := range map[int]struct{ answered, imported int }{70: {70, 25}, 200: {85, 3}} {
+		synctest.Test(t, func(t *testing.T) {
+			const seconds = 10
+			c, machines := startCostly(t, testbed.Options{})
+			var imported atomic.Int64
+			row := engine.Proposal{Data: make([]byte, 100), Bulk: true}
+			for range 2 * seconds * capacity {
+				if err := c.Leader().SubmitAsync(context.Background(), row, func(engine.Result, error) { imported.Add(1) }); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var share int
+			time.AfterFunc(seconds*time.Second, func() { share = 100 * int(imported.Load()) / (seconds * capacity) })
+			o := offer(t, submitTo(c.Leader()), capacity*percent/100, 1, seconds*time.Second)
+			synctest.Wait()
+			if answered := 100 * o.answered / (seconds * capacity); answered < want.answered || share < want.imported {
+				t.Errorf("at %d %% of the capacity, requests got %d %% and the import %d %%, want %+v", percent, answered, share, want)
+			}
+			for _, m := range machines {
+				m.Cost(0)
+			}
+		})
+	}
+}
+
+// TestImportStartsSmall: cheap writes before it, even bulk ones, say nothing of its cost. A hook does
+// not let it into the log either.
+func TestImportStartsSmall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machines := startCostly(t, testbed.Options{})
+		leader := c.Leader()
+		write := func(each time.Duration, p engine.Proposal) {
+			for _, m := range machines {
+				m.Cost(each)
+			}
+			for range 10 * capacity {
+				if err := leader.SubmitAsync(context.Background(), p, func(engine.Result, error) {}); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		write(0, engine.Proposal{Bulk: true})
+		time.Sleep(2 * time.Second)
+		write(time.Second/capacity, engine.Proposal{Bulk: true, Committed: func(engine.LogID) {}})
+		if o := offer(t, submitTo(leader), capacity/10, 1, 2*time.Second); o.failed > 0 {
+			t.Errorf("%d writes failed beside the import", o.failed)
+		}
+		write(0, engine.Proposal{})
+	})
+}
+
+// TestCommitHookDoesNotHideAnOverload: such writes find room however far the state machine is behind.
+func TestCommitHookDoesNotHideAnOverload(t *testing.T) {
+	t.Parallel()
+	for _, call := range []string{"blocking", "asynchronous", "hangs up"} {
+		synctest.Test(t, func(t *testing.T) {
+			c, machines := startCostly(t, testbed.Options{})
+			leader := c.Leader()
+			write := func(ctx context.Context, data []byte) error {
+				p := engine.Proposal{Data: data, Committed: func(engine.LogID) {}}
+				if call == "asynchronous" {
+					return awaitCallback(ctx, leader, p)
+				}
+				return testbed.Err(leader.Submit(ctx, p))
+			}
+			if call == "hangs up" {
+				write = hangingUp(write)
+			}
+			for _, m := range machines {
+				m.Pause(2 * time.Second)
+			}
+			const warmup, seconds = 6, 10
+			before := make(chan *offered)
+			go func() { before <- offer(t, write, 2*capacity, 1, warmup*time.Second) }()
+			time.Sleep(warmup * time.Second)
+			if o := offer(t, write, 2*capacity, 1, seconds*time.Second); o.answered < seconds*capacity*85/100 {
+				t.Errorf("%s: %d answered in time, want 0.85 of %d", call, o.answered, seconds*capacity)
+			}
+			<-before
+
+			// Afterwards a burst is committed at once again.
+			time.Sleep(time.Second)
+			delay := leader.Metrics().Admission.Delay
+			offer(t, write, 50*capacity/2, 1, 20*time.Millisecond)
+			if delay = leader.Metrics().Admission.Delay - delay; delay > 0 {
+				t.Errorf("%s: after the overload, a burst waited for %v in all", call, delay)
+			}
+		})
+	}
+}
+
+// TestLeavingAtTheCommitIsNoOverload: such a server answers its client from the hook, which ends the request.
+func TestLeavingAtTheCommitIsNoOverload(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCostly(t, testbed.Options{Away: time.Millisecond})
+		leader := c.Leader()
+		o := offer(t, func(ctx context.Context, data []byte) error {
+			request, end := context.WithCancel(ctx)
+			defer end()
+			_, _ = leader.Submit(request, engine.Proposal{Data: data, Committed: func(engine.LogID) { end() }})
+			return ctx.Err()
+		}, 3*capacity, 1, 2*time.Second)
+		if o.failed > 0 || leader.Metrics().Admission.Delay > 0 {
+			t.Errorf("%d commits took more than a second, and writes waited for %v", o.failed, leader.Metrics().Admission.Delay)
+		}
+		time.Sleep(5 * time.Second)
+	})
+}
+
+// TestFixedCostsDoNotShrinkTheWindow: a smaller backlog would not make these writes any faster.
+func TestFixedCostsDoNotShrinkTheWindow(t *testing.T) {
+	t.Parallel()
+	const clients, seconds = 500, 10
+	for _, c := range []struct{ call, away time.Duration }{{110 * time.Millisecond, 0}, {300 * time.Millisecond, 0}, {0, 300 * time.Millisecond}} {
+		for _, at := range []codec.NodeID{1, 2} {
+			synctest.Test(t, func(t *testing.T) {
+				cluster, machines := startCostly(t, testbed.Options{Away: c.away})
+				for _, m := range machines {
+					m.Cost(0)
+					m.CallCost(c.call)
+				}
+				var answered atomic.Int64
+				var workers sync.WaitGroup
+				from := time.Now().Add(seconds * time.Second)
+				for range clients {
+					workers.Go(func() {
+						for time.Since(from) < seconds*time.Second {
+							if submitTo(cluster.Nodes[at])(t.Context(), make([]byte, 500)) == nil && time.Since(from) > 0 {
+								answered.Add(1)
+							}
+						}
+					})
+				}
+				workers.Wait()
+				// A write may have to wait for the call before its own, and a forwarded one travels twice.
+				each := clients * seconds * time.Second / time.Duration(max(1, answered.Load()))
+				if want := (2*c.call + time.Duration(at)*c.away) * 11 / 10; each > want {
+					t.Errorf("with %+v, a write at node %d takes %v, want at most %v", c, at, each, want)
+				}
+			})
+		}
+	}
 }
 
 // TestForwardedWritesWaitInOrder: a large one waits for its turn, and small ones wait behind it. That also holds if the

@@ -1,0 +1,98 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// lastWrites are the writes that a leader had accepted when it began to give up its leadership, by a
+// transfer or by its own removal. Afterwards it could only refuse them, so it serves them first. It
+// does so at the usual pace, since the next leader would inherit a backlog in the log, and all its
+// writes would wait behind that. Nothing waits for bulk proposals.
+//
+// The zero value has no writes.
+type lastWrites struct {
+	mark pipeline.Mark
+	// end is when the caller needs the rest of its time for the change of leader.
+	end consensus.Instant
+	// applied is the last applied entry, as first seen at movedAt.
+	applied codec.Index
+	movedAt consensus.Instant
+}
+
+// lastWrites marks the writes that wait now, for a caller with that deadline.
+func (r *Replica) lastWrites(deadline consensus.Instant) lastWrites {
+	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.applier.Applied(), movedAt: r.now}
+	if deadline != consensus.Never {
+		change := r.admitting.window.Target() + r.cfg.ElectionTimeoutMin
+		w.end = deadline.Add(-min(change, time.Duration(deadline-r.now)/2))
+	}
+	return w
+}
+
+// wait reports whether the leader should still wait for these writes. It gives up if none is applied
+// any more, since another leader may be the remedy. Its heartbeats bring the rounds that notice that.
+func (w *lastWrites) wait(r *Replica) bool {
+	if w.mark == 0 {
+		return false
+	}
+	if applied := r.applier.Applied(); applied != w.applied {
+		w.applied, w.movedAt = applied, r.now
+	}
+	stalled := r.status.Apply == consensus.ApplyStalled || r.now >= w.movedAt.Add(2*r.cfg.ElectionTimeoutMax)
+	return !stalled && r.now < w.end && !r.intake.PassedExceptBulk(w.mark)
+}
+
+// deadlineAfter returns the end of a caller's timeout, or [consensus.Never] if that is 0.
+func (r *Replica) deadlineAfter(timeout time.Duration) consensus.Instant {
+	if timeout <= 0 {
+		return consensus.Never
+	}
+	return r.now.Add(min(timeout, time.Duration(consensus.Never-r.now)))
+}
+
+// postponedMax stands for no limit. The writes before a mark end, or stall, long before.
+const postponedMax = 24 * time.Hour
+
+// transferHold keeps a transfer of the leadership from blocking proposals before its [lastWrites] are in the log.
+type transferHold struct {
+	writes lastWrites
+	// postponed is set while a transfer without a caller's deadline has no limit. Its own begins after the writes.
+	postponed bool
+}
+
+// begin is called when a transfer has begun, with the time that its caller has, 0 if unknown.
+func (h *transferHold) begin(r *Replica, timeout time.Duration) {
+	if r.status.Transferee != 0 && !r.status.Blocked {
+		*h = transferHold{writes: r.lastWrites(r.deadlineAfter(timeout))}
+		r.requestRound()
+	}
+}
+
+// round holds or releases the transfer. The core may begin one in any step, so it must know of a backlog before.
+func (h *transferHold) round(r *Replica, backlog bool) {
+	target := r.status.Transferee
+	if target == 0 || r.status.Blocked {
+		*h = transferHold{}
+		r.core.HoldTransfer(backlog)
+		return
+	}
+	hold := h.writes.wait(r)
+	released := r.core.HoldTransfer(hold)
+	restart := consensus.Input{Kind: consensus.InputTransfer, Peer: target, Ready: true}
+	switch {
+	case hold && !h.postponed && h.writes.end == consensus.Never:
+		h.postponed = true
+		restart.Timeout = postponedMax
+		r.Step(restart)
+	case !hold && h.postponed:
+		*h = transferHold{}
+		r.Step(restart)
+	case released:
+		h.writes = lastWrites{}
+		r.Step(consensus.Input{Kind: consensus.InputTick})
+	}
+}

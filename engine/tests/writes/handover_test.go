@@ -1,0 +1,181 @@
+package writes
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+// eachHandOver runs a test for each way in which node 1 gives up its leadership.
+func eachHandOver(t *testing.T, names []string, test func(t *testing.T, handOver func(context.Context, *testbed.Cluster))) {
+	change := func(c engine.Change) func(context.Context, *engine.Raft) error {
+		return func(ctx context.Context, r *engine.Raft) error { return testbed.Err(r.ChangeMembership(ctx, c)) }
+	}
+	ways := map[string]func(context.Context, *engine.Raft) error{
+		"transfer": func(ctx context.Context, r *engine.Raft) error { return r.TransferLeadership(ctx, 2) },
+		"removal":  change(engine.Remove(1)),
+		"demotion": change(engine.Demote(1)),
+		"priority": change(engine.SetNode(engine.Node{ID: 2, Priority: 9})),
+		"close":    func(_ context.Context, r *engine.Raft) error { return r.Close() },
+	}
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				test(t, func(ctx context.Context, c *testbed.Cluster) {
+					if err := ways[name](ctx, c.Nodes[1]); err != nil {
+						t.Fatal(err)
+					}
+					c.LeaderAmong(c.Others(1))
+				})
+			})
+		})
+	}
+}
+
+var allHandOvers = []string{"transfer", "removal", "demotion", "priority", "close"}
+
+// rows is an import. Invariant: the rows that succeeded come before those that were refused.
+type rows struct {
+	answers       sync.WaitGroup
+	done, refused int
+}
+
+func importRows(t *testing.T, leader *engine.Raft, n int, bulk bool) *rows {
+	t.Helper()
+	r := &rows{}
+	for i := range n {
+		r.answers.Add(1)
+		row := engine.Proposal{Data: fmt.Appendf(nil, "%-1000d", i), Bulk: bulk}
+		err := leader.SubmitAsync(context.Background(), row, func(_ engine.Result, err error) {
+			defer r.answers.Done()
+			switch {
+			case err == nil && i == r.done:
+				r.done++
+			case engine.FateOf(err) == engine.FateNotDone:
+				r.refused++
+			default:
+				t.Errorf("row %d ends with %v after %d rows were done, want success in order, or a refusal", i, err, r.done)
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return r
+}
+
+// checkNextLeader fails the test if the next leader has inherited a backlog, or other rows than those that succeeded.
+func (r *rows) checkNextLeader(t *testing.T, c *testbed.Cluster) {
+	t.Helper()
+	r.answers.Wait()
+	next, began := c.LeaderAmong(c.Others(1)), time.Now()
+	result, err := next.Propose(t.Context(), nil)
+	if took := time.Since(began); err != nil || took > time.Second || string(result.Data) != fmt.Sprint(r.done+1) {
+		t.Errorf("after %d rows, the next write became entry %s after %v, with the error %v", r.done, result.Data, took, err)
+	}
+}
+
+func TestAcceptedWritesPrecedeTheEndOfALeadership(t *testing.T) {
+	t.Parallel()
+	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
+		c, machines := startCostly(t, testbed.Options{})
+		machines[2].Cost(0)
+		machines[3].Cost(0)
+		b := startBacklog(t, c.Nodes[1], false)
+		handOver(t.Context(), c)
+		if b.answers.Wait(); b.failed.Load() > 0 {
+			t.Errorf("%d accepted writes failed", b.failed.Load())
+		}
+	})
+}
+
+func TestHandOverDoesNotWaitForBulk(t *testing.T) {
+	t.Parallel()
+	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
+		c, _ := startCostly(t, testbed.Options{})
+		r := importRows(t, c.Nodes[1], 20*capacity, true)
+		handOver(t.Context(), c)
+		if r.checkNextLeader(t, c); r.done > 3*capacity {
+			t.Errorf("%d rows were done first, want less than 3 s of them", r.done)
+		}
+	})
+}
+
+func TestHandOverServesABacklogWithinItsCallersTime(t *testing.T) {
+	t.Parallel()
+	eachHandOver(t, []string{"transfer", "removal", "demotion"}, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
+		c, _ := startCostly(t, testbed.Options{})
+		r := importRows(t, c.Nodes[1], 20*capacity, false)
+		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+		defer cancel()
+		handOver(ctx, c)
+		if r.checkNextLeader(t, c); r.done < 4*capacity || r.refused == 0 {
+			t.Errorf("%d rows were done and %d refused, want 4 s of them done", r.done, r.refused)
+		}
+	})
+}
+
+// TestTransferLeavesAStateMachineThatHangs: its backlog would never end, and nothing else limits the wait.
+func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) { cfg.DiskStallTimeout = -1 }})
+		machines[1].Pause(time.Minute)
+		r := importRows(t, c.Nodes[1], 2*capacity, false)
+		began := time.Now()
+		if err := c.Nodes[1].TransferLeadership(t.Context(), 2); err != nil || time.Since(began) > 10*time.Second {
+			t.Errorf("the transfer returned %v after %v", err, time.Since(began))
+		}
+		r.checkNextLeader(t, c)
+	})
+}
+
+func TestFailedTransferLeavesAnImportAlone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCostly(t, testbed.Options{})
+		c.Close(2)
+		leader := c.Nodes[1]
+		r := importRows(t, leader, 10*capacity, true)
+		if err := leader.TransferLeadership(t.Context(), 2); err == nil {
+			t.Fatal("the leadership went to a node that is closed")
+		}
+		began := time.Now()
+		if _, err := leader.Propose(t.Context(), nil); err != nil || time.Since(began) > time.Second {
+			t.Errorf("the next write returned %v after %v, want success within a second", err, time.Since(began))
+		}
+		if r.answers.Wait(); r.refused > 0 {
+			t.Errorf("%d rows were refused", r.refused)
+		}
+	})
+}
+
+// TestLoneNodeAppendsAnImportBeforeItCloses: no other leader would wait behind it.
+func TestLoneNodeAppendsAnImportBeforeItCloses(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		machine := testbed.NewCostly()
+		node := testbed.OpenAlone(t, machine, func(*engine.Config) {})
+		machine.Cost(time.Second / capacity)
+		for range 10 * capacity {
+			err := node.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 1000), Bulk: true}, func(_ engine.Result, err error) {
+				if engine.FateOf(err) == engine.FateNotDone {
+					t.Errorf("a row was refused: %v", err)
+				}
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := node.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+}
