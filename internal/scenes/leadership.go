@@ -42,7 +42,10 @@ func transferBesideImport(s *stage) {
 	const rows = 30 * capacity
 	a := s.send(leader, rows, row)
 	time.Sleep(2 * time.Second)
+	began := time.Now()
 	s.fails("errors of the transfer", leader.TransferLeadership(s.within(10*time.Second), 2))
+	s.wait("transfer", time.Since(began), 10*time.Second).
+		differs("0.9 fails after a second; now the accepted rows are served for most of the caller's time")
 	next := offer(10, time.Second, submit(s.nodes[2], engine.Proposal{Data: cheap, Forward: true})).done()
 	s.wait("slowest write afterwards", next.slowest, 2*time.Second)
 	s.mistakes("failed writes afterwards", next.failed)
@@ -58,7 +61,9 @@ func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) {
 	a := s.sendBulk(leader, rows)
 	done := offerBeside(10, 8*time.Second, submit(s.nodes[3], engine.Proposal{Data: cheap, Forward: true}))
 	time.Sleep(2 * time.Second)
+	began := time.Now()
 	s.fails("errors of the call", leave(leader))
+	s.wait("call", time.Since(began), time.Second)
 	s.wait("slowest other write", done().slowest, 2*time.Second)
 	time.Sleep(30 * time.Second)
 	s.count("callbacks", a.all.Load(), rows)
