@@ -57,6 +57,9 @@ func transferBesideImport(s *stage) {
 // of other writes on that occasion, and each is either applied or answered with an error.
 func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) {
 	leader := s.start(3)
+	// A closing leader asks its followers in turn. Equal ones would catch up at the same virtual
+	// instant, and might both start an election.
+	s.machines[3].quick.Store(true)
 	const rows = 30 * capacity
 	a := s.sendBulk(leader, rows)
 	done := offerBeside(10, 8*time.Second, submit(s.nodes[3], engine.Proposal{Data: cheap, Forward: true}))
@@ -64,7 +67,9 @@ func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) {
 	began := time.Now()
 	s.fails("errors of the call", leave(leader))
 	s.wait("call", time.Since(began), time.Second)
-	s.wait("slowest other write", done().slowest, 2*time.Second)
+	others := done()
+	s.wait("slowest other write", others.slowest, 2*time.Second)
+	s.mistakes("failed other writes", others.failed)
 	time.Sleep(30 * time.Second)
 	s.count("callbacks", a.all.Load(), rows)
 	s.mistakes("rows that were confirmed and lost", max(0, a.all.Load()-a.failed.Load()-s.machines[2].rows.Load()))
