@@ -16,7 +16,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 )
 
@@ -161,7 +160,7 @@ func (d *description) noteWarnings(groups ...engine.NodeData) {
 	d.NeedsFiles = needStateFiles(groups)
 	for i := range groups {
 		g := &groups[i]
-		if lacksLogEnd(g) {
+		if g.Missing != nil {
 			d.Missing = g.Missing.Error()
 		}
 		switch {
@@ -173,8 +172,6 @@ func (d *description) noteWarnings(groups ...engine.NodeData) {
 		}
 	}
 }
-
-func lacksLogEnd(data *engine.NodeData) bool { return errors.Is(data.Missing, codec.ErrCorrupt) }
 
 // needStateFiles returns the groups that can't start without the files of their state machines.
 func needStateFiles(all []engine.NodeData) (groups []engine.GroupID) {

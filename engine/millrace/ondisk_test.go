@@ -61,7 +61,7 @@ func TestStateOnDiskIsNoBackup(t *testing.T) {
 			closed(t, node)
 
 			needs := held == "neither"
-			if d, err := (engine.StoppedNode{Dir: data}).Examine(); err != nil || d.NeedsStateFiles != needs || (d.Missing != nil) != needs || d.Lacks != nil {
+			if d, err := (engine.StoppedNode{Dir: data}).Examine(); err != nil || d.NeedsStateFiles != needs || d.Missing != nil || d.Lacks != nil {
 				t.Errorf("Examine returns %+v, %v", d, err)
 			}
 			recovered := filepath.Join(t.TempDir(), "new")

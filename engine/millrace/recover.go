@@ -84,7 +84,7 @@ func (r *recovery) run(stdout, stderr io.Writer) error {
 	if !r.older {
 		err = mostComplete(&warnings, kept, reading, len(r.groups) == 0)
 	}
-	if lacksLogEnd(&whole[0]) {
+	if whole[0].Missing != nil {
 		fmt.Fprintf(&warnings, "millrace: warning: the end of the log is missing, and the rest is used: %s\n", oneLine(whole[0].Missing.Error()))
 	}
 	end()
