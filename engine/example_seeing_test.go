@@ -285,6 +285,33 @@ func ExampleRaft_OnLeaderChange() {
 	// true
 }
 
+// Keep the address to which clients are redirected up to date, also while the leader stays.
+func ExampleRaft_OnLeaderUpdate() {
+	ctx := context.Background()
+	nodes, leader := openCluster(ctx, 1, 2, 3)
+	for _, n := range nodes {
+		defer n.Close()
+	}
+	urls := make(chan string, 1)
+	end, err := leader.OnLeaderUpdate(func(now engine.Node, _ engine.Vote) {
+		if now.Data != "" {
+			urls <- now.Data
+		}
+	})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer end()
+	if _, err := leader.ChangeMembership(ctx, engine.SetNode(engine.Node{ID: leader.NodeID(), Data: "https://leader.example"})); err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(<-urls)
+	// Output:
+	// https://leader.example
+}
+
 // Follow a transfer of leadership on the node that receives it.
 func ExampleRaft_Events() {
 	ctx := context.Background()

@@ -197,9 +197,10 @@ func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.
 }
 
 // OnLeaderChange calls fn with the leader that [Raft.WaitLeader] would return, or the zero Node for
-// none, and again after each change, sequentially on a dedicated goroutine. A new Address or Data
-// of the leader is a change too, with the same vote. Changes that occur while fn runs are coalesced
-// into one call with the newest state. When the node ends, the last call reports no leader.
+// none, and again after each change, sequentially on a dedicated goroutine. It doesn't repeat a
+// leadership, which the vote identifies, unless it has reported no leader in between. Changes that
+// occur while fn runs are coalesced into one call with the newest state. When the node ends, the
+// last call reports no leader. To follow the leader's Address or Data, use [Raft.OnLeaderUpdate].
 //
 // The returned function ends the registration and waits for a running call;
 // fn must call neither it nor [Raft.Close]. Errors: an [ArgumentError]; one that wraps
@@ -208,14 +209,30 @@ func (r *Raft) OnLeaderChange(fn func(leader Node, vote Vote)) (end func(), err 
 	if fn == nil {
 		return nil, fault.Argument("OnLeaderChange", "a nil function", "a function")
 	}
+	return r.followLeader(fn, func(a, b Node) bool { return a.ID == b.ID })
+}
+
+// OnLeaderUpdate is like [Raft.OnLeaderChange], but also calls fn, with the same vote, when the
+// leader's Address or Data changes. Use it to direct clients to the leader: the first leader of a
+// cluster publishes its [Config].MemberData only after its election.
+func (r *Raft) OnLeaderUpdate(fn func(leader Node, vote Vote)) (end func(), err error) {
+	if fn == nil {
+		return nil, fault.Argument("OnLeaderUpdate", "a nil function", "a function")
+	}
+	return r.followLeader(fn, func(a, b Node) bool {
+		return a.ID == b.ID && a.Address == b.Address && a.Data == b.Data
+	})
+}
+
+// followLeader calls fn for each leadership, and for a leader that is not the same as in the last call.
+func (r *Raft) followLeader(fn func(Node, Vote), same func(a, b Node) bool) (end func(), err error) {
 	return r.callBack(func(quit context.Context) {
 		var told Node
 		var vote Vote
 		for first := true; ; first = false {
 			now := r.standing.Load()
 			leader := now.Reachable()
-			same := leader.ID == told.ID && leader.Address == told.Address && leader.Data == told.Data
-			if first || !same || (leader.ID != 0 && now.Vote != vote) {
+			if first || !same(leader, told) || (leader.ID != 0 && now.Vote != vote) {
 				told, vote = leader, now.Vote
 				fn(leader, vote)
 			}

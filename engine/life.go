@@ -72,7 +72,7 @@ func (l *loop) shutdown() {
 	r.registering.Lock()
 	close(r.stopped)
 	r.registering.Unlock()
-	r.setCloseWait("OnLeader or OnLeaderChange callbacks to return")
+	r.setCloseWait("OnLeader, OnLeaderChange or OnLeaderUpdate callbacks to return")
 	r.callbacks.Wait()
 	l.logClosed()
 	r.hosted.end(r)

@@ -38,7 +38,7 @@ type Raft struct {
 	standing  atomic.Pointer[standing] // never nil once the node is open
 	events    eventHub
 	watch     *watch.Hub[Metrics]
-	callbacks sync.WaitGroup // registrations by OnLeader and OnLeaderChange
+	callbacks sync.WaitGroup // registrations by OnLeader, OnLeaderChange and OnLeaderUpdate
 	// registering is held while a callback is added and while stopped is closed, so that none is
 	// added once the node waits for their end.
 	registering sync.Mutex

@@ -173,20 +173,31 @@ func TestWithdrawnDataKeepsTheWayBack(t *testing.T) {
 	})
 }
 
-// TestOnLeaderChangeReportsNewData: the leader stays the same.
-func TestOnLeaderChangeReportsNewData(t *testing.T) {
+// TestOnlyOnLeaderUpdateReportsNewData: the leader stays the same, so a job that OnLeaderChange
+// starts must not start again.
+func TestOnlyOnLeaderUpdateReportsNewData(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
 		leader, follower := c.Follower()
-		told := make(chan string, 10)
-		if _, err := follower.OnLeaderChange(func(n engine.Node, _ engine.Vote) { told <- n.Data }); err != nil {
+		changes, updates := make(chan string, 10), make(chan string, 10)
+		if _, err := follower.OnLeaderChange(func(n engine.Node, _ engine.Vote) { changes <- n.Data }); err != nil {
 			t.Fatal(err)
 		}
-		before := <-told
+		if _, err := follower.OnLeaderUpdate(func(n engine.Node, _ engine.Vote) { updates <- n.Data }); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
 		c.Change(engine.SetNode(engine.Node{ID: leader.NodeID(), Data: "new"}))
-		if after := <-told; before != "" || after != "new" {
-			t.Errorf("the callback got %q and then %q, want the new data", before, after)
+		if before, after := <-updates, <-updates; before != "" || after != "new" {
+			t.Errorf("OnLeaderUpdate reported %q and then %q, want the new data", before, after)
+		}
+		synctest.Wait()
+		if len(changes) != 1 {
+			t.Errorf("OnLeaderChange reported one leadership %d times", len(changes))
+		}
+		if _, err := follower.OnLeaderUpdate(nil); !errors.As(err, new(*engine.ArgumentError)) {
+			t.Errorf("OnLeaderUpdate without a function: %v, want an ArgumentError", err)
 		}
 	})
 }
