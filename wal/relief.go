@@ -122,6 +122,9 @@ func (r *relief) surplus(c *catalog) int64 {
 	if c.live <= a.liveBytesMax {
 		r.next.Store(0)
 	}
+	// Growth counts from the lowest point. Otherwise a log that purges, but stays above the limit,
+	// would have to exceed its last peak before each request, and so grow without bound.
+	r.next.Store(min(r.next.Load(), c.live+a.liveBytesMax/16))
 	if !r.due(c.live) {
 		return 0
 	}

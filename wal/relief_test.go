@@ -107,6 +107,29 @@ func TestLargeLogAsksForSnapshots(t *testing.T) {
 	}
 }
 
+// TestLogThatStaysLargeAsksBelowItsLastPeak: a purge has freed much, but not enough.
+func TestLogThatStaysLargeAsksBelowItsLastPeak(t *testing.T) {
+	t.Parallel()
+	w, _, urgently, pump := relieved(t, 32<<10)
+	fill := func(id codec.GroupID, kib int) {
+		for range kib {
+			w.groups[id].append(1, 1000)
+			pump()
+		}
+	}
+	fill(0, 40)
+	fill(1, 40)
+	w.groups[0].purge(1)
+	pump()
+	calls := len(*urgently)
+	if fill(1, 10); len(*urgently) == calls {
+		t.Error("no group was asked, although the log grew above its limit")
+	}
+	if err := w.close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // TestNearlyFullDiskAsksForSnapshots: all groups are asked while there is still room for their purges, once for each new segment.
 func TestNearlyFullDiskAsksForSnapshots(t *testing.T) {
 	t.Parallel()
