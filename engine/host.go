@@ -61,10 +61,11 @@ type HostConfig struct {
 	// LogBytesMax limits the entries that the log keeps for all groups together. Beyond it, the
 	// groups with the most entries take a snapshot and purge their entries, whatever their
 	// [SnapshotPolicy] and [LogKeep] say. So does a group whose old entries would have to be copied
-	// to free a log file, unless its state is larger than what that saves. The files take up more;
-	// see [Config].SpareBytes. It does not limit state machines without snapshots, a custom Log
-	// without AskSnapshots, or what [LogKeep] allows for peers that catch up. Default: 1 GiB. Below
-	// 0: no limit.
+	// to free a log file, unless its state is larger than what that saves. Beyond the limit, a
+	// follower with a slow state machine skips its backlog; see [Snapshotter]. The files take up
+	// more; see [Config].SpareBytes. It does not limit state machines without snapshots, a custom
+	// Log without AskSnapshots, or what [LogKeep] allows for peers that catch up. Default: 1 GiB.
+	// Below 0: no limit.
 	LogBytesMax int64
 }
 

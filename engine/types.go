@@ -75,11 +75,12 @@ type (
 	// stops the node.
 	//
 	// A follower that applies more slowly than the cluster writes gets a snapshot instead of its
-	// backlog, but only if its disk would fill up otherwise. This happens when the backlog has
-	// taken half of the disk space available to it, or four fifths while it is within [LogKeep]. If
-	// the free space is unknown, as for a custom Log, it also happens when the backlog exceeds both
-	// LogKeep and 256 MiB. The follower never asks for a snapshot during Restore, or if applying
-	// the backlog is faster than its last Restore was.
+	// backlog, but only if its log needs the space. This happens when the log exceeds
+	// [HostConfig].LogBytesMax, when the disk is nearly full, or when the backlog has taken half of
+	// the disk space available to it, or four fifths while it is within [LogKeep]. If the free
+	// space is unknown, as for a custom Log, it also happens when the backlog exceeds both LogKeep
+	// and 256 MiB. On a [Host], the backlogs of all groups count together. The follower never asks
+	// for a snapshot during Restore, or if applying the backlog is faster than its last Restore was.
 	Snapshotter = pipeline.Snapshotter
 
 	// SnapshotSource is the state that [Snapshotter].Snapshot captured.

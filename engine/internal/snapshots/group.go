@@ -298,6 +298,7 @@ func (g *Group) release() {
 	}
 	g.endReceiving()
 	g.endOutgrown()
+	g.shareBacklog(0)
 }
 
 // Close closes the files. All work of the group, and the applier, must have ended.

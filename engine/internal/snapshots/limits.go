@@ -27,6 +27,7 @@ type Limits struct {
 	readRate, freeRate            *rate.Limiter
 	pace                          *shipment.Pace // for the default rates
 	outgrown                      atomic.Int32   // groups whose log outgrows a snapshot, so that writing has no limit
+	backlogs, backlogBytes        atomic.Int64   // groups with a backlog that they could skip, and the sum of its sizes
 }
 
 // NewLimits returns the limits for one group, or for several with the same rates.

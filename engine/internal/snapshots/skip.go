@@ -20,6 +20,9 @@ import (
 //   - Skipping is the faster way: the backlog is larger than the state, and applying it would take
 //     longer than the last Restore did.
 //   - The disk needs the space; see [Group.needsSpace].
+//
+// A log that is over its limit, or whose disk is nearly full, needs the space now, so the follower
+// waits less; see [Group.skipUrgently].
 
 const (
 	// keptBacklogRatio is how many times larger than the remaining room a backlog within [Keep]
@@ -39,6 +42,8 @@ type skipping struct {
 	// not given.
 	counted codec.Index
 	bytes   int64
+	// shared is how much of the backlog [Limits] counts.
+	shared int64
 	// checkAt is the time of the next check, and before the backlog at the previous one.
 	checkAt consensus.Instant
 	before  int64
@@ -76,6 +81,7 @@ func (g *Group) skipRound() {
 	}
 	if !g.maySkip() {
 		if k.since != 0 {
+			g.shareBacklog(0)
 			*k = skipping{measuring: k.measuring, warned: k.warned && g.installing}
 			g.member.SkipTo(0)
 		}
@@ -85,6 +91,7 @@ func (g *Group) skipRound() {
 		k.since, k.appliedThen = max(1, now), g.applier.Applied()
 	}
 	g.countBacklog()
+	g.shareBacklog(k.bytes)
 	if now < k.checkAt {
 		return
 	}
@@ -119,6 +126,28 @@ func (g *Group) countBacklog() {
 	}
 }
 
+// shareBacklog tells the other groups of a host how large the backlog of this one is.
+func (g *Group) shareBacklog(bytes int64) {
+	k := &g.skip
+	switch {
+	case bytes == k.shared:
+		return
+	case k.shared == 0:
+		g.limits.backlogs.Add(1)
+	case bytes == 0:
+		g.limits.backlogs.Add(-1)
+	}
+	g.limits.backlogBytes.Add(bytes - k.shared)
+	k.shared = bytes
+}
+
+// backlogOnDisk returns the size that is compared with the room on the disk. The groups of a host
+// fill that together, so it is the sum of their backlogs. A group with less than the mean counts as
+// if all had as little, so that the large ones skip first.
+func (g *Group) backlogOnDisk() int64 {
+	return min(g.limits.backlogBytes.Load(), g.skip.bytes*g.limits.backlogs.Load())
+}
+
 // noteGiven removes a frame from the backlog.
 func (k *skipping) noteGiven(f *codec.FrameMeta) {
 	if f.Last() <= k.counted {
@@ -145,12 +174,26 @@ func (g *Group) skipIfSpaceIsNeeded() {
 		room, known := g.cfg.LogRoom()
 		g.env.Post(func() {
 			g.skip.measuring = false
-			blind := !known && g.skip.bytes >= blindBacklogBytesMax && !g.keepsBacklog()
+			blind := !known && g.backlogOnDisk() >= blindBacklogBytesMax && !g.keepsBacklog()
 			if g.maySkip() && (blind || g.needsSpace(room)) {
 				g.skipAhead()
 			}
 		})
 	})
+}
+
+// skipUrgently skips a backlog of more than keep bytes, for a log that has run out of space.
+func (g *Group) skipUrgently(keep int64) {
+	k := &g.skip
+	if k.since == 0 || !g.maySkip() || k.bytes <= keep || k.bytes < k.before {
+		return
+	}
+	// A slow Restore leaves a backlog that may exceed the limit by itself. Apply gets time to show
+	// its speed, or one Restore would follow another. A fast Restore is not worth that wait.
+	trial := min(time.Duration(g.restoreTimer.took.Load()), g.cfg.ElectionTimeoutMax)
+	if g.member.Now() > k.since.Add(trial) && g.gainsBySkipping() {
+		g.skipAhead()
+	}
 }
 
 // needsSpace reports whether the backlog has taken half of the room that the disk had for it, or
@@ -159,9 +202,9 @@ func (g *Group) skipIfSpaceIsNeeded() {
 func (g *Group) needsSpace(room int64) bool {
 	room -= g.size()
 	if g.keepsBacklog() {
-		return g.skip.bytes/keptBacklogRatio > room
+		return g.backlogOnDisk()/keptBacklogRatio > room
 	}
-	return g.skip.bytes > room
+	return g.backlogOnDisk() > room
 }
 
 // keepsBacklog reports whether [Keep] allows for as much log as the backlog. Its ratio is left out,
