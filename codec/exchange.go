@@ -67,6 +67,9 @@ type Link struct {
 	// Untrusted, if not nil, is called with the reason when a connection was rejected because it lacks the required TLS
 	// security. The node ID is 0 if the peer did not state or prove it.
 	Untrusted func(NodeID, error)
+	// PauseMax is how long a peer or the network may pause without harm to the node: its longest election timeout. The
+	// transport should not give up a connection for a shorter silence, since the requests on it would fail. 0 if unknown.
+	PauseMax time.Duration
 }
 
 // LogWrite contains changes to a group's log, to be made durable together in this order: vote, jump, truncation, frame,

@@ -150,7 +150,8 @@ type Config struct {
 	//
 	// TLS and Join work on top of Listener and Dial; each entry of Join must then lead to one node
 	// only. The connections must support deadlines. A [*net.TCPConn] is fastest. The node
-	// replaces a connection of any type on which nothing has arrived for about 5 s.
+	// replaces a connection of any type on which nothing has arrived for about 5 s, or for a second
+	// more than ElectionTimeoutMax if that is longer.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// PeerAddress, if not nil, returns the current address of a peer, or "" if it does not know. It
 	// is needed only if all nodes move to new addresses at once, for example into a new network,

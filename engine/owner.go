@@ -74,6 +74,7 @@ func openOwner(c *Config, rules storage.Rules, of roster) (*owner, error) {
 // link adds the functions with which the transport decides about peers, and answers their questions.
 func (o *owner) link(l codec.Link) codec.Link {
 	l.Incarnation, l.Knows = o.log.Incarnation(), o.registry.Knows
+	l.PauseMax = o.settings.ElectionTimeoutMax
 	l.Verify = func(id NodeID, incarnation codec.Incarnation) error {
 		err := o.registry.Verify(id, incarnation)
 		if err != nil {

@@ -68,7 +68,8 @@ type Config struct {
 	// lost power would stay open for minutes, or forever behind a proxy. A message may take any
 	// time while its bytes keep arriving; with TLS, a record of 16 KiB must arrive in this time. If
 	// a peer's version sends no confirmations, the limit applies to its heartbeat replies and to
-	// TCP acknowledgements. The engine notices a silent leader earlier, by itself.
+	// TCP acknowledgements. [TCP.Start] raises it to a second more than [codec.Link].PauseMax, the
+	// engine's ElectionTimeoutMax, so the engine notices a silent leader earlier, by itself.
 	PeerTimeout time.Duration
 
 	// ConnectionsMax limits the accepted connections of nodes that SetPeers didn't name; members aren't counted. At
@@ -110,6 +111,8 @@ func (f DialFunc) Dial(ctx context.Context, address string) (net.Conn, error) { 
 
 const messageBytesLimit = codec.MessageHeaderSize + codec.FrameHeaderSize + codec.FrameBodyMax
 
+const peerTimeoutDefault, peerTimeoutMax = 5 * time.Second, time.Hour
+
 func (c Config) withDefaults() Config {
 	setInt := func(field *int, value int) {
 		if *field == 0 {
@@ -134,7 +137,7 @@ func (c Config) withDefaults() Config {
 		c.BackoffMin = 20 * time.Millisecond
 	}
 	setTime(&c.BackoffMax, max(time.Second, c.BackoffMin))
-	setTime(&c.PeerTimeout, 5*time.Second)
+	setTime(&c.PeerTimeout, peerTimeoutDefault)
 	setInt(&c.ConnectionsMax, 4096)
 	setInt(&c.ConnectionsPerAddressMax, min(int(codec.LaneEnd-1)*codec.MembershipNodesMax, max(c.ConnectionsMax, 0)))
 	setInt(&c.HandshakesMax, min(128, max(c.ConnectionsMax, 0)))
@@ -181,7 +184,7 @@ func (c *Config) validate() error {
 		{"DialTimeout", c.DialTimeout, time.Millisecond, time.Minute},
 		{"BackoffMin", c.BackoffMin, time.Millisecond, time.Minute},
 		{"BackoffMax", c.BackoffMax, c.BackoffMin, time.Hour},
-		{"PeerTimeout", c.PeerTimeout, time.Second, time.Hour},
+		{"PeerTimeout", c.PeerTimeout, time.Second, peerTimeoutMax},
 	}
 	for _, r := range times {
 		if r.value < r.from || r.value > r.end {

@@ -109,8 +109,8 @@ type acceptFailure struct {
 }
 
 // Alive returns an error if peers can't reach this node until it is restarted: its listener was
-// closed, or has returned nothing but errors for Config.PeerTimeout, or its event loops have
-// stopped. A shortage of file descriptors or memory doesn't count.
+// closed, or has returned nothing but errors for Config.PeerTimeout, at most 5 s, or its event
+// loops have stopped. A shortage of file descriptors or memory doesn't count.
 func (t *TCP) Alive() error {
 	if t.stopped.Load() {
 		return fmt.Errorf("node %d receives nothing from its peers: %w", t.cfg.Node, errEngineStopped)
@@ -144,7 +144,7 @@ func (t *TCP) acceptLoop(ctx context.Context, listener net.Listener) {
 			return
 		default:
 			// Multiplexers have errors of their own for a closed port. Only their persistence shows it.
-			if time.Since(worked) >= t.cfg.PeerTimeout {
+			if time.Since(worked) >= min(t.cfg.PeerTimeout, peerTimeoutDefault) {
 				t.acceptFailure.Store(&acceptFailure{err: err, until: time.Now().Add(3 * acceptPauseMax)})
 			}
 			t.counters.count(AcceptFailed, 1)

@@ -59,6 +59,12 @@ var probes = [codec.LaneEnd]codec.Message{
 
 func encodeProbe(id codec.Lane) []byte { return codec.AppendMessage(nil, &probes[id], 0) }
 
+// outlasting returns the timeout, raised so that it survives a pause. The silence of an idle
+// connection counts from one check before its probe, and the pause may begin only with the probe.
+func outlasting(timeout, pause time.Duration) time.Duration {
+	return max(timeout, min(pause, peerTimeoutMax)+checkIntervalMax)
+}
+
 // checkInterval returns the time between two checks of a dialed connection.
 func (t *TCP) checkInterval() time.Duration { return min(t.cfg.PeerTimeout/5, checkIntervalMax) }
 

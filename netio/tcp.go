@@ -126,6 +126,7 @@ func (t *TCP) Start(link codec.Link) error {
 	if err := checkIncarnation(t.cfg.Node, t.cfg.Incarnation, &link); err != nil {
 		return err
 	}
+	t.cfg.PeerTimeout = outlasting(t.cfg.PeerTimeout, link.PauseMax)
 	listeners, err := t.openListeners()
 	if err != nil {
 		return fmt.Errorf("node %d can't listen on %q: %w", t.cfg.Node, t.cfg.Listen, err)
