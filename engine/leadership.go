@@ -115,12 +115,15 @@ func (t Trigger) AllowReversion(peer NodeID) error {
 // once it leads. It must be called on the leader. The best voter is a responsive one, chosen by the
 // progress of its state machine, then by its log, then by its priority.
 //
-// If the target is far behind, needs a snapshot, or is still loading its state after a start, it
-// first catches up while proposals continue. A second call during that time replaces this one. Then
-// proposals wait, for at most [Config].ElectionTimeoutMin. Those that are still waiting when
-// another node becomes the leader return a [NotLeaderError] that names it. The leader keeps its
-// leadership if the target has not taken over by the deadline of ctx, or within ElectionTimeoutMin
-// if ctx has none, or if the target is silent for that long. Canceling ctx only ends the wait.
+// The leader first serves the writes that it has accepted, except bulk ones, as far as the deadline
+// of ctx leaves time for that. If the target is far behind, needs a snapshot, or is still loading
+// its state after a start, it catches up while proposals continue. A second call during that time
+// replaces this one. Then proposals wait, for at most [Config].ElectionTimeoutMin. Those that are
+// still waiting when another node becomes the leader return a [NotLeaderError] that names it.
+//
+// The leader keeps its leadership if the target has not taken over by the deadline of ctx, or
+// within ElectionTimeoutMin after the accepted writes if ctx has none, or if the target is silent
+// for that long. Canceling ctx only ends the wait.
 //
 // Errors after which nothing was done: [NotLeaderError]; one that wraps [ErrTransferTarget],
 // [ErrTransferInProgress], [ErrLeaderLeaves] or [ErrStopped]; the context's error, if the context

@@ -117,6 +117,8 @@ func (r *Raft) Membership() EffectiveMembership {
 // address that the member itself did not report, such as that of a proxy, or one to which an
 // operator is about to move it, and never replaces a DNS name with an IP address.
 //
+// A leader that removes itself first serves its accepted writes, as in [Raft.TransferLeadership].
+//
 // Errors after which the membership is unchanged:
 //
 //   - [NotLeaderError], [ErrTransferInProgress], [ErrLeaderLeaves], [ErrChangeInProgress]; one that

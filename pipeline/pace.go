@@ -48,12 +48,9 @@ func (p *pace) took(entries int, d time.Duration) {
 	}
 
 	aim := max(callTimeMax, 2*fixed) // smaller calls would not return much sooner
-	fitting := int64(entries) * int64(aim) / int64(max(d, 1))
-	if d > aim {
-		// Halving finds a fixed cost within a few calls, even one that is hardly above the aim.
-		p.most = int(max(1, min(fitting, int64(entries/2))))
-	} else if entries == p.next() {
-		p.most = int(min(fitting, 4*int64(entries), applyEntriesMax))
+	if d > aim || entries == p.next() {
+		fitting := int64(entries) * int64(aim) / int64(max(d, 1))
+		p.most = int(max(1, min(fitting, 4*int64(entries), applyEntriesMax)))
 	}
 }
 

@@ -14,26 +14,17 @@ type path struct {
 	call time.Duration
 }
 
-func (p *path) time() time.Duration { return p.trip.time() + p.sync.time() + p.call }
-
-// stage keeps two measurements, since one may have met a stall.
+// stage is the newest duration of a part of the path.
 type stage struct {
-	newest, before time.Duration
-	known          bool
+	time  time.Duration
+	known bool
 }
-
-func (s *stage) time() time.Duration { return min(s.newest, s.before) }
 
 // note records a measurement. One that includes a backlog may only lower the time. Otherwise the
 // window would take its own backlog for distance, and grow by it.
 func (s *stage) note(d time.Duration, backlog bool) {
-	switch {
-	case !s.known:
-		*s = stage{newest: d, before: d, known: true}
-	case backlog:
-		s.newest = min(s.newest, d)
-	default:
-		s.before, s.newest = s.newest, d
+	if !s.known || !backlog || d < s.time {
+		*s = stage{time: d, known: true}
 	}
 }
 
@@ -56,10 +47,10 @@ func (w *Window) NoteCall(d time.Duration) { w.path.call = d }
 func (w *Window) SharePath(whole *Window) { w.path = whole.path }
 
 // Trip returns the round trip to a quorum, 0 if unknown.
-func (w *Window) Trip() time.Duration { return w.path.trip.time() }
+func (w *Window) Trip() time.Duration { return w.path.trip.time }
 
 // latency returns how long a write takes without a backlog.
-func (w *Window) latency() time.Duration { return max(w.latencyMin, w.path.time()) }
+func (w *Window) latency() time.Duration { return w.path.trip.time + w.path.sync.time + w.path.call }
 
 // Target returns the latency that a full window should have. Where a stage has a high fixed cost, such as a
 // slow sync, a frame waits for the one before it however small both are.

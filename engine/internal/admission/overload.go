@@ -14,10 +14,8 @@ const (
 	wasteCallsMin = 4
 	// Shedding stops the waste, and so removes its own evidence. It therefore ends after a time, to
 	// find out whether it is still needed. That time is twice as long as the overload has lasted, from
-	// shedTimeMin or shedTargetsMin target times up to ten times that. Each trial costs about one
-	// target time of wasted work.
-	shedTimeMin    = 3 * time.Second
-	shedTargetsMin = 10
+	// shedTimeMin up to ten times that. Each trial costs about one target time of wasted work.
+	shedTimeMin = 3 * time.Second
 )
 
 // overload is the state of a standing overload. The zero value means none.
@@ -54,18 +52,16 @@ func (s *departures) isShareOf(applied int) bool { return s.entries*wasteShare >
 
 // NoteDeparture records a caller that left without an answer.
 func (w *Window) NoteDeparture(d pipeline.Departure) {
-	o := &w.overload
-	if d.Admitted {
-		if o.waste.left.calls == 0 {
-			o.waste = waste{since: w.now}
-		}
-		o.waste.left.add(d)
-		if d.HungUp() {
-			o.waste.hungUp.add(d)
-		}
+	if !d.Admitted {
+		return
 	}
-	if d.HungUp() && o.patience.Most > 0 {
-		o.patience.Most = max(o.patience.Most, d.Waited)
+	wasted := &w.overload.waste
+	if wasted.left.calls == 0 {
+		*wasted = waste{since: w.now}
+	}
+	wasted.left.add(d)
+	if d.HungUp() {
+		wasted.hungUp.add(d)
 	}
 }
 
@@ -85,15 +81,14 @@ func (w *Window) judgeDepartures() {
 	if waste.left.calls < wasteCallsMin {
 		return
 	}
-	shortest := max(shedTimeMin, shedTargetsMin*w.Target())
-	if o.until == 0 || w.now > o.until.Add(shortest) {
+	if o.until == 0 || w.now > o.until.Add(shedTimeMin) {
 		o.since = w.now
 	}
 	if w.now > o.until {
 		o.patience = pipeline.Patience{}
 	}
 	o.countsAll = true
-	o.until = w.now.Add(max(shortest, min(2*time.Duration(w.now-o.since), 10*shortest)))
+	o.until = w.now.Add(max(shedTimeMin, min(2*time.Duration(w.now-o.since), 10*shedTimeMin)))
 	if h := &waste.hungUp; h.calls >= wasteCallsMin && h.isShareOf(waste.applied) {
 		mean := h.waited / time.Duration(h.calls)
 		if o.patience.Most == 0 || mean < o.patience.Least {
@@ -123,12 +118,7 @@ func (w *Window) Allowance() pipeline.Allowance {
 // forecast returns [pipeline.Allowance].Forecast, which may be called from any goroutine.
 func (w *Window) forecast() func(ahead int) time.Duration {
 	rate, held := w.meter.capacity, w.held
-	unhindered := w.latency() + w.noise()
 	return func(ahead int) time.Duration {
-		needs := time.Duration(min(float64(held+ahead)/rate, time.Hour.Seconds()) * float64(time.Second))
-		if needs < unhindered {
-			return 0
-		}
-		return needs
+		return time.Duration(min(float64(held+ahead)/rate, time.Hour.Seconds()) * float64(time.Second))
 	}
 }

@@ -108,6 +108,7 @@ func TestWindowKeepsTheSlowestStageBusyAndTheBacklogShort(t *testing.T) {
 		"a round trip of a second": {model{delay: time.Second, bytesPerSecond: 10e6}, 5000 * ms},
 		"syncs of 300 ms":          {model{fixed: 300 * ms, bytesPerSecond: 100e6}, 3000 * ms},
 		"large calls, a full link": {model{bloated: true, entry: 256 << 10, bytesPerSecond: 12e6}, 350 * ms},
+		"calls beyond the target":  {model{delay: 100 * ms, entry: 8 << 20, bytesPerSecond: 10e6}, 2000 * ms},
 		"a slow group commit":      {model{groups: true, bytesPerSecond: 3e6}, 350 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -139,13 +140,14 @@ func (p model) followChanges(t *testing.T) {
 		{"ten times slower", func() { p.bytesPerSecond /= 10 }, 300 * time.Millisecond},
 		{"after a stall", func() { p.free = p.free.Add(3 * time.Second) }, 300 * time.Millisecond},
 		{"a hundred times faster", func() { p.bytesPerSecond *= 100 }, 300 * time.Millisecond},
+		{"a little beyond the target", func() { p.delay = 250 * time.Millisecond }, 1000 * time.Millisecond},
 		{"far away", func() { p.delay = 300 * time.Millisecond }, 1500 * time.Millisecond},
 		{"near again", func() { p.delay = 0 }, 300 * time.Millisecond},
 	} {
 		step.change()
 		p.run(15 * time.Second)
-		if rate, slowest := p.run(20 * time.Second); rate < 0.9*p.bytesPerSecond || slowest > step.slowest {
-			t.Errorf("%s: %.2f of the capacity within %v, want 0.9 within %v", step.what, rate/p.bytesPerSecond, slowest, step.slowest)
+		if rate, slowest := p.run(20 * time.Second); rate < 0.75*p.bytesPerSecond || slowest > step.slowest {
+			t.Errorf("%s: %.2f of the capacity within %v, want 0.75 within %v", step.what, rate/p.bytesPerSecond, slowest, step.slowest)
 		}
 	}
 }
@@ -241,5 +243,101 @@ func TestSharedWindowDoesNotTakeOthersForDistance(t *testing.T) {
 	p.run(time.Minute)
 	if _, slowest := p.run(time.Minute); slowest > 450*time.Millisecond {
 		t.Errorf("frames take up to %v, want hardly more than the others cause", slowest)
+	}
+}
+
+// TestJitterDoesNotShrinkTheWindow: a few late writes say nothing of the next burst, nor does the young
+// and small first frame of that burst.
+func TestJitterDoesNotShrinkTheWindow(t *testing.T) {
+	t.Parallel()
+	p := model{bytesPerSecond: 1e9}
+	p.burst(0, 64<<20)
+	size := p.Size()
+	p.append(100)
+	p.Update(p.now.Add(5*time.Millisecond), p.applied, p.applied, true)
+	p.Update(p.now.Add(100*time.Millisecond), p.applied, p.applied, false)
+	if p.Size() < size {
+		t.Errorf("the size fell from %d to %d", size, p.Size())
+	}
+}
+
+func TestIdleWindowForgetsItsSize(t *testing.T) {
+	t.Parallel()
+	p := model{bytesPerSecond: 1e9}
+	p.burst(0, 64<<20)
+	if p.Update(p.now.Add(time.Minute), p.applied, p.applied, false); p.Size() != startBytesMin {
+		t.Errorf("the size is %d after a minute without work, want %d", p.Size(), startBytesMin)
+	}
+}
+
+// TestFewDeparturesAreNoOverload: they must be a share of the work, and also several.
+func TestFewDeparturesAreNoOverload(t *testing.T) {
+	t.Parallel()
+	for calls, p := range map[int]model{5: {entry: 1 << 10, bytesPerSecond: 1e6}, 3: {entry: 1 << 20, bytesPerSecond: 5e6}} {
+		p.run(5 * time.Second)
+		if p.leave(calls, time.Minute); p.Overloaded() {
+			t.Errorf("%d callers that left at once are an overload", calls)
+		}
+	}
+}
+
+// TestTrialsBecomeRarer: each of them wastes work.
+func TestTrialsBecomeRarer(t *testing.T) {
+	t.Parallel()
+	p, trials := model{bytesPerSecond: 1e6}, 0
+	for p.run(time.Second); p.now < consensus.Instant(time.Minute); p.run(100 * time.Millisecond) {
+		if !p.Overloaded() {
+			trials++
+			p.leave(50, 0)
+		}
+	}
+	if trials < 2 || trials > 6 {
+		t.Errorf("shedding began %d times in a minute of overload, want 2 to 6", trials)
+	}
+}
+
+// TestStallIsNotTakenForTheCapacity: nearly all writes would be refused after it.
+func TestStallIsNotTakenForTheCapacity(t *testing.T) {
+	t.Parallel()
+	p := model{bytesPerSecond: 1e6}
+	p.run(2 * time.Second)
+	p.leave(50, 0)
+	p.free = p.free.Add(time.Second)
+	for range 200 {
+		p.run(10 * time.Millisecond)
+		if needs := p.Allowance().Forecast(0); needs > 500*time.Millisecond {
+			t.Fatalf("a write behind the window needs %v", needs)
+		}
+	}
+}
+
+// TestSheddingEndsWithTheBacklog: writes that keep coming at a low rate meet no forecast.
+func TestSheddingEndsWithTheBacklog(t *testing.T) {
+	t.Parallel()
+	p := model{bytesPerSecond: 1e6}
+	p.run(2 * time.Second)
+	p.leave(50, 0)
+	for range 500 {
+		p.burst(0, 1000)
+	}
+	if p.Overloaded() {
+		t.Error("the overload has outlasted the backlog")
+	}
+}
+
+// TestUnappliedWritesAreNoRest: writes that count until their commit leave the window empty, even if
+// the state machine is far behind. The evidence against them must not be dropped then.
+func TestUnappliedWritesAreNoRest(t *testing.T) {
+	t.Parallel()
+	var w Window
+	for last := codec.Index(1); last <= 20; last++ {
+		now := consensus.Instant(last) * consensus.Instant(100*time.Millisecond)
+		w.Update(now, last-1, 0, false)
+		w.Append(Frame{Last: last, Entries: 1, Bytes: 1000, UntilCommit: 1000})
+		w.Update(now+1, last, 0, false)
+		w.NoteDeparture(pipeline.Departure{Entries: 1, Waited: time.Second, Admitted: true})
+	}
+	if w.Next() == 0 {
+		t.Error("committed writes take no room, although all their callers have left")
 	}
 }

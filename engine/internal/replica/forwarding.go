@@ -62,7 +62,7 @@ func (r *Replica) submitted(results []Submitted) {
 }
 
 func newForwarding(r *Replica) forwarding {
-	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, window: admission.ForForwarding()}
+	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}}
 }
 
 // takeNumber returns an unused number. Removal queries take theirs here too, because they are
@@ -78,7 +78,7 @@ func (w *forwarding) position(number uint64) codec.Index { return codec.Index(nu
 // noteDown empties the window if the leader's answers may be lost.
 func (w *forwarding) noteDown(peer codec.NodeID) {
 	if peer == w.leader {
-		w.window = admission.ForForwarding()
+		w.window = admission.Window{}
 	}
 }
 
@@ -193,7 +193,7 @@ func (w *forwarding) lineUp(f *Forward) {
 func (w *forwarding) advance() {
 	r := w.r
 	if r.now >= w.windowDeadline() {
-		w.window = admission.ForForwarding()
+		w.window = admission.Window{}
 	}
 	if w.line != nil {
 		for _, d := range w.line.TakeDepartures(nil) {
@@ -323,7 +323,7 @@ func (w *forwarding) propose(f *Forward) {
 func (w *forwarding) noteLeader(leader codec.NodeID) {
 	if w.leader != 0 && w.leader != leader {
 		w.until = timerAt(w.r.now.Add(w.r.cfg.ElectionTimeoutMin))
-		w.window = admission.ForForwarding()
+		w.window = admission.Window{}
 	}
 	w.leader = leader
 }

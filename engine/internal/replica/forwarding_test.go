@@ -242,3 +242,22 @@ func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 		t.Errorf("answered %v, %v; the follower's state machine has the entries up to %d", a.results, a.errs, follower.Given())
 	}
 }
+
+// TestDroppedProposalsDoNotBlockTheLine: a leader drops packets for which it has no room, and never answers them.
+func TestDroppedProposalsDoNotBlockTheLine(t *testing.T) {
+	g, _, follower := led(t, 3)
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
+	for range 2 {
+		dropped, _ := forwarding1(string(make([]byte, 300<<10)))
+		follower.mail.Asks = append(follower.mail.Asks, dropped)
+	}
+	f, a := forwarding1("x")
+	follower.mail.Asks = append(follower.mail.Asks, f)
+	g.pass(timeout)
+	if g.lost = nil; !follower.forwarding.waits() {
+		t.Fatal("nothing waits in line")
+	}
+	if g.pass(10 * timeout); len(a.errs) != 1 || a.errs[0] != nil {
+		t.Errorf("answered %v", a.errs)
+	}
+}
