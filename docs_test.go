@@ -55,6 +55,15 @@ func anchors(page string) (all []string) {
 	return all
 }
 
+func TestPagesHaveNoConflictMarkers(t *testing.T) {
+	t.Parallel()
+	for _, file := range pages(t) {
+		if text := readText(t, file); strings.Contains(text, "\n<<<<<<< ") || strings.Contains(text, "\n>>>>>>> ") {
+			t.Errorf("%s has an unresolved merge conflict", file)
+		}
+	}
+}
+
 // TestLinks: relative links in the Markdown files point to existing files and headings.
 func TestLinks(t *testing.T) {
 	t.Parallel()

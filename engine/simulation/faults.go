@@ -46,7 +46,7 @@ var gaps = map[Class][2]time.Duration{
 	ClassPriority:  {time.Second, 10 * time.Second},
 	ClassAddress:   {time.Second, 10 * time.Second},
 	ClassRefusable: {time.Second, 8 * time.Second},
-	ClassTransfer:  {500 * time.Millisecond, 6 * time.Second},
+	ClassTransfer:  {300 * time.Millisecond, 4 * time.Second},
 	ClassElect:     {time.Second, 8 * time.Second},
 	ClassForget:    {time.Second, 8 * time.Second},
 	ClassSwitch:    {time.Second, 8 * time.Second},

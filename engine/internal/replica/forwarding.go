@@ -171,8 +171,7 @@ func (w *forwarding) lineUp(f *Forward) {
 		return
 	}
 	if w.line == nil {
-		// The defaults can't be out of range, and each round looks at the line without being woken.
-		w.line, _ = pipeline.NewIntake(pipeline.IntakeConfig{Now: func() time.Time { return time.Unix(0, int64(r.now)) }, Wake: func() {}})
+		w.line = pipeline.NewTurns(func() time.Duration { return time.Duration(r.now) })
 	}
 	var err error
 	f.turn, err = w.line.EnqueueTurn(f.cost, f.left(r.now), func(err error) {

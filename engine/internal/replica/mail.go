@@ -132,6 +132,8 @@ type Transfer struct {
 	Choose Choice       // nil for the first of them
 	// Timeout is how long the caller will wait, 0 if unknown.
 	Timeout time.Duration
+	// NoLeader is the cause for a caller without a Timeout if no leader is known long after the transfer.
+	NoLeader error
 }
 
 // Choice chooses one of several equally good next leaders, or 0 to keep the leadership.

@@ -1,16 +1,11 @@
 package replica
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/pipeline"
 )
-
-// AwaitsTransfer says in errors what the caller of a [Transfer] waited for.
-const AwaitsTransfer = "the leadership to be transferred"
 
 // transfer is a [Transfer] in progress.
 type transfer struct {
@@ -56,7 +51,7 @@ func (t *transfer) advance(r *Replica) (done, stepped bool) {
 		if !t.until.expired(r.now) {
 			return false, false
 		}
-		t.abandon(r, &pipeline.ContextError{Err: context.DeadlineExceeded, Cause: context.DeadlineExceeded, What: AwaitsTransfer})
+		t.abandon(r, t.NoLeader)
 	case t.leader == r.cfg.Node:
 		t.abandon(r, t.failure(r))
 	case t.Target != 0 && t.leader != t.Target:
@@ -89,14 +84,28 @@ func (r *Replica) deferCampaign(request *codec.Packet) bool {
 		return false
 	}
 	if r.apply.to >= r.out.Commit {
-		post, held := r.post, *request
+		post, held := r.post, heldRequest{*request, r.now.Add(r.cfg.HeartbeatInterval)}
 		r.applier.Await(func(err error) {
 			if err == nil {
-				post(func(m *Mail) { m.Packets = append(m.Packets, held) })
+				post(func(m *Mail) { m.Asks = append(m.Asks, held) })
 			}
 		})
 	}
 	return true
+}
+
+// heldRequest is a request to campaign whose member has caught up.
+type heldRequest struct {
+	packet codec.Packet
+	until  consensus.Instant
+}
+
+// begin drops the request once the leader has sent the next one. That may have gone to another voter,
+// which catches up at the same moment, and the two would then split the vote.
+func (h heldRequest) begin(r *Replica) {
+	if r.now < h.until {
+		r.post(func(m *Mail) { m.Packets = append(m.Packets, h.packet) })
+	}
 }
 
 func (r *Replica) peer(id codec.NodeID) *consensus.PeerStatus {

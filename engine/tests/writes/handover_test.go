@@ -179,3 +179,25 @@ func TestLoneNodeAppendsAnImportBeforeItCloses(t *testing.T) {
 		}
 	})
 }
+
+// TestCloseAsksOneBusyVoterAtATime: both have a backlog, and would otherwise campaign when it ends.
+func TestCloseAsksOneBusyVoterAtATime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machines := startCostly(t, testbed.Options{Away: 10 * time.Millisecond})
+		for _, id := range c.Others(1) {
+			machines[id].Pause(330 * time.Millisecond)
+		}
+		c.Propose("slow")
+		time.Sleep(100 * time.Millisecond) // for the voters to learn of the commit
+		c.Close(1)
+		c.LeaderAmong(c.Others())
+		campaigns := uint64(0)
+		for _, r := range c.Nodes {
+			campaigns += r.Metrics().Elections
+		}
+		if campaigns != 1 {
+			t.Errorf("%d voters campaigned, want one", campaigns)
+		}
+	})
+}
