@@ -35,8 +35,8 @@ configuration of each library is printed below the table and saved in the result
 
 With --groups above 1, dragonboat is measured with as many Raft groups. Other libraries are left out.
 
-The libraries in Go are also measured with --rate, --capacity, --deadline and --event stall, as in the profile overload. Of those in Rust,
-raft-rs takes a --rate with --processes.
+The libraries in Go are also measured with --compute, and with --rate, --capacity, --deadline and --event stall, as in the profile overload.
+Of those in Rust, raft-rs takes a --rate with --processes.
 
 Flags override the profile, but not its targets: unless --target names others, they are millrace, ceiling-handoff and, with --store wal,
 ceiling-disk. With a capacity, a delay or a process per node there are no ceilings.
@@ -164,6 +164,9 @@ func lacks(library string, s setting.Scenario) error {
 	}
 	if slices.Contains(inRust, library) && (s.Throttled() || s.Deadline > 0) {
 		return fmt.Errorf("%w: a capacity, a deadline or a stall: the programs in Rust have only a closed loop and state machines at full speed", measure.ErrUnsupported)
+	}
+	if slices.Contains(inRust, library) && s.Compute > 0 {
+		return fmt.Errorf("%w: compute %v: that load is for Go's scheduler, which the programs in Rust don't have", measure.ErrUnsupported, s.Compute)
 	}
 	return nil
 }

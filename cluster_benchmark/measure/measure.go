@@ -11,6 +11,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/millrace/millrace/cluster_benchmark/compute"
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
@@ -98,6 +99,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	if placed, ok := t.(target.Placed); ok {
 		j.place(one, placed.Nodes())
 	}
+	stopComputing := compute.Start(burstHere(s))
 	begun := load.Start(load.Config{
 		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload, Callbacks: s.Callbacks,
 		Rate: s.Rate, Arrivals: s.Arrivals, Warmup: result.Seconds(j.Warmup), Duration: result.Seconds(j.Duration),
@@ -105,6 +107,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 		Coarse: s.Capacity > 0, // the state machines sleep in milliseconds too
 	}, t)
 	readErr := j.observe(ctx, begun, t, one)
+	stopComputing()
 	release(t, s)
 	j.Progress.Say(j.Label() + "  checking")
 	finished, err := j.finish(begun, t, one)
@@ -118,6 +121,14 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 		return nil, readErr // ended before there was anything to tell
 	}
 	return one, readErr
+}
+
+// burstHere returns the length of the bursts of computing in this process: 0 if it has only remote clients.
+func burstHere(s setting.Scenario) time.Duration {
+	if s.Apart() && !s.Embedded && !setting.IsCeiling(s.Target) {
+		return 0
+	}
+	return time.Duration(s.Compute)
 }
 
 func (j *Job) newResult() *result.Result {

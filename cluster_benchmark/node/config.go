@@ -60,6 +60,8 @@ type Config struct {
 	Snapshots string `json:"snapshots,omitempty"`
 	// GOMAXPROCS is set for the process of a node that a run starts, unless it is 0. Nodes started by hand have the environment variable.
 	GOMAXPROCS int `json:"gomaxprocs,omitempty"`
+	// Compute is the length of the bursts in which goroutines compute in the process of a node that a run starts; 0 for none.
+	Compute setting.Seconds `json:"compute_s,omitempty"`
 	// Profiles are the files that a node that a run starts writes in the measured time.
 	Profiles profile.Files `json:"profiles,omitzero"`
 	// Log gets warnings for the operator, including rejected clients; nil for none.

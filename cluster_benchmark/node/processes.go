@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/child"
+	"github.com/millrace/millrace/cluster_benchmark/compute"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/profile"
 	"github.com/millrace/millrace/cluster_benchmark/result"
@@ -49,7 +50,12 @@ func Child(in io.Reader, out io.Writer, build result.Build, libraries ...Library
 		if err != nil {
 			return child.Service{}, err
 		}
-		return child.Service{Answer: Ready{Clients: n.Addr(), Peers: n.About().Peers}, Ended: n.Ended(), Close: n.Close}, nil
+		stopComputing := compute.Start(time.Duration(cfg.Compute))
+		end := func() error {
+			stopComputing()
+			return n.Close()
+		}
+		return child.Service{Answer: Ready{Clients: n.Addr(), Peers: n.About().Peers}, Ended: n.Ended(), Close: end}, nil
 	})
 }
 
@@ -124,7 +130,8 @@ func (p *processes) configure(id codec.NodeID) (Config, error) {
 	s, link, dir := p.scenario, p.site.Links[id-1], p.site.NodeDir(id)
 	cfg := Config{
 		Cluster: clusterName, Node: id, Library: libraryOf(s), Peers: link.Listen, Advertise: link.Address, Clients: "127.0.0.1:0", FrontEnd: s.FrontEnd,
-		Store: s.Store, Event: s.Event, Snapshots: dir + "-snapshots", GOMAXPROCS: s.Procs, Profiles: profilesOf(id, p.command),
+		Store: s.Store, Event: s.Event, Snapshots: dir + "-snapshots", GOMAXPROCS: s.Procs, Compute: s.Compute,
+		Profiles: profilesOf(id, p.command),
 	}
 	if id == 1 || cfg.Library != "" { // in this engine, one node initializes the cluster
 		cfg.Members = p.site.Members(s.Nodes)

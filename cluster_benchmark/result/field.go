@@ -145,7 +145,7 @@ func (r *Result) known(names string) (list []Condition) {
 // Names of the fields that describe a scenario, and a build.
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
-		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes`
+		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -177,6 +177,9 @@ var overloadColumns = strings.Fields(`capacity_put_per_s=capacity deadline_s att
 // deploymentColumns follow these if a result has a delay, several connections, embedded clients, callbacks, event loops or a way of writing.
 var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end relay_round_trip_us wal_writes`)
 
+// processorColumns follow these if a result has goroutines that compute.
+var processorColumns = strings.Fields(`compute_s`)
+
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
 	all := columns
@@ -187,6 +190,9 @@ func WriteCSV(w io.Writer, results []Result) error {
 		return r.Delay > 0 || r.Connections > 0 || r.Embedded || r.Callbacks || r.FrontEnd != "" || r.WALWrites != ""
 	}) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns)
+	}
+	if slices.ContainsFunc(results, func(r Result) bool { return r.Compute > 0 }) {
+		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns)
 	}
 	lines := make([][]string, len(results)+1)
 	for _, column := range all {

@@ -33,6 +33,7 @@ type Plan struct {
 	ReadRatio       []float64       `name:"read-ratio" from:"0" to:"0.999" about:"fraction of the operations that are reads"`
 	Read            []string        `name:"read" about:"kind of reads"`
 	Event           []string        `name:"event" about:"event during the measured time"`
+	Compute         []time.Duration `name:"compute" from:"0s" to:"10s" about:"in each process with a node, goroutines compute on all of Go's processors for this long, rest for as long, and so on; 0s: none"`
 	Duration        time.Duration   `name:"duration" from:"100ms" about:"measured time per scenario, round and target"`
 	Warmup          time.Duration   `name:"warmup" from:"0s" about:"time under load before the measured time"`
 	CeilingDuration time.Duration   `name:"ceiling-duration" only:"profile" from:"100ms" about:"measured time of a ceiling, at most duration"`
@@ -69,7 +70,7 @@ func Defaults() Plan {
 	return Plan{
 		Targets: []string{Millrace}, Nodes: []int{3}, Groups: []int{1}, Clients: []int{256}, Inflight: []int{1}, Batch: []int{1}, Payload: []int{128},
 		Callbacks: []bool{false}, Rate: []int{0}, Arrivals: ArrivalsPoisson, Capacity: []int{0}, Attempts: []int{1},
-		ReadRatio: []float64{0}, Read: []string{ReadLinearizable}, Event: []string{EventNone},
+		ReadRatio: []float64{0}, Read: []string{ReadLinearizable}, Event: []string{EventNone}, Compute: []time.Duration{0},
 		Duration: 10 * time.Second, Warmup: 2 * time.Second, CeilingDuration: 24 * time.Hour, CeilingWarmup: 24 * time.Hour,
 		Store: StoreWAL, WALBackend: string(wal.BackendDirect), WALWrites: []string{string(wal.WritesAuto)}, Net: NetTCP, Delay: []time.Duration{0},
 		Processes: []bool{false}, Connections: []int{1}, FrontEnd: []string{FrontEndAuto}, Procs: []int{0}, Rounds: 1,

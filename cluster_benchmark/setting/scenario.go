@@ -41,6 +41,8 @@ type Scenario struct {
 	ReadRatio   float64 `json:"read_ratio"`
 	Read        string  `json:"read,omitempty"`  // kind of read, "" without reads
 	Event       string  `json:"event,omitempty"` // event in the measured time, "" for none
+	// Compute is the length of the bursts in which goroutines compute beside each node, and of the rests between them; 0 for none.
+	Compute Seconds `json:"compute_s,omitempty"`
 	// Procs is GOMAXPROCS as the run has set it, with Processes for each process, and 0 if Go chose it.
 	Procs int `json:"gomaxprocs_set,omitempty"`
 	// Profiling is "cpu", "trace" or "cpu+trace" if these are written in the measured time, which slows the target a little.
@@ -108,7 +110,7 @@ var Dimensions = []Dimension{
 	{"due/s", "% put/s due", "no due/s", "Rate Arrivals"}, {"arrivals", "% arrivals", "no arrivals", "Arrivals"}, {"reads", "% reads", "no reads", "ReadRatio Read"},
 	{"capacity", "capacity % put/s", "no capacity", "Capacity"}, {"deadline", "deadline %", "no deadline", "Deadline"}, {"attempts", "% attempts", "no attempts", "Attempts"},
 	{"event", "event %", "no event", "Event"}, {"profiling", "profiling %", "no profiling", "Profiling"}, {"GOMAXPROCS", "GOMAXPROCS %", "GOMAXPROCS by default", "Procs"},
-	{"wal-writes", "wal-writes %", "wal-writes auto", "WALWrites"},
+	{"wal-writes", "wal-writes %", "wal-writes auto", "WALWrites"}, {"compute", "computing in bursts of %", "no computing", "Compute"},
 	{TitleWALBackend, "wal-backend %", "no wal-backend", "WALBackend"}, {TitleTarget, "%", "", "Target WALBackend"},
 }
 

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
+)
+
+func TestRustProgramsDoNotCompute(t *testing.T) {
+	s := setting.Scenario{Net: setting.NetTCP, Compute: setting.Seconds(50 * time.Millisecond)}
+	if err := lacks("raft-rs", s); !errors.Is(err, measure.ErrUnsupported) || !strings.Contains(err.Error(), "compute 50ms") {
+		t.Errorf("raft-rs: %v", err)
+	}
+	if err := lacks("etcd", s); err != nil {
+		t.Errorf("etcd: %v", err)
+	}
+}
+
+// TestEveryProcessWithANodeComputes looks for the goroutines in the execution trace of each process.
+func TestEveryProcessWithANodeComputes(t *testing.T) {
+	t.Parallel()
+	binary := theProgram(t)
+	// Remote clients have a process without a node.
+	for connections, want := range map[string][2]int{"0": {2, 2}, "1": {2, 3}} {
+		traces, out := "", ""
+		code, stdout, stderr := measured(func() (int, string, string) {
+			traces, out = t.TempDir(), t.TempDir()
+			args := "run latency --store memory --nodes 2 --processes --compute 2ms --duration 200ms --warmup 0s --connections " + connections
+			return runBinary(t, binary, append(strings.Fields(args), "--out", out, "--trace", traces)...)
+		})
+		if code != exitOK || !strings.Contains(stdout, "computing in bursts of 2ms") || saved(t, out)[0].Compute.String() != "2ms" {
+			t.Fatalf("exit code %d, %q\n%s", code, stderr, stdout)
+		}
+		files, _ := filepath.Glob(filepath.Join(traces, "*.trace"))
+		computing := 0
+		for _, file := range files {
+			if trace, _ := os.ReadFile(file); bytes.Contains(trace, []byte("compute/compute.go")) {
+				computing++
+			}
+		}
+		if got := [2]int{computing, len(files)}; got != want {
+			t.Errorf("connections %s: %d of %d processes compute, want %d of %d", connections, got[0], got[1], want[0], want[1])
+		}
+	}
+}
