@@ -38,6 +38,10 @@ func TestEveryProcessWithANodeComputes(t *testing.T) {
 		if code != exitOK || !strings.Contains(stdout, "computing in bursts of 2ms") || saved(t, out)[0].Compute.String() != "2ms" {
 			t.Fatalf("exit code %d, %q\n%s", code, stderr, stdout)
 		}
+		// The goroutines make sure that each process takes time. A change of the leader leaves no figures.
+		if r := saved(t, out)[0]; r.Errors == 0 && (r.LeaderCPU <= 0 || r.FollowerCPU <= 0 || !strings.Contains(stdout, "follower cpu/put")) {
+			t.Errorf("connections %s: the leader took %v s and the follower %v s\n%s", connections, r.LeaderCPU, r.FollowerCPU, stdout)
+		}
 		files, _ := filepath.Glob(filepath.Join(traces, "*.trace"))
 		computing := 0
 		for _, file := range files {

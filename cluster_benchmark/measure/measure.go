@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,6 +37,7 @@ type reading struct {
 	usage    result.Usage
 	machine  *result.MachineTime
 	counters target.Counters
+	nodes    []target.NodeTime                  // nil without a process per node
 	stages   map[string]*hdrhistogram.Histogram // since the reading before
 	err      error
 }
@@ -46,7 +48,27 @@ func read(t target.Target) reading {
 	if staged, ok := t.(target.Staged); ok {
 		now.stages = staged.TakeStages()
 	}
+	if timed, ok := t.(target.Timed); ok {
+		now.nodes = timed.NodeTimes()
+	}
 	return now
+}
+
+// cpuByRole returns the processor time between two readings of the leader's process, and the mean of the followers'.
+// Both are 0 unless the same processes had the same roles at both readings, and one of them led all groups.
+func cpuByRole(before, after []target.NodeTime) (leader, follower float64) {
+	same := func(a, b target.NodeTime) bool { return a.Process == b.Process && a.Leads == b.Leads }
+	if !slices.EqualFunc(before, after, same) || !slices.ContainsFunc(after, func(n target.NodeTime) bool { return n.Leads }) {
+		return 0, 0
+	}
+	for i, n := range after {
+		if used := n.CPU - before[i].CPU; n.Leads {
+			leader = used
+		} else {
+			follower += used / float64(len(after)-1)
+		}
+	}
+	return leader, follower
 }
 
 // Job is one measurement in this process: a request for a target.
@@ -201,6 +223,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	used, counted := after.usage.Sub(before.usage), after.counters.Sub(before.counters)
 	one.Counted = after.at.Sub(before.at).Seconds()
 	one.CPU = used.CPU + counted.CPU
+	one.LeaderCPU, one.FollowerCPU = cpuByRole(before.nodes, after.nodes)
 	one.Disturbance = after.machine.Since(before.machine, one.CPU, runtime.NumCPU())
 	if one.Disturbance != nil && one.Connect {
 		one.Disturbance.Others = nil // the nodes' processor time may be that of other machines

@@ -39,6 +39,7 @@ type remote struct {
 	mu      sync.Mutex
 	nodes   []*peer             // by number, from 1; each guards itself. A slice that was handed out never changes
 	counted map[int]counted     // as last told
+	times   []target.NodeTime   // at the last call of Counters
 	past    target.Counters     // of processes that others have followed
 	stages  []map[string]string // told since TakeStages
 
@@ -188,14 +189,38 @@ func (r *remote) node(id codec.NodeID) *peer { return r.all()[id-1] }
 
 // Counters returns the sum over all nodes and their earlier processes. For a node that does not answer, the last known values count.
 func (r *remote) Counters() target.Counters {
-	member.AtOnce(r.all(), r.count)
+	errs := member.AtOnce(r.all(), r.count)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.times = nil
+	if errors.Join(errs...) == nil {
+		for i := range errs {
+			r.times = append(r.times, target.NodeTime{Process: r.counted[i].Process, CPU: r.counted[i].CPU, Leads: r.leadsAll(codec.NodeID(i + 1))})
+		}
+	}
 	sum := r.past
-	for _, c := range r.counted {
+	for i, c := range r.counted {
+		if r.local != nil && i == 0 { // the measurement reads these for its own process
+			c.CPU, c.Alloc, c.PeakRSS = 0, 0, 0
+		}
 		sum.Add(c.Counters)
 	}
 	return sum
+}
+
+// leadsAll reports whether the clients of all groups write to a node.
+func (r *remote) leadsAll(id codec.NodeID) bool {
+	return !slices.ContainsFunc(r.routes, func(g *route) bool {
+		s := g.current.Load()
+		return s == nil || s.node != id
+	})
+}
+
+// NodeTimes implements [target.Timed].
+func (r *remote) NodeTimes() []target.NodeTime {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.times
 }
 
 // TakeStages implements [target.Staged] with the stages from the last call of Counters.
@@ -224,9 +249,6 @@ func (r *remote) count(i int, p *peer) error {
 	c, err := askFor[counted](ctx, p, question{Ask: askCounters})
 	if err != nil {
 		return err
-	}
-	if r.local != nil && i == 0 { // the measurement reads these for its own process
-		c.CPU, c.Alloc, c.PeakRSS = 0, 0, 0
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -50,7 +50,7 @@ type Figure struct {
 
 // Figures returns the figures by which results are compared, in the order of the tables.
 func Figures() []Figure {
-	return slices.Concat(operations("put/s", "put_per_s", "", ""), operations("read/s", "reads.per_s", "read ", "reads."), []Figure{recovery}, work[:4])
+	return slices.Concat(operations("put/s", "put_per_s", "", ""), operations("read/s", "reads.per_s", "read ", "reads."), []Figure{recovery}, work[:4], cpuByRole)
 }
 
 // figuresNamed returns those of [Figures] that have one of the names.
@@ -70,6 +70,12 @@ func hasReads(k *result.Key) bool { return k.ReadRatio > 0 }
 
 // cpuPerPut is the processor time for a write, of clients and nodes together.
 var cpuPerPut = Figure{Name: "cpu/put", field: "cpu_us_per_put", text: latency}
+
+// cpuByRole has the processor time for a write in the processes of single nodes.
+var cpuByRole = []Figure{
+	{Name: "leader cpu/put", field: "leader_cpu_us_per_put", text: latency},
+	{Name: "follower cpu/put", field: "follower_cpu_us_per_put", text: latency},
+}
 
 // work has the figures of how a target works.
 var work = []Figure{

@@ -19,7 +19,7 @@ func tables(groups []result.Group) []*Table {
 	reads := newTable("reads", "Reads", groups, operations("read/s", "reads.per_s", "read ", "reads."))
 	reads.About = "The same clients read between their writes. All other figures are of writes."
 	return []*Table{newTable("summary", "Summary", groups, append(operations("put/s", "put_per_s", "", ""), recovery)), reads, stagesTable(groups),
-		newTable("work", "Resource use", groups, slices.Concat(allowed(), work))}
+		newTable("work", "Resource use", groups, slices.Concat(allowed(), work, cpuByRole))}
 }
 
 // newTable returns a table with the figures that any of the groups has, and the groups that have any of them. The summary has all.
@@ -143,6 +143,9 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 	if compared {
 		figures = append(figures, cpuPerPut)
 	}
+	if !all { // which has them in the table of resource use
+		figures = append(figures, cpuByRole...)
+	}
 	ratios := ratioTable(groups)
 	groups = countedAmong(groups)
 	summary := withSpread(newTable("summary", "", groups, figures))
@@ -150,7 +153,7 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 	overload := overloadTable(groups)
 	switch {
 	case all:
-		use := newTable("work", "", groups, slices.Concat(allowed(), work))
+		use := newTable("work", "", groups, slices.Concat(allowed(), work, cpuByRole))
 		means, tails := stagesTable(groups), newTable("stages", "", groups, besides(stages()))
 		means.Head, tails.Head = "mean", "p99"
 		return []*Table{overload, summary, reads, ratios, means, tails, use}

@@ -27,7 +27,8 @@
 //     busy machine a reading may be late, so rates divide by counted_s, the time between the readings.
 //   - wal_direct_syncs and wal_ring_syncs are the parts of wal_syncs that wrote past the page cache and that went through io_uring.
 //   - wal_bytes, wal_syncs, loop_rounds and loop_wakes are sums over all nodes; a frame counts once. If nodes run in other processes, cpu_s,
-//     alloc_bytes_per_op and max_rss_bytes are sums over all processes.
+//     alloc_bytes_per_op and max_rss_bytes are sums over all processes. leader_cpu_s and follower_cpu_s then have the processor time of
+//     the leader's process and the mean of the followers', if one node led all groups.
 //   - "disturbance" has other load on the machine. [FindDisturbed] decides when that is too much.
 //
 // # Validity

@@ -18,7 +18,7 @@ import (
 // derived has the figures that are calculated from several fields, by the names under which text formats and tables know them.
 var derived = map[string]func(*Result) float64{
 	"cpu_cores":           func(r *Result) float64 { return ratio(r.CPU, r.counted()) },
-	"cpu_us_per_put":      func(r *Result) float64 { return ratio(1e6*ratio(r.CPU, r.counted()), r.PutPerS) },
+	"cpu_us_per_put":      func(r *Result) float64 { return r.microsPerPut(r.CPU) },
 	"ns_per_put":          func(r *Result) float64 { return ratio(1e9, r.PutPerS) },
 	"wal_syncs_per_s":     func(r *Result) float64 { return ratio(float64(r.WALSyncs), r.counted()) }, // of all nodes together
 	"loop_rounds_per_put": func(r *Result) float64 { return ratio(ratio(float64(r.LoopRounds), r.counted()), r.PutPerS) },
@@ -31,6 +31,14 @@ var derived = map[string]func(*Result) float64{
 	"refused_per_s":       perSecond(func(o *Overload) uint64 { return o.Refused }),
 	"late_per_s":          perSecond(func(o *Overload) uint64 { return o.Late }),
 	"applied_per_s":       perSecond(func(o *Overload) uint64 { return o.Applied }),
+
+	"leader_cpu_us_per_put":   func(r *Result) float64 { return r.microsPerPut(r.LeaderCPU) },
+	"follower_cpu_us_per_put": func(r *Result) float64 { return r.microsPerPut(r.FollowerCPU) },
+}
+
+// microsPerPut divides seconds that were spent between the readings by the writes in that time.
+func (r *Result) microsPerPut(seconds float64) float64 {
+	return ratio(1e6*ratio(seconds, r.counted()), r.PutPerS)
 }
 
 // failedShare returns the part of the writes, or with the prefix "reads." of the reads, that ended with an error.
@@ -75,11 +83,14 @@ func (r *Result) field(name string) (v reflect.Value, omitted bool) {
 	return v, omitted
 }
 
+// optional has the prefixes of the derived figures for which 0 means that they were not measured.
+var optional = []string{"loop_", "leader_", "follower_"}
+
 // text returns a value for text formats. It is "" where the line has no such field, for a number that the line leaves out when it is 0, and
 // for latencies where nothing was answered.
 func (r *Result) text(name string) string {
 	if _, ok := derived[name]; ok {
-		if v := r.Value(name); v != 0 || !strings.HasPrefix(name, "loop_") {
+		if v := r.Value(name); v != 0 || !slices.ContainsFunc(optional, func(p string) bool { return strings.HasPrefix(name, p) }) {
 			return number(v)
 		}
 		return ""
@@ -177,8 +188,8 @@ var overloadColumns = strings.Fields(`capacity_put_per_s=capacity deadline_s att
 // deploymentColumns follow these if a result has a delay, several connections, embedded clients, callbacks, event loops or a way of writing.
 var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end relay_round_trip_us wal_writes`)
 
-// processorColumns follow these if a result has goroutines that compute.
-var processorColumns = strings.Fields(`compute_s`)
+// processorColumns follow these if a result has goroutines that compute, or the processor time of its leader.
+var processorColumns = strings.Fields(`compute_s leader_cpu_us_per_put follower_cpu_us_per_put`)
 
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
@@ -191,7 +202,7 @@ func WriteCSV(w io.Writer, results []Result) error {
 	}) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns)
 	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.Compute > 0 }) {
+	if slices.ContainsFunc(results, func(r Result) bool { return r.Compute > 0 || r.LeaderCPU > 0 }) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns)
 	}
 	lines := make([][]string, len(results)+1)

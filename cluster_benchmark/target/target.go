@@ -49,6 +49,20 @@ type Placed interface {
 	Nodes() []result.Node
 }
 
+// Timed is a [Target] with a process for each node.
+type Timed interface {
+	Target
+	// NodeTimes returns the state of each node's process at the last call of Counters, or nil if a node did not answer it.
+	NodeTimes() []NodeTime
+}
+
+// NodeTime is the processor time of a node's process.
+type NodeTime struct {
+	Process int     // its pid
+	CPU     float64 // seconds since its start
+	Leads   bool    // all groups of the cluster
+}
+
 // Profiled is a [Target] whose nodes write profiles of their own processes.
 type Profiled interface {
 	Target

@@ -212,7 +212,8 @@ fn report<C: Cluster>(
     let wal_backend = if s.store == "wal" { C::WAL_BACKEND } else { "" };
     let machine = Machine::this(&q.dir);
     let (cores, build) = (machine.cores, system::build());
-    let line = json!({
+    let (own_cpu, others_cpu) = (after.cpu - before.cpu, to.cpu - from.cpu);
+    let mut line = json!({
         "schema": 1, "profile": q.profile, "target": C::OFFER.target, "round": q.round,
         "version": build["version"], "commit": build["commit"], "dirty": build["dirty"], "go": build["go"],
         "machine": machine, "started": chrono::Utc::now().to_rfc3339(),
@@ -228,7 +229,7 @@ fn report<C: Cluster>(
             "mean": recorder.total.mean() / 1e3, "p50": at(0.5), "p90": at(0.9), "p99": at(0.99), "p99_9": at(0.999), "p99_99": at(0.9999),
             "max": us(recorder.total.max()),
         },
-        "counted_s": (after.at - before.at) as f64 / 1e9, "cpu_s": after.cpu - before.cpu + to.cpu - from.cpu,
+        "counted_s": (after.at - before.at) as f64 / 1e9, "cpu_s": own_cpu + others_cpu,
         "max_rss_bytes": system::peak_memory() + to.peak_rss, "alloc_bytes_per_op": 0,
         "wal_bytes": to.wal_bytes - from.wal_bytes, "wal_syncs": to.wal_syncs - from.wal_syncs,
         "frames": frames, "entries_per_frame": if frames > 0 { entries as f64 / frames as f64 } else { 0.0 },
@@ -238,6 +239,11 @@ fn report<C: Cluster>(
         },
         "invalid": invalid, "interrupted": interrupted, "series": Value::Array(series), "histogram": encode(&recorder.total),
     });
+    if s.processes {
+        // This process has the node that must lead, and the others have one follower each.
+        line["leader_cpu_s"] = json!(own_cpu);
+        line["follower_cpu_s"] = json!(others_cpu / (s.nodes - 1).max(1) as f64);
+    }
     Outcome { line: Some(line), problem: problem(&verdict, invalid), interrupted }
 }
 
