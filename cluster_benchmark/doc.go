@@ -17,7 +17,7 @@
 //
 //	relay      the delay between nodes                child      helper processes that end with the run
 //	profile    CPU profiles and traces                pause      precise timers
-//	compute    goroutines that compete with the nodes
+//	compute    goroutines beside the nodes            awake      keeps the cores from halting
 //	chaos      fault injection        cleanup    signals, and the leftovers of killed runs
 //
 // # Promises

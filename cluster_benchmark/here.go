@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/awake"
 	"github.com/millrace/millrace/cluster_benchmark/child"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/node"
@@ -19,8 +20,11 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// relayName is the first argument of the relay's process.
-const relayName = "relay-process"
+// The first arguments of the relay's process, and of the one that keeps the cores awake.
+const (
+	relayName = "relay-process"
+	awakeName = "awake-process"
+)
 
 // here measures with the clients in this process: a cluster in it, in child processes or of running nodes, or a ceiling.
 func (r *runner) here(ctx context.Context, q measure.Request) (*result.Result, error) {
@@ -44,10 +48,34 @@ func (r *runner) withNodesOf(ctx context.Context, program string, q measure.Requ
 		}
 		return target.Open(ctx, s.Target, s, site)
 	}
-	return r.linked(ctx, q, func(q measure.Request) (*result.Result, error) {
+	return r.surrounded(ctx, q, func(q measure.Request) (*result.Result, error) {
 		job := &measure.Job{Request: q, Target: measure.Target{Open: open}, Build: result.ThisBuild(), Machine: r.machine, Progress: r.progress}
 		return job.Run(ctx)
 	})
+}
+
+// surrounded makes a measurement with the helper processes that its scenario needs.
+func (r *runner) surrounded(ctx context.Context, q measure.Request, run func(measure.Request) (*result.Result, error)) (*result.Result, error) {
+	if !q.Scenario.Awake {
+		return r.linked(ctx, q, run)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return nil, fmt.Errorf("find this program: %w", err)
+	}
+	loops, err := awake.Start(ctx, exec.Command(self, awakeName))
+	if ctx.Err() != nil && err != nil {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	q.AwakeProcess = loops.Process.Pid
+	one, err := r.linked(ctx, q, run)
+	if stopped := loops.Stop(); stopped != nil {
+		return nil, errors.Join(stopped, err) // the cores may have halted
+	}
+	return one, err
 }
 
 // linked makes a measurement with the links that its scenario needs, and with a delay runs the relay meanwhile.
@@ -64,7 +92,7 @@ func (r *runner) linked(ctx context.Context, q measure.Request, run func(measure
 	if s.Delay == 0 {
 		return run(q)
 	}
-	process, added, err := r.startRelay(ctx, q.Links, time.Duration(s.Delay))
+	process, added, err := r.startRelay(ctx, q.Links, relayUse{time.Duration(s.Delay), s.Awake})
 	if ctx.Err() != nil && err != nil {
 		return nil, nil
 	}
@@ -82,13 +110,19 @@ func (r *runner) linked(ctx context.Context, q measure.Request, run func(measure
 	return one, err
 }
 
+// relayUse has what the correction of the relay depends on. Its own time is shorter on cores that are awake.
+type relayUse struct {
+	delay time.Duration
+	awake bool
+}
+
 // relayCorrections is how often a run corrects the relay for a delay.
 const relayCorrections = 3
 
 // startRelay gives each link another address, and starts the relay from there to its node. It returns
 // the time that the relay adds to a round trip. The relay is corrected only once in a run, so that all
 // targets get the same one.
-func (r *runner) startRelay(ctx context.Context, links []target.Link, wanted time.Duration) (*child.Process, time.Duration, error) {
+func (r *runner) startRelay(ctx context.Context, links []target.Link, use relayUse) (*child.Process, time.Duration, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, 0, fmt.Errorf("find this program: %w", err)
@@ -98,8 +132,9 @@ func (r *runner) startRelay(ctx context.Context, links []target.Link, wanted tim
 	for i := range links {
 		addresses = append(addresses, &links[i].Address)
 	}
+	wanted := use.delay
 	held, corrections := wanted, relayCorrections
-	if known, ok := r.relayHolds[wanted]; ok {
+	if known, ok := r.relayHolds[use]; ok {
 		held, corrections = known, 0
 	}
 	for ; ; corrections-- {
@@ -119,7 +154,7 @@ func (r *runner) startRelay(ctx context.Context, links []target.Link, wanted tim
 		}
 		next := relay.Correct(wanted, held, added)
 		if corrections == 0 || (next-held).Abs() <= wanted/20 {
-			r.relayHolds[wanted] = held
+			r.relayHolds[use] = held
 			return process, added, nil
 		}
 		if err := process.Stop(); err != nil {

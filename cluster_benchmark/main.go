@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/millrace/millrace/cluster_benchmark/awake"
 	"github.com/millrace/millrace/cluster_benchmark/chaos"
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
@@ -82,6 +83,8 @@ func serve(args []string, in io.Reader, stdout, stderr io.Writer) (code int, is 
 	case len(args) == 1 && args[0] == relayName:
 		debug.SetGCPercent(measure.GCPercent)
 		err = relay.Child(in, stdout)
+	case len(args) == 1 && args[0] == awakeName:
+		err = awake.Child(in, stdout)
 	case len(args) == 2 && args[0] == chaosName:
 		ctx, stop := cleanup.Served(context.Background())
 		defer stop()

@@ -253,7 +253,7 @@ func (r *runner) byProgram(ctx context.Context, program measure.Command, otherLi
 		return r.withNodesOf(ctx, program.Path, q)
 	}
 	r.progress.Say(q.Label() + "  starting")
-	return r.linked(ctx, q, func(q measure.Request) (*result.Result, error) { return program.Measure(ctx, q, r.progress.Say) })
+	return r.surrounded(ctx, q, func(q measure.Request) (*result.Result, error) { return program.Measure(ctx, q, r.progress.Say) })
 }
 
 // whyExtension is the extension of the file in which ./bench.sh says why a program could not be built.

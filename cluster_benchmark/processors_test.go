@@ -3,12 +3,15 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/awake"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -52,5 +55,35 @@ func TestEveryProcessWithANodeComputes(t *testing.T) {
 		if got := [2]int{computing, len(files)}; got != want {
 			t.Errorf("connections %s: %d of %d processes compute, want %d of %d", connections, got[0], got[1], want[0], want[1])
 		}
+	}
+}
+
+// TestAwakeIsASetting: it applies to every target, and results and tables name it.
+func TestAwakeIsASetting(t *testing.T) {
+	t.Parallel()
+	if err := awake.Check(); err != nil {
+		if code, _, stderr := try("run", "quick", "--awake", "--out", t.TempDir()); code != exitUsage || !strings.Contains(stderr, err.Error()) {
+			t.Errorf("exit code %d, %q, want a refusal with %q", code, stderr, err)
+		}
+		return
+	}
+	binary, out := withPeers(t, "etcd"), ""
+	code, stdout, stderr := measured(func() (int, string, string) {
+		out = t.TempDir()
+		return runBinary(t, binary, strings.Fields("peers minimized --target millrace --peer etcd --nodes 1 --clients 1 --awake=false,true "+
+			"--duration 100ms --warmup 0s --out "+out)...)
+	})
+	if code != exitOK {
+		t.Fatalf("exit code %d, %q\n%s", code, stderr, stdout)
+	}
+	var got []string
+	for _, r := range saved(t, out) {
+		got = append(got, fmt.Sprint(r.Target, " ", r.Awake))
+	}
+	if want := []string{"millrace false", "etcd false", "millrace true", "etcd true"}; !slices.Equal(got, want) {
+		t.Errorf("results are %q, want %q", got, want)
+	}
+	if !strings.Contains(stdout, "etcd, cores kept awake") {
+		t.Errorf("the table does not name the setting:\n%s", stdout)
 	}
 }

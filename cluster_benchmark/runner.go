@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/awake"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -37,14 +38,14 @@ type runner struct {
 	absent   []error
 	failures map[setting.Scenario]int // so many that it is given up if it is not supported
 	// relayHolds has for each delay how long the relay holds bytes.
-	relayHolds  map[time.Duration]time.Duration
+	relayHolds  map[relayUse]time.Duration
 	interrupted bool // ended early
 }
 
 // newRunner returns a runner that measures in this process.
 func newRunner(plan setting.Plan, out *output) *runner {
 	r := &runner{plan: plan, out: out, name: result.NewRun(), failures: map[setting.Scenario]int{}}
-	r.relayHolds = map[time.Duration]time.Duration{}
+	r.relayHolds = map[relayUse]time.Duration{}
 	r.make, r.schedule, r.notice = r.here, r.rounds, r.longRunNotice
 	return r
 }
@@ -157,6 +158,11 @@ func (r *runner) open() (err error) {
 	}
 	if err := checkDescriptors(r.plan.Targets, r.scenarios, descriptorsMax()); err != nil {
 		return err
+	}
+	if slices.Contains(r.plan.Awake, true) {
+		if err := awake.Check(); err != nil {
+			return usagef("--awake true: want false, since %v", err)
+		}
 	}
 	if r.out.baseline != "" {
 		*r.out.files[baselineFlag] = baselineFile(result.ThisMachine("").Kind(), r.out.baseline)

@@ -57,7 +57,7 @@ func (c Command) measure(ctx context.Context, q Request, say func(string), extra
 	if err != nil {
 		return nil, err
 	}
-	before, last := result.ReadMachineTime(), ""
+	before, last := result.ReadMachineTime(q.AwakeProcess), ""
 	cleanup.Bind(process)
 	if err = process.Start(); err == nil {
 		last = listen(stderr, say) // until the process has ended
@@ -75,7 +75,7 @@ func (c Command) measure(ctx context.Context, q Request, say func(string), extra
 		one, err := c.read(line, q)
 		if one != nil && one.Disturbance == nil { // a program in another language leaves it to who started it
 			used := state.UserTime() + state.SystemTime()
-			one.Disturbance = result.ReadMachineTime().Since(before, used.Seconds(), runtime.NumCPU())
+			one.Disturbance = result.ReadMachineTime(q.AwakeProcess).Since(before, used.Seconds(), runtime.NumCPU())
 		}
 		return one, err
 	case state.ExitCode() == exitRefused && !isPanic(last): // the Go runtime exits with the same code

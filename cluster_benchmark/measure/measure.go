@@ -42,9 +42,9 @@ type reading struct {
 	err      error
 }
 
-func read(t target.Target) reading {
+func (j *Job) read(t target.Target) reading {
 	usage, err := result.ReadUsage()
-	now := reading{at: time.Now(), usage: usage, machine: result.ReadMachineTime(), counters: t.Counters(), err: err}
+	now := reading{at: time.Now(), usage: usage, machine: result.ReadMachineTime(j.AwakeProcess), counters: t.Counters(), err: err}
 	if staged, ok := t.(target.Staged); ok {
 		now.stages = staged.TakeStages()
 	}
@@ -206,14 +206,14 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 		begun.Stop()
 		return err
 	}
-	before := read(t)
+	before := j.read(t)
 	applied := countApplied(t, j.Scenario)
 	endEvent := j.play(t)
 	j.Progress.watch(j.Label()+"  measure", begun, warmup, warmup+duration, begun.Over())
 	if j.Scenario.Deadline > 0 {
 		one.Overload = &result.Overload{Applied: applied()}
 	}
-	after := read(t)
+	after := j.read(t)
 	one.Interrupted = ctx.Err() != nil
 	profiled := stopProfiles(one)
 	endEvent(one)

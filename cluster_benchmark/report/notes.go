@@ -114,6 +114,9 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 		if r.Disturbed != "" {
 			say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
 		}
+		if r.HasSteal() && !r.Awake && !r.Connect && r.Machine.OS == "linux" {
+			say("Much CPU steal can be the time that the host takes to wake a halted core", "--awake keeps the cores from halting")
+		}
 		if asked := float64(time.Duration(r.Delay).Microseconds()); r.RelayRoundTrip > 0 && math.Abs(r.RelayRoundTrip-asked) > relayNoted*asked {
 			say("The round trip that the relay added differs from the requested delay", round+latency(r.RelayRoundTrip)+" instead of "+latency(asked))
 		}

@@ -25,15 +25,24 @@ type MachineTime struct {
 	busy, stolen float64
 }
 
-// ReadMachineTime returns nil if the system does not report these times.
-func ReadMachineTime() *MachineTime {
+// ReadMachineTime returns nil if the system does not report these times. It leaves out the time of the process with the
+// pid loops, which keeps the cores awake; 0 means none.
+func ReadMachineTime(loops int) *MachineTime {
 	all, err := cpu.Times(false)
 	if err != nil || len(all) != 1 {
 		return nil
 	}
 	t := &all[0]
 	// Omit interrupts: those of the measurement's own packets are charged to no program.
-	return &MachineTime{time.Now(), t.User + t.Nice + t.System, t.Steal}
+	now := &MachineTime{time.Now(), t.User + t.Nice + t.System, t.Steal}
+	if loops != 0 {
+		idle, err := cpuOf(loops)
+		if err != nil {
+			return nil
+		}
+		now.busy -= idle
+	}
+	return now
 }
 
 // Since returns the load from other programs since an earlier reading, given the CPU time that the measurement used. It
@@ -96,6 +105,9 @@ func FindDisturbed(files ...[]Result) {
 
 // stolenWords ends the description of CPU steal, which comes before any other.
 const stolenWords = "CPU steal"
+
+// HasSteal reports whether CPU steal disturbed the measurement.
+func (r *Result) HasSteal() bool { return strings.Contains(r.Disturbed, stolenWords) }
 
 // busierMin is the factor by which one target must keep more cores busy than another to explain CPU steal.
 const busierMin = 1.1

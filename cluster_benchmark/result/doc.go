@@ -29,7 +29,8 @@
 //   - wal_bytes, wal_syncs, loop_rounds and loop_wakes are sums over all nodes; a frame counts once. If nodes run in other processes, cpu_s,
 //     alloc_bytes_per_op and max_rss_bytes are sums over all processes. leader_cpu_s and follower_cpu_s then have the processor time of
 //     the leader's process and the mean of the followers', if one node led all groups.
-//   - "disturbance" has other load on the machine. [FindDisturbed] decides when that is too much.
+//   - "disturbance" has other load on the machine. [FindDisturbed] decides when that is too much. The loops of "awake" count
+//     neither there nor in cpu_s.
 //
 // # Validity
 //

@@ -156,7 +156,7 @@ func (r *Result) known(names string) (list []Condition) {
 // Names of the fields that describe a scenario, and a build.
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
-		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s`
+		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -188,8 +188,8 @@ var overloadColumns = strings.Fields(`capacity_put_per_s=capacity deadline_s att
 // deploymentColumns follow these if a result has a delay, several connections, embedded clients, callbacks, event loops or a way of writing.
 var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end relay_round_trip_us wal_writes`)
 
-// processorColumns follow these if a result has goroutines that compute, or the processor time of its leader.
-var processorColumns = strings.Fields(`compute_s leader_cpu_us_per_put follower_cpu_us_per_put`)
+// processorColumns follow these if a result has goroutines that compute, the processor time of its leader, or cores that were kept awake.
+var processorColumns = strings.Fields(`compute_s leader_cpu_us_per_put follower_cpu_us_per_put awake`)
 
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
@@ -202,7 +202,7 @@ func WriteCSV(w io.Writer, results []Result) error {
 	}) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns)
 	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.Compute > 0 || r.LeaderCPU > 0 }) {
+	if slices.ContainsFunc(results, func(r Result) bool { return r.Compute > 0 || r.LeaderCPU > 0 || r.Awake }) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns)
 	}
 	lines := make([][]string, len(results)+1)

@@ -89,17 +89,26 @@ type Usage struct {
 
 // ReadUsage returns the usage so far.
 func ReadUsage() (Usage, error) {
-	p, err := process.NewProcess(int32(os.Getpid()))
-	if err != nil {
-		return Usage{}, err
-	}
-	times, err := p.Times()
+	used, err := cpuOf(os.Getpid())
 	if err != nil {
 		return Usage{}, err
 	}
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)
-	return Usage{times.User + times.System, sample[0].Value.Uint64()}, nil
+	return Usage{used, sample[0].Value.Uint64()}, nil
+}
+
+// cpuOf returns the processor time of a process since its start, in seconds.
+func cpuOf(pid int) (float64, error) {
+	p, err := process.NewProcess(int32(pid))
+	if err != nil {
+		return 0, err
+	}
+	times, err := p.Times()
+	if err != nil {
+		return 0, err
+	}
+	return times.User + times.System, nil
 }
 
 // Sub returns the usage since an earlier reading.

@@ -45,6 +45,8 @@ type Scenario struct {
 	Compute Seconds `json:"compute_s,omitempty"`
 	// Procs is GOMAXPROCS as the run has set it, with Processes for each process, and 0 if Go chose it.
 	Procs int `json:"gomaxprocs_set,omitempty"`
+	// Awake says that loops of the idle scheduling class kept the cores from halting.
+	Awake bool `json:"awake,omitempty"`
 	// Profiling is "cpu", "trace" or "cpu+trace" if these are written in the measured time, which slows the target a little.
 	Profiling string `json:"profiling,omitempty"`
 	// NoStages is not part of a result, since the measurement of stages has no visible cost.
@@ -111,6 +113,7 @@ var Dimensions = []Dimension{
 	{"capacity", "capacity % put/s", "no capacity", "Capacity"}, {"deadline", "deadline %", "no deadline", "Deadline"}, {"attempts", "% attempts", "no attempts", "Attempts"},
 	{"event", "event %", "no event", "Event"}, {"profiling", "profiling %", "no profiling", "Profiling"}, {"GOMAXPROCS", "GOMAXPROCS %", "GOMAXPROCS by default", "Procs"},
 	{"wal-writes", "wal-writes %", "wal-writes auto", "WALWrites"}, {"compute", "computing in bursts of %", "no computing", "Compute"},
+	{"cores", "cores %", "cores not kept awake", "Awake"},
 	{TitleWALBackend, "wal-backend %", "no wal-backend", "WALBackend"}, {TitleTarget, "%", "", "Target WALBackend"},
 }
 
@@ -133,6 +136,8 @@ func (d *Dimension) Of(s *Scenario) string {
 		return goroutines
 	case v.IsZero():
 		return ""
+	case name == "Awake":
+		return "kept awake"
 	case name == "ReadRatio":
 		return strconv.FormatFloat(100*s.ReadRatio, 'f', -1, 64) + " % " + s.Read
 	case name == "Rate":

@@ -220,7 +220,7 @@ fn report<C: Cluster>(
         "nodes": s.nodes, "groups": 1, "clients": s.clients, "inflight": s.inflight, "batch": s.batch,
         "payload_bytes": s.payload_bytes, "rate": 0, "store": s.store, "wal_backend": wal_backend, "net": s.net,
         "processes": s.processes, "embedded": s.embedded, "delay_s": s.delay_s, "callbacks": s.callbacks,
-        "read_ratio": 0, "gogc": 0, "gomaxprocs": cores, "gomaxprocs_set": s.gomaxprocs_set,
+        "read_ratio": 0, "gogc": 0, "gomaxprocs": cores, "gomaxprocs_set": s.gomaxprocs_set, "awake": s.awake,
         "library": system::library(C::CRATES), "configuration": C::configuration(s),
         "node_details": node_details::<C>(q), "warmup_s": q.warmup().as_secs_f64(),
         "duration_s": seconds, "ops": ops, "put_per_s": if seconds > 0.0 { ops as f64 / seconds } else { 0.0 },

@@ -34,6 +34,9 @@ pub struct Request {
     /// Empty if the nodes choose their own addresses; otherwise at least one for each node, in order.
     #[serde(default)]
     pub links: Vec<Link>,
+    /// The suite itself reads what else the machine does during a run of this program.
+    #[serde(default, rename = "awake_process")]
+    _awake_process: u32,
 }
 
 /// A node's addresses for its peers. With a delay, the suite runs a relay from `address` to `listen`.
@@ -87,6 +90,9 @@ pub struct Scenario {
     /// Only repeated in the result: the nodes here have one thread, which is within any limit.
     #[serde(default)]
     pub gomaxprocs_set: usize,
+    /// Only repeated in the result: the suite keeps the cores awake.
+    #[serde(default)]
+    pub awake: bool,
     /// For programs in Go; ignored here.
     #[serde(default, rename = "profiling")]
     _profiling: String,
@@ -222,6 +228,7 @@ mod tests {
         );
         assert!(read(r#""gogc":400"#, r#""gogc":400,"interval_histograms":true"#).unwrap().interval_histograms);
         assert!(read(r#""nodes":3"#, r#""nodes":3,"no_stages":true,"gomaxprocs_set":2,"profiling":"cpu""#).is_ok());
+        assert!(read(r#""inproc"}"#, r#""inproc","awake":true},"awake_process":7"#).unwrap().scenario.awake);
     }
 
     #[test]

@@ -1,0 +1,146 @@
+package awake
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strconv"
+	"syscall"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestMain also plays the process with the loops, and a run that starts it and then waits.
+func TestMain(m *testing.M) {
+	switch os.Args[len(os.Args)-1] {
+	case "loops":
+		if err := Child(os.Stdin, os.Stdout); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	case "run":
+		program := exec.Command(os.Args[0], "loops")
+		program.ExtraFiles = []*os.File{os.Stdout}
+		loops, err := Start(context.Background(), program)
+		if err != nil {
+			panic(err)
+		}
+		fmt.Println(loops.Process.Pid)
+		<-loops.Ended()
+	default:
+		os.Exit(m.Run())
+	}
+}
+
+// coresOf returns the affinity mask of a thread.
+func coresOf(t *testing.T, thread int) (cores []int) {
+	t.Helper()
+	var set unix.CPUSet
+	if err := unix.SchedGetaffinity(thread, &set); err != nil {
+		t.Fatal(err)
+	}
+	for core := 0; len(cores) < set.Count(); core++ {
+		if set.IsSet(core) {
+			cores = append(cores, core)
+		}
+	}
+	return cores
+}
+
+func confine(t *testing.T, cores []int) {
+	t.Helper()
+	var set unix.CPUSet
+	for _, core := range cores {
+		set.Set(core)
+	}
+	if err := unix.SchedSetaffinity(0, &set); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOneIdleLoopOnEachAllowedCore(t *testing.T) {
+	// A child inherits the mask of the thread that starts it.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	all := coresOf(t, 0)
+	defer confine(t, all)
+	for _, allowed := range [][]int{all, all[len(all)-1:]} {
+		confine(t, allowed)
+		loops, err := Start(t.Context(), exec.Command(os.Args[0], "loops"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", loops.Process.Pid))
+		var covered []int
+		for _, thread := range threads {
+			id, _ := strconv.Atoi(thread.Name())
+			if attr, err := unix.SchedGetAttr(id, 0); err == nil && attr.Policy == unix.SCHED_IDLE {
+				covered = append(covered, coresOf(t, id)...)
+			}
+		}
+		slices.Sort(covered)
+		if err := loops.Stop(); err != nil || !slices.Equal(covered, allowed) {
+			t.Errorf("idle threads on cores %v, want %v; %v", covered, allowed, err)
+		}
+	}
+}
+
+func TestLoopsEndWithAKilledRun(t *testing.T) {
+	out, answer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	run := exec.Command(os.Args[0], "run")
+	run.Stdout = answer
+	err = run.Start()
+	answer.Close()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var loops int
+	_, err = fmt.Fscan(out, &loops)
+	_, _ = run.Process.Kill(), run.Wait()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = out.SetReadDeadline(time.Now().Add(3 * time.Minute))
+	if _, err := io.Copy(io.Discard, out); err != nil { // the loops have the pipe too, until they end
+		t.Errorf("process %d is still there: %v, %v", loops, err, syscall.Kill(loops, syscall.SIGKILL))
+	}
+}
+
+func TestQuota(t *testing.T) {
+	const (
+		version2 = "30 25 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw\n"
+		version1 = "37 36 0:33 /docker/1 /cg/cpu rw - cgroup cgroup rw,cpu,cpuacct\n38 36 0:34 / /cg/cpuset rw - cgroup cgroup rw,cpuset\n"
+	)
+	for name, c := range map[string]struct {
+		mounts, groups string
+		files          map[string]string
+		want           float64
+	}{
+		"no cgroups":     {"", "", nil, math.Inf(1)},
+		"no limit":       {version2, "0::/a\n", map[string]string{"cg/a/cpu.max": "max 100000\n", "cg/b/cpu.max": "1000 100000\n"}, math.Inf(1)},
+		"an ancestor's":  {version2, "0::/a/b\n", map[string]string{"cg/a/b/cpu.max": "400000 100000\n", "cg/a/cpu.max": "150000 100000\n"}, 1.5},
+		"a container's":  {version2, "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
+		"version 1":      {version1, "3:cpuset:/\n2:cpu,cpuacct:/docker/1/a\n", map[string]string{"cg/cpu/a/cpu.cfs_quota_us": "200000\n", "cg/cpu/a/cpu.cfs_period_us": "100000\n"}, 2},
+		"version 1, off": {version1, "2:cpu,cpuacct:/docker/1\n", map[string]string{"cg/cpu/cpu.cfs_quota_us": "-1\n", "cg/cpu/cpu.cfs_period_us": "100000\n"}, math.Inf(1)},
+	} {
+		root := fstest.MapFS{"proc/self/mountinfo": {Data: []byte(c.mounts)}, "proc/self/cgroup": {Data: []byte(c.groups)}}
+		for file, text := range c.files {
+			root[file] = &fstest.MapFile{Data: []byte(text)}
+		}
+		if got := quota(root); got != c.want {
+			t.Errorf("%s: %v cores, want %v", name, got, c.want)
+		}
+	}
+}
