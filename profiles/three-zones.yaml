@@ -16,6 +16,6 @@ clients: [1, 64, 256]
 inflight: 1
 batch: 1
 payload: 128
-warmup: 500ms
+warmup: 2s
 duration: 2s
 rounds: 6
