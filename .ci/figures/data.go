@@ -16,7 +16,7 @@ const dataFile = ".ci/figures/figures.json"
 
 // origin says what is measured, and where.
 type origin struct {
-	commit string
+	Commit string `json:"commit"`
 	platform
 }
 
@@ -25,13 +25,30 @@ type platform struct {
 	Go      string `json:"go"`
 }
 
+// method says how the saved figures of a set were measured. The set may have other commands by now.
+type method struct {
+	origin
+	Commands []string `json:"commands"`
+	// Turns is how often the commands ran in turn, or 0 if each has its own rounds.
+	Turns int `json:"turns,omitempty"`
+}
+
+func (m method) equal(other method) bool {
+	return m.origin == other.origin && m.Turns == other.Turns && slices.Equal(m.Commands, other.Commands)
+}
+
 // data has the figures of all sets.
 type data struct {
-	platform
-	Commits map[string]string            `json:"commits"` // by set
+	Methods map[string]method            `json:"methods"` // by set
 	Sets    map[string]map[string]series `json:"sets"`    // by set and label
 
 	missing error // what the tables asked for in vain
+	// used has the sets that the current table has read, and due those of them that lack a series until they are measured again.
+	used, due []string
+}
+
+func newData() *data {
+	return &data{Methods: map[string]method{}, Sets: map[string]map[string]series{}}
 }
 
 // series has the values of each figure, one for each round.
@@ -42,11 +59,15 @@ const absent = -1
 
 // Names of figures. Times are in microseconds.
 const (
-	rate      = "put_per_s"
-	p50       = "p50"
-	p99       = "p99"
-	stolen    = "stolen"    // CPU steal, as a part of all processor time
-	disturbed = "disturbed" // 1 for a round that the suite calls so
+	rate        = "put_per_s"
+	p50         = "p50"
+	p99         = "p99"
+	p999        = "p99_9"
+	cpu         = "cpu" // processor time per write, of all processes
+	leaderCPU   = "leader_cpu"
+	followerCPU = "follower_cpu"
+	stolen      = "stolen"    // CPU steal, as a part of all processor time
+	disturbed   = "disturbed" // 1 for a round that the suite calls so
 )
 
 // put records a value of a round, counted from 1.
@@ -62,7 +83,7 @@ func load() (*data, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := new(data)
+	d := newData()
 	if err := json.Unmarshal(text, d); err != nil {
 		return nil, fmt.Errorf("%s: %w", dataFile, err)
 	}
@@ -116,8 +137,8 @@ func (d *data) add(set string, more map[string]series) {
 
 // quietMin returns how many quiet rounds a figure of a set needs.
 func quietMin(name string) int {
-	if i := slices.IndexFunc(sets, func(s set) bool { return s.name == name }); i >= 0 {
-		return min(sets[i].rounds, report.RoundsMin)
+	if s := setNamed(name); s != nil {
+		return min(s.rounds, report.RoundsMin)
 	}
 	return report.RoundsMin
 }
@@ -139,13 +160,37 @@ func (d *data) finished(of *set) bool {
 	return len(d.Sets[of.name]) > 0
 }
 
-// series returns a series. One that was never measured is an error, which is kept in d.missing.
+// series returns a series. If it is missing although its set was measured with its present commands, that is an error, which is
+// kept in d.missing.
 func (d *data) series(set, label string) series {
+	d.used = including(d.used, set)
 	s, measured := d.Sets[set][label]
-	if !measured {
+	switch now := setNamed(set); {
+	case measured:
+	case now != nil && !slices.Equal(now.commands(), d.Methods[set].Commands):
+		d.due = including(d.due, set)
+	default:
 		d.missing = errors.Join(d.missing, fmt.Errorf("set %s has no series %q", set, label))
 	}
 	return s
+}
+
+// including returns a list that has a value.
+func including[T comparable](list []T, value T) []T {
+	if slices.Contains(list, value) {
+		return list
+	}
+	return append(list, value)
+}
+
+// machines returns the different machines on which these sets were measured.
+func (d *data) machines(sets []string) (all []string) {
+	for _, name := range sets {
+		if m, measured := d.Methods[name]; measured {
+			all = including(all, m.Machine)
+		}
+	}
+	return all
 }
 
 // sample has the values of the valid rounds that count for a figure, in ascending order.

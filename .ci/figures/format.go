@@ -61,6 +61,11 @@ func (d *data) time(set, label, figure string) string {
 	})
 }
 
+// micros returns the median of a figure of a few microseconds.
+func (d *data) micros(set, label, figure string) string {
+	return d.sample(set, label, figure).format(func(us float64) string { return fmt.Sprintf("%.1f µs", us) })
+}
+
 // part returns the median of a figure that is a ratio itself.
 func (d *data) part(set, label, figure string) string {
 	return d.sample(set, label, figure).format(twoDecimals)

@@ -15,30 +15,41 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// measure returns the series of a set. The suite interleaves the rounds of one call; several calls take turns here.
+// measure returns the series of a set.
 func (s *set) measure() (map[string]series, error) {
-	if s.name == idleGroups {
+	switch {
+	case s.name == idleGroups:
 		return measureIdleGroups(s.rounds)
+	case s.name == maxRate:
+		results, err := bench(s.commands()[0])
+		return highestRates(results), err
+	case s.takesTurns():
+		return s.measureInTurn()
 	}
 	all := map[string]series{}
-	if len(s.calls) == 1 {
-		results, err := bench(s.commands()[0])
-		if s.name == maxRate {
-			return highestRates(results), err
+	for _, command := range s.commands() {
+		results, err := bench(command)
+		if err != nil {
+			return nil, err
 		}
 		for i := range results {
 			record(all, s.label(&results[i]), results[i].Round, &results[i])
 		}
-		return all, err
 	}
+	return all, nil
+}
+
+// measureInTurn interleaves calls that no single sweep of the suite can express.
+func (s *set) measureInTurn() (map[string]series, error) {
+	all, commands := map[string]series{}, s.commands()
 	for round := range s.rounds {
 		for i := range s.calls {
-			c := s.calls[(round+i)%len(s.calls)]
-			results, err := bench("./bench.sh " + c.arguments + " --target millrace --rounds 1")
+			next := (round + i) % len(s.calls)
+			results, err := bench(commands[next] + " --target millrace --rounds 1")
 			if err != nil {
 				return nil, err
 			}
-			record(all, c.name, round+1, &results[0])
+			record(all, s.calls[next].name, round+1, &results[0])
 		}
 	}
 	return all, nil
@@ -46,10 +57,15 @@ func (s *set) measure() (map[string]series, error) {
 
 // bench runs a command of the suite. It may have invalid results, which are left out later, but no unsafe one.
 func bench(command string) ([]result.Result, error) {
-	if err := os.MkdirAll("results", 0o755); err != nil { // on the disk that the suite would use
+	out := "results" // on the disk that the suite would use
+	if _, rest, named := strings.Cut(command, " --out "); named {
+		out = strings.Fields(rest)[0]
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("results", "figures-")
+	defer os.Remove(out) // which fails unless it is empty
+	dir, err := os.MkdirTemp(out, "figures-")
 	if err != nil {
 		return nil, err
 	}
@@ -63,10 +79,15 @@ func bench(command string) ([]result.Result, error) {
 	}
 	if failure != nil {
 		fmt.Printf("%s: %v: %s\n", command, failure, said)
+	} else if len(said) > 0 { // such as a library that was left out
+		fmt.Printf("%s: %s", command, said)
 	}
 	for i := range results {
 		if r := &results[i]; r.Safety != nil && len(r.Safety.Reasons) > 0 {
 			return nil, fmt.Errorf("%s: the safety check failed: %s", r.Measurement(), r.Safety.Reasons[0])
+		}
+		if on := results[i].Machine.Filesystem; strings.Contains(command, inTmpfs) && on != "tmpfs" {
+			return nil, fmt.Errorf("%s: the logs were on %s, want tmpfs", command, on)
 		}
 	}
 	result.FindDisturbed(results)
@@ -88,6 +109,14 @@ func record(all map[string]series, label string, round int, r *result.Result) {
 	put(rate, math.Round(r.PutPerS))
 	put(p50, math.Round(r.Latency.P50))
 	put(p99, math.Round(r.Latency.P99))
+	if r.Compute > 0 {
+		put(p999, math.Round(r.Latency.P999))
+	}
+	if r.LeaderCPU > 0 {
+		put(cpu, hundredths(r.Value("cpu_us_per_put")))
+		put(leaderCPU, hundredths(r.Value("leader_cpu_us_per_put")))
+		put(followerCPU, hundredths(r.Value("follower_cpu_us_per_put")))
+	}
 	if r.Disturbance != nil {
 		put(stolen, hundredths(r.Disturbance.Stolen))
 	}

@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -38,19 +40,34 @@ func writePages(d *data) (changed []string, err error) {
 func fill(page string, d *data) (filled string, err error) {
 	filled = block.ReplaceAllStringFunc(page, func(old string) string {
 		parts := block.FindStringSubmatch(old)
-		table := tables[parts[2]]
-		if table == nil {
+		if tables[parts[2]] == nil {
 			err = fmt.Errorf("there is no table %q", parts[2])
 			return old
 		}
-		text := table(d)
-		if strings.Contains(text, disturbedMark) {
-			text += "\n" + disturbedMark + " Too few rounds were quiet, so this figure includes rounds with CPU steal or other load.\n"
-		}
-		return parts[1] + text + parts[3]
+		return parts[1] + d.render(parts[2]) + parts[3]
 	})
 	if err != nil {
 		return "", err
 	}
 	return filled, d.missing
 }
+
+// render returns a table with its footnotes or, while it lacks figures, the command that measures them.
+func (d *data) render(name string) string {
+	d.used, d.due = nil, nil
+	text := tables[name](d)
+	if len(d.due) > 0 {
+		return "Not measured yet: `go run ./.ci/figures " + strings.Join(d.due, " ") + "` adds this table.\n"
+	}
+	own, all := strings.Join(d.machines(d.used), machinesJoint), d.machines(slices.Collect(maps.Keys(d.Methods)))
+	if len(all) > 1 && !strings.Contains(text, own) {
+		text += "\nMeasured on " + own + ".\n"
+	}
+	if strings.Contains(text, disturbedMark) {
+		text += "\n" + disturbedMark + " Too few rounds were quiet, so this figure includes rounds with CPU steal or other load.\n"
+	}
+	return text
+}
+
+// machinesJoint stands between the machines of a table whose sets were measured on several.
+const machinesJoint = "; in part on "

@@ -1,8 +1,13 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestRatiosAreThoseWithinRounds(t *testing.T) {
@@ -28,6 +33,7 @@ func TestFillKeepsTheText(t *testing.T) {
 		strings.Contains(got, "old") || !strings.Contains(got, "| write/s | 0.25 (") {
 		t.Errorf("%v:\n%s", err, got)
 	}
+	d.Methods = map[string]method{"groups": setNamed("groups").method(origin{})}
 	for _, name := range []string{"groups", "unknown"} {
 		if _, err := fill("<!-- figures: "+name+" -->\n<!-- end -->\n", d); err == nil {
 			t.Errorf("table %s was made without figures", name)
@@ -50,5 +56,65 @@ func TestDisturbedRoundsAreRepeatedOrMarked(t *testing.T) {
 	})
 	if count, ratio := d.count("s", "a"), d.ratio("s", "a", "b", rate); !d.finished(s) || count != "8" || ratio != "2.00" {
 		t.Errorf("with six quiet rounds: finished is %v, and the figures are %s and %s", d.finished(s), count, ratio)
+	}
+}
+
+func TestSetsKeepTheirMethodUntilTheyAreMeasuredAgain(t *testing.T) {
+	d := newData()
+	d.Methods["on-disk"] = method{origin: origin{"c0ffee", platform{"old machine", "go1"}}, Commands: []string{"old command"}}
+	d.Methods["cpu"] = setNamed("cpu").method(origin{"decade", platform{"new machine", "go2"}})
+	d.Sets["on-disk"] = map[string]series{}
+	for _, load := range onDiskLoads {
+		d.Sets["on-disk"][label(pebble, load.inFlight)], d.Sets["on-disk"][label(millrace, load.inFlight)] = series{rate: {1}}, series{rate: {4}}
+	}
+	for _, c := range [][2]string{
+		{"method", "| `old command` | c0ffee | 2 |"}, {"method", "Machine 2 is virtual: old machine"}, {"method", "--rounds 12` | decade | 1 |"},
+		{"on-disk", "| 0.25 ("}, {"on-disk", "Measured on old machine."},
+		{"on-disk-peers", "Not measured yet: `go run ./.ci/figures on-disk`"}, {"fast-disk", "Not measured yet"},
+	} {
+		if text := d.render(c[0]); !strings.Contains(text, c[1]) || d.missing != nil {
+			t.Errorf("table %s lacks %q; %v\n%s", c[0], c[1], d.missing, text)
+		}
+	}
+}
+
+// TestRepetitionsAreBounded has sets that take ten minutes and stay disturbed, and one that fails.
+func TestRepetitionsAreBounded(t *testing.T) {
+	for want, o := range map[string]options{
+		"cpu! groups! deep!":                   {attempts: 1},
+		"cpu! groups! deep! cpu deep cpu deep": {attempts: 3},
+		"cpu! groups! deep! cpu":               {attempts: 3, within: 45 * time.Minute},
+		"cpu! groups!":                         {attempts: 3, within: 15 * time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			chosen, _ := choose([]string{"cpu", "groups", "deep"}, 0)
+			d, broken, calls := newData(), errors.New("broken"), []string{}
+			err := d.measureAll(chosen, origin{}, o, func(s *set, anew bool) error {
+				time.Sleep(10 * time.Minute)
+				calls = append(calls, s.name+map[bool]string{true: "!"}[anew])
+				if s.name == "groups" {
+					return broken
+				}
+				d.Methods[s.name] = s.method(origin{})
+				return nil
+			})
+			if got := strings.Join(calls, " "); got != want || !errors.Is(err, broken) {
+				t.Errorf("%+v: measured %q, want %q; %v", o, got, want, err)
+			}
+		})
+	}
+}
+
+func TestChooseKeepsTheOrderAndBoundsTheRounds(t *testing.T) {
+	chosen, err := choose([]string{"deployed", "cpu", "readme"}, 7)
+	var got []string
+	for _, s := range chosen {
+		got = append(got, fmt.Sprint(s.name, " ", s.rounds))
+	}
+	if want := []string{"deployed 6", "cpu 7", "libraries 7", "in-flight 7"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("%q, %v, want %q", got, err, want)
+	}
+	if _, err := choose([]string{"service", "nothing"}, 0); err == nil || !strings.Contains(err.Error(), `"nothing"`) {
+		t.Errorf("an unknown set: %v", err)
 	}
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
@@ -11,18 +13,31 @@ type set struct {
 	name   string
 	rounds int
 	calls  []call
-	// label names the series of a result within its call; nil if the call has only one.
+	// label names the series of a result. Each call then runs all its rounds, so only series of the same call may be divided.
+	// It is nil if each call has one series; the calls then take turns.
 	label func(*result.Result) string
 }
 
-// call is a command line of ./bench.sh. Its name, if it has one, begins the labels of its series.
+// call is a command line of ./bench.sh. Its name labels its series, unless the set has a label.
 type call struct{ name, arguments string }
 
+// The warm-up of a durable run lasts until the heap and the log's files are reused.
 const (
-	brief     = " --duration 1s --warmup 300ms"
+	brief = " --duration 1s --warmup 2s"
+	// briefAndFull is for loads that get there at least twice as fast as 256 waiting clients on a disk.
+	briefAndFull = " --duration 1s --warmup 1s"
+	// briefAndLight is for a few clients, who would need minutes, and write too little for it to matter.
+	briefAndLight = " --duration 1s --warmup 300ms"
+)
+
+const (
 	inGo      = "etcd,hashicorp,dragonboat-tan"
 	libraries = " --target millrace --peer " + inGo + ",raft-rs"
-	few, many = "run one-in-flight --clients 64" + brief, "run durable" + brief
+	andRust   = " --target millrace --peer raft-rs"
+	embedded  = "peers one-in-flight --processes --connections 0"
+	onPebble  = " --target millrace --peer " + pebble + "," + dragonboatState + "," + hashicorpState
+	inTmpfs   = " --out /dev/shm/millrace"
+	few, many = "run one-in-flight --clients 64" + brief, "run durable" + briefAndFull
 )
 
 // Sets that are not read like the others.
@@ -32,7 +47,17 @@ const (
 	idleCommand = "go test -count 1 ./engine/tests/hosts -run IdleGroups -cost.groups 1000 -v"
 )
 
-func one(arguments string) []call { return []call{{"", arguments}} }
+func each(arguments ...string) (calls []call) {
+	for _, a := range arguments {
+		calls = append(calls, call{"", a})
+	}
+	return calls
+}
+
+// byWarmup returns a command for one client, and for other numbers of them.
+func byWarmup(command, others string) []call {
+	return each(command+" --clients 1"+briefAndLight, command+" --clients "+others+brief)
+}
 
 func label(values ...any) string {
 	text := fmt.Sprintln(values...)
@@ -43,40 +68,90 @@ func byTarget(r *result.Result) string { return r.Target }
 
 func byClients(r *result.Result) string { return label(r.Target, r.Clients) }
 
+func byDriver(r *result.Result) string { return label(r.Target, r.Clients, r.Callbacks) }
+
 func byLoad(r *result.Result) string {
 	return label(r.Target, r.Rate/float64(r.Capacity), r.Event != "")
 }
 
 var sets = []set{
-	{"libraries", 8, one("peers one-in-flight" + libraries + brief), byClients},
-	{"in-flight", 8, one("peers durable --payload 128,4KiB" + libraries + brief),
+	{"libraries", 8, byWarmup("peers one-in-flight"+libraries, "64,256"), byClients},
+	{"in-flight", 8, each("peers durable --payload 128,4KiB" + libraries + briefAndFull),
 		func(r *result.Result) string { return label(r.Target, r.Payload) }},
-	{"callbacks", 8, one("peers one-in-flight --callbacks --target millrace --peer raft-rs" + brief), byClients},
-	{"processes", 8, one("run one-in-flight --processes=false,true" + brief),
+	{"callbacks", 8, byWarmup("peers one-in-flight --callbacks"+andRust, "64,256"), byClients},
+	{"processes", 8, byWarmup("run one-in-flight --processes=false,true", "64,256"),
 		func(r *result.Result) string { return label(r.Processes, r.Clients) }},
-	{"deployed", 6, one("peers one-in-flight --processes --connections 0 --gomaxprocs 0,share --clients 1,256" + libraries + brief),
+	{"deployed", 6, byWarmup(embedded+" --gomaxprocs 0,share"+libraries, "256"),
 		func(r *result.Result) string { return label(r.Target, r.Clients, r.Procs > 0) }},
-	{"memory", 8, one("peers minimized --clients 1,64,256 --callbacks=false,true --target millrace --peer etcd,raft-rs --duration 400ms --warmup 150ms"),
+	{"cpu", 12, each(embedded + " --clients 256 --callbacks=false,true" + andRust + brief), byDriver},
+	{"fast-disk", 12, each(
+		"peers one-in-flight --clients 1"+andRust+inTmpfs+briefAndLight,
+		"peers one-in-flight --clients 256 --callbacks=false,true"+andRust+inTmpfs+briefAndFull,
+	), byDriver},
+	{"computing", 12, each("peers one-in-flight --clients 16,256 --compute 50ms --target millrace --peer etcd --duration 1s --warmup 500ms"), byClients},
+	{"memory", 8, each("peers minimized --clients 1,64,256 --callbacks=false,true --target millrace --peer etcd,raft-rs --duration 400ms --warmup 150ms"),
 		func(r *result.Result) string { return label(r.Target, r.Callbacks, r.Clients) }},
-	{"deep", 8, one(many + " --inflight 64 --target millrace,ceiling-disk"), byTarget},
-	{"large", 8, one("peers one-in-flight --clients 64 --payload 64KiB --target millrace,ceiling-disk --peer raft-rs" + brief), byTarget},
-	{"on-disk", 6, one("peers durable --inflight 1,16 --target millrace --peer " + pebble + " --duration 3s --warmup 1s"),
-		func(r *result.Result) string { return label(r.Target, r.Inflight) }},
-	{"groups", 8, one("run many-groups --processes=false,true" + brief),
+	{"deep", 8, each(many + " --inflight 64 --target millrace,ceiling-disk"), byTarget},
+	{"large", 8, each("peers one-in-flight --clients 64 --payload 64KiB --target millrace,ceiling-disk --peer raft-rs" + briefAndFull), byTarget},
+	// The measured time is long enough to have a snapshot in it.
+	{"on-disk", 12, each(
+		"peers durable --inflight 1"+onPebble+" --duration 3s --warmup 2s",
+		"peers durable --inflight 16"+onPebble+" --duration 2s --warmup 1s",
+	), func(r *result.Result) string { return label(r.Target, r.Inflight) }},
+	{"groups", 8, each("run many-groups --processes=false,true" + brief),
 		func(r *result.Result) string { return label(r.Processes, r.Groups) }},
+	{"group-peers", 12, each("peers many-groups --target millrace --peer dragonboat-tan" + brief),
+		func(r *result.Result) string { return label(r.Target, r.Groups) }},
 	{"settings", 8, []call{
 		{"few", few}, {"few again", few}, {"few tidwall", few + " --wal-backend tidwall"},
 		{"many", many}, {"many tidwall", many + " --wal-backend tidwall"}, {"many tls", many + " --net tls"}, {"many five", many + " --nodes 5"},
 	}, nil},
-	{"reads", 6, one("run read-mix --read linearizable,lease" + brief), func(r *result.Result) string { return r.Read }},
-	{"connections", 6, one("run one-in-flight --processes --clients 256,1024,4096 --connections 4096 --front-end goroutines,gnet" + brief),
+	{"reads", 6, each("run read-mix --read linearizable,lease" + brief), func(r *result.Result) string { return r.Read }},
+	{"connections", 6, each("run one-in-flight --processes --clients 256,1024,4096 --connections 4096 --front-end goroutines,gnet" + brief),
 		func(r *result.Result) string { return label(r.FrontEnd != "", r.Clients) }},
-	{"zones", 6, one("peers three-zones --clients 1,256" + libraries + brief), byClients},
-	{maxRate, 1, one("max-rate three-zones --connections 1 --p99 10ms"), nil},
-	{"overload", 1, one("peers overload --warmup 3s --peer " + inGo), byLoad},
-	{"fast-overload", 1, one("peers overload --capacity 10000 --rate 12000,20000,50000 --event none --attempts 1 --warmup 4s --duration 4s --peer etcd"), byLoad},
-	{"snapshot", 6, one("run snapshot-under-load --event snapshot"), byTarget},
+	{"zones", 6, byWarmup("peers three-zones"+libraries, "256"), byClients},
+	{maxRate, 1, each("max-rate three-zones --connections 1 --p99 10ms"), nil},
+	{"overload", 1, each("peers overload --warmup 3s --peer " + inGo), byLoad},
+	{"fast-overload", 1, each("peers overload --capacity 10000 --rate 12000,20000,50000 --event none --attempts 1 --warmup 4s --duration 4s --peer etcd"), byLoad},
+	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},
 	{idleGroups, 6, nil, nil},
+}
+
+// bundles name several sets at once.
+var bundles = map[string][]string{
+	"readme":  {"libraries", "in-flight", "deployed"},
+	"service": {"on-disk", "computing", "cpu", "fast-disk", "group-peers"},
+}
+
+// setNamed returns nil for an unknown name.
+func setNamed(name string) *set {
+	if i := slices.IndexFunc(sets, func(s set) bool { return s.name == name }); i >= 0 {
+		return &sets[i]
+	}
+	return nil
+}
+
+// takesTurns reports whether the set's commands make one round each time.
+func (s *set) takesTurns() bool { return s.label == nil && s.name != maxRate }
+
+// method returns how the set is measured now.
+func (s *set) method(at origin) method {
+	m := method{origin: at, Commands: s.commands()}
+	if s.takesTurns() {
+		m.Turns = s.rounds
+	}
+	return m
+}
+
+// trial returns the set with one round, which is very short unless a profile needs its own duration.
+func (s set) trial() set {
+	s.rounds, s.calls = 1, slices.Clone(s.calls)
+	for i, c := range s.calls {
+		if strings.Contains(c.arguments, "--duration") {
+			s.calls[i].arguments += " --duration 200ms --warmup 100ms"
+		}
+	}
+	return s
 }
 
 // commands returns the command lines of a set, as a reader would type them.
@@ -85,8 +160,8 @@ func (s *set) commands() (lines []string) {
 		return []string{idleCommand}
 	}
 	for _, c := range s.calls {
-		line := "./bench.sh " + c.arguments
-		if len(s.calls) == 1 && s.rounds > 1 {
+		line := "./bench.sh " + c.arguments + " --awake"
+		if s.label != nil {
 			line += fmt.Sprint(" --rounds ", s.rounds)
 		}
 		lines = append(lines, line)

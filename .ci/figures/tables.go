@@ -11,15 +11,18 @@ import (
 // tables has the function that makes each block of the pages.
 var tables = map[string]func(*data) string{
 	"headline": headline, "libraries": librariesTable, "raft-rs": raftRS, "memory": memory, "in-flight": inFlight, "processes": processes,
-	"on-disk": onDisk, "connections": connections, "zones": zones, "overload": overload, "groups": groups, "idle-groups": idle, "settings": settings, "method": method,
+	"on-disk": onDisk, "connections": connections, "zones": zones, "overload": overload, "groups": groups, "idle-groups": idle, "settings": settings, "method": methodTable,
 	"ceiling": ceiling, "deployed": deployed, "fast-overload": fastOverload,
+	"cpu": cpuTable, "fast-disk": fastDisk, "computing": computing, "on-disk-peers": onDiskPeers, "group-peers": groupPeers,
 }
 
 const (
-	millrace = setting.Millrace
-	rust     = "raft-rs"
-	pebble   = "millrace-pebble"
-	disk     = setting.CeilingDisk
+	millrace        = setting.Millrace
+	rust            = "raft-rs"
+	pebble          = "millrace-pebble"
+	dragonboatState = "dragonboat-pebble-state"
+	hashicorpState  = "hashicorp-pebble-state"
+	disk            = setting.CeilingDisk
 )
 
 var (
@@ -62,7 +65,8 @@ func headline(d *data) string {
 		across(t, titles[target], loads, func(l column) string { return d.count(l.set, l.series(target)) })
 	}
 	across(t, relativeToRust, loads, func(l column) string { return d.ratio(l.set, l.series(millrace), l.series(rust), rate) })
-	return t.String() + fmt.Sprintf("\nThree nodes over TCP, on one virtual machine (%s).\nWrites have 128 bytes and all nodes share one process, unless the column says otherwise.\n", d.Machine)
+	return t.String() + fmt.Sprintf("\nThree nodes over TCP, on one virtual machine (%s).\nWrites have 128 bytes and all nodes share one process, unless the column says otherwise.\n",
+		strings.Join(d.machines(d.used), machinesJoint))
 }
 
 func librariesTable(d *data) string {
@@ -130,16 +134,80 @@ func ceiling(d *data) string {
 	return t.String()
 }
 
+var onDiskLoads = []struct {
+	title    string
+	inFlight int
+}{{"one write at a time", 1}, {"16 writes in flight each", 16}}
+
 func onDisk(d *data) string {
-	t := newTable("256 clients", "write/s", "p50", "p99", "write/s relative to a state in memory")
-	for _, load := range []struct {
-		title    string
-		inFlight int
-	}{{"one write at a time", 1}, {"16 writes in flight each", 16}} {
-		own := label(pebble, load.inFlight)
+	t := newTable("256 clients", "write/s", "p50", "p99", "write/s relative to a state in memory", "p99 relative to it")
+	for _, load := range onDiskLoads {
+		own, inMemory := label(pebble, load.inFlight), label(millrace, load.inFlight)
 		t.row(load.title, d.count("on-disk", own), d.time("on-disk", own, p50), d.time("on-disk", own, p99),
-			d.spread("on-disk", own, label(millrace, load.inFlight), rate))
+			d.spread("on-disk", own, inMemory, rate), d.spread("on-disk", own, inMemory, p99))
 	}
+	return t.String()
+}
+
+func onDiskPeers(d *data) string {
+	t := newTable("256 clients", "write/s", "p99", "Millrace relative to it, write/s", "p99")
+	for _, load := range onDiskLoads {
+		for _, peer := range [][2]string{{titles["dragonboat-tan"], dragonboatState}, {titles["hashicorp"], hashicorpState}} {
+			own, other := label(pebble, load.inFlight), label(peer[1], load.inFlight)
+			t.row(peer[0]+", "+load.title, d.count("on-disk", other), d.time("on-disk", other, p99),
+				d.spread("on-disk", own, other, rate), d.spread("on-disk", own, other, p99))
+		}
+	}
+	return t.String()
+}
+
+func fastDisk(d *data) string {
+	const set = "fast-disk"
+	t := newTable("Millrace, logs in tmpfs", "write/s", "p99", "write/s relative to raft-rs", "p99 relative to raft-rs")
+	for _, load := range []struct {
+		title     string
+		clients   int
+		callbacks bool
+	}{{"1 waiting client", 1, false}, {"256 waiting clients", 256, false}, {"256 clients with callbacks", 256, true}} {
+		own, other := label(millrace, load.clients, load.callbacks), label(rust, load.clients, load.callbacks)
+		t.row(load.title, d.count(set, own), d.time(set, own, p99), d.spread(set, own, other, rate), d.spread(set, own, other, p99))
+	}
+	return t.String()
+}
+
+func computing(d *data) string {
+	const set = "computing"
+	t := newTable("library", "clients", "write/s", "p99", "p99.9")
+	for _, n := range []int{16, 256} {
+		for _, target := range []string{millrace, "etcd"} {
+			own := label(target, n)
+			t.row(titles[target], fmt.Sprint(n), d.count(set, own), d.time(set, own, p99), d.time(set, own, p999))
+		}
+		relative := func(figure string) string { return d.spread(set, label(millrace, n), label("etcd", n), figure) }
+		t.row("Millrace relative to etcd/raft", fmt.Sprint(n), relative(rate), relative(p99), relative(p999))
+	}
+	return t.String()
+}
+
+func cpuTable(d *data) string {
+	const set = "cpu"
+	t := newTable("256 clients", "write/s", "CPU time per write, all nodes", "the leader", "a follower")
+	row := func(title string, first string, cell func(figure string) string) {
+		t.row(title, first, cell(cpu), cell(leaderCPU), cell(followerCPU))
+	}
+	absolute := func(title, own string) {
+		row(title, d.count(set, own), func(figure string) string { return d.micros(set, own, figure) })
+	}
+	for _, kind := range []struct {
+		title     string
+		callbacks bool
+	}{{"callbacks", true}, {"goroutines", false}} {
+		own, other := label(millrace, 256, kind.callbacks), label(rust, 256, kind.callbacks)
+		relative := func(figure string) string { return d.spread(set, own, other, figure) }
+		absolute(titles[millrace]+", "+kind.title, own)
+		row("the same relative to raft-rs", relative(rate), relative)
+	}
+	absolute(titles[rust], label(rust, 256, true))
 	return t.String()
 }
 
@@ -244,6 +312,22 @@ func groups(d *data) string {
 	return t.String()
 }
 
+func groupPeers(d *data) string {
+	const set = "group-peers"
+	t, counts := newTable("in one process", "1 group", "16", "256"), []int{1, 16, 256}
+	for _, target := range []string{millrace, "dragonboat-tan"} {
+		across(t, titles[target]+", write/s", counts, func(n int) string { return d.count(set, label(target, n)) })
+	}
+	across(t, "Millrace relative to its one group", counts, func(n int) string {
+		if n == 1 {
+			return "1"
+		}
+		return d.spread(set, label(millrace, n), label(millrace, 1), rate)
+	})
+	across(t, "Millrace relative to dragonboat", counts, func(n int) string { return d.spread(set, label(millrace, n), label("dragonboat-tan", n), rate) })
+	return t.String()
+}
+
 func idle(d *data) string {
 	value := func(figure string) float64 { return d.median(idleGroups, millrace, figure) }
 	t := newTable("1,000 groups on each of three hosts", "")
@@ -267,18 +351,30 @@ func settings(d *data) string {
 	return t.String()
 }
 
-func method(d *data) string {
-	var text strings.Builder
-	fmt.Fprintf(&text, "All figures are from builds with %s, on a virtual machine: %s.\n", d.Go, d.Machine)
-	t := newTable("command", "commit", "CPU steal")
+func methodTable(d *data) string {
+	var platforms []platform
 	for _, s := range sets {
-		commands := "`" + strings.Join(slices.Compact(s.commands()), "`<br>`") + "`"
-		if len(s.calls) > 1 {
-			commands += fmt.Sprintf("<br>in turn, %d times", s.rounds)
-		} else if s.name == idleGroups {
-			commands += fmt.Sprintf("<br>%d times", s.rounds)
+		if m, measured := d.Methods[s.name]; measured {
+			platforms = including(platforms, m.platform)
 		}
-		t.row(commands, d.Commits[s.name], d.steal(s.name))
 	}
-	return text.String() + "\n" + t.String()
+	t := newTable("command", "commit", "machine", "CPU steal")
+	for _, s := range sets {
+		m, measured := d.Methods[s.name]
+		if !measured {
+			continue
+		}
+		commands := "`" + strings.Join(slices.Compact(slices.Clone(m.Commands)), "`<br>`") + "`"
+		if m.Turns > 0 && len(m.Commands) > 1 {
+			commands += fmt.Sprintf("<br>in turn, %d times", m.Turns)
+		} else if m.Turns > 0 {
+			commands += fmt.Sprintf("<br>%d times", m.Turns)
+		}
+		t.row(commands, m.Commit, fmt.Sprint(1+slices.Index(platforms, m.platform)), d.steal(s.name))
+	}
+	text := ""
+	for i, p := range platforms {
+		text += fmt.Sprintf("- Machine %d is virtual: %s. The builds are from %s.\n", i+1, p.Machine, p.Go)
+	}
+	return text + "\n" + t.String()
 }
