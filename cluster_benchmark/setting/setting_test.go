@@ -352,7 +352,7 @@ func TestConnectionsAreAsManyAsCanBeUsed(t *testing.T) {
 }
 
 func TestProfileErrorsNameTheLine(t *testing.T) {
-	known := "target, nodes, groups, clients, inflight, batch, callbacks, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, wal_writes, net, delay, processes, connections, front_end, gomaxprocs, stages, rounds, about, also"
+	known := "target, nodes, groups, clients, inflight, batch, callbacks, payload, rate, arrivals, capacity, deadline, attempts, read_ratio, read, event, compute, duration, warmup, ceiling_duration, ceiling_warmup, store, wal_backend, wal_writes, net, delay, processes, connections, front_end, gomaxprocs, awake, stages, rounds, about, also"
 	for _, c := range []struct{ yaml, want string }{
 		{"connections: 8\n", `p.yaml:1: connections "8": want processes or connect beside it: in one process, clients need no connection`},
 		{"delay: 1ms\nnet: inproc\n", `p.yaml:2: net "inproc": want another beside delay 1ms, which delays TCP connections`},
