@@ -167,7 +167,7 @@ func (d *data) series(set, label string) series {
 	s, measured := d.Sets[set][label]
 	switch now := setNamed(set); {
 	case measured:
-	case now != nil && !slices.Equal(now.commands(), d.Methods[set].Commands):
+	case now != nil && !now.measuredBy(d.Methods[set]):
 		d.due = including(d.due, set)
 	default:
 		d.missing = errors.Join(d.missing, fmt.Errorf("set %s has no series %q", set, label))

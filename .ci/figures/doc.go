@@ -14,5 +14,7 @@
 // Disturbed rounds don't count. A set with too many gets more rounds after the other sets, as far as -attempts and -within allow. A figure that
 // still lacks quiet rounds is the median of all, and is marked.
 //
+// -awake passes --awake to the suite. That helps on a busy host, and harms on a quiet one that limits the machine's processor time.
+//
 // sets.go has the commands, and measure.go runs them. data.go is the file, tables.go has the tables, and page.go puts them into the pages.
 package main

@@ -19,9 +19,9 @@ import (
 
 // options come from the command line.
 type options struct {
-	check, try       bool
-	attempts, rounds int
-	within           time.Duration
+	check, try, awake bool
+	attempts, rounds  int
+	within            time.Duration
 	// anew is set if sets were named. They are then measured even if this commit has finished them.
 	anew bool
 }
@@ -30,6 +30,7 @@ func main() {
 	var o options
 	flag.BoolVar(&o.check, "check", false, "measure nothing; fail if the pages differ from the saved figures, and write them again")
 	flag.BoolVar(&o.try, "try", false, "build the programs, run one very short round, and print its tables; save nothing")
+	flag.BoolVar(&o.awake, "awake", false, "keep the cores from halting; for a host whose CPU steal is well above 10 % otherwise")
 	flag.IntVar(&o.attempts, "attempts", 3, "how often a set that stays disturbed is measured")
 	flag.IntVar(&o.rounds, "rounds", 0, "the most rounds of an attempt; 0: as each set says")
 	flag.DurationVar(&o.within, "within", 0, "start no set after this time, and no repetition that would end later; 0: no limit")
@@ -53,6 +54,11 @@ func run(o options, names []string) error {
 	chosen, err := choose(names, o.rounds)
 	if err != nil {
 		return err
+	}
+	if o.awake {
+		for i := range chosen {
+			chosen[i] = chosen[i].keptAwake()
+		}
 	}
 	if o.try {
 		return try(chosen)

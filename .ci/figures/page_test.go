@@ -33,7 +33,8 @@ func TestFillKeepsTheText(t *testing.T) {
 		strings.Contains(got, "old") || !strings.Contains(got, "| write/s | 0.25 (") {
 		t.Errorf("%v:\n%s", err, got)
 	}
-	d.Methods = map[string]method{"groups": setNamed("groups").method(origin{})}
+	awake := setNamed("groups").keptAwake()
+	d.Methods = map[string]method{"groups": awake.method(origin{})}
 	for _, name := range []string{"groups", "unknown"} {
 		if _, err := fill("<!-- figures: "+name+" -->\n<!-- end -->\n", d); err == nil {
 			t.Errorf("table %s was made without figures", name)

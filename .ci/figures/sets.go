@@ -18,6 +18,9 @@ type set struct {
 	label func(*result.Result) string
 }
 
+// awakeFlag keeps the cores from halting. It is no part of any set, since it helps only while the host is busy.
+const awakeFlag = " --awake"
+
 // call is a command line of ./bench.sh. Its name labels its series, unless the set has a label.
 type call struct{ name, arguments string }
 
@@ -134,6 +137,21 @@ func setNamed(name string) *set {
 // takesTurns reports whether the set's commands make one round each time.
 func (s *set) takesTurns() bool { return s.label == nil && s.name != maxRate }
 
+// keptAwake returns the set with [awakeFlag] in each call.
+func (s set) keptAwake() set {
+	s.calls = slices.Clone(s.calls)
+	for i := range s.calls {
+		s.calls[i].arguments += awakeFlag
+	}
+	return s
+}
+
+// measuredBy reports whether a method has the present commands of the set.
+func (s *set) measuredBy(m method) bool {
+	awake := s.keptAwake()
+	return slices.Equal(m.Commands, s.commands()) || slices.Equal(m.Commands, awake.commands())
+}
+
 // method returns how the set is measured now.
 func (s *set) method(at origin) method {
 	m := method{origin: at, Commands: s.commands()}
@@ -160,7 +178,7 @@ func (s *set) commands() (lines []string) {
 		return []string{idleCommand}
 	}
 	for _, c := range s.calls {
-		line := "./bench.sh " + c.arguments + " --awake"
+		line := "./bench.sh " + c.arguments
 		if s.label != nil {
 			line += fmt.Sprint(" --rounds ", s.rounds)
 		}

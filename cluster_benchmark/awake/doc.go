@@ -2,7 +2,8 @@
 // during a measurement, as the kernel's idle=poll would, but without privileges.
 //
 // A virtual core that has halted needs the host to wake it. On a busy host that takes up to milliseconds,
-// which the guest sees as CPU steal, and a benchmark as latency.
+// which the guest sees as CPU steal, and a benchmark as latency. The loops can also do harm: a host that limits the
+// processor time of the whole machine stops it more often, and the guest can't see that limit.
 //
 //	the run --- [Start] ---> a process of its own, [Child]: on each core, a thread of the idle scheduling class that spins
 //

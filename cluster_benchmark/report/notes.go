@@ -115,7 +115,7 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 			say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
 		}
 		if r.HasSteal() && !r.Awake && !r.Connect && r.Machine.OS == "linux" {
-			say("Much CPU steal can be the time that the host takes to wake a halted core", "--awake keeps the cores from halting")
+			say("Much CPU steal can be the time that the host takes to wake a halted core", "--awake keeps the cores from halting; --awake=false,true shows whether that helps here")
 		}
 		if asked := float64(time.Duration(r.Delay).Microseconds()); r.RelayRoundTrip > 0 && math.Abs(r.RelayRoundTrip-asked) > relayNoted*asked {
 			say("The round trip that the relay added differs from the requested delay", round+latency(r.RelayRoundTrip)+" instead of "+latency(asked))

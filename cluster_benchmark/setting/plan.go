@@ -47,7 +47,7 @@ type Plan struct {
 	Connections     []int           `name:"connections" from:"0" to:"4096" about:"with processes or connect: TCP connections to the leader that the clients share, at most one per client; 0: the clients are embedded in the leader's process"`
 	FrontEnd        []string        `name:"front-end" about:"with processes: how nodes in Go serve remote clients"`
 	Procs           []int           `name:"gomaxprocs" from:"0" to:"1024" or:"share" about:"Go's limit for processors in use: of cluster and clients together or, with processes, of each process; 0: Go's own choice; share: with processes, the cores divided by the nodes, at least one"`
-	Awake           []bool          `name:"awake" words:"false,true" about:"whether loops of the lowest priority keep the cores from halting, which on a virtual machine avoids much CPU steal; Linux only"`
+	Awake           []bool          `name:"awake" words:"false,true" about:"whether loops of the lowest priority keep the cores from halting, which lowers CPU steal on a busy host, but can raise it on a quiet one; Linux only"`
 	NoStages        bool            `name:"stages" words:"on,off" about:"whether the engine measures the stages of its writes; if given as on, or without a value, tables show them and the use of the machine"`
 	Rounds          int             `name:"rounds" from:"1" to:"1000" about:"number of measurements of each target, interleaved"`
 	About           string          `name:"about" only:"profile" wants:"text" about:"description of the profile"`
