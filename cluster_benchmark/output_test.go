@@ -285,9 +285,11 @@ func TestRefusedRunLeavesNothing(t *testing.T) {
 		{"--out", "a/b/" + long}, {"--json", "none/x"}, {"--hgrm", "none/" + long}, {"--hlog", "none/x", "--out", "a/b/c"}, {"--benchfmt", "."}, {"--csv", "none/x"}, {"--limit", "p99"},
 		{"--save-baseline", "../x"}, {"--save-baseline", "x", "--csv", "none/x"}, {"--capacity", "-1"}, {"--deadline", "x"}, {"--attempts", "0"},
 		{"--delay", "1"}, {"--connections", "-1"}, {"--callbacks", "--batch", "2"}, {"--front-end", "x"}, {"--wal-writes", "x"},
+		{"--compute", "50"}, {"--awake=x"},
 		{"--cpuprofile", "a/b/" + long}, {"--trace", os.DevNull, "--cpuprofile", "a/b", "--out", "c"},
 	} {
-		tested[strings.TrimPrefix(args[0], "--")] = true
+		name, _, _ := strings.Cut(strings.TrimPrefix(args[0], "--"), "=")
+		tested[name] = true
 		code, stdout, stderr := try(append([]string{"run", "quick"}, args...)...)
 		if code != exitUsage || stdout != "" || len(stderr) > 1200 {
 			t.Errorf("%.50q: exit code %d, %.100s%.1500s", args, code, stdout, stderr)

@@ -13,7 +13,7 @@ clients: 64
 inflight: 1
 batch: [1, 4, 16, 64, 256]
 payload: 128
-warmup: 2s
+warmup: 1s
 duration: 5s
 ceiling_warmup: 1s
 ceiling_duration: 3s

@@ -30,9 +30,6 @@
 //
 // Profiles are data, not Go: a user's own file, given by its path, is treated the same way. Copy one to begin.
 //
-// Durable profiles warm up for 2 s or more. With 256 clients it takes that long until the heap and the log's files are
-// reused, and until then Millrace is about a tenth slower.
-//
 // # Reading order
 //
 // The YAML files; profiles.go, which embeds them.

@@ -24,7 +24,7 @@ inflight: 1
 batch: 1
 payload: 128
 event: leader-kill
-warmup: 2s
+warmup: 1s
 duration: 12s
 ceiling_warmup: 1s
 ceiling_duration: 4s

@@ -16,7 +16,7 @@ clients: 1024
 inflight: 1
 batch: 1
 payload: 128
-warmup: 2s
+warmup: 1s
 duration: 5s
 ceiling_warmup: 1s
 ceiling_duration: 3s

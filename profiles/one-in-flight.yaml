@@ -13,7 +13,7 @@ clients: [1, 64, 256]
 inflight: 1
 batch: 1
 payload: 128
-warmup: 2s
+warmup: 500ms
 duration: 2s
 ceiling_warmup: 500ms
 ceiling_duration: 2s

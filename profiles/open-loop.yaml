@@ -20,7 +20,7 @@ batch: 1
 payload: 128
 rate: [1000, 5000, 10000, 20000, 50000, 100000, 150000, 200000, 300000]
 arrivals: poisson
-warmup: 2s
+warmup: 1s
 duration: 8s
 ceiling_warmup: 1s
 ceiling_duration: 4s

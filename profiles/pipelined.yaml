@@ -13,7 +13,7 @@ clients: [1, 16, 256]
 inflight: [1, 4, 16, 64]
 batch: 1
 payload: 128
-warmup: 2s
+warmup: 1s
 duration: 5s
 ceiling_warmup: 1s
 ceiling_duration: 3s

@@ -13,7 +13,7 @@ clients: 256
 inflight: 1
 batch: 1
 payload: [16, 64, 256, 1024, 4096, 16384, 65536]
-warmup: 2s
+warmup: 1s
 duration: 5s
 ceiling_warmup: 1s
 ceiling_duration: 3s

@@ -16,6 +16,6 @@ clients: [1, 256, 4096]
 inflight: 1
 batch: 1
 payload: 128
-warmup: 2s
+warmup: 1s
 duration: 4s
 rounds: 6

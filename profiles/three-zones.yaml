@@ -16,6 +16,6 @@ clients: [1, 64, 256]
 inflight: 1
 batch: 1
 payload: 128
-warmup: 2s
+warmup: 500ms
 duration: 2s
 rounds: 6

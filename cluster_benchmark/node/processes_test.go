@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"slices"
@@ -171,8 +172,9 @@ func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
 		proposer, _ := p.Proposer()
 		return proposer == p.local.groups[0].Replica
 	})
-	if p.Counters(); len(p.PIDs()) != 2 || p.counted[0].CPU != 0 {
-		t.Errorf("children %v and %v s of node 1, want two, and this process not counted twice", p.PIDs(), p.counted[0].CPU)
+	used := p.Counters().CPU
+	if children := p.counted[1].CPU + p.counted[2].CPU; len(p.PIDs()) != 2 || math.Abs(used-children) > 1e-6 {
+		t.Errorf("children %v took %v s of %v s, want two, and this process not counted twice", p.PIDs(), children, used)
 	}
 	v, _, err := r.finish()
 	proven(t, v, err)
