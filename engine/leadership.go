@@ -123,7 +123,7 @@ func (t Trigger) AllowReversion(peer NodeID) error {
 //
 // The leader keeps its leadership if the target has not taken over by the deadline of ctx, or
 // within ElectionTimeoutMin after the accepted writes if ctx has none, or if the target is silent
-// for that long. Canceling ctx only ends the wait.
+// for that long. Canceling ctx ends the wait, also for those writes, but not the transfer.
 //
 // Errors after which nothing was done: [NotLeaderError]; one that wraps [ErrTransferTarget],
 // [ErrTransferInProgress], [ErrLeaderLeaves] or [ErrStopped]; the context's error, if the context

@@ -144,6 +144,7 @@ type Intake struct {
 	// departures are not yet taken, and departed is set while there are any.
 	departures []Departure
 	departed   atomic.Bool
+	leftLineAt time.Time // of the newest departure before an admission
 
 	// Counters since NewIntake.
 	refused Refused

@@ -46,14 +46,18 @@ type Ticket struct {
 // leavesAtCommitMax is how soon a caller leaves if the commit was all that it waited for.
 const leavesAtCommitMax = 100 * time.Millisecond
 
-// wasServed reports whether an admitted caller that leaves now has what it came for.
-func (t *Ticket) wasServed(now time.Time) bool {
-	if at := t.committed.Load(); at != nil && now.Sub(*at) <= leavesAtCommitMax {
-		if t.deadline.IsZero() || now.Before(t.deadline) {
-			return true
-		}
+// wasServed reports whether an admitted caller that leaves now has what it came for. The lock is held.
+func (in *Intake) wasServed(t *Ticket) bool {
+	now, at := in.cfg.Now(), t.committed.Load()
+	switch {
+	case t.answered.Load():
+		return true
+	case at == nil, now.Sub(*at) > leavesAtCommitMax, !t.deadline.IsZero() && !now.Before(t.deadline):
+		return false
 	}
-	return t.answered.Load()
+	// While others leave the line, a call is admitted just before its caller gives up, and so that
+	// follows the commit by chance.
+	return now.Sub(in.leftLineAt) > leavesAtCommitMax
 }
 
 type ticketState uint8
@@ -205,7 +209,7 @@ func (in *Intake) Withdraw(t *Ticket, err error) bool {
 	case gone:
 		return false
 	case admitted:
-		if !t.wasServed(in.cfg.Now()) {
+		if !in.wasServed(t) {
 			in.noteDeparture(t)
 		}
 		t.state = gone
@@ -243,6 +247,9 @@ func (in *Intake) noteDeparture(t *Ticket) {
 		d.Left = 0
 	} else if !t.deadline.IsZero() {
 		d.Left = max(0, t.deadline.Sub(now))
+	}
+	if !d.Admitted {
+		in.leftLineAt = now
 	}
 	in.departures = append(in.departures, d)
 	in.departed.Store(true)

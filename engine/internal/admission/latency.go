@@ -2,14 +2,15 @@ package admission
 
 import "time"
 
-// lateRoundsMax is after how many round trips of late frames the backlog is not their cause. The first
-// may carry a backlog from before a slowdown, and the window needs the second to drain it.
-const lateRoundsMax = 3
+// The smallest window holds up to fewBytes, since its last frame may exceed the room. One whose calls
+// are too large for that can shrink only to fewCalls.
+const fewBytes, fewCalls = 2 * bytesMin, 4
 
 // path is the time that a write takes without a backlog. Each part is measured where it is spent.
 type path struct {
-	// trip is the round trip to a quorum, and sync the duration of a sync of the log.
-	trip, sync stage
+	// trip is the round trip of a heartbeat to a quorum. commit is the rest of the time from an
+	// append to its commit, mostly a quorum's syncs. On a follower, it is the time until a result.
+	trip, commit stage
 	// call is what a call of the state machine takes whatever its size.
 	call time.Duration
 }
@@ -28,17 +29,14 @@ func (s *stage) note(d time.Duration, backlog bool) {
 	}
 }
 
-// hasBacklog reports whether a measurement may include time behind other frames. It does not once
-// frames stay late although the window shrinks: the path itself has become longer then.
+// hasBacklog reports whether the window holds so much that a measurement may be the time for its bytes.
+// If the path becomes longer under load, the window shrinks until it does not, and then learns that.
 func (w *Window) hasBacklog() bool {
-	return w.Shared || (w.held > bytesMin && w.lateRounds < lateRoundsMax)
+	return w.Shared || (w.held > fewBytes && (w.entries > fewCalls || w.held > startBytesMin))
 }
 
-// NoteTrip records how long a quorum took to answer a heartbeat, or a leader a forwarded proposal.
+// NoteTrip records how long a quorum took to answer a heartbeat.
 func (w *Window) NoteTrip(d time.Duration) { w.path.trip.note(d, w.hasBacklog()) }
-
-// NoteSync records how long a sync of the log took.
-func (w *Window) NoteSync(d time.Duration) { w.path.sync.note(d, w.hasBacklog()) }
 
 // NoteCall records what a call of the state machine takes whatever its size.
 func (w *Window) NoteCall(d time.Duration) { w.path.call = d }
@@ -50,11 +48,20 @@ func (w *Window) SharePath(whole *Window) { w.path = whole.path }
 func (w *Window) Trip() time.Duration { return w.path.trip.time }
 
 // latency returns how long a write takes without a backlog.
-func (w *Window) latency() time.Duration { return w.path.trip.time + w.path.sync.time + w.path.call }
+func (w *Window) latency() time.Duration {
+	return w.path.trip.time + w.path.commit.time + w.path.call
+}
 
 // Target returns the latency that a full window should have. Where a stage has a high fixed cost, such as a
 // slow sync, a frame waits for the one before it however small both are.
-func (w *Window) Target() time.Duration { return w.latency() + max(queueTime, 2*w.latency()) }
+func (w *Window) Target() time.Duration {
+	target := w.latency() + max(queueTime, 2*w.latency())
+	if w.bulk {
+		// Other writes that fill the whole window make these frames take its target, too.
+		return 2 * target
+	}
+	return target
+}
 
 // noise returns the delay that proves no backlog.
 func (w *Window) noise() time.Duration { return w.Target() / 8 }

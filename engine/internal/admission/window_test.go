@@ -35,6 +35,7 @@ type sent struct {
 
 // run saturates the path for a time. It returns the bytes per second, and the longest latency.
 func (p *model) run(d time.Duration) (rate float64, slowest time.Duration) {
+	p.begin()
 	bytes := 0
 	for end := p.now.Add(d); p.now < end; p.now = p.now.Add(time.Millisecond) {
 		for len(p.sent) > 0 && p.sent[0].done <= p.now {
@@ -50,7 +51,17 @@ func (p *model) run(d time.Duration) (rate float64, slowest time.Duration) {
 	return float64(bytes) / d.Seconds(), slowest
 }
 
-// measure reports a heartbeat's round trip and a sync every 50 ms.
+// begin lets the first entry of the leadership show the time of a commit.
+func (p *model) begin() {
+	if p.last == 0 {
+		p.Window, p.last = ForLeader(p.now, 1), 1
+		p.now = p.now.Add(p.delay + p.fixed)
+		p.Update(p.now, 1, 1, false)
+		p.applied = 1
+	}
+}
+
+// measure reports a heartbeat's round trip every 50 ms.
 func (p *model) measure() {
 	if p.now%consensus.Instant(50*time.Millisecond) != 0 {
 		return
@@ -60,7 +71,6 @@ func (p *model) measure() {
 		trip = max(trip, time.Duration(p.now-p.sent[0].at))
 	}
 	p.NoteTrip(trip)
-	p.NoteSync(p.fixed)
 }
 
 func (p *model) append(bytes int) {
@@ -76,14 +86,18 @@ func (p *model) append(bytes int) {
 		}
 	}
 	p.last++
-	p.Append(Frame{Last: p.last, Entries: 20, Bytes: bytes})
+	entries := 20
+	if p.entry > 0 {
+		entries = 1
+	}
+	p.Append(Frame{Last: p.last, Entries: entries, Bytes: bytes})
 }
 
 // A frame that is appended just before a long sync ends is done soon, but the backlog before it was not.
 func TestWindowDoesNotGrowByABacklogThatWasNearlyDone(t *testing.T) {
 	t.Parallel()
 	at := func(ms int) consensus.Instant { return consensus.Instant(time.Duration(ms) * time.Millisecond) }
-	var w Window
+	w := ForLeader(at(0), 0)
 	w.Update(at(0), 0, 0, true)
 	w.Append(Frame{Last: 1, Entries: 1, Bytes: 1 << 20})
 	w.Update(at(400), 0, 0, true)
@@ -135,25 +149,27 @@ func (p model) followChanges(t *testing.T) {
 		what    string
 		change  func()
 		slowest time.Duration
+		share   float64
 	}{
-		{"at first", func() {}, 300 * time.Millisecond},
-		{"ten times slower", func() { p.bytesPerSecond /= 10 }, 300 * time.Millisecond},
-		{"after a stall", func() { p.free = p.free.Add(3 * time.Second) }, 300 * time.Millisecond},
-		{"a hundred times faster", func() { p.bytesPerSecond *= 100 }, 300 * time.Millisecond},
-		{"a little beyond the target", func() { p.delay = 250 * time.Millisecond }, 1000 * time.Millisecond},
-		{"far away", func() { p.delay = 300 * time.Millisecond }, 1500 * time.Millisecond},
-		{"near again", func() { p.delay = 0 }, 300 * time.Millisecond},
+		{"at first", func() {}, 300 * time.Millisecond, 0.9},
+		{"ten times slower", func() { p.bytesPerSecond /= 10 }, 300 * time.Millisecond, 0.9},
+		{"after a stall", func() { p.free = p.free.Add(3 * time.Second) }, 300 * time.Millisecond, 0.9},
+		{"a hundred times faster", func() { p.bytesPerSecond *= 100 }, 300 * time.Millisecond, 0.9},
+		{"a little beyond the target", func() { p.delay = 250 * time.Millisecond }, 1000 * time.Millisecond, 0.6},
+		{"far away", func() { p.delay = 400 * time.Millisecond }, 2000 * time.Millisecond, 0.9},
+		{"near again", func() { p.delay = 0 }, 300 * time.Millisecond, 0.9},
 	} {
 		step.change()
 		p.run(15 * time.Second)
-		if rate, slowest := p.run(20 * time.Second); rate < 0.75*p.bytesPerSecond || slowest > step.slowest {
-			t.Errorf("%s: %.2f of the capacity within %v, want 0.75 within %v", step.what, rate/p.bytesPerSecond, slowest, step.slowest)
+		if rate, slowest := p.run(20 * time.Second); rate < step.share*p.bytesPerSecond || slowest > step.slowest {
+			t.Errorf("%s: %.2f of the capacity within %v, want %.1f within %v", step.what, rate/p.bytesPerSecond, slowest, step.share, step.slowest)
 		}
 	}
 }
 
 // burst offers so many bytes at once after a pause, and returns how long they took.
 func (p *model) burst(pause time.Duration, bytes int) time.Duration {
+	p.begin()
 	p.Update(p.now, p.applied, p.applied, false)
 	p.now = p.now.Add(pause)
 	began := p.now
@@ -175,6 +191,7 @@ func (p *model) burst(pause time.Duration, bytes int) time.Duration {
 func TestBurstsOnALongLink(t *testing.T) {
 	t.Parallel()
 	p := model{delay: 100 * time.Millisecond, bytesPerSecond: 1e9}
+	p.begin()
 	p.NoteTrip(p.delay)
 	for i, most := range []time.Duration{230 * time.Millisecond, 120 * time.Millisecond, 120 * time.Millisecond} {
 		if took := p.burst(3*time.Second, 12<<20); took > most {
@@ -238,8 +255,9 @@ func TestOnlyWastedWorkIsOverload(t *testing.T) {
 // TestSharedWindowDoesNotTakeOthersForDistance: the 400 ms are the backlog of other groups on the same link.
 func TestSharedWindowDoesNotTakeOthersForDistance(t *testing.T) {
 	t.Parallel()
-	p := model{Window: Window{Shared: true}, delay: 400 * time.Millisecond, bytesPerSecond: 10e6}
-	p.NoteTrip(0)
+	p := model{bytesPerSecond: 10e6}
+	p.run(time.Second)
+	p.Shared, p.delay = true, 400*time.Millisecond
 	p.run(time.Minute)
 	if _, slowest := p.run(time.Minute); slowest > 450*time.Millisecond {
 		t.Errorf("frames take up to %v, want hardly more than the others cause", slowest)

@@ -62,7 +62,7 @@ func (r *Replica) submitted(results []Submitted) {
 }
 
 func newForwarding(r *Replica) forwarding {
-	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}}
+	return forwarding{r: r, number: r.cfg.Life, sent: map[uint64]*Forward{}, window: admission.ForForwarding()}
 }
 
 // takeNumber returns an unused number. Removal queries take theirs here too, because they are
@@ -78,7 +78,7 @@ func (w *forwarding) position(number uint64) codec.Index { return codec.Index(nu
 // noteDown empties the window if the leader's answers may be lost.
 func (w *forwarding) noteDown(peer codec.NodeID) {
 	if peer == w.leader {
-		w.window = admission.Window{}
+		w.window = admission.ForForwarding()
 	}
 }
 
@@ -192,7 +192,7 @@ func (w *forwarding) lineUp(f *Forward) {
 func (w *forwarding) advance() {
 	r := w.r
 	if r.now >= w.windowDeadline() {
-		w.window = admission.Window{}
+		w.window = admission.ForForwarding()
 	}
 	if w.line != nil {
 		for _, d := range w.line.TakeDepartures(nil) {
@@ -322,7 +322,7 @@ func (w *forwarding) propose(f *Forward) {
 func (w *forwarding) noteLeader(leader codec.NodeID) {
 	if w.leader != 0 && w.leader != leader {
 		w.until = timerAt(w.r.now.Add(w.r.cfg.ElectionTimeoutMin))
-		w.window = admission.Window{}
+		w.window = admission.ForForwarding()
 	}
 	w.leader = leader
 }
@@ -416,7 +416,6 @@ func (w *forwarding) replied(p *codec.Packet) {
 		return
 	}
 	if p.Message.Status == codec.StatusOK {
-		w.window.NoteTrip(time.Duration(int64(r.now) - f.stamp))
 		// A result proves that its entry is committed, so this member can apply it without waiting
 		// for the next heartbeat. But an entry that was here before the proposal left is not the
 		// proposal's: a leader whose disk was restored has used its log ID again.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -251,9 +252,10 @@ func TestDroppedProposalsDoNotBlockTheLine(t *testing.T) {
 		dropped, _ := forwarding1(string(make([]byte, 300<<10)))
 		follower.mail.Asks = append(follower.mail.Asks, dropped)
 	}
+	g.pass(350 * time.Millisecond) // the window shrinks
 	f, a := forwarding1("x")
 	follower.mail.Asks = append(follower.mail.Asks, f)
-	g.pass(timeout)
+	follower.round()
 	if g.lost = nil; !follower.forwarding.waits() {
 		t.Fatal("nothing waits in line")
 	}

@@ -25,7 +25,7 @@ type lastWrites struct {
 
 // lastWrites marks the writes that wait now, for a caller with that deadline.
 func (r *Replica) lastWrites(deadline consensus.Instant) lastWrites {
-	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.applier.Applied(), movedAt: r.now}
+	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.applier.Applied(), movedAt: r.now.Add(-r.applyWatch.waited())}
 	if deadline != consensus.Never {
 		change := r.admitting.window.Target() + r.cfg.ElectionTimeoutMin
 		w.end = deadline.Add(-min(change, time.Duration(deadline-r.now)/2))
@@ -68,6 +68,14 @@ type transferHold struct {
 func (h *transferHold) begin(r *Replica, timeout time.Duration) {
 	if r.status.Transferee != 0 && !r.status.Blocked {
 		*h = transferHold{writes: r.lastWrites(r.deadlineAfter(timeout))}
+		r.requestRound()
+	}
+}
+
+// giveUp ends the wait for the writes before a mark, whose caller has left.
+func (h *transferHold) giveUp(r *Replica, mark pipeline.Mark) {
+	if mark != 0 && h.writes.mark == mark {
+		h.writes = lastWrites{}
 		r.requestRound()
 	}
 }

@@ -22,6 +22,6 @@ func (r *Replica) idle() consensus.Idle {
 		return consensus.Idle{}
 	}
 	idle := r.core.Idle()
-	idle.Flush = idle.Flush && !r.disk.wantsTime() && r.commits.HoldsNothing() && r.admitting.waitReason() != waitDisk
+	idle.Flush = idle.Flush && r.commits.HoldsNothing() && r.admitting.waitReason() != waitDisk
 	return idle
 }

@@ -270,7 +270,6 @@ func (r *Replica) planNextRound() {
 	}
 	r.expected = max(work.Deadline, r.now)
 	work.Idle = r.idle()
-	r.disk.noteIdle(work.Idle)
 }
 
 // Send flushes this round's messages to the transport. Call it after the round's work, so that local callers never see

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // transfer is a [Transfer] in progress.
@@ -13,6 +14,8 @@ type transfer struct {
 	began  bool
 	vote   codec.Vote   // leadership being transferred
 	leader codec.NodeID // currently known
+	// writes is the mark of its [lastWrites].
+	writes pipeline.Mark
 	// until is how long a caller without a deadline waits for any leader, once the transfer has ended.
 	until timer
 }
@@ -38,6 +41,7 @@ func (t *transfer) advance(r *Replica) (done, stepped bool) {
 			return true, false
 		}
 		r.admitting.transfer.begin(r, t.Timeout)
+		t.writes = r.admitting.transfer.writes.mark
 		return false, true
 	}
 	t.leader = r.status.Leader
@@ -72,6 +76,7 @@ func (t *transfer) failure(r *Replica) error {
 }
 
 func (t *transfer) abandon(r *Replica, cause error) {
+	r.admitting.transfer.giveUp(r, t.writes)
 	r.answerFailed(t.Caller, &TransferError{Target: t.Target, Leader: t.leader, Cause: cause})
 }
 

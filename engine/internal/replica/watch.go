@@ -16,16 +16,7 @@ type diskWatch struct {
 	waiting            consensus.Instant // when the log last completed a flush, or got the first write to flush
 	stalled            bool
 	since              consensus.Instant
-	unwatched          bool              // the next flush brings no round, so its time is unknown
-	timed              consensus.Instant // when that of a flush was last known
 }
-
-// wantsTime reports whether the next flush should be timed, for a leader's admission.
-func (d *diskWatch) wantsTime() bool { return d.r.now >= d.timed.Add(d.r.cfg.HeartbeatInterval) }
-
-// noteIdle notes whether the next flush will bring a round. If not, it is noticed late, and timing
-// it would make the disk seem slow.
-func (d *diskWatch) noteIdle(idle consensus.Idle) { d.unwatched = idle.Flush }
 
 func (d *diskWatch) submits(seq uint64) {
 	if d.flushed == d.submitted {
@@ -40,10 +31,6 @@ func (d *diskWatch) takeProgress() (seq uint64, news bool) {
 	seq, others := d.r.log.Progress()
 	if seq == d.flushed && others == d.others {
 		return seq, false
-	}
-	if seq != d.flushed && d.r.status.Role == consensus.Leader && !d.unwatched {
-		d.r.admitting.window.NoteSync(time.Duration(d.r.now - d.waiting))
-		d.timed = d.r.now
 	}
 	d.flushed, d.others, d.waiting = seq, others, d.r.now
 	return seq, true

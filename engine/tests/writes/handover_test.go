@@ -201,3 +201,44 @@ func TestCloseAsksOneBusyVoterAtATime(t *testing.T) {
 		}
 	})
 }
+
+// TestTransferLeavesAHungStateMachineAtOnce: no write is served while the transfer waits.
+func TestTransferLeavesAHungStateMachineAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) { cfg.DiskStallTimeout = -1 }})
+		machines[2].Cost(0)
+		machines[3].Cost(0)
+		machines[1].Pause(time.Minute)
+		submitRows(t, c.Nodes[1], 1000, false)
+		time.Sleep(20 * time.Second)
+		began := time.Now()
+		err := c.Nodes[1].TransferLeadership(t.Context(), 2)
+		if err != nil || time.Since(began) > time.Second {
+			t.Errorf("nothing was applied for 20 s, and the transfer still took %v: %v", time.Since(began), err)
+		}
+		time.Sleep(time.Minute)
+	})
+}
+
+// TestCancelledTransferDoesNotHappenMuchLater: its caller was told that node 1 leads, and can't stop it.
+func TestCancelledTransferDoesNotHappenMuchLater(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machines := startCostly(t, testbed.Options{})
+		for _, m := range machines {
+			m.Cost(20 * time.Millisecond)
+		}
+		submitRows(t, c.Nodes[1], 3000, false)
+		time.Sleep(6 * time.Second)
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(100*time.Millisecond, cancel)
+		err := c.Nodes[1].TransferLeadership(ctx, 2)
+		time.Sleep(30 * time.Second)
+		before := c.Nodes[3].Metrics().Leader
+		time.Sleep(time.Minute)
+		if after := c.Nodes[3].Metrics().Leader; after != before {
+			t.Errorf("the call returned %q, and more than 30 s later the leadership went from %d to %d", err, before, after)
+		}
+	})
+}
