@@ -118,7 +118,7 @@ func TestBadArguments(t *testing.T) {
 		{"run quick --out=", `--out "": want a directory that can be written to`},
 		{"peers quick durable", "peers quick durable: want a profile: " + known + ", or a path to a YAML file"},
 		{"peers slow", `unknown profile "slow", known: ` + known + `, or a path to a YAML file`},
-		{"peers --peer raft", "--peer raft: want different names out of etcd, etcd-new, hashicorp, dragonboat-tan, dragonboat-pebble, openraft, raft-rs, millrace-pebble, separated by commas"},
+		{"peers --peer raft", "--peer raft: want different names out of etcd, etcd-new, hashicorp, dragonboat-tan, dragonboat-pebble, openraft, raft-rs, millrace-pebble, dragonboat-pebble-state, hashicorp-pebble-state, separated by commas"},
 		{"peers --clients 0", "--clients 0: want different integers from 1 to 65536, separated by commas"},
 		{"peers --out " + file, "--out " + file + ": not a directory, want a directory that can be written to"},
 		{"run quick --processes=perhaps", "--processes perhaps: want false or true, or both, separated by commas"},

@@ -75,7 +75,7 @@ func TestProgramsOfPeers(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"": "etcd\netcd-new\nhashicorp\ndragonboat\nopenraft\nraft-rs\n", "durable --peer dragonboat-pebble,etcd --json new": "etcd\ndragonboat\n",
-		"durable --peer millrace-pebble": "events\n",
+		"durable --peer millrace-pebble": "events\n", "durable --peer dragonboat-pebble-state,hashicorp-pebble-state": "dragonboat\nhashicorp\n",
 	} {
 		if code, stdout, stderr := try(strings.Fields("peers --programs " + args)...); code != exitOK || stdout != want || stderr != "" {
 			t.Errorf("%q: exit code %d, %q, %q, want %q", args, code, stdout, stderr, want)

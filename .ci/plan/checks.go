@@ -41,7 +41,7 @@ const peersFolder = "cluster_benchmark/peers"
 var (
 	rustSources = []string{peersFolder + "/{Cargo.,rustfmt.toml,programs_,harness/,openraft/,raft-rs/}", ".ci/rust"}
 	rustUsers   = []string{"cluster_benchmark/{measure,member,node,relay,result,safety,setting}/", "codec/frame.go"}
-	peersUsers  = []string{"go.mod", peersFolder + "/{cluster.go,futures.go,program.go,standalone.go}", "internal/loopback/",
+	peersUsers  = []string{"go.mod", peersFolder + "/{cluster.go,futures.go,program.go,standalone.go,events/go.mod,events/state/}", "internal/loopback/",
 		"cluster_benchmark/{child,cleanup,load,measure,member,node,pause,result,safety,setting,target}/",
 		"examples/events/{go.mod,eventlog/,pebblestate/}"}
 	reportSources = []string{"cluster_benchmark/{report,result}/"}

@@ -35,6 +35,12 @@ const (
 // MillracePebble is this engine with its state on disk. It has a program of its own, as other libraries do.
 const MillracePebble = "millrace-pebble"
 
+// Other libraries with the same state on disk as [MillracePebble].
+const (
+	DragonboatPebbleState = "dragonboat-pebble-state"
+	HashicorpPebbleState  = "hashicorp-pebble-state"
+)
+
 // IsCeiling reports whether a target is a ceiling, which has no Raft.
 func IsCeiling(target string) bool { return strings.HasPrefix(target, "ceiling-") }
 
@@ -141,6 +147,8 @@ var choices = map[string][]Choice{
 		{"openraft", "openraft, in Rust; in memory only", "openraft"},
 		{"raft-rs", "TiKV's raft-rs, in Rust, with a log written for this comparison", "raft-rs"},
 		{MillracePebble, "this engine with the state machine of examples/events, on pebble; measured only if named", "events"},
+		{DragonboatPebbleState, "dragonboat-tan with that database as an on-disk state machine; measured only if named", "dragonboat"},
+		{HashicorpPebbleState, "hashicorp with that database behind a batching FSM; measured only if named", "hashicorp"},
 	},
 }
 
@@ -158,10 +166,10 @@ func ProgramOf(library string) string {
 // Choices returns the values of a setting that takes names, by its flag; nil for another.
 func Choices(flag string) []Choice { return choices[flag] }
 
-// Measures reports whether a plan measures a library: by default, all but [MillracePebble].
+// Measures reports whether a plan measures a library: by default, all but those with a state on disk.
 func (p *Plan) Measures(peer Choice) bool {
 	if len(p.Peers) == 0 {
-		return peer.Name != MillracePebble
+		return !slices.Contains([]string{MillracePebble, DragonboatPebbleState, HashicorpPebbleState}, peer.Name)
 	}
 	return slices.Contains(p.Peers, peer.Name)
 }

@@ -64,9 +64,9 @@ var mayImport = map[string][]string{
 	"examples/events/...":         withLowerLayers("engine", "engine/admin", "engine/storagetest", "examples/events/..."),
 
 	// The benchmark suite, which nothing else imports.
-	"cluster_benchmark/...":          withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),
-	"cluster_benchmark/peers/events": withLowerLayers("cluster_benchmark/...", "engine", "examples/events/..."),
-	"profiles/...":                   {"internal/brief"},
+	"cluster_benchmark/...":              withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),
+	"cluster_benchmark/peers/events/...": withLowerLayers("cluster_benchmark/...", "engine", "examples/events/..."),
+	"profiles/...":                       {"internal/brief"},
 }
 
 // pureLayer is the code that is a function of its inputs, so that the simulator can replay it.

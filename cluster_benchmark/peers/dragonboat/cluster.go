@@ -17,12 +17,27 @@ import (
 
 // Library settings that differ from the defaults.
 const (
-	rttMillis     = 10
-	heartbeatRTT  = 10  // 100 ms
-	electionRTT   = 100 // 1 to 2 s
-	logsKept      = 262_144
-	snapshotAfter = 131_072
+	rttMillis       = 10
+	heartbeatMillis = 100
+	electionMillis  = 1000 // to twice as long
+	logsKept        = 262_144
+	snapshotAfter   = 131_072
 )
+
+// Settings for many groups.
+const (
+	// fewGroupsMax is the most groups that run with the settings of a single one.
+	fewGroupsMax = 16
+	// manyGroupsRTTMillis is a longer tick, since each tick steps every replica of a node.
+	manyGroupsRTTMillis = 100
+)
+
+// setUp selects a target of this program.
+type setUp struct {
+	log logEngine
+	// database is set if each write is stored in pebble.
+	database bool
+}
 
 // hosts are the nodes, all in this process. Each has a replica of every group.
 type hosts struct {
@@ -44,9 +59,12 @@ type sharded struct {
 }
 
 // open starts the nodes with their replicas of all groups, and waits for the leaders. The program ends after an error, and the nodes with it.
-func open(ctx context.Context, l logEngine, s setting.Scenario, site target.Site) (target.Target, error) {
+func open(ctx context.Context, u setUp, s setting.Scenario, site target.Site) (target.Target, error) {
+	if u.database && (s.Groups > 1 || s.Store != setting.StoreWAL) {
+		return nil, fmt.Errorf("%w: a state on disk is measured with one group and store %s", target.ErrUnsupported, setting.StoreWAL)
+	}
 	h := &hosts{}
-	if err := h.start(ctx, l, s, site); err != nil {
+	if err := h.start(ctx, u, s, site); err != nil {
 		return nil, err
 	}
 	if len(h.groups) == 1 {
@@ -55,13 +73,13 @@ func open(ctx context.Context, l logEngine, s setting.Scenario, site target.Site
 	return &sharded{h.groups, h}, nil
 }
 
-func (h *hosts) start(ctx context.Context, l logEngine, s setting.Scenario, site target.Site) error {
+func (h *hosts) start(ctx context.Context, u setUp, s setting.Scenario, site target.Site) error {
 	configs, err := peers.NodeConfigs(s, site)
 	if err != nil {
 		return err
 	}
 	for _, cfg := range configs {
-		host, err := l.openHost(cfg)
+		host, err := u.openHost(cfg, s)
 		if err != nil {
 			return fmt.Errorf("open node %d: %w", cfg.ID, err)
 		}
@@ -72,42 +90,42 @@ func (h *hosts) start(ctx context.Context, l logEngine, s setting.Scenario, site
 		h.groups = append(h.groups, c)
 		for j, cfg := range configs {
 			cfg.Machine = peers.NewMachine(s, i)
-			n, err := startNode(h.all[j], c.group, cfg)
+			n, err := u.startNode(h.all[j], c.group, cfg)
 			if err != nil {
 				return fmt.Errorf("start node %d of group %d: %w", cfg.ID, c.group, err)
 			}
 			c.Nodes = append(c.Nodes, n)
 		}
 	}
-	for _, c := range h.groups {
-		if err := c.Settle(ctx); err != nil {
-			return fmt.Errorf("group %d: %w", c.group, err)
+	return target.EachGroup(h.groups, func(_ int, c *cluster) error {
+		if err := c.Settle(ctx); err != nil || len(h.groups) == 1 {
+			return err
 		}
-		if len(h.groups) > 1 {
-			if err := target.Await(ctx, c.misled); err != nil {
-				return fmt.Errorf("group %d: %w", c.group, err)
-			}
-		}
-	}
-	return nil
+		return target.Await(ctx, c.misled)
+	})
 }
 
 // openHost opens a NodeHost.
-func (l logEngine) openHost(node peers.NodeConfig) (*dragonboat.NodeHost, error) {
+func (u setUp) openHost(node peers.NodeConfig, s setting.Scenario) (*dragonboat.NodeHost, error) {
 	cfg := config.NodeHostConfig{
 		NodeHostDir: cmp.Or(node.Dir, "in-memory"), RTTMillisecond: rttMillis, RaftAddress: node.Members[node.ID], ListenAddress: node.Listen,
 	}
 	cfg.Expert.Engine = config.EngineConfig{ExecShards: 1, CommitShards: 1, ApplyShards: 1, SnapshotShards: 1, CloseShards: 1}
-	l.equip(&cfg, node.Dir != "")
+	u.log.equip(&cfg, node.Dir != "", s.Groups)
+	// The library counts timeouts in ticks, so callers with a deadline need short ones.
+	if s.Groups > fewGroupsMax && s.Deadline == 0 {
+		cfg.RTTMillisecond = manyGroupsRTTMillis
+	}
 	if node.Listen == "" {
 		cfg.Expert.TransportFactory = &channels{}
 	}
 	return dragonboat.NewNodeHost(cfg)
 }
 
-func replicaConfig(group, replica uint64) config.Config {
+func replicaConfig(host *dragonboat.NodeHost, group, replica uint64) config.Config {
+	tick := host.NodeHostConfig().RTTMillisecond
 	return config.Config{
-		ReplicaID: replica, ShardID: group, CheckQuorum: true, PreVote: true, ElectionRTT: electionRTT, HeartbeatRTT: heartbeatRTT,
+		ReplicaID: replica, ShardID: group, CheckQuorum: true, PreVote: true, ElectionRTT: electionMillis / tick, HeartbeatRTT: heartbeatMillis / tick,
 		SnapshotEntries: snapshotAfter, CompactionOverhead: logsKept, WaitReady: true,
 	}
 }
@@ -131,7 +149,13 @@ func (h *hosts) Close() error {
 	for _, host := range h.all {
 		host.Close() // panics if it can't close its files
 	}
-	return nil
+	var errs []error
+	for _, c := range h.groups {
+		for _, n := range c.Nodes {
+			errs = append(errs, n.closeDatabase())
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // channels is the library's in-process transport, whose own Validate is not implemented.

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 // opens returns the function that opens targets with a log engine.
 func opens(l logEngine) targettest.Open {
 	return func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
-		return open(ctx, l, s, site)
+		return open(ctx, setUp{log: l}, s, site)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestFiles(t *testing.T) {
 	for _, l := range []logEngine{tanLog, pebbleLog} {
 		for store, want := range map[string]bool{setting.StoreWAL: true, setting.StoreMemory: false} {
 			dir := t.TempDir()
-			c, err := open(t.Context(), l, setting.Scenario{Nodes: 3, Clients: 1, Store: store, Net: setting.NetInproc}, target.Site{Dir: dir})
+			c, err := open(t.Context(), setUp{log: l}, setting.Scenario{Nodes: 3, Clients: 1, Store: store, Net: setting.NetInproc}, target.Site{Dir: dir})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -103,7 +103,7 @@ func TestFiles(t *testing.T) {
 
 // TestCloseAnswersWhatWaits closes the cluster with writes in flight: each must get a result or an error.
 func TestCloseAnswersWhatWaits(t *testing.T) {
-	c, err := open(t.Context(), tanLog, setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, target.Site{Dir: t.TempDir()})
+	c, err := open(t.Context(), setUp{log: tanLog}, setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 // TestWhatCouldNotHappen checks that writes that certainly failed are distinguished from those that may still be
 // committed.
 func TestWhatCouldNotHappen(t *testing.T) {
-	opened, err := open(t.Context(), tanLog, setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
+	opened, err := open(t.Context(), setUp{log: tanLog}, setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func put(t *testing.T, c *cluster, datas [][]byte) {
 // TestLogIsCut checks that empty snapshots let the library drop entries, which bounds memory.
 func TestLogIsCut(t *testing.T) {
 	for _, l := range []logEngine{tanLog, pebbleLog} {
-		opened, err := open(t.Context(), l, setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
+		opened, err := open(t.Context(), setUp{log: l}, setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -229,7 +229,7 @@ func TestLogIsCut(t *testing.T) {
 
 // TestLogIsCutByItself writes enough entries for the library to compact the log as configured.
 func TestLogIsCutByItself(t *testing.T) {
-	opened, err := open(t.Context(), tanLog, setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
+	opened, err := open(t.Context(), setUp{log: tanLog}, setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +262,7 @@ func TestLogIsCutByItself(t *testing.T) {
 
 func TestOverload(t *testing.T) {
 	targettest.Overload(t, func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
-		return open(ctx, tanLog, s, site)
+		return open(ctx, setUp{log: tanLog}, s, site)
 	})
 }
 

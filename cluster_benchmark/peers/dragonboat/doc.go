@@ -1,6 +1,6 @@
 // Command dragonboat benchmarks github.com/lni/dragonboat/v4, driven by the suite's clients. Target dragonboat-tan uses
-// the log engine tan, and dragonboat-pebble the default one, pebble. It is a separate module, which keeps its
-// dependencies out of the engine's.
+// the log engine tan, and dragonboat-pebble the default one, pebble. Target dragonboat-pebble-state is dragonboat-tan
+// with its state in a database. It is a separate module, which keeps its dependencies out of the engine's.
 //
 //	clients -> NodeHost.Propose, each on its own goroutine -> the shard's queue
 //	               |
@@ -20,6 +20,7 @@
 //   - The state machine is a concurrent one, which receives committed writes in batches.
 //   - Each engine stage has one worker and the log has one shard. With one group, more workers would only wake up and find
 //     nothing. With 16 groups on two processors, two or sixteen workers took as much processor time for a write or more.
+//     With 256 groups, the default of sixteen reached two thirds of the throughput.
 //   - A full queue (ErrSystemBusy, at 2,048 writes not yet taken by the step worker) is back pressure: the caller retries
 //     once another write's answer makes room.
 //   - Callers with a deadline pass the time that they have left as the timeout, as SyncPropose does, and ErrSystemBusy refuses
@@ -34,6 +35,26 @@
 //     because the state machine only checks entries.
 //   - Ticks are 10 ms (RTTMillisecond), heartbeats 100 ms and election timeouts 1 to 2 s, with CheckQuorum and PreVote:
 //     three nodes on two busy cores can meet these times. Quiescing, log output and metrics are off.
+//
+// # Many groups
+//
+// tan keeps a log for each replica and syncs each separately, while pebble, the library's default, syncs once for all groups
+// of a worker. With hundreds of groups, dragonboat-pebble is therefore the faster target, and the one to compare with.
+// Above 16 groups, two settings change:
+//
+//   - Ticks are 100 ms, as in the examples of the library's Config, unless callers have a deadline. Heartbeats and election
+//     timeouts stay the same.
+//   - tan does not preallocate its files, which would take 64 MiB for each replica; see storage.go.
+//
+// # A state in pebble
+//
+// dragonboat-pebble-state stores each write in the database of millrace-pebble, with the same code and version of pebble: package
+// state in ../events. It needs --store wal and one group.
+//
+//   - The state machine is an IOnDiskStateMachine. Update writes one batch with its last index and leaves the sync to Sync,
+//     which the interface's documentation names as the way to higher throughput.
+//   - A snapshot runs every 262,144 entries and keeps 1,000,000 older ones, about as for millrace-pebble with writes of 128 bytes.
+//     It holds only metadata. The library calls Sync for it, and applies nothing until pebble has flushed its memtables.
 //
 // # Promises
 //
@@ -51,5 +72,6 @@
 //
 // # Reading order
 //
-// main.go; cluster.go, the nodes and their groups; node.go, a group's replica on a node; storage.go.
+// main.go; cluster.go, the nodes and their groups; node.go, a group's replica on a node; storage.go, the log; disk.go, the
+// state in pebble.
 package main

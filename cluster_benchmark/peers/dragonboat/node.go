@@ -12,6 +12,8 @@ import (
 	"github.com/lni/dragonboat/v4/statemachine"
 
 	"github.com/millrace/millrace/cluster_benchmark/peers"
+	"github.com/millrace/millrace/cluster_benchmark/peers/events/state"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -29,17 +31,25 @@ type node struct {
 	host           *dragonboat.NodeHost
 	session        *client.Session // shared, because NoOP sessions have no state
 	*peers.Machine
+	db *state.DB // nil with a state in memory
 }
 
 // startNode starts a host's replica of a group.
-func startNode(host *dragonboat.NodeHost, group uint64, cfg peers.NodeConfig) (*node, error) {
+func (u setUp) startNode(host *dragonboat.NodeHost, group uint64, cfg peers.NodeConfig) (*node, error) {
 	n := &node{group: group, replica: uint64(cfg.ID), host: host, session: host.GetNoOPSession(group), Machine: cfg.Machine}
 	members := map[uint64]dragonboat.Target{}
 	for id, address := range cfg.Members {
 		members[uint64(id)] = address
 	}
-	create := func(uint64, uint64) statemachine.IConcurrentStateMachine { return machine{n.Machine} }
-	if err := host.StartConcurrentReplica(members, false, create, replicaConfig(group, n.replica)); err != nil {
+	settings := replicaConfig(host, group, n.replica)
+	var err error
+	if u.database {
+		err = n.startOnDisk(members, settings, cfg.Dir)
+	} else {
+		create := func(uint64, uint64) statemachine.IConcurrentStateMachine { return machine{n.Machine} }
+		err = host.StartConcurrentReplica(members, false, create, settings)
+	}
+	if err != nil {
 		return nil, err
 	}
 	n.Futures = peers.NewFutures(n.begin, finish)
@@ -49,12 +59,12 @@ func startNode(host *dragonboat.NodeHost, group uint64, cfg peers.NodeConfig) (*
 // alone is a NodeHost with one replica. It implements [peers.Standalone].
 type alone struct{ *node }
 
-func (l logEngine) openAlone(cfg peers.NodeConfig) (peers.Standalone, error) {
-	host, err := l.openHost(cfg)
+func (u setUp) openAlone(cfg peers.NodeConfig) (peers.Standalone, error) {
+	host, err := u.openHost(cfg, setting.Scenario{Groups: 1})
 	if err != nil {
 		return nil, err
 	}
-	n, err := startNode(host, 1, cfg)
+	n, err := u.startNode(host, 1, cfg)
 	if err != nil {
 		host.Close()
 		return nil, err
@@ -75,7 +85,7 @@ func (alone) Done() <-chan struct{} { return nil }
 func (a alone) Close() error {
 	a.Futures.Close()
 	a.host.Close()
-	return nil
+	return a.closeDatabase()
 }
 
 // Leads implements [peers.Node].

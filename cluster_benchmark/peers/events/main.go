@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/peers"
+	"github.com/millrace/millrace/cluster_benchmark/peers/events/state"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/wal"
@@ -19,7 +20,7 @@ func library() peers.Library {
 		OpenNode: func(cfg peers.NodeConfig) (peers.Standalone, error) { return openNode(cfg) },
 		Target: measure.Target{
 			Name:          setting.MillracePebble,
-			Library:       measure.Library("github.com/cockroachdb/pebble/v2"),
+			Library:       measure.Library(state.Pebble),
 			Configuration: "this engine with the state machine of examples/events: an event in pebble for each write, no expiry; pebble without its write-ahead log, flushed at each snapshot",
 			WALBackend:    string(wal.BackendDirect),
 			Open:          open,

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/cluster_benchmark/target/targettest"
+	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/leaks"
 )
 
@@ -48,7 +50,7 @@ func TestMissingEventIsFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.(*cluster).Nodes[0].machine.given.add([]byte("never stored"))
+	c.(*cluster).Nodes[0].machine.Add(engine.LogID{}, time.Time{}, []byte("never stored"))
 	if err := c.Close(); err == nil || !strings.Contains(err.Error(), "the database holds") {
 		t.Errorf("Close returned %v, want that the database differs", err)
 	}

@@ -8,12 +8,11 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/peers"
+	"github.com/millrace/millrace/cluster_benchmark/peers/events/state"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/examples/events/eventlog"
-	"github.com/millrace/millrace/examples/events/pebblestate"
 )
 
 // node implements [peers.Standalone]. Clients call the engine directly, as for the target millrace.
@@ -26,11 +25,11 @@ func openNode(c peers.NodeConfig) (*node, error) {
 	if c.Dir == "" || c.Listen == "" {
 		return nil, fmt.Errorf("%w: a state on disk is measured with store %s and net %s", target.ErrUnsupported, setting.StoreWAL, setting.NetTCP)
 	}
-	store, err := pebblestate.Open(filepath.Join(c.Dir, "state"), nil)
+	db, err := state.Open(c.Dir)
 	if err != nil {
 		return nil, err
 	}
-	n := &node{machine: &machine{Log: eventlog.Log{Store: store}, checker: c.Machine.Machine}}
+	n := &node{machine: &machine{DB: db, checker: c.Machine.Machine}}
 	cfg := engine.Config{
 		NodeID: c.ID, ClusterID: "benchmark", Listen: c.Listen, Advertise: c.Members[c.ID], EntryTime: time.Second,
 		Insecure: true, // the suite has refused addresses beyond loopback, unless it was given --insecure
@@ -40,7 +39,7 @@ func openNode(c peers.NodeConfig) (*node, error) {
 		n.Raft, err = engine.Open(cfg, n.machine)
 	}
 	if err != nil {
-		return nil, errors.Join(err, store.Close())
+		return nil, errors.Join(err, db.Close())
 	}
 	var members []engine.Node
 	for id, address := range c.Members {
@@ -98,5 +97,5 @@ func (n *node) Transfer(ctx context.Context, to engine.NodeID) error {
 
 // Close stops the node, and checks and closes its database.
 func (n *node) Close() error {
-	return errors.Join(n.Raft.Close(), n.machine.verify(), n.machine.Close())
+	return errors.Join(n.Raft.Close(), n.machine.Close())
 }

@@ -15,8 +15,16 @@ import (
 // cluster holds all nodes, which run in this process.
 type cluster struct{ peers.Cluster[*node] }
 
-// open starts the nodes and waits for a leader. The program ends after an error, and the nodes with it.
-func open(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
+// opener starts a node with one kind of state machine.
+type opener func(peers.NodeConfig) (*node, error)
+
+// open starts a cluster whose state is in memory.
+var open = opener(openNode).cluster
+
+func (start opener) alone(cfg peers.NodeConfig) (peers.Standalone, error) { return start(cfg) }
+
+// cluster starts the nodes and waits for a leader. The program ends after an error, and the nodes with it.
+func (start opener) cluster(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 	configs, err := peers.NodeConfigs(s, site)
 	if err != nil {
 		return nil, err
@@ -24,7 +32,7 @@ func open(ctx context.Context, s setting.Scenario, site target.Site) (target.Tar
 	c := &cluster{}
 	c.Log = c.written
 	for _, cfg := range configs {
-		n, err := openNode(cfg)
+		n, err := start(cfg)
 		if err != nil {
 			return nil, fmt.Errorf("open node %d: %w", cfg.ID, err)
 		}

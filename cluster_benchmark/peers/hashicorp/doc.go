@@ -22,6 +22,17 @@
 //     memory. They are empty, because the state machine only checks entries.
 //   - Election timeouts are the library's defaults. There is no log output and no metrics sink.
 //
+// # A state in pebble
+//
+// Target hashicorp-pebble-state also stores each write in the database of millrace-pebble, with the same code and version of
+// pebble: package state in ../events. It needs --store wal.
+//
+//   - ApplyBatch writes one batch with its last index, without a sync.
+//   - A snapshot runs every 262,144 entries and keeps 1,000,000 older ones, about as for millrace-pebble with writes of 128 bytes.
+//     Snapshot starts a flush of pebble's memtables and Persist waits for it, since the FSM's documentation puts expensive I/O there.
+//   - Snapshots hold only metadata, in a FileSnapshotStore, and NoSnapshotRestoreOnStart is set, the library's option for a state
+//     machine that recovers by itself. Copying the database into each snapshot would be work that the other targets don't do.
+//
 // # Decisions
 //
 //   - Clients use the library's own Apply instead of the engine's intake, because its apply channel is made for callers
@@ -32,5 +43,5 @@
 //
 // # Reading order
 //
-// main.go; node.go; cluster.go, all nodes in one process.
+// main.go; node.go; cluster.go, all nodes in one process; disk.go, the state in pebble.
 package main

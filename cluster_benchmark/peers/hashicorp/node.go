@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft-wal/metrics"
 
 	"github.com/millrace/millrace/cluster_benchmark/peers"
+	"github.com/millrace/millrace/cluster_benchmark/peers/events/state"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -49,15 +50,19 @@ type node struct {
 	stable raft.StableStore
 	trans  raft.Transport
 	counts *metrics.AtomicCollector // of the WAL
+	db     *state.DB                // nil with a state in memory
 	shut   []func() error           // run in order after raft shuts down
 }
 
 func serverID(id codec.NodeID) raft.ServerID { return raft.ServerID(fmt.Sprintf("node-%d", id)) }
 
-func openAlone(cfg peers.NodeConfig) (peers.Standalone, error) { return openNode(cfg) }
-
-// openNode starts a node. All nodes bootstrap with the same membership. The program ends after an error.
+// openNode starts a node whose state is in memory.
 func openNode(cfg peers.NodeConfig) (*node, error) {
+	return startNode(cfg, config(serverID(cfg.ID)), machine{cfg.Machine}, raft.NewDiscardSnapshotStore())
+}
+
+// startNode starts a node. All nodes bootstrap with the same membership. The program ends after an error.
+func startNode(cfg peers.NodeConfig, settings *raft.Config, fsm raft.BatchingFSM, snapshots raft.SnapshotStore) (*node, error) {
 	n := &node{Machine: cfg.Machine, counts: metrics.NewAtomicCollector(wal.MetricDefinitions)}
 	if err := errors.Join(n.listen(cfg), n.openLog(cfg.Dir)); err != nil {
 		return nil, err
@@ -66,12 +71,11 @@ func openNode(cfg peers.NodeConfig) (*node, error) {
 	for _, id := range slices.Sorted(maps.Keys(cfg.Members)) {
 		members.Servers = append(members.Servers, raft.Server{ID: serverID(id), Address: raft.ServerAddress(cfg.Members[id])})
 	}
-	settings, snapshots := config(serverID(cfg.ID)), raft.NewDiscardSnapshotStore()
 	if err := raft.BootstrapCluster(settings, n.logs, n.stable, snapshots, n.trans, members); err != nil {
 		return nil, err
 	}
 	var err error
-	if n.raft, err = raft.NewRaft(settings, machine{n.Machine}, n.logs, n.stable, snapshots, n.trans); err != nil {
+	if n.raft, err = raft.NewRaft(settings, fsm, n.logs, n.stable, snapshots, n.trans); err != nil {
 		return nil, err
 	}
 	n.Futures = peers.NewFutures(n.apply, finish)
