@@ -120,8 +120,12 @@ func list(w io.Writer) error {
 
 func printChoices(w io.Writer, title string, choices []setting.Choice) {
 	fmt.Fprintf(w, "\n%s:\n", title)
+	width := 20
 	for _, c := range choices {
-		fmt.Fprintf(w, "  %-20s %s\n", c.Name, c.About)
+		width = max(width, len(c.Name))
+	}
+	for _, c := range choices {
+		fmt.Fprintf(w, "  %-*s %s\n", width, c.Name, c.About)
 	}
 }
 
