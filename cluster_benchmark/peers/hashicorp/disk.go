@@ -55,9 +55,9 @@ func (m diskMachine) ApplyBatch(logs []*raft.Log) []any {
 			m.db.Add(peers.LogID(l.Term, l.Index), l.AppendedAt, l.Data)
 		}
 	}
-	if _, err := m.db.Commit(); err != nil {
-		panic(err) // the library gives a state machine no other way to stop its node
-	}
+	// A state machine can't stop its node. The database returns the error again from Close, which
+	// fails the measurement.
+	_, _ = m.db.Commit()
 	return m.machine.ApplyBatch(logs)
 }
 

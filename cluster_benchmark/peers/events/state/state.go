@@ -34,7 +34,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Owner: the goroutine that applies; Close runs after it has ended.
 type DB struct {
 	eventlog.Log
-	given tally
+	given  tally
+	failed error // the first error of a commit
 
 	// commands is the next batch. It is reused, as are the buffer for its data and the results.
 	commands []engine.Entry
@@ -86,6 +87,9 @@ func (db *DB) CommitTo(results []engine.Result) error {
 	}
 	err := db.Log.Apply(db.commands, results)
 	db.commands, db.buffer = db.commands[:0], db.buffer[:0]
+	if db.failed == nil {
+		db.failed = err
+	}
 	return err
 }
 
@@ -102,8 +106,9 @@ func (db *DB) BeginFlush() (wait func() (engine.LogID, error), err error) {
 	return func() (engine.LogID, error) { return durable, nil }, err
 }
 
-// Close checks that the database holds exactly the writes that were added, and closes it.
-func (db *DB) Close() error { return errors.Join(db.verify(), db.Log.Close()) }
+// Close checks that the database holds exactly the writes that were added, and closes it. It also
+// returns the first error of a commit.
+func (db *DB) Close() error { return errors.Join(db.failed, db.verify(), db.Log.Close()) }
 
 func (db *DB) verify() error {
 	var stored tally
