@@ -103,7 +103,7 @@ var sets = []set{
 	), func(r *result.Result) string { return label(r.Target, r.Inflight) }},
 	{"groups", 8, each("run many-groups --processes=false,true" + brief),
 		func(r *result.Result) string { return label(r.Processes, r.Groups) }},
-	{"group-peers", 12, each("peers many-groups --target millrace --peer dragonboat-tan" + brief),
+	{"group-peers", 12, each("peers many-groups --target millrace --peer dragonboat-tan,dragonboat-pebble" + brief),
 		func(r *result.Result) string { return label(r.Target, r.Groups) }},
 	{"settings", 8, []call{
 		{"few", few}, {"few again", few}, {"few tidwall", few + " --wal-backend tidwall"},

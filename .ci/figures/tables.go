@@ -30,6 +30,7 @@ var (
 	targets = []string{millrace, "etcd", "hashicorp", "dragonboat-tan", rust}
 	titles  = map[string]string{
 		millrace: "**Millrace**", "etcd": "etcd/raft 3.6", "hashicorp": "hashicorp/raft 1.7", "dragonboat-tan": "dragonboat 4, log tan", rust: "raft-rs 0.7",
+		"dragonboat-pebble": "dragonboat 4, log in pebble",
 	}
 )
 
@@ -315,7 +316,8 @@ func groups(d *data) string {
 func groupPeers(d *data) string {
 	const set = "group-peers"
 	t, counts := newTable("in one process", "1 group", "16", "256"), []int{1, 16, 256}
-	for _, target := range []string{millrace, "dragonboat-tan"} {
+	peers := []string{"dragonboat-tan", "dragonboat-pebble"}
+	for _, target := range append([]string{millrace}, peers...) {
 		across(t, titles[target]+", write/s", counts, func(n int) string { return d.count(set, label(target, n)) })
 	}
 	across(t, "Millrace relative to its one group", counts, func(n int) string {
@@ -324,7 +326,9 @@ func groupPeers(d *data) string {
 		}
 		return d.spread(set, label(millrace, n), label(millrace, 1), rate)
 	})
-	across(t, "Millrace relative to dragonboat", counts, func(n int) string { return d.spread(set, label(millrace, n), label("dragonboat-tan", n), rate) })
+	for _, peer := range peers {
+		across(t, "Millrace relative to "+titles[peer], counts, func(n int) string { return d.spread(set, label(millrace, n), label(peer, n), rate) })
+	}
 	return t.String()
 }
 
