@@ -29,6 +29,8 @@ var (
 		[]string{"Applied() (engine.LogID, error)", "Sync() (engine.LogID, error)"}, "entries are applied again at each start"}
 	optionalAdopt = feature{"Adopter", reflect.TypeFor[Adopter](),
 		[]string{"Adopt(io.Reader, engine.LogID) error"}, "no export can be imported or restored"}
+	optionalBackground = feature{"BackgroundSyncer", reflect.TypeFor[BackgroundSyncer](),
+		[]string{"StartSync() (func() (engine.LogID, error), error)"}, "writes wait for Sync at each snapshot"}
 	optionalCheck = feature{"StateChecker", reflect.TypeFor[StateChecker](),
 		[]string{"CheckState(io.Reader) error"}, "it is not asked before a restore"}
 	optionalTicks = feature{"Ticker", reflect.TypeFor[Ticker](),
@@ -76,7 +78,7 @@ func (o feature) missedBy(t reflect.Type) nearMiss {
 
 // embedded names the methods of the interface that this one embeds.
 func (o feature) embedded() string {
-	if o.is == optionalAdopt.is {
+	if o.is == optionalAdopt.is || o.is == optionalBackground.is {
 		return strings.Join(optionalDisk.methods, " and ")
 	}
 	return strings.Join(optionalSnapshots.methods, " and ")
@@ -131,10 +133,34 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 			misses = append(misses, miss)
 		}
 	}
+	if miss := missedBackgroundSync(sm); len(miss.problems) > 0 {
+		misses = append(misses, miss)
+	}
 	if len(misses) > 0 && warns {
 		c.urgentLogger(ComponentStateMachine).Warn("the state machine nearly implements an interface of package engine", "state_machine", t.String(), "error", joinMisses(misses))
 	}
 	return nil
+}
+
+// missedBackgroundSync returns how an OnDisk state machine gets StartSync wrong, or hides that of one that it wraps. It
+// has no problems otherwise: other state machines may use the name for their own purposes.
+func missedBackgroundSync(sm StateMachine) nearMiss {
+	t := reflect.TypeOf(sm)
+	if !t.Implements(optionalDisk.is) || t.Implements(optionalBackground.is) {
+		return nearMiss{}
+	}
+	miss := optionalBackground.missedBy(t)
+	if miss.named > 0 {
+		return miss
+	}
+	machines := part{is: reflect.TypeFor[StateMachine]()}
+	for _, inner := range machines.wrappedBy(reflect.ValueOf(sm), wrapDepthMax) {
+		if inner.Implements(optionalBackground.is) {
+			miss.problems = []string{fmt.Sprintf("it hides StartSync of the %v that it wraps", inner)}
+			return miss
+		}
+	}
+	return nearMiss{}
 }
 
 // urgentLogger returns the logger for mistakes in a program that it must hear of even without a logger.

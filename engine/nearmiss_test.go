@@ -93,6 +93,18 @@ type (
 	}
 )
 
+// State machines on disk that sync in the background, or nearly do.
+type (
+	inBackground  struct{ onDiskMachine }
+	startsWrongly struct{ onDiskMachine }
+	startsOwnSync struct{ inMemoryMachine }
+	embedsOnDisk  struct{ OnDisk }
+)
+
+func (inBackground) StartSync() (func() (LogID, error), error) { return nil, nil }
+func (startsWrongly) StartSync() func() error                  { return nil }
+func (startsOwnSync) StartSync()                               {}
+
 func TestNearMisses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -112,6 +124,11 @@ func TestNearMisses(t *testing.T) {
 		{sm: restoresWrongly{}, warned: "the log is never purged: Restore does not have the signature Restore(io.Reader) error"},
 		{sm: withoutSync{}, refusal: "there is no Sync() (engine.LogID, error)"},
 		{sm: withOwnMethods{}, entryTime: time.Second, warned: "Tick(engine.Entry) error"},
+		{sm: inBackground{}},
+		{sm: startsOwnSync{}},
+		{sm: embedsOnDisk{onDiskMachine{}}},
+		{sm: startsWrongly{}, warned: "writes wait for Sync at each snapshot: StartSync does not have the signature"},
+		{sm: &embedsOnDisk{inBackground{}}, warned: "it hides StartSync of the engine.inBackground"},
 		{sm: adoptsWrongly{}, warned: "Adopt(io.Reader, engine.LogID) error"},
 	} {
 		var said bytes.Buffer

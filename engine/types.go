@@ -128,6 +128,31 @@ type (
 	//     the node stops with a [StateMachineError].
 	OnDisk = pipeline.OnDisk
 
+	// BackgroundSyncer is an [OnDisk] state machine that can make its state durable while it applies
+	// further entries. Without it, no write is answered while a periodic snapshot calls Sync.
+	//
+	//	type BackgroundSyncer interface {
+	//		OnDisk
+	//		StartSync() (wait func() (LogID, error), err error)
+	//	}
+	//
+	// The method must keep these rules:
+	//
+	//   - StartSync begins what Sync does, and returns quickly. It is called on the same goroutine
+	//     as Apply, never at the same time.
+	//   - wait returns once all entries that were applied before StartSync are durable. It returns
+	//     the log ID of the last of them, or of a later entry that is durable too. Only then does
+	//     the node purge its log, and no further than the entries before StartSync.
+	//   - wait is called once, on any goroutine, and must return even if no further entry is
+	//     applied. Meanwhile the node calls Apply, Tick, Snapshot and Digest. Sync, StartSync, Restore,
+	//     Adopt and the end of [Raft.Close] wait for it.
+	//   - An error or a panic in either function stops the node with a [StateMachineError].
+	//
+	// The node still calls Sync after Restore and Adopt, and when it closes. A type that wraps a
+	// BackgroundSyncer must forward StartSync; [Open] warns if it hides the method. If the wrapper
+	// has a Sync of its own, its StartSync must make the same data durable.
+	BackgroundSyncer = pipeline.BackgroundSyncer
+
 	// Adopter is an [OnDisk] state machine that can load the state of another cluster, which
 	// [Import], [ImportState] and [Raft.Restore] require.
 	//

@@ -51,7 +51,8 @@ type Applier struct {
 
 	// Owner: the applier's goroutine.
 	state   appliedState
-	held    codec.LogID // the state machine already contains the entries up to this one; they only rebuild the sessions
+	held    codec.LogID     // the state machine already contains the entries up to this one; they only rebuild the sessions
+	syncing *backgroundSync // the newest one, nil before the first
 	batch   applyBatch
 	pace    pace
 	results *resultSums
@@ -260,7 +261,8 @@ func (a *Applier) QueuedBytes() int { return int(a.bytes.Load()) }
 func (a *Applier) AwaitRoom() { a.wantsRoom.Store(true) }
 
 // Close applies everything that was pushed, or after [Applier.Cut] only finishes the current call. It returns the
-// error that stopped the state machine, if any; callers of the remaining entries then get an [UnknownError].
+// error that stopped the state machine, if any; callers of the remaining entries then get an [UnknownError]. It also
+// waits for a sync in the background.
 func (a *Applier) Close() error {
 	a.mu.Lock()
 	a.closed = true
@@ -276,8 +278,9 @@ func (a *Applier) Close() error {
 		<-a.done
 	}
 	a.part.Add(-a.QueuedBytes()) // what a failed state machine left
-	if a.failure == errCut {
-		return nil
+	syncErr := a.syncing.wait()
+	if a.failure == nil || a.failure == errCut {
+		return syncErr
 	}
 	return a.failure
 }

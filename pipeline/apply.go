@@ -208,6 +208,9 @@ func (a *Applier) collect(raw Entry) error {
 	}
 	o := outcome{slot: -1, result: Result{LogID: raw.ID}, err: c.Refusal}
 	if c.State != nil && raw.ID.Index > a.held.Index {
+		if err := a.syncing.wait(); err != nil {
+			return err
+		}
 		if err = restoreState(a.sm, raw.ID, true, c.State); err == nil {
 			_, err = confirmLoaded(a.sm, raw.ID, true)
 		}

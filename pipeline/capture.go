@@ -97,57 +97,6 @@ func AskSnapshot(sm Snapshotter, at codec.Index) (source SnapshotSource, err err
 	return source, err
 }
 
-// Sync is [Applier.SyncShare] with encoded sessions. Nothing is applied during the encoding.
-func (a *Applier) Sync(fn func(Captured, error)) {
-	a.SyncShare(func(s CapturedShare, err error) { fn(s.captured(err)) })
-}
-
-// SyncShare makes the state of an [OnDisk] state machine durable and calls fn, on the applier's goroutine, with
-// everything else. fn must not block. The error wraps [ErrNotSnapshotter]; or it is a [StateMachineError] that stops
-// the node, because Sync failed or returned another entry than the last one; or the error that stopped the state
-// machine before.
-func (a *Applier) SyncShare(fn func(CapturedShare, error)) { a.syncShare(fn, false) }
-
-// SyncIfSessions is [Applier.SyncShare] if clients have sessions. Otherwise it does nothing, and does not call fn.
-// It is for a node that closes, so an error of Sync does not stop the node: the program may have closed its database first.
-func (a *Applier) SyncIfSessions(fn func(CapturedShare, error)) { a.syncShare(fn, true) }
-
-func (a *Applier) syncShare(fn func(CapturedShare, error), ifSessions bool) {
-	a.put(applyItem{turn: func(failure error) error {
-		sm, ok := a.sm.(OnDisk)
-		switch {
-		case ifSessions && !a.state.sessions.HasClients():
-			return nil
-		case failure != nil:
-			fn(CapturedShare{}, failure)
-			return nil
-		case !ok:
-			fn(CapturedShare{}, fmt.Errorf("%T is %w that keeps its state on disk", a.sm, ErrNotSnapshotter))
-			return nil
-		}
-		given, at := a.state.given, a.state.base.ID.Index
-		if given.Index < a.held.Index {
-			given = a.held
-		}
-		err := Guard("Sync", at, at, func() error {
-			durable, err := sm.Sync()
-			if err == nil && durable != given {
-				err = fmt.Errorf("it returned %v, want %v, the last entry it was given", durable, given)
-			}
-			return err
-		})
-		if err != nil {
-			fn(CapturedShare{}, err)
-			if ifSessions {
-				return nil
-			}
-			return err
-		}
-		fn(CapturedShare{Base: a.state.base, Sessions: a.shareSessions()}, nil)
-		return nil
-	}})
-}
-
 // Restore replaces the state machine's state and the sessions, behind everything pushed before. The next frame must
 // follow base. open returns a state written by a [SnapshotSource], whose end must report damage; sessions is from the
 // same capture. done is called on the applier's goroutine and must not block. After an error the node stops. Without
@@ -177,6 +126,9 @@ func (a *Applier) restore(base codec.LogBase, sessions []byte, open func() (io.R
 	}
 	state, err := readState(base, sessions)
 	if err != nil {
+		return err
+	}
+	if err := a.syncing.wait(); err != nil {
 		return err
 	}
 	var held codec.LogID

@@ -35,11 +35,12 @@
 //
 // All callers and the loop share an [Intake], under a lock that is held while one entry is copied. [CommitStage] and
 // [StreamStage] belong to the loop. The [Applier] has the only goroutine of this package, started by [NewApplier] and
-// ended by [Applier.Close]; only that goroutine calls the state machine and the callers' functions.
+// ended by [Applier.Close]; only that goroutine calls the state machine and the callers' functions. The
+// receiver of a capture writes its source, or waits for its sync, on a goroutine of its own.
 //
 // # Reading order
 //
 // interfaces.go, what users implement; errors.go; call.go and batch.go, a single proposal and a batch; admit.go,
 // how writes wait; intake.go with enter.go, line.go, memory.go and filling.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
-// entries; apply.go, applying them; capture.go with sessions.go; compare.go; cell.go.
+// entries; apply.go, applying them; capture.go with sessions.go; sync.go; compare.go; cell.go.
 package pipeline

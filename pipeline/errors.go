@@ -140,7 +140,7 @@ var errExited = errors.New("it or a callback ended its goroutine, as t.FailNow a
 // entries that it was given; no entry may be skipped, so the node can't continue. For other methods they are the last
 // entry applied. Only an error that Snapshot returns doesn't stop the node.
 type StateMachineError struct {
-	Call        string // Apply, Tick, Applied, Snapshot, WriteTo, Close, Sync, Restore, Adopt or Digest
+	Call        string // Apply, Tick, Applied, Snapshot, WriteTo, Close, Sync, StartSync, Restore, Adopt or Digest
 	First, Last codec.Index
 	Cause       error
 	Stack       string // of a call that panicked or ended its goroutine, else empty; logged once, and not part of Error

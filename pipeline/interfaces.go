@@ -73,6 +73,18 @@ type OnDisk interface {
 	Sync() (codec.LogID, error)
 }
 
+// BackgroundSyncer is an [OnDisk] state machine that can make its state durable while it applies further entries.
+type BackgroundSyncer interface {
+	OnDisk
+	// StartSync begins what Sync does, and returns at once. The node calls wait exactly once, on any goroutine. wait
+	// returns when the effect of every entry given before StartSync is durable, with the log id of the last of them or
+	// of a later entry that is durable too. An error of either function stops the node.
+	//
+	// Until wait has returned, the node goes on calling Apply, Tick, Snapshot and Digest, but not Sync, StartSync,
+	// Restore or Adopt. wait must return even if no further entry is applied.
+	StartSync() (wait func() (codec.LogID, error), err error)
+}
+
 // Adopter is an [OnDisk] state machine that accepts a state from another cluster's log. Without it, a node with an
 // on-disk state machine can't start from an export, and can't be restored while it runs.
 type Adopter interface {

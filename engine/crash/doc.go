@@ -30,7 +30,8 @@
 //     It also proves that the checker notices a disk whose sync lies.
 //   - snapshotcut_test.go: the same while nodes take snapshots, purge their logs and install received snapshots;
 //     and a cut before every single operation of taking and of installing one. Afterwards there must be an intact
-//     snapshot that reaches the beginning of the log.
+//     snapshot that reaches the beginning of the log. diskmachine_test.go adds state machines that sync their own
+//     files in the background; those must hold all that a snapshot without a state relies on.
 //   - newnode_test.go: a cut before every operation of a node that joins its cluster. It has forgotten its peers,
 //     and the cluster needs it at once.
 //   - reclaim_linux_test.go, with the build tag root: a log alone on ext4, while it frees the space of old segments.

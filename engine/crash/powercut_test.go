@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,7 +36,9 @@ type grid struct {
 	takers   int
 	journal  journal
 
-	keeps     bool // nodes take snapshots
+	keeps     bool         // nodes take snapshots
+	onDisk    bool         // with keeps: state machines keep their own state, and sync it in the background
+	overlaps  atomic.Int64 // of those syncs with Apply
 	policy    engine.SnapshotPolicy
 	kept      engine.LogKeep
 	snapshots uint64
@@ -75,6 +78,9 @@ func (g *grid) open(i int) error {
 	if g.keeps {
 		g.keep(i, &cfg)
 		sm = keptMachine{g.machines[i]}
+	}
+	if g.onDisk {
+		sm = &diskMachine{keptMachine: keptMachine{g.machines[i]}, disk: g.disks[i], overlaps: &g.overlaps}
 	}
 	n, err := engine.Open(cfg, sm)
 	if err != nil {

@@ -22,11 +22,14 @@ type keptMachine struct{ *machine }
 
 // machineState is the contents of a snapshot.
 type machineState struct {
-	Puts map[[2]uint64]codec.LogID // by client and serial
-	Last map[uint64]uint64
+	Puts    map[[2]uint64]codec.LogID // by client and serial
+	Last    map[uint64]uint64
+	Applied codec.LogID // only of a diskMachine
 }
 
-func (m keptMachine) Snapshot() (engine.SnapshotSource, error) {
+func (m keptMachine) Snapshot() (engine.SnapshotSource, error) { return m.capture(), nil }
+
+func (m keptMachine) capture() *machineState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := machineState{Puts: map[[2]uint64]codec.LogID{}, Last: map[uint64]uint64{}}
@@ -36,7 +39,7 @@ func (m keptMachine) Snapshot() (engine.SnapshotSource, error) {
 	for client, serial := range m.last {
 		s.Last[client] = serial
 	}
-	return &s, nil
+	return &s
 }
 
 func (s *machineState) WriteTo(w io.Writer) (int64, error) {
@@ -49,15 +52,24 @@ func (s *machineState) WriteTo(w io.Writer) (int64, error) {
 
 func (s *machineState) Close() error { return nil }
 
-func (m keptMachine) Restore(r io.Reader) error {
+func readState(r io.Reader) (*machineState, error) {
 	b, err := io.ReadAll(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var s machineState
-	if err := gob.NewDecoder(bytes.NewReader(b)).Decode(&s); err != nil {
-		return err
+	s := &machineState{Last: map[uint64]uint64{}}
+	return s, gob.NewDecoder(bytes.NewReader(b)).Decode(s)
+}
+
+func (m keptMachine) Restore(r io.Reader) error {
+	s, err := readState(r)
+	if err == nil {
+		m.load(s)
 	}
+	return err
+}
+
+func (m keptMachine) load(s *machineState) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.at, m.last = map[identity]codec.LogID{}, s.Last
@@ -66,7 +78,6 @@ func (m keptMachine) Restore(r io.Reader) error {
 	}
 	close(m.changed)
 	m.changed = make(chan struct{})
-	return nil
 }
 
 const snapshotDir = "/snapshots"
@@ -96,6 +107,9 @@ func checkKept(node codec.NodeID, disk *vfs.Mem) error {
 		if err := store.Verify(info); err != nil {
 			return fmt.Errorf("snapshot of %v: %w", info.Base.ID, err)
 		}
+		if err := checkStored(store, info, disk); err != nil {
+			return fmt.Errorf("snapshot of %v: %w", info.Base.ID, err)
+		}
 	}
 	newest, _ := store.Newest()
 	if newest.Base.ID.Index < l.state.Base.ID.Index {
@@ -106,15 +120,30 @@ func checkKept(node codec.NodeID, disk *vfs.Mem) error {
 
 // TestPowerCutWithSnapshots cuts the power under load while nodes take snapshots, purge their logs, and send
 // snapshots to nodes that were away too long.
-func TestPowerCutWithSnapshots(t *testing.T) {
+func TestPowerCutWithSnapshots(t *testing.T) { cutWithSnapshots(t, inMemory) }
+
+// TestPowerCutWithStateOnDisk does the same while state machines sync their own files in the background.
+func TestPowerCutWithStateOnDisk(t *testing.T) { cutWithSnapshots(t, onDisk) }
+
+// statePlace says where state machines keep their state.
+type statePlace string
+
+const (
+	inMemory statePlace = "in memory"
+	onDisk   statePlace = "on disk"
+)
+
+func cutWithSnapshots(t *testing.T, place statePlace) {
 	logSyncs(t)
 	seed := newSeed(t)
 	synctest.Test(t, func(t *testing.T) {
 		g := newGrid(seed)
 		g.keeps, g.policy, g.kept = true, engine.SnapshotPolicy{Entries: 40}, engine.LogKeep{Entries: 10}
+		g.onDisk = place == onDisk
+		lacksEffect := func() bool { return g.snapshots == 0 || g.installs == 0 || (g.onDisk && g.overlaps.Load() == 0) }
 		g.underLoad(t, seed, func(ctx context.Context) error {
 			least := rounds(15, 40)
-			for n := 1; n <= least || g.installs == 0 && n <= 10*least; n++ { // some rounds need no snapshot
+			for n := 1; n <= least || (lacksEffect() && n <= 10*least); n++ { // some rounds need no snapshot
 				if err := g.round(ctx); err != nil {
 					return fmt.Errorf("seed %d, round %d: %w", seed, n, err)
 				}
@@ -124,8 +153,8 @@ func TestPowerCutWithSnapshots(t *testing.T) {
 		acked, _ := g.book.counts()
 		t.Logf("%d power cuts, %d of them while a node was opened; %d took %d bytes; %d snapshots taken, %d installed; %d puts acknowledged",
 			g.cuts, g.repairs, g.takers, g.taken, g.snapshots, g.installs, acked)
-		if g.snapshots == 0 || g.installs == 0 {
-			t.Errorf("too few effects: %d snapshots were taken, %d installed", g.snapshots, g.installs)
+		if lacksEffect() {
+			t.Errorf("too few effects: %d snapshots were taken, %d installed, %d synced beside Apply", g.snapshots, g.installs, g.overlaps.Load())
 		}
 	})
 }
@@ -259,6 +288,12 @@ func installWithCut(ctx context.Context, seed uint64, step int) (cut bool, err e
 // TestPowerCutAtEachStepOfASnapshot cuts the power before each operation in turn while a node takes a snapshot,
 // purges its log, and takes another snapshot.
 func TestPowerCutAtEachStepOfASnapshot(t *testing.T) {
+	for _, place := range []statePlace{inMemory, onDisk} {
+		t.Run(string(place), func(t *testing.T) { cutAtEachStepOfASnapshot(t, place) })
+	}
+}
+
+func cutAtEachStepOfASnapshot(t *testing.T, place statePlace) {
 	logSyncs(t)
 	seed := newSeed(t)
 	cuts := 0
@@ -266,7 +301,7 @@ func TestPowerCutAtEachStepOfASnapshot(t *testing.T) {
 		cut := false
 		synctest.Test(t, func(t *testing.T) {
 			var err error
-			if cut, err = snapshotWithCut(t.Context(), seed, step); err != nil {
+			if cut, err = snapshotWithCut(t.Context(), seed, step, place); err != nil {
 				t.Fatalf("seed %d, cut before operation %d: %v", seed, step, err)
 			}
 		})
@@ -284,10 +319,11 @@ func TestPowerCutAtEachStepOfASnapshot(t *testing.T) {
 	}
 }
 
-func snapshotWithCut(ctx context.Context, seed uint64, step int) (cut bool, err error) {
+func snapshotWithCut(ctx context.Context, seed uint64, step int, place statePlace) (cut bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	g := newGrid(seed)
+	g.onDisk = place == onDisk
 	g.keeps, g.policy, g.kept = true, engine.SnapshotPolicy{Bytes: -1}, engine.LogKeep{Entries: -1}
 	defer func() { err = g.end(err) }()
 	if err := g.found(ctx); err != nil {
@@ -339,6 +375,10 @@ func snapshotWithCut(ctx context.Context, seed uint64, step int) (cut bool, err 
 	g.insert(hurt, left)
 	if err := g.open(hurt); err != nil {
 		return true, fmt.Errorf("after the cut: %w", err)
+	}
+	last.serial++ // a state on disk may have the earlier puts before its node has applied any
+	if err := putUntil(ctx, &g.seats, g.book, last); err != nil {
+		return true, err
 	}
 	if err := g.machines[hurt].await(ctx, last); err != nil {
 		return true, err

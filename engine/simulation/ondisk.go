@@ -16,12 +16,15 @@ import (
 )
 
 // With [Options].OnDisk, state machines keep their own state. Like a database that writes in the
-// background, each restarts with what it has synced and any number of the changes after that.
+// background, each restarts with what it has synced and any number of the changes after that. In
+// half of their lives, they also sync in the background.
 
 // database is what a state machine has stored, over all its lives.
 type database struct {
 	// states are the durable state and those after it, in order. Without any it is empty.
 	states []storedState
+	// syncing is set from StartSync until the node has waited for it, or restarts.
+	syncing bool
 }
 
 type storedState struct {
@@ -29,7 +32,7 @@ type storedState struct {
 	id codec.LogID
 }
 
-func (d *database) clone() database { return database{slices.Clone(d.states)} }
+func (d *database) clone() database { return database{states: slices.Clone(d.states)} }
 
 func (d *database) newest() storedState {
 	if len(d.states) == 0 {
@@ -58,6 +61,7 @@ func (m diskMachine) Applied() (codec.LogID, error) {
 		n.s.unsynced += count - 1 - at
 	}
 	n.database.keep(kept)
+	n.database.syncing = false
 	m.resume(kept.effect)
 	n.s.tracef("the state machine of node %d has kept the entries up to %v", n.id, kept.id)
 	return kept.id, nil
@@ -65,9 +69,43 @@ func (m diskMachine) Applied() (codec.LogID, error) {
 
 // Sync implements [pipeline.OnDisk].
 func (m diskMachine) Sync() (codec.LogID, error) {
+	m.checkNoSync("Sync")
 	newest := m.n.database.newest()
 	m.n.database.keep(newest)
 	return newest.id, nil
+}
+
+// backgroundMachine is a [diskMachine] that is a [pipeline.BackgroundSyncer].
+type backgroundMachine struct{ diskMachine }
+
+// syncsInBackground reports whether the state machine of a node's current life does.
+func (n *node) syncsInBackground() bool { return mix(n.s.seed, uint64(n.id)<<32|uint64(n.life))%2 == 0 }
+
+// StartSync implements [pipeline.BackgroundSyncer]. Nothing becomes durable before the node waits, and then perhaps more
+// than it has asked for.
+func (m backgroundMachine) StartSync() (func() (codec.LogID, error), error) {
+	m.checkNoSync("StartSync")
+	n, life, asked := m.n, m.n.life, len(m.n.database.states)-1
+	n.database.syncing = true
+	return func() (codec.LogID, error) {
+		if n.life != life || n.s.over() {
+			return codec.LogID{}, errDown
+		}
+		d := &n.database
+		ahead := len(d.states) - 1 - asked
+		if ahead > 0 {
+			n.s.overlappedSyncs++
+		}
+		d.states, d.syncing = d.states[asked+n.rng.IntN(ahead+1):], false
+		return d.states[0].id, nil
+	}, nil
+}
+
+// checkNoSync checks that a call does not overlap with a sync in the background.
+func (m diskMachine) checkNoSync(call string) {
+	if m.n.database.syncing {
+		m.n.s.violate("node %d calls %s while its state machine syncs in the background", m.n.id, call)
+	}
 }
 
 // Apply implements [pipeline.StateMachine]. It stores each entry by itself, so that a life may begin within a frame.
@@ -143,6 +181,7 @@ func (m diskMachine) Adopt(r io.Reader, at codec.LogID) error {
 
 // load loads a state, and returns the bytes after it.
 func (m diskMachine) load(r io.Reader) (rest []byte, err error) {
+	m.checkNoSync("Restore or Adopt")
 	b, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err

@@ -98,6 +98,8 @@ type Result struct {
 	// Unsynced are changes that state machines on disk lost at a restart, Adopted the states of other logs that they loaded, and
 	// SavedSessions the closes after which all answers of sessions were in a snapshot.
 	Unsynced, Adopted, SavedSessions int
+	// OverlappedSyncs are the syncs in the background during which entries were applied.
+	OverlappedSyncs int
 	// RepairCuts are repairs that a crash interrupted, and Rejoined the repaired nodes that became members. GaveWay are the older
 	// snapshots and damaged data that were deleted on a full disk, and PurgeWaits the purges for which a snapshot waited.
 	RepairCuts, Rejoined, GaveWay, PurgeWaits int
@@ -145,7 +147,7 @@ type run struct {
 
 	transfers, meanwhile, removals, restores, rises, refusals, earlierNodes int
 	overloads, withdrawn, skips                                             int
-	unsynced, adopted, savedSessions                                        int
+	unsynced, adopted, savedSessions, overlappedSyncs                       int
 	oldLives, raises                                                        int
 	outlasted, healedLogs, lifts                                            int
 	replaced, informed, foreign, outrun                                     int
@@ -236,7 +238,7 @@ func (s *run) result() *Result {
 		Sessions: s.workload.sessions, Repeats: s.workload.repeats, Expired: s.workload.expired,
 		Reads: s.workload.reads, LeaseReads: s.workload.leaseReads, Diverged: s.diverged, Reopened: s.reopened, Forgotten: s.forgotten, Returned: s.returned, Succeeded: s.succeeded,
 		Overloads: s.overloads, Withdrawn: s.withdrawn, Skips: s.skips,
-		Unsynced: s.unsynced, Adopted: s.adopted, SavedSessions: s.savedSessions,
+		Unsynced: s.unsynced, Adopted: s.adopted, SavedSessions: s.savedSessions, OverlappedSyncs: s.overlappedSyncs,
 		RepairCuts: s.repairCuts, Rejoined: s.rejoined(), GaveWay: s.gaveWay, PurgeWaits: s.purgeWaits,
 		BufferedStarts: s.starts.buffered, DirectStarts: s.starts.direct, TidwallStarts: s.starts.tidwall,
 	}
@@ -296,6 +298,7 @@ func (r *Result) add(o *Result) {
 	r.Unsynced += o.Unsynced
 	r.Adopted += o.Adopted
 	r.SavedSessions += o.SavedSessions
+	r.OverlappedSyncs += o.OverlappedSyncs
 	r.BufferedStarts += o.BufferedStarts
 	r.DirectStarts += o.DirectStarts
 	r.TidwallStarts += o.TidwallStarts

@@ -219,7 +219,7 @@ func TestSeedsOnDisk(t *testing.T) {
 	}
 	for what, have := range map[string]int{
 		"unsynced changes lost": s.total.Unsynced, "states adopted": s.total.Adopted, "closes that saved sessions": s.total.SavedSessions,
-		"snapshots installed": s.total.Installs, "commands repeated in sessions": s.total.Repeats,
+		"snapshots installed": s.total.Installs, "commands repeated in sessions": s.total.Repeats, "syncs beside Apply": s.total.OverlappedSyncs,
 	} {
 		if have < s.seeds/20 {
 			t.Errorf("%d %s in %d seeds, want at least %d: the runs exercise too little", have, what, s.seeds, s.seeds/20)

@@ -68,6 +68,9 @@ func (n *node) stateMachine() pipeline.StateMachine {
 	if n.s.trial != nil {
 		return n.s.trial.stateMachine(n)
 	}
+	if n.s.opts.OnDisk && n.syncsInBackground() {
+		return backgroundMachine{diskMachine{&n.machine}}
+	}
 	if n.s.opts.OnDisk {
 		return diskMachine{&n.machine}
 	}

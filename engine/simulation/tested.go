@@ -83,9 +83,10 @@ type subject struct {
 	sources    []*saved // that are not closed yet
 
 	storage   *Storage
-	old       bool     // it is the old version
-	keepsDisk bool     // its next life opens the same storage
-	synced    position // what must be durable there
+	old       bool         // it is the old version
+	keepsDisk bool         // its next life opens the same storage
+	synced    position     // what must be durable there
+	started   *startedSync // nil unless the node has yet to wait for it
 	// closed says that the user's code must not be called again: it was closed, has crashed, or has panicked and may still hold a lock.
 	closed  bool
 	crashed bool // its storage has lost power since Applied was last called

@@ -44,6 +44,9 @@ func (t *trial) stateMachine(n *node) pipeline.StateMachine {
 		n.subject.close(false) // its node may have failed to start
 		n.subject = t.open(n, n.subject)
 	}
+	if _, background := n.subject.tested.(pipeline.BackgroundSyncer); background && n.subject.keepsDisk {
+		return backgroundSubject{diskSubject{n.subject}}
+	}
 	if n.subject.keepsDisk {
 		return diskSubject{n.subject}
 	}
@@ -98,9 +101,13 @@ func (x *subject) close(crashes bool) {
 	for len(x.sources) > 0 {
 		_ = x.sources[0].Close()
 	}
+	losesPower := crashes && x.keepsDisk && x.storage.Crash != nil
+	if !losesPower {
+		_ = x.awaitSync() // a node does so before the program closes its database
+	}
 	closer, isCloser := x.tested.(io.Closer)
 	switch {
-	case crashes && x.keepsDisk && x.storage.Crash != nil:
+	case losesPower:
 		x.crashed = true
 		_ = x.call("Crash", 0, func() error {
 			x.storage.Crash()
@@ -177,6 +184,55 @@ type diskSubject struct{ *subject }
 
 // Sync implements [pipeline.OnDisk].
 func (x diskSubject) Sync() (codec.LogID, error) { return x.applied, x.checkSync(false) }
+
+// backgroundSubject is a subject whose node treats it as a [pipeline.BackgroundSyncer].
+type backgroundSubject struct{ diskSubject }
+
+// startedSync is a call of the user's StartSync.
+type startedSync struct {
+	position
+	wait func() (codec.LogID, error)
+}
+
+// StartSync implements [pipeline.BackgroundSyncer].
+func (x backgroundSubject) StartSync() (func() (codec.LogID, error), error) {
+	started := &startedSync{position: x.position}
+	err := x.call("StartSync", 0, func() (err error) {
+		started.wait, err = x.tested.(pipeline.BackgroundSyncer).StartSync()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	x.started = started
+	return func() (codec.LogID, error) { return started.applied, x.awaitSync() }, nil
+}
+
+// awaitSync waits for the user's sync in the background, if there is one, and checks the result.
+func (x *subject) awaitSync() error {
+	started := x.started
+	if started == nil {
+		return nil
+	}
+	x.started = nil
+	var got codec.LogID
+	err := x.call("StartSync", 0, func() (err error) {
+		got, err = started.wait()
+		return err
+	})
+	switch steps := x.t.stepsUpTo(got); {
+	case err != nil:
+		return err
+	case got == started.told:
+		x.synced = started.position
+	case started.steps < steps && steps <= x.steps:
+		x.synced = position{steps, got, got}
+	default:
+		return x.breaks(FindingSyncedID, x.steps, "the function from StartSync returns %s, want %s or a later one",
+			x.t.describe(got), x.t.describe(started.told))
+	}
+	return nil
+}
 
 // Restore implements [pipeline.Snapshotter]. The power often fails right afterwards, since the next Apply would hide a state that
 // was not stored.

@@ -66,13 +66,20 @@ var brokenMachines = []struct{ bug, found string }{
 	{"Adopt takes half a state", "adopt/a reader's error is returned"},
 	{"Adopt writes where it stands first", "adopt power/is atomic"},
 	{"where Adopt puts it is not durable", "adopt power/synced entries are kept"},
+	{"StartSync reports the sync before", "background/ends without further entries"},
+	{"Apply fails during a sync", "background/entries are applied meanwhile"},
+	{"a snapshot holds what was synced", "background/a snapshot is captured meanwhile"},
+	{"StartSync overlooks a restore", "background/reports a restored state"},
+	{"StartSync only reports", "background power/reported entries are kept"},
+	{"StartSync reports more than it stores", "background power/reported entries are kept"},
+	{"a finished sync marks all as clean", "background power/Sync keeps the entries that came meanwhile"},
 	{"what was never synced can't be opened", "power/never synced"},
 }
 
 // kind returns the simplest toy to which a case applies.
 func (n machineNeed) kind() toyKind {
 	switch {
-	case n&needAdopter != 0:
+	case n&(needAdopter|needBackground) != 0:
 		return toyWhole
 	case n&needOnDisk != 0:
 		return toyOnDisk

@@ -15,8 +15,8 @@
 //
 // The optional functions of a place enable further cases: Crash enables power cuts, and Fail and
 // Repair enable storage errors. So do the optional interfaces of a state machine:
-// [pipeline.Snapshotter], [pipeline.OnDisk] and [pipeline.Adopter]. A case that doesn't apply is
-// skipped, and says why.
+// [pipeline.Snapshotter], [pipeline.OnDisk], [pipeline.BackgroundSyncer] and [pipeline.Adopter].
+// A case that doesn't apply is skipped, and says why.
 //
 //	LogConfig.New --> place --Open--> log <--Submit, Frame, ReadFrame-- case
 //	                    |              |                                 |
@@ -78,6 +78,9 @@
 //     includes at least everything synced. A snapshot contains the last entry's log id, and a restored state is as
 //     durable as any other.
 //   - power: the same after a power cut. A restore that wasn't synced is either complete or has no effect.
+//   - background: the function from StartSync returns the last entry before StartSync or a later one, even if no
+//     further entry comes. Apply and Snapshot work meanwhile. Run these with the race detector as well.
+//   - background power: after a power cut, the state includes the entry that this function returned.
 //   - adopt: a state of another log replaces the old one. Its last entry is the one passed to Adopt, not the one
 //     that it contains, and the log continues after that.
 //   - adopt power: after a power cut an Adopt is either complete or has no effect.
@@ -92,8 +95,8 @@
 // a later time.Now, and its answers are compared with the first ones.
 //
 // A state machine on disk is opened again on its storage when its node restarts, after Close or after Crash. Sync must return
-// the last entry that was applied, ticked or restored. After a restart, Applied must return that entry or a later one, and
-// the answers from there on must be those of the other nodes.
+// the last entry that was applied, ticked or restored, and a sync in the background at least the last one before StartSync.
+// After a restart, Applied must return that entry or a later one, and the answers from there on must be those of the other nodes.
 //
 // The run that failed is repeated without the old version, with snapshots that are written at once, with empty storage at
 // each start, without snapshots, and with one entry for each call of Apply. The first of these that hides the failure names
@@ -113,6 +116,7 @@
 // # Reading order
 //
 // suite.go, the entry points; group.go, the model; log_append.go, log_begin.go, log_life.go, log_remove.go and
-// log_together.go, the cases for logs; machine.go, machine_apply.go, machine_disk.go, machine_adopt.go;
+// log_together.go, the cases for logs; machine.go, machine_apply.go, machine_disk.go, machine_background.go,
+// machine_adopt.go;
 // simulate.go, the search for a failure and its rule; simulate_run.go, one run with its clock and its timeout.
 package storagetest

@@ -46,7 +46,8 @@ type MachineConfig struct {
 }
 
 // StateMachine tests a state machine. Every case is a subtest of t; the package comment lists the requirements. The
-// cases for a [pipeline.Snapshotter], a [pipeline.OnDisk] and a [pipeline.Adopter] run if it is one.
+// cases for a [pipeline.Snapshotter], a [pipeline.OnDisk], a [pipeline.BackgroundSyncer] and a [pipeline.Adopter] run if
+// it is one.
 //
 // Entries have no Time here, and Tick is not called. [Simulate] tests state machines that use them.
 func StateMachine(t *testing.T, c MachineConfig) {
@@ -78,6 +79,7 @@ const (
 	needOnDisk
 	needPower
 	needAdopter
+	needBackground
 )
 
 type machineCase struct {
@@ -95,6 +97,7 @@ func machineGroups() []machineGroup {
 	return []machineGroup{
 		{"apply", 0, applyCases}, {"snapshot", needSnapshotter, snapshotCases}, {"restore", needSnapshotter, restoreCases},
 		{"disk", needOnDisk, diskCases}, {"power", needOnDisk | needPower, powerCases},
+		{"background", needOnDisk | needBackground, backgroundCases}, {"background power", needOnDisk | needBackground | needPower, backgroundPowerCases},
 		{"adopt", needOnDisk | needAdopter, adoptCases}, {"adopt power", needOnDisk | needAdopter | needPower, adoptPowerCases},
 	}
 }
@@ -109,6 +112,7 @@ func (c MachineConfig) runMachine(t testing.TB, needs machineNeed, one machineCa
 	_, snapshots := l.m.(pipeline.Snapshotter)
 	_, onDisk := l.m.(pipeline.OnDisk)
 	_, adopts := l.m.(pipeline.Adopter)
+	_, background := l.m.(pipeline.BackgroundSyncer)
 	switch {
 	case needs&needSnapshotter != 0 && !snapshots:
 		why = fmt.Sprintf("%T is not a Snapshotter", l.m)
@@ -116,6 +120,8 @@ func (c MachineConfig) runMachine(t testing.TB, needs machineNeed, one machineCa
 		why = fmt.Sprintf("%T is not OnDisk", l.m)
 	case needs&needAdopter != 0 && !adopts:
 		why = fmt.Sprintf("%T is not an Adopter", l.m)
+	case needs&needBackground != 0 && !background:
+		why = fmt.Sprintf("%T is not a BackgroundSyncer", l.m)
 	case needs&needPower != 0 && l.place.Crash == nil:
 		why = "MachinePlace.Crash is nil"
 	default:

@@ -318,3 +318,43 @@ func TestSimulateReportsHang(t *testing.T) {
 		}
 	}
 }
+
+// backgroundMeter is a meter that syncs in the background.
+type backgroundMeter struct{ *meter }
+
+func (m backgroundMeter) StartSync() (func() (codec.LogID, error), error) {
+	asked := m.meterState
+	return func() (codec.LogID, error) {
+		switch m.bug {
+		case "it stores the older state, and reports the newer":
+			m.disk.durable = asked
+		case "it reports the sync before":
+			return m.disk.durable.Last, nil
+		default:
+			m.disk.durable = m.disk.written
+		}
+		return m.Last, nil
+	}, nil
+}
+
+func TestSimulateSyncsInBackground(t *testing.T) {
+	with := func(bug string) Simulation {
+		return Simulation{Command: drawCustomer, Storage: func(t testing.TB) MachinePlace {
+			p := meterStorage(bug)(t)
+			open := p.Open
+			p.Open = func() (pipeline.StateMachine, error) {
+				m, err := open()
+				if err != nil {
+					return nil, err
+				}
+				return backgroundMeter{m.(*meter)}, nil
+			}
+			return p
+		}}
+	}
+	correct := with("")
+	correct.Runs = testenv.Pick(20, 100)
+	Simulate(t, correct)
+	wantProblem(t, with("it stores the older state, and reports the newer"), ruleDurable)
+	wantProblem(t, with("it reports the sync before"), ruleSyncedID, "the function from StartSync")
+}

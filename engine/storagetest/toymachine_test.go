@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -26,6 +27,10 @@ type toyMachine struct {
 	restore int
 	disk    *toyMachineDisk
 	foreign codec.LogID // log id that an adopted state contained
+
+	mu      sync.Mutex // held by Apply, Snapshot and the wait for a sync, which run at the same time
+	syncing bool
+	clean   codec.LogID // the last entry at the end of the newest sync in the background
 }
 
 // toyMachineDisk is the durable state of a toyDiskMachine.
@@ -41,6 +46,11 @@ var toyMachines int
 func (m *toyMachine) is(bugs ...string) bool { return slices.Contains(bugs, m.bug) }
 
 func (m *toyMachine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.syncing && m.is("Apply fails during a sync") {
+		return errors.New("the database is locked")
+	}
 	for i, e := range entries {
 		switch {
 		case m.is("every third command is dropped") && len(m.lines) == 2, m.is("a batch is cut") && i >= 100:
@@ -100,6 +110,8 @@ func (m *toyMachine) state() string {
 }
 
 func (m *toyMachine) Snapshot() (pipeline.SnapshotSource, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	s := &toySource{m: m, lines: slices.Clone(m.lines), last: m.last}
 	switch m.bug {
 	case "Restore uses the frozen page again":
@@ -247,6 +259,7 @@ func (m toyDiskMachine) Applied() (codec.LogID, error) {
 func (m toyDiskMachine) Sync() (codec.LogID, error) {
 	switch {
 	case m.is("Sync does nothing"):
+	case m.is("a finished sync marks all as clean") && m.clean == m.last:
 	case m.is("a restored state is not synced") && m.restore > 0:
 	case m.is("Sync works once") && m.disk.synced:
 	case m.is("written at Close"):
@@ -302,6 +315,27 @@ func (m toyAdopter) Adopt(r io.Reader, at codec.LogID) error {
 	return nil
 }
 
+func (m toyAdopter) StartSync() (func() (codec.LogID, error), error) {
+	lines, last := slices.Clone(m.lines), m.last
+	m.syncing = true
+	return func() (codec.LogID, error) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		before := m.clean
+		m.syncing, m.clean = false, m.last
+		if len(lines) > len(m.disk.lines) && !m.is("StartSync only reports") {
+			m.disk.lines, m.disk.last = lines, last
+		}
+		switch {
+		case m.is("StartSync reports the sync before"), m.is("StartSync overlooks a restore") && m.restore > 0:
+			return before, nil
+		case m.is("StartSync reports more than it stores"):
+			return m.last, nil
+		}
+		return last, nil
+	}, nil
+}
+
 // piece ends after its first read.
 type piece struct {
 	r    io.Reader
@@ -323,7 +357,7 @@ const (
 	toyPlain toyKind = iota
 	toySnapshotter
 	toyOnDisk
-	toyWhole // an Adopter too
+	toyWhole // an Adopter and a BackgroundSyncer too
 )
 
 type plainMachine struct{ m *toyMachine }

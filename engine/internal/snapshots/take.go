@@ -129,7 +129,7 @@ func (g *Group) takeRound() {
 	if run.full {
 		g.applier.CaptureShare(func(c pipeline.CapturedShare, err error) { g.captured(run, c, err) })
 	} else {
-		g.applier.SyncShare(func(c pipeline.CapturedShare, err error) { g.captured(run, c, err) })
+		g.applier.StartSync(func(c pipeline.CapturedShare, wait func() error, err error) { g.syncStarted(run, c, wait, err) })
 	}
 }
 
@@ -176,15 +176,9 @@ func (g *Group) find(at codec.Index, full bool) (snapshot.Info, bool) {
 // captured is called on the applier's goroutine, which must not wait for a disk.
 func (g *Group) captured(run *take, c pipeline.CapturedShare, err error) {
 	if err == nil {
-		var blocked bool
-		if blocked, err = g.collector.blocks(c.Base.ID.Leader); blocked && err == nil {
-			err = errRestoring
-		}
-		if err != nil {
+		if err = g.checkNoRestore(&c); err != nil {
 			c.Sessions.Release()
-			if c.Source != nil {
-				err = closeSource(err, &c)
-			}
+			err = closeSource(err, &c)
 		}
 	}
 	if err != nil {
@@ -195,6 +189,37 @@ func (g *Group) captured(run *take, c pipeline.CapturedShare, err error) {
 		info, err := g.write(run, &c)
 		g.env.Post(func() { g.takeEnded(run, info, err) })
 	})
+}
+
+// syncStarted is [Group.captured] for a snapshot without the state.
+func (g *Group) syncStarted(run *take, c pipeline.CapturedShare, wait func() error, err error) {
+	if err != nil {
+		g.env.Post(func() { g.takeEnded(run, snapshot.Info{}, err) })
+		return
+	}
+	refusal := g.checkNoRestore(&c)
+	g.env.Run(func() {
+		// The file claims that the state machine holds its entries, so it is written only once they are
+		// durable. A refused snapshot waits too, or the applier would have to at the next one.
+		var info snapshot.Info
+		err := cmp.Or(wait(), refusal)
+		if err == nil {
+			info, err = g.write(run, &c)
+		} else {
+			c.Sessions.Release()
+		}
+		g.env.Post(func() { g.takeEnded(run, info, err) })
+	})
+}
+
+// checkNoRestore returns errRestoring if a capture lies between the parts of a state that is restored through the log.
+// It is called on the applier's goroutine.
+func (g *Group) checkNoRestore(c *pipeline.CapturedShare) error {
+	blocked, err := g.collector.blocks(c.Base.ID.Leader)
+	if blocked && err == nil {
+		return errRestoring
+	}
+	return err
 }
 
 func (g *Group) write(run *take, c *pipeline.CapturedShare) (snapshot.Info, error) {
