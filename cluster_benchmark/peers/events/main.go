@@ -20,7 +20,7 @@ func library() peers.Library {
 		Target: measure.Target{
 			Name:          setting.MillracePebble,
 			Library:       measure.Library("github.com/cockroachdb/pebble/v2"),
-			Configuration: "this engine with the state machine of examples/events: an event in pebble for each write, no expiry; pebble without its write-ahead log, flushed at each snapshot",
+			Configuration: "this engine with the state machine of examples/events: an event in pebble for each write, no expiry; pebble without its write-ahead log, flushed in the background at each snapshot",
 			WALBackend:    string(wal.BackendDirect),
 			Open:          open,
 		},

@@ -35,6 +35,9 @@ func (c counters) Apply(entries []engine.Entry, results []engine.Result) error {
 	})
 }
 
+// StartSync lets writes continue while a snapshot syncs the database.
+func (c counters) StartSync() (func() (engine.LogID, error), error) { return c.StartFlush() }
+
 func count(v *pebblestate.View, name []byte) uint64 {
 	value, _ := v.Get(name)
 	n, _ := binary.Uvarint(value) // 0 for a missing key

@@ -75,6 +75,9 @@ func (l Log) Tick(entry engine.Entry) error {
 	})
 }
 
+// StartSync implements [engine.BackgroundSyncer], so that snapshots don't delay writes.
+func (l Log) StartSync() (func() (engine.LogID, error), error) { return l.StartFlush() }
+
 // appendKey appends the key of an event. Keys sort like their numbers.
 func appendKey(b []byte, number uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, 'e'), number)

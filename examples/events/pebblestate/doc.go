@@ -17,6 +17,11 @@
 //		})
 //	}
 //
+// With one more method it is an [engine.BackgroundSyncer], and writes no longer wait while the node
+// takes a snapshot. If it has a Sync of its own, StartSync must make the same data durable.
+//
+//	func (n notes) StartSync() (func() (engine.LogID, error), error) { return n.StartFlush() }
+//
 // An [engine.Ticker] calls [Store.Update] from Tick in the same way, even if it changes nothing.
 // Other goroutines read with [Store.Read], and wait for changes with [Store.Changed]. Keep the whole
 // state in the store: a copy in memory would be out of date after a Restore. Close the store after
@@ -25,8 +30,9 @@
 // # Guarantees
 //
 //   - An update and its log ID are stored together or not at all.
-//   - After a power cut, the state is that of some update, no older than the last Sync. The node
-//     applies the rest again. Pebble's own write-ahead log is off, since the Raft log does its job.
+//   - After a power cut, the state is that of some update, no older than the last Sync or
+//     completed StartFlush. The node applies the rest again. Pebble's own write-ahead log is off,
+//     since the Raft log does its job.
 //   - Restore and Adopt replace the state in one durable step, after they have checked all of it.
 //     A power cut or an invalid state never leaves a mixture.
 //   - Reads and snapshots see the state of the moment at which they began, whatever is applied or
@@ -48,6 +54,10 @@
 //
 // Each new table also deletes the range of keys that it covers, and together they cover all keys.
 // Pebble adds them to the database with a single record in its manifest.
+//
+// Flushes and compactions pause briefly and often, so that writes get a processor and the Raft log
+// gets the disk. They work for at least a quarter of the time, and don't pause at all while Sync,
+// Restore or Close waits for them, or when pebble is close to stopping updates.
 //
 // # Importing data
 //
@@ -79,6 +89,6 @@
 //
 // # Reading order
 //
-// store.go has the store, batch.go the access to keys, snapshot.go snapshots and restores, and
-// format.go their bytes.
+// store.go has the store, batch.go the access to keys, snapshot.go snapshots and restores,
+// format.go their bytes, and pace.go the pauses of pebble's background work.
 package pebblestate

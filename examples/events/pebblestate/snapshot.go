@@ -90,6 +90,7 @@ func (s *Store) replace(r io.Reader, at *engine.LogID) (err error) {
 	if err := t.finish(id); err != nil {
 		return err
 	}
+	defer s.pacer.hurry()()
 	// The ingestion would flush as well, but with readers locked out, and forever if the disk fails.
 	if err := s.flush(); err != nil {
 		return err

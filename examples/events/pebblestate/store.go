@@ -24,6 +24,9 @@ const (
 const (
 	memTableBytesDefault = 16 << 20 // pebble's 4 MiB make many small tables; Sync waits longer for more
 	tableBytesDefault    = 32 << 20
+	// memTablesDefault is how many memtables may exist. With pebble's 2, updates would stop whenever
+	// a sync begins during a flush.
+	memTablesDefault = 4
 	// flushDelayDefault is how soon a deleted range is flushed. Pebble frees its space only then, and
 	// an idle store has no other reason to flush.
 	flushDelayDefault = 10 * time.Second
@@ -39,7 +42,9 @@ type Store struct {
 	incoming   string // the directory in which Restore writes its tables
 	tableBytes int    // of keys and values in each of those tables
 	applied    engine.LogID
-	unsynced   bool // an update may be in memory only
+	unsynced   bool            // an update has come after the newest flush began
+	flushed    <-chan struct{} // closed when that flush is done; nil before the first
+	pacer      *pacer
 
 	// broken ends with the first error of a flush, which pebble itself would retry forever.
 	broken context.Context
@@ -59,18 +64,20 @@ type Store struct {
 //
 // Options may be nil. Set them to tune pebble, for example its CacheSize, or to use another FS.
 // Open does not change them. It always turns pebble's write-ahead log off, and orders keys by
-// their bytes. Unless the options say otherwise, memtables have 16 MiB, the space of a deleted range
-// is freed after about 10 s, and only errors are logged.
+// their bytes. Unless the options say otherwise, there are up to four memtables of 16 MiB, the
+// space of a deleted range is freed after about 10 s, and only errors are logged.
 func Open(dir string, options *pebble.Options) (*Store, error) {
 	options = withDefaults(options)
 	broken := watchFailures(dir, options)
+	pacer := newPacer(options)
 	db, err := pebble.Open(dir, options)
 	if err != nil {
 		return nil, fmt.Errorf("pebblestate: open %s: %w", dir, err)
 	}
+	pacer.db.Store(db)
 	s := &Store{
 		db: db, options: options, incoming: options.FS.PathJoin(dir, "incoming"), tableBytes: tableBytesDefault,
-		broken: broken, views: map[*pebble.Snapshot]bool{},
+		broken: broken, pacer: pacer, views: map[*pebble.Snapshot]bool{},
 	}
 	s.applied, err = readApplied(db)
 	if err == nil {
@@ -120,6 +127,9 @@ func withDefaults(given *pebble.Options) *pebble.Options {
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	if o.MemTableSize == 0 {
 		o.MemTableSize = memTableBytesDefault
+	}
+	if o.MemTableStopWritesThreshold == 0 {
+		o.MemTableStopWritesThreshold = memTablesDefault
 	}
 	if o.FlushDelayDeleteRange == 0 {
 		o.FlushDelayDeleteRange = flushDelayDefault
@@ -249,18 +259,56 @@ func (s *Store) Sync() (engine.LogID, error) {
 	return s.applied, nil
 }
 
+// StartFlush is [Store.Sync] in the background. A state machine becomes an
+// [engine.BackgroundSyncer] by returning its results from StartSync.
+//
+// The store has no StartSync itself. A state machine would inherit it, and the node would then
+// bypass a Sync that the state machine has overridden.
+func (s *Store) StartFlush() (wait func() (engine.LogID, error), err error) {
+	if err := s.enter(); err != nil {
+		return nil, err
+	}
+	defer s.calls.Done()
+	if err := s.startFlush(); err != nil {
+		return nil, err
+	}
+	applied, flushed := s.applied, s.flushed
+	return func() (engine.LogID, error) {
+		if err := s.awaitFlush(flushed); err != nil {
+			return engine.LogID{}, err
+		}
+		return applied, nil
+	}, nil
+}
+
+// flush makes all updates durable.
 func (s *Store) flush() error {
+	defer s.pacer.hurry()()
+	if err := s.startFlush(); err != nil {
+		return err
+	}
+	return s.awaitFlush(s.flushed)
+}
+
+func (s *Store) startFlush() error {
 	if err := context.Cause(s.broken); err != nil || !s.unsynced {
 		return err
 	}
 	flushed, err := s.db.AsyncFlush()
-	if err != nil {
-		return err
+	if err == nil {
+		s.flushed, s.unsynced = flushed, false
 	}
-	select {
-	case <-flushed:
-		s.unsynced = false
-	case <-s.broken.Done():
+	return err
+}
+
+// awaitFlush may be called on any goroutine, also after Close. Pebble flushes its memtables in
+// order, so the earlier ones are durable too.
+func (s *Store) awaitFlush(flushed <-chan struct{}) error {
+	if flushed != nil {
+		select {
+		case <-flushed:
+		case <-s.broken.Done():
+		}
 	}
 	return context.Cause(s.broken)
 }
@@ -278,6 +326,7 @@ func (s *Store) Close() error {
 	if again {
 		return ErrClosed
 	}
+	defer s.pacer.hurry()() // pebble waits for its compactions
 	s.calls.Wait()
 	err := s.flush()
 

@@ -27,8 +27,11 @@ type notes struct{ *Store }
 
 var _ interface {
 	engine.Adopter
+	engine.BackgroundSyncer
 	engine.StateChecker
 } = notes{}
+
+func (n notes) StartSync() (func() (engine.LogID, error), error) { return n.StartFlush() }
 
 func (n notes) Apply(entries []engine.Entry, results []engine.Result) error {
 	return n.Update(entries[len(entries)-1].ID, func(b *Batch) error {
@@ -233,6 +236,57 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
+// ownSync is a state machine that has more to sync than its store.
+type ownSync struct{ *Store }
+
+func (ownSync) Apply([]engine.Entry, []engine.Result) error { return nil }
+func (o ownSync) Sync() (engine.LogID, error)               { return o.Store.Sync() }
+
+func TestEmbeddingDoesNotBypassSync(t *testing.T) {
+	var sm engine.OnDisk = ownSync{}
+	if _, is := sm.(engine.BackgroundSyncer); is {
+		t.Error("it inherits StartSync, so a node would purge its log without calling its Sync")
+	}
+}
+
+// TestUpdatesDuringFlushes: the disk hangs, and updates and a further flush are accepted all the same. Both flushes then
+// end with the disk's result.
+func TestUpdatesDuringFlushes(t *testing.T) {
+	for _, result := range []error{nil, errorfs.ErrInjected} {
+		mem, goOn := vfs.NewCrashableMem(), make(chan struct{})
+		s, err := Open("state", small(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind != errorfs.OpFileWrite || !strings.HasSuffix(op.Path, ".sst") {
+				return nil
+			}
+			<-goOn
+			return result
+		}))))
+		check(t, err)
+		var waits []func() (engine.LogID, error)
+		for index := 1; index <= 2; index++ {
+			set(t, s, index, fmt.Sprint("a=", index))
+			wait, err := s.StartFlush()
+			check(t, err)
+			waits = append(waits, wait)
+		}
+		set(t, s, 3, "a=3")
+		close(goOn)
+		for i, wait := range waits {
+			if id, err := wait(); !errors.Is(err, result) || (err == nil && id != idAt(i+1)) {
+				t.Errorf("flush %d returned %v, %v, want %v", i+1, id, err, result)
+			}
+		}
+		if result == nil {
+			if got, want := describe(t, open(t, mem.CrashClone(vfs.CrashCloneCfg{}))), fmt.Sprint(idAt(2), " a=2"); got != want {
+				t.Errorf("got %q after a power cut, want %q", got, want)
+			}
+		}
+		if err := s.Close(); !errors.Is(err, result) {
+			t.Errorf("Close returned %v, want %v", err, result)
+		}
+	}
+}
+
 func TestChanged(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	closed := func(c <-chan struct{}) bool {
@@ -281,9 +335,10 @@ func TestClose(t *testing.T) {
 
 	_, readErr := contents(s)
 	_, syncErr := s.Sync()
+	_, flushErr := s.StartFlush()
 	_, snapshotErr := s.Snapshot()
 	_, writeErr := source.WriteTo(io.Discard)
-	for i, err := range []error{readErr, syncErr, snapshotErr, writeErr, s.Update(idAt(2), nil), s.Restore(bytes.NewReader(state)), s.Close()} {
+	for i, err := range []error{readErr, syncErr, flushErr, snapshotErr, writeErr, s.Update(idAt(2), nil), s.Restore(bytes.NewReader(state)), s.Close()} {
 		if err != ErrClosed {
 			t.Errorf("call %d returned %v, want %v", i, err, ErrClosed)
 		}
