@@ -67,7 +67,7 @@ func (m diskMachine) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l}
 // Snapshot starts a flush of the database. The library applies nothing during this call, so the wait
 // belongs in Persist.
 func (m diskMachine) Snapshot() (raft.FSMSnapshot, error) {
-	wait, err := m.db.BeginFlush()
+	wait, err := m.db.StartSync()
 	return flush(wait), err
 }
 

@@ -93,19 +93,6 @@ func (db *DB) CommitTo(results []engine.Result) error {
 	return err
 }
 
-// BeginFlush begins to make the committed batches durable. Any goroutine may wait for the end, while
-// further batches are committed. An event log that can't flush in the background does it in this call.
-func (db *DB) BeginFlush() (wait func() (engine.LogID, error), err error) {
-	type background interface {
-		StartSync() (func() (engine.LogID, error), error)
-	}
-	if log, ok := any(db.Log).(background); ok {
-		return log.StartSync()
-	}
-	durable, err := db.Sync()
-	return func() (engine.LogID, error) { return durable, nil }, err
-}
-
 // Close checks that the database holds exactly the writes that were added, and closes it. It also
 // returns the first error of a commit.
 func (db *DB) Close() error { return errors.Join(db.failed, db.verify(), db.Log.Close()) }
