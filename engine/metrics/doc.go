@@ -13,8 +13,9 @@
 // peer_id, and disappear when it loses the leadership.
 //
 // Each collection asks the node's loop for one consistent copy of [engine.Metrics] and waits at most a second. If the
-// node doesn't answer or has stopped, millrace_node_running is 0 and most other series are missing. Events and free
-// space don't depend on the loop. A collection waits at most another second for the free space, and leaves it out while the disk hangs.
+// node doesn't answer or has stopped, millrace_node_running is 0 and most other series are missing. Events, free space and
+// the scheduler's latency don't depend on the loop. A collection waits at most another second for the free space, and
+// leaves it out while the disk hangs.
 //
 // # Hosts with many groups
 //
@@ -46,6 +47,8 @@
 //     copy of a data directory. These events happen right after a start, so increase() on millrace_events_total misses them.
 //   - millrace_disk_waiting_seconds: how long writes have waited for a disk that syncs nothing.
 //     millrace_disk_sync_seconds: how long syncs take normally.
+//   - millrace_scheduler_latency_seconds: how long goroutines wait for a processor. Waits above 10 ms mean that all
+//     processors compute, which delays each write several times. All nodes of a process show the same values.
 //   - millrace_peer_lag_entries and millrace_peer_silent_seconds: peers that lag behind, and peers that don't
 //     answer.
 //   - millrace_unapplied_entries and millrace_apply_waiting_seconds: whether the state machine keeps up.
@@ -61,5 +64,6 @@
 //
 // Only programs that import this package depend on github.com/prometheus/client_golang.
 //
-// Reading order: collector.go; series.go, the exported series; vitals.go, those that need no loop; host.go and busiest.go, the same for hosts.
+// Reading order: collector.go; series.go, the exported series; vitals.go, those that need no loop, with scheduler.go;
+// host.go and busiest.go, the same for hosts.
 package metrics

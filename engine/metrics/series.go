@@ -221,6 +221,7 @@ type shownProcess struct {
 	free      *prometheus.Desc
 	troubles  *prometheus.Desc
 	build     *prometheus.Desc
+	scheduler *prometheus.Desc
 }
 
 func newShownProcess(desc describer) shownProcess {
@@ -233,6 +234,8 @@ func newShownProcess(desc describer) shownProcess {
 		free:     desc("disk_free_bytes", "Free space on the volume of the log, and on that of the snapshots.", "volume"),
 		troubles: desc("network_troubles_total", "Packets and connections that the transport has dropped, refused or closed, by cause.", "cause"),
 		build:    desc("build_info", "1, with the version of the engine as a label.", "version"),
+		scheduler: desc("scheduler_latency_seconds",
+			"Time that goroutines of the whole process waited for one of Go's processors. One in eight waits is measured."),
 	}
 }
 
@@ -291,6 +294,7 @@ func (s *shownProcess) describe(to chan<- *prometheus.Desc) {
 	to <- s.free
 	to <- s.troubles
 	to <- s.build
+	to <- s.scheduler
 }
 
 func (s *shown) describe(to chan<- *prometheus.Desc) {

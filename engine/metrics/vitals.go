@@ -31,6 +31,7 @@ func (v *vitals) collect(to chan<- prometheus.Metric, shown *shownProcess) {
 		return
 	}
 	to <- prometheus.MustNewConstMetric(shown.started, prometheus.GaugeValue, unixSeconds(v.started))
+	to <- schedulerLatency(shown.scheduler)
 	for kind, total := range v.source.EventTotals() {
 		to <- prometheus.MustNewConstMetric(shown.event, prometheus.CounterValue, float64(total.Count), kind.String())
 		if !total.Latest.IsZero() {
