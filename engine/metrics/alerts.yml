@@ -123,12 +123,15 @@ groups:
           summary: "One sync in a hundred takes longer than 100 ms, and so do the writes that wait for it."
           action: "Check the disk and what else uses it."
       - alert: MillraceProcessorsBusy
-        # Few goroutines are woken while all processors compute, so a lower quantile would miss bursts that take half of the time.
-        expr: histogram_quantile(0.999, sum by (namespace, cluster_id, node_id, le) (rate(millrace_scheduler_latency_seconds_bucket[5m]))) > 0.01
+        # This counts long waits. Few goroutines are woken while all processors compute, so even the 99.9th percentile can miss
+        # bursts that take half of the time.
+        expr: |
+          rate(millrace_scheduler_latency_seconds_bucket{le="+Inf"}[5m])
+          - ignoring (le) rate(millrace_scheduler_latency_seconds_bucket{le="0.01"}[5m]) > 1
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "Goroutines in the process of node {{ $labels.node_id }} wait more than 10 ms for a processor. A write can wait several times."
+          summary: "Goroutines in the process of node {{ $labels.node_id }} often wait more than 10 ms for a processor. A write can wait several times."
           action: "See #busy-processors."
       - alert: MillraceStateMachineSlow
         expr: millrace_apply_waiting_seconds > 2

@@ -393,10 +393,10 @@ tests:
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.05"}', values: 0+50x20}
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.5"}', values: 0+100x20}
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="+Inf"}', values: 0+100x20}
-      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.005"}', values: 0+9960x20}
-      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.01"}', values: 0+9970x20}
-      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.025"}', values: 0+10000x20}
-      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="+Inf"}', values: 0+10000x20}
+      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.005"}', values: 0+999700x20}
+      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.01"}', values: 0+999760x20}
+      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.025"}', values: 0+1000000x20}
+      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="+Inf"}', values: 0+1000000x20}
       - {series: 'millrace_apply_waiting_seconds{job="j", instance="a", cluster_id="c"}', values: 3x20}
       - {series: 'millrace_unapplied_bytes{job="j", instance="a", cluster_id="c"}', values: 90x20}
       - {series: 'millrace_unapplied_limit_bytes{job="j", instance="a", cluster_id="c"}', values: 100x20}
@@ -431,8 +431,8 @@ tests:
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.05"}', values: 0+100x20}
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.5"}', values: 0+100x20}
       - {series: 'millrace_disk_sync_seconds_bucket{job="j", instance="a", cluster_id="c", le="+Inf"}', values: 0+100x20}
-      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.005"}', values: 0+9950x20}
-      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.01"}', values: 0+9995x20}
+      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.005"}', values: 0+9000x20}
+      - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.01"}', values: 0+9970x20}
       - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="0.025"}', values: 0+10000x20}
       - {series: 'millrace_scheduler_latency_seconds_bucket{job="j", instance="a", cluster_id="c", le="+Inf"}', values: 0+10000x20}
       - {series: 'millrace_apply_waiting_seconds{job="j", instance="a", cluster_id="c"}', values: 1x20}
