@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"sync"
 	"time"
 
@@ -103,7 +104,7 @@ func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 		Send: func(packets []codec.Packet) { l.transport.Send(codec.LaneSnapshot, packets) },
 		// Goroutine: writes, verifies or removes a snapshot; awaited by Close.
 		Run:  jobs.Go,
-		Post: l.box.RunInRound, Sleep: sleepFor,
+		Post: l.box.RunInRound, Sleep: (&sleeper{yield: runtime.Gosched}).sleep,
 		Drive: func(step func() (time.Duration, bool)) shipment.Running {
 			// Goroutine: sends a snapshot to one peer; ends with the transfer, or when it is stopped.
 			running := shipment.Go(step)
@@ -115,15 +116,46 @@ func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 	}
 }
 
-// sleepFor implements [snapshots.Env].Sleep.
-func sleepFor(ctx context.Context, d time.Duration) error {
+const (
+	// snapshotTurn is how long the writer of a snapshot runs before it lets other goroutines run.
+	// Without a rate limit it would keep its processor for Go's whole time slice, 10 to 20 ms.
+	snapshotTurn = 500 * time.Microsecond
+	// snapshotYieldRatio is how many times longer than its next turn a writer may have waited.
+	snapshotYieldRatio = 4
+)
+
+// sleeper implements [snapshots.Env].Sleep.
+//
+// Owner: the goroutine that writes the group's snapshot; there is one at a time.
+type sleeper struct {
+	yield   func()
+	turnEnd time.Time
+}
+
+// giveWay yields if the turn is over.
+func (s *sleeper) giveWay() {
+	began := time.Now()
+	if began.Before(s.turnEnd) {
+		return
+	}
+	s.yield()
+
+	// Beside goroutines that compute, each yield costs a time slice. A longer turn makes up for
+	// that, or the log could fill the disk before the snapshot is complete.
+	now := time.Now()
+	s.turnEnd = now.Add(max(snapshotTurn, now.Sub(began)/snapshotYieldRatio))
+}
+
+func (s *sleeper) sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
+		s.giveWay()
 		return nil
 	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
+		s.turnEnd = time.Now().Add(snapshotTurn)
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
