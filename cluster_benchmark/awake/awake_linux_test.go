@@ -144,3 +144,18 @@ func TestQuota(t *testing.T) {
 		}
 	}
 }
+
+// TestLoopsIgnoreAMemoryLimit: GOMEMLIMIT is meant for the targets. A collection would wait for the loops for ever.
+func TestLoopsIgnoreAMemoryLimit(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	program := exec.Command(os.Args[0], "loops")
+	program.Env = append(os.Environ(), "GOMEMLIMIT=1MiB")
+	loops, err := Start(ctx, program)
+	if err == nil {
+		err = loops.Stop()
+	}
+	if err != nil {
+		t.Error(err)
+	}
+}

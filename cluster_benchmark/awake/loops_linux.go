@@ -2,6 +2,7 @@ package awake
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -24,7 +25,8 @@ func startLoops() error {
 		return fmt.Errorf("sched_getaffinity: %w", err)
 	}
 	// A loop can't be preempted. So the runtime must never stop the world once one runs, and this
-	// goroutine needs a processor of its own.
+	// goroutine needs a processor of its own. GOMEMLIMIT would start collections even without GOGC.
+	debug.SetMemoryLimit(math.MaxInt64)
 	debug.SetGCPercent(-1)
 	runtime.GOMAXPROCS(allowed.Count() + 1)
 	for core := 0; allowed.Count() > 0; core++ {
