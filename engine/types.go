@@ -144,13 +144,14 @@ type (
 	//     the log ID of the last of them, or of a later entry that is durable too. Only then does
 	//     the node purge its log, and no further than the entries before StartSync.
 	//   - wait is called once, on any goroutine, and must return even if no further entry is
-	//     applied. Meanwhile the node calls Apply, Tick, Snapshot and Digest. Sync, StartSync, Restore,
-	//     Adopt and the end of [Raft.Close] wait for it.
+	//     applied. For up to 10 s meanwhile, the node calls Apply, Tick, Snapshot and Digest; after
+	//     that they wait, as they do for Sync. Sync, StartSync, Restore, Adopt and the end of
+	//     [Raft.Close] always wait for it.
 	//   - An error or a panic in either function stops the node with a [StateMachineError].
 	//
-	// The node still calls Sync after Restore and Adopt, and when it closes. A type that wraps a
-	// BackgroundSyncer must forward StartSync; [Open] warns if it hides the method. If the wrapper
-	// has a Sync of its own, its StartSync must make the same data durable.
+	// The node still calls Sync after Restore and Adopt, and when it closes with open sessions. A
+	// type that wraps a BackgroundSyncer must forward StartSync; [Open] warns if it hides the
+	// method. If the wrapper has a Sync of its own, its StartSync must make the same data durable.
 	BackgroundSyncer = pipeline.BackgroundSyncer
 
 	// Adopter is an [OnDisk] state machine that can load the state of another cluster, which

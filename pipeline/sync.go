@@ -97,6 +97,16 @@ func (a *Applier) StartSync(fn func(c CapturedShare, wait func() error, err erro
 	}})
 }
 
+// AwaitSync makes the entries that are pushed from now on wait for a sync of [Applier.StartSync].
+func (a *Applier) AwaitSync() {
+	a.put(applyItem{turn: func(failure error) error {
+		if failure != nil {
+			return nil
+		}
+		return a.syncing.wait()
+	}})
+}
+
 func (a *Applier) startSync(sm BackgroundSyncer) error {
 	if err := a.syncing.wait(); err != nil {
 		return err

@@ -29,6 +29,10 @@ const (
 // writerSleepMax is how long a writer may fail to notice that the log has got ahead of it.
 const writerSleepMax = 50 * time.Millisecond
 
+// backgroundSyncMax is how long entries are applied beside a sync. A sync that hangs blocks all further
+// snapshots, so it must then stall the state machine, which makes a leader step down.
+const backgroundSyncMax = 10 * time.Second
+
 // taking takes snapshots one at a time: by policy, for callers, and for peers. Requests that come while one is written
 // are checked again when it is done, so none is lost.
 //
@@ -55,6 +59,8 @@ type take struct {
 	ticket *slots.Ticket
 	began  consensus.Instant
 	draft  *draft // nil until its file exists, and without the state
+	// overdue is set once the applier waits for its sync; see backgroundSyncMax.
+	overdue bool
 
 	written atomic.Int64 // bytes of the state so far
 	due     atomic.Int64 // see [Group.dueBytes]
@@ -85,6 +91,10 @@ func (g *Group) Ask(full bool, done func(snapshot.Info, error)) {
 
 func (g *Group) takeRound() {
 	t := &g.take
+	if run := t.running; run != nil && !run.full && !run.overdue && g.member.Now() >= run.began.Add(backgroundSyncMax) {
+		run.overdue = true
+		g.applier.AwaitSync()
+	}
 	if t.running != nil || g.savingPast {
 		return
 	}
