@@ -289,7 +289,9 @@ func (s *run) keeps(entry codec.LogID, although string) {
 		}
 		return s.settled()
 	})
-	if s.abandoned != LimitNone || s.lifts > lifts {
+	// A learner with files of an earlier cluster may be the one that gives the entry back. The simulator
+	// can't follow its leadership, which says nothing of the cluster.
+	if (s.abandoned != LimitNone && s.abandoned != LimitStrayLeader) || s.lifts > lifts {
 		s.violate("the cluster does not recover after entry %v was lost; %s%s", entry, although, s.describeNodes())
 	}
 }
