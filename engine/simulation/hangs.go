@@ -61,6 +61,10 @@ func (s *run) answers(end int64, able func(*node) bool) {
 		return l != nil && able(l)
 	}
 	s.loop(func() bool { return s.now > end || leads() })
+	// A leader may have hidden that restored nodes wait for a lost voter, and so elect nobody.
+	if s.failure == nil && !leads() && s.liftFloors() {
+		s.runUntil(leads)
+	}
 	if s.failure == nil && !leads() {
 		s.violate("no node that can answer becomes leader, although there is one%s", s.describeNodes())
 		return

@@ -322,6 +322,7 @@ func (n *node) copyNewestSnapshot(st *codec.LogState) (given snapshot.Info) {
 		}
 		return snapshot.Info{}
 	}
+	info.Past = codec.Past{} // the file has no digest, so this node has yet to store one
 	return info
 }
 

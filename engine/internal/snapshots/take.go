@@ -361,10 +361,15 @@ func (g *Group) takeEnded(run *take, info snapshot.Info, err error) {
 	}
 	g.failed++
 	g.failure = err
-	t.backoff = min(max(2*t.backoff, consensus.Instant(takeRetryMin)), consensus.Instant(takeRetryMax))
+	first := t.backoff == 0
+	// Callers need not wait for the retry. If their attempts counted, a few in a row would keep a
+	// peer waiting for minutes after the disk has room again.
+	if run.began >= t.retry {
+		t.backoff = min(max(2*t.backoff, consensus.Instant(takeRetryMin)), consensus.Instant(takeRetryMax))
+	}
 	t.retry = g.member.Now() + max(t.backoff, 8*(g.member.Now()-run.began)) // it may have written for hours
 	why := []any{"index", run.at, "error", err}
-	if first := t.backoff == consensus.Instant(takeRetryMin); first {
+	if first {
 		why = append(why, StackOf(err)...)
 	}
 	g.log.Warn("taking a snapshot failed and will be retried; the log grows until then", why...)
