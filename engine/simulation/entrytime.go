@@ -54,6 +54,7 @@ type entryTimes struct {
 
 // nodeTime is the part of [entryTimes] for one life of a node.
 type nodeTime struct {
+	asked     bool  // it has the setting EntryTime
 	offset    int64 // of its wall clock
 	everWrote bool  // it has written a time
 
@@ -103,7 +104,8 @@ func (n *node) beginTime() (entryTime bool) {
 		t.awaited, t.resumed = true, s.restores
 	}
 	uniform := s.trial != nil || mix(s.seed, 0x71f)%2 == 0
-	return s.shape.tick > 0 && (uniform || n.lot(3)%2 == 0)
+	own.asked = s.shape.tick > 0 && (uniform || n.lot(3)%2 == 0)
+	return own.asked
 }
 
 // timeOfDay returns the true time, in milliseconds since 1970.
@@ -128,7 +130,7 @@ func (t *entryTimes) leadership(n *node, leader codec.LeaderID) *nodeTime {
 	own := t.nodes[n.id]
 	if own.leader != leader {
 		*own = nodeTime{
-			offset: own.offset, everWrote: own.everWrote,
+			asked: own.asked, offset: own.offset, everWrote: own.everWrote,
 			leader: leader, electedAt: n.now, inherited: int64(n.applier.Time()),
 			roundAt: n.now, doubtsFrom: n.now,
 		}
@@ -185,7 +187,9 @@ func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 		}
 	}
 	fresh := own.wrote && n.now <= own.timeAt.Add(time.Millisecond)
-	if !fresh && slices.ContainsFunc(k.times.firsts, n.ghost.mem.holds) {
+	// docs/time.md names this limit: without the setting, only its lost snapshot could tell the leader of the time.
+	cantKnow := !own.asked && n.applier.Time() == 0 && n.appliedTo() < n.status.Purged.Index
+	if !fresh && !cantKnow && slices.ContainsFunc(k.times.firsts, n.ghost.mem.holds) {
 		k.s.violate("node %d proposes %v with an old time: its log has a time, and it has not just written one", n.id, meta.LastID())
 	}
 }

@@ -106,9 +106,13 @@ func (t *entryTimes) refresh() {
 	if t.vote != r.status.Vote {
 		t.vote, t.due, t.freshTo, t.tickAt, t.returned = r.status.Vote, true, 0, r.now, nil
 		t.unread = min(max(t.unread, r.status.Snapshot.Index), r.status.LastLog.Index)
-		// If the snapshot of the purged entries is lost, this leader would take the log for one without
-		// a time. It could not apply a proposal before it has a state either.
-		t.unread = max(t.unread, r.status.Purged.Index)
+		if r.cfg.EntryTime {
+			// If the snapshot of the purged entries is lost, this leader would take the log for one
+			// without a time, and write its own clock's. A leader without the setting writes no time
+			// until it has applied one, so its entries keep the log's last time. It does not wait,
+			// since that would also delay the programs that use no times.
+			t.unread = max(t.unread, r.status.Purged.Index)
+		}
 		t.beginLeadership()
 	}
 	t.awaitLog()
