@@ -170,3 +170,20 @@ func TestStrangerIsNotToldOfARemoval(t *testing.T) {
 		}
 	}
 }
+
+// TestStateStaysWithTheVotersOfALeaderThatLeaves: otherwise such a leader sends no base to a voter that
+// lacks purged entries, and waits for ever if it needs that voter to commit its removal.
+func TestStateStaysWithTheVotersOfALeaderThatLeaves(t *testing.T) {
+	g, leader, _ := led(t, 3)
+	g.pass(2 * timeout)
+	leader.mail.Asks = []Ask{Change{Caller: &answers{}, Edit: func(now *codec.Membership) (Wanted, error) {
+		next := now.Clone()
+		next.Nodes = slices.DeleteFunc(next.Nodes, func(n codec.Node) bool { return n.ID == leader.id })
+		next.Configs = []codec.VoterConfig{codec.MajorityConfig(idsOf(next.Nodes)...)}
+		return Wanted{Membership: next}, nil
+	}}}
+	leader.round()
+	if m := leader.core.Membership(); m.Stays(leader.id) || !leader.core.StateStays() {
+		t.Errorf("under %v, StateStays returns %v, want true for a leader that leaves", m.Configs, leader.core.StateStays())
+	}
+}

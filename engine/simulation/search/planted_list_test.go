@@ -62,7 +62,7 @@ var foundIn = []bugList{
 var outOfReach = []bugList{
 	{"It has no state machine that is slow, hangs, or keeps its state on disk.", `
 		apply_behind_campaigns apply_behind_preferred apply_behind_resumes apply_not_told
-		apply_stall_ignored ondisk_leaving_leader_sends_no_base`},
+		apply_stall_ignored`},
 	{"The bug costs only time, memory or disk space, which it does not measure.", `
 		disk_not_checked idle_to_commit idle_to_own_flush kept_for_slow_peer
 		transfer_before_backlog transfer_incomplete transfer_stops_proposals window_ignored`},
