@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/host"
@@ -76,21 +77,30 @@ func (c *Config) claim(log codec.Incarnation) {
 }
 
 // claimUnlessInDoubt claims the snapshots before any member has checked them. An empty log must not
-// claim those that it finds: with its own name in the claim, it would pass [Config.checkClaim] later.
+// claim those of another: with its own name in the claim, it would pass [Config.checkClaim] later.
 func (s *Storage) claimUnlessInDoubt() {
 	c := &s.cfg
 	if c.SnapshotDir == "" || !c.hasLogFiles() {
 		return
 	}
-	logged, _ := host.Groups(s.log)
-	if len(logged) == 0 {
-		data, err := c.files().Read()
-		if err != nil || len(data.SnapshotGroups()) > 0 {
-			return
-		}
+	if logged, _ := host.Groups(s.log); len(logged) > 0 || c.hasOnlyImports() {
+		c.claim(s.log.Incarnation())
 	}
-	c.claim(s.log.Incarnation())
 }
+
+// hasOnlyImports reports whether all snapshots, if there are any, are imported states, which belong to no log yet.
+func (c *Config) hasOnlyImports() bool {
+	data, err := c.files().Read()
+	if err != nil {
+		return false
+	}
+	groups := data.SnapshotGroups()
+	bases, err := c.newestSnapshots(groups)
+	return err == nil && len(bases) == len(groups) && !slices.ContainsFunc(bases, func(b codec.LogBase) bool { return !isImport(b.ID) })
+}
+
+// isImport reports whether a snapshot's last entry is that of an import, which no leader has proposed.
+func isImport(id codec.LogID) bool { return id.Leader.Term == 0 || peers.IsImport(id) }
 
 // Started is called once the member has accepted its snapshots, whose directory it has locked. If
 // it is the only one, that settles to which log they belong.
@@ -109,7 +119,7 @@ func (c *Config) newestSnapshots(groups []codec.GroupID) (bases []codec.LogBase,
 	for _, group := range groups {
 		store, err := snapshot.Open(snapshot.Config{
 			FS: place.FS, Dir: filepath.Join(place.Dir, fmt.Sprint(group)), Cluster: c.WAL.ClusterID, Group: group,
-			SettledLater: true, // so that it deletes no snapshot
+			Logger: c.SnapshotLogger, SettledLater: true, // so that it deletes no snapshot
 		})
 		if err != nil {
 			return nil, err
@@ -127,11 +137,11 @@ func (c *Config) newestSnapshots(groups []codec.GroupID) (bases []codec.LogBase,
 }
 
 // foreignSnapshot returns nil if a snapshot's membership may include a node with this log, or if the
-// snapshot is that of an import, which no leader has proposed.
+// snapshot is that of an import.
 func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation) error {
 	member, isMember := base.Membership.Membership.Node(id)
 	switch {
-	case base.ID.Leader.Term == 0, peers.IsImport(base.ID):
+	case isImport(base.ID):
 		return nil
 	case !isMember:
 		return wal.ErrNoLog
