@@ -52,7 +52,11 @@ func TestEachGroupHasItsTime(t *testing.T) {
 		if _, err := r.Propose(t.Context(), []byte("x")); err != nil {
 			t.Fatal(err)
 		}
-		if at := <-sm.times; every < 0 && !at.IsZero() || every > 0 && (at.Before(began) || at.After(time.Now())) {
+		// The entry time passes at least at half speed, counted from the start of a round. If the leader
+		// loses its processor before it reads the clock, the next time is ahead by up to half of that delay.
+		at := <-sm.times
+		latest := time.Now().Add(time.Since(began) / 2)
+		if every < 0 && !at.IsZero() || every > 0 && (at.Before(began) || at.After(latest)) {
 			t.Errorf("group %d, which asked for %v: an entry since %v has time %v", group, every, began, at)
 		}
 		if every == 10*time.Millisecond {
