@@ -79,11 +79,23 @@ func (o *output) find(pattern string) (found []string) {
 // sum adds the numbers that the pattern's group matches. A fault that is only named as not tried has none, and counts as 0.
 func (o *output) sum(pattern string) (total float64) {
 	for _, found := range o.find(pattern) {
-		n, err := strconv.ParseFloat(cmp.Or(strings.ReplaceAll(found, ",", ""), "0"), 64)
-		o.missing = errors.Join(o.missing, err)
-		total += n
+		total += o.decimal(found)
 	}
 	return total
+}
+
+// last returns the last number that the pattern's group matches, for running totals.
+func (o *output) last(pattern string) (n float64) {
+	for _, found := range o.find(pattern) {
+		n = o.decimal(found)
+	}
+	return n
+}
+
+func (o *output) decimal(text string) float64 {
+	n, err := strconv.ParseFloat(cmp.Or(strings.ReplaceAll(text, ",", ""), "0"), 64)
+	o.missing = errors.Join(o.missing, err)
+	return n
 }
 
 func (o *output) count(pattern string) string { return setting.Count(o.sum(pattern)) }
@@ -94,8 +106,9 @@ func (o *output) tests() string { return setting.Plural(len(o.find(`(?m)^--- (PA
 // older copy.
 
 func simulated(o *output) []string {
-	return []string{o.count(`(\d+) seeds, 0 failed`) + " seeds", hours(o.sum(`([\d.]+) virtual hours`)) + " simulated", o.count(`(\d+) entries committed`),
-		o.count(`(\d+) acknowledged`), o.count(` (?:kill|power-cut|all-down) (\d+)`), o.count(` (?:reversion|set-back) (\d+)`)}
+	return []string{setting.Count(o.last(`(\d+) seeds, 0 failed`)) + " seeds", hours(o.last(`([\d.]+) virtual hours`)) + " simulated",
+		setting.Count(o.last(`(\d+) entries committed`)), setting.Count(o.last(`(\d+) acknowledged`)),
+		o.count(` (?:kill|power-cut|all-down) (\d+)`), o.count(` (?:reversion|set-back) (\d+)`)}
 }
 
 func cutLogs(o *output) []string {
