@@ -79,7 +79,7 @@ func (o *output) find(pattern string) (found []string) {
 // sum adds the numbers that the pattern's group matches. A fault that is only named as not tried has none, and counts as 0.
 func (o *output) sum(pattern string) (total float64) {
 	for _, found := range o.find(pattern) {
-		total += o.decimal(found)
+		total += o.number(found)
 	}
 	return total
 }
@@ -87,12 +87,12 @@ func (o *output) sum(pattern string) (total float64) {
 // last returns the last number that the pattern's group matches, for running totals.
 func (o *output) last(pattern string) (n float64) {
 	for _, found := range o.find(pattern) {
-		n = o.decimal(found)
+		n = o.number(found)
 	}
 	return n
 }
 
-func (o *output) decimal(text string) float64 {
+func (o *output) number(text string) float64 {
 	n, err := strconv.ParseFloat(cmp.Or(strings.ReplaceAll(text, ",", ""), "0"), 64)
 	o.missing = errors.Join(o.missing, err)
 	return n

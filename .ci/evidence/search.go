@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -29,12 +28,6 @@ func (o *output) rows(pattern *regexp.Regexp) (rows [][]string) {
 	}
 	slices.SortStableFunc(rows, func(a, b []string) int { return strings.Compare(a[0], b[0]) })
 	return slices.CompactFunc(rows, func(a, b []string) bool { return a[0] == b[0] })
-}
-
-func (o *output) number(text string) float64 {
-	n, err := strconv.ParseFloat(text, 64)
-	o.missing = errors.Join(o.missing, err)
-	return n
 }
 
 // scenarios returns the section on the scenarios that the search has completed.
