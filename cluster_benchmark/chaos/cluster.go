@@ -258,7 +258,12 @@ func (f *cluster) config(n int) (nodeConfig, error) {
 	return c, nil
 }
 
+// start starts a process for the node on a host. The previous one must have ended.
 func (f *cluster) start(n int) error {
+	// The end of the connection to the previous process may never arrive: Wine sometimes keeps a
+	// socket of a killed process open. Calls would go on to wait there, and never reach the new one.
+	f.host(n).close()
+
 	c, err := f.config(n)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/internal/testenv"
 )
@@ -52,6 +53,25 @@ func TestRefusedNodeIsReplaced(t *testing.T) {
 	if s.host(2).node() != 2+idsPerHost || s.host(3).node() != 3 || len(s.wrong.Faults) > 0 {
 		t.Errorf("nodes %d and %d, wrong is %v", s.host(2).node(), s.host(3).node(), s.wrong)
 	}
+}
+
+// TestConnectionThatOutlivesItsProcess uses a connection to another node as one that a kill leaves open.
+func TestConnectionThatOutlivesItsProcess(t *testing.T) {
+	t.Parallel()
+	s := plainly(t)
+	must(t, s.form(t.Context()))
+	must(t, s.recover(t.Context()))
+	must(t, s.kill(2))
+	s.host(2).close()
+	leftover, err := member.Dial(t.Context(), s.host(1).address, member.Options{})
+	must(t, err)
+	s.host(2).client = leftover
+
+	must(t, s.start(2))
+	if leftover.Open() {
+		t.Fatal("calls for the new process still use the connection to the old one")
+	}
+	must(t, s.recover(t.Context()))
 }
 
 // TestDocumentedImport: a cluster that is made as the engine's documentation says serves on all nodes.
