@@ -90,7 +90,11 @@ wine_tests() {
 
 wine_programs() {
     wine_ready "programs under Wine" || return 0
-    .ci/in-wine .ci/windows-programs
+    if ensure pkill procps; then
+        .ci/in-wine .ci/windows-programs
+    else
+        left_out "programs under Wine (no procps)"
+    fi
 }
 
 # as_386 and as_arm64 run short tests of the packages that lay out bytes.
