@@ -1,9 +1,20 @@
 package writes
 
 import (
+	"os"
+	"runtime/debug"
 	"testing"
 
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-func TestMain(m *testing.M) { testbed.Main(m) }
+// memoryLimit is twice the largest heap of these tests. Test processes let the heap grow fivefold
+// between collections, which would take over 4 GB here, more than a 32-bit process has.
+const memoryLimit = 1500 << 20
+
+func TestMain(m *testing.M) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(memoryLimit)
+	}
+	testbed.Main(m)
+}
