@@ -96,11 +96,12 @@ func (c *Config) hasOnlyImports() bool {
 	}
 	groups := data.SnapshotGroups()
 	bases, err := c.newestSnapshots(groups)
-	return err == nil && len(bases) == len(groups) && !slices.ContainsFunc(bases, func(b codec.LogBase) bool { return !isImport(b.ID) })
+	return err == nil && len(bases) == len(groups) && !slices.ContainsFunc(bases, func(b codec.LogBase) bool { return !isLeaderless(b.ID) })
 }
 
-// isImport reports whether a snapshot's last entry is that of an import, which no leader has proposed.
-func isImport(id codec.LogID) bool { return id.Leader.Term == 0 || peers.IsImport(id) }
+// isLeaderless reports whether no leader has proposed a snapshot's last entry. That is true of a
+// first membership, and of the entry that stands for an import.
+func isLeaderless(id codec.LogID) bool { return id.Leader.Term == 0 || peers.IsImport(id) }
 
 // Started is called once the member has accepted its snapshots, whose directory it has locked. If
 // it is the only one, that settles to which log they belong.
@@ -141,7 +142,7 @@ func (c *Config) newestSnapshots(groups []codec.GroupID) (bases []codec.LogBase,
 func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation) error {
 	member, isMember := base.Membership.Membership.Node(id)
 	switch {
-	case isImport(base.ID):
+	case isLeaderless(base.ID):
 		return nil
 	case !isMember:
 		return wal.ErrNoLog
