@@ -13,6 +13,7 @@ import (
 var firstOfLevels = []string{
 	"f2e63b2a4451afb0a6fd2cc14950f7c8b883da1c",
 	"7310e123d97510630e1d26e0a68160be68d9cbff",
+	"5f002f6d26b2cc7a42540b0fca87419175b7248c",
 }
 
 // commits returns the commits that a value of -upgrade.from stands for.
@@ -47,6 +48,8 @@ func sample(all []string, turn int) (chosen []string) {
 func TestSample(t *testing.T) {
 	all := release.List(t, "../..")
 	always := append([]string{all[0], all[len(all)-1]}, firstOfLevels...)
+	slices.Sort(always)
+	always = slices.Compact(always) // the newest release may be the first of its level
 	seen := map[string]bool{}
 	for turn := range all {
 		chosen := sample(all, turn)
