@@ -5,21 +5,19 @@
 go_test() { go test -C "$1" -vet=off -timeout 20m . "${@:2}"; }
 
 # long FOLDER runs the long form of a package's tests.
-long() {
-    local parts=()
-    if [ "$1" = wal ] && [ -z "$everything" ]; then # two of its crash tests take too long
-        parts=(-parts 5 -part $((commit % 5)))
-    fi
-    MILLRACE_LONG=1 go_test "$1" ${parts[@]+"${parts[@]}"}
-}
+long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }
+
+many_histories() { go_test engine/tests/histories -timeout 1h -run '^TestHistories$' -histories.seeds 2000; }
+
+all_sites() { go_test engine/tests/sites -timeout 1h -run '^TestBelowCapacity$' -sites.all; }
 
 race() {
     local compiler
     compiler=$(go env CC)
-    if [ "$(go env CGO_ENABLED)" = 1 ] && have "${compiler%% *}"; then
+    if ensure "${compiler%% *}" build-essential && [ "$(go env CGO_ENABLED)" = 1 ]; then
         go_test "$1" -race -short
     else
-        left_out "the race detector (no cgo or C compiler)"
+        left_out "race $1 (no cgo or C compiler)"
     fi
 }
 
@@ -148,7 +146,7 @@ upgrades() {
     fi
 }
 
-# scenes compares what programs see with the newest release and with the present code.
+# scenes compares what programs see with released versions and with the present code.
 scenes() {
     if git cat-file -e "$(grep -v '^#' .ci/released | tail -n 1)^{commit}" 2>/dev/null; then
         go_test internal/scenes -scenes.base released
@@ -165,9 +163,28 @@ invariants() {
     go_test engine/internal/replica -tags invariants
 }
 
-planted() { go_test engine/simulation -run Planted -planted "$1"; }
+# planted checks that the simulator finds its planted bugs. All of them take over half an hour.
+planted() {
+    if [ "$everything" ]; then
+        go_test engine/simulation -timeout 3h -run Planted -planted all -plantedseeds 4000
+    else
+        go_test engine/simulation -run Planted -planted few
+    fi
+}
 
-chaos() { ./bench.sh chaos --groups "$1" --duration 1m --out "$work/chaos-$1"; }
+# chaos GROUPS leases|default injects faults. The seed comes from the commit, so that a second run
+# chooses the same faults. An even seed turns on lease reads, and an odd one tests fast failover.
+chaos() {
+    local seed=$((commit * 2))
+    [ "$2" = leases ] || seed=$((seed + 1))
+    ./bench.sh chaos --groups "$1" --seed "$seed" --duration 1m --out "$scratch/chaos"
+}
+
+workflows() {
+    local actionlint
+    actionlint=$(tool actionlint)
+    "$actionlint" .github/workflows/*
+}
 
 suite_builds() { go_test cluster_benchmark -run 'Binary|Versus|BrokenBuild' -builds; }
 

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # .ci/run sets $everything and the limits in seconds
+# shellcheck shell=bash
 # Runs steps, in the foreground and in the background, and writes the closing line. Sourced by .ci/run.
 
 work=$(mktemp -d)
@@ -8,14 +8,12 @@ counts="no tests run"
 complete=""
 background="" # the process group of the background steps
 
-# These two record what the closing line has to admit. They use files, since background steps run in
-# another process. left_out is for a check that does not run here, postpone for one without time.
+# left_out records a check that this machine can't run, for the closing line. It uses a file, since
+# background steps run in another process.
 left_out() {
     echo "left out: $1"
     echo "$1" >>"$work/left_out"
 }
-
-postpone() { echo "$1" >>"$work/postponed"; }
 
 # listed LABEL FILE prints the lines of a file as a part of the closing line, if there are any.
 listed() {
@@ -34,10 +32,7 @@ finish() {
     if [ "$complete" ]; then
         outcome="passed after ${SECONDS}s"
     fi
-    if [ -s "$work/affected" ]; then
-        postpone "$(grep -c . "$work/affected") checks of code that only uses the change"
-    fi
-    echo "==> $outcome: $counts$(listed "left out" "$work/left_out")$(listed "no time for" "$work/postponed")"
+    echo "==> $outcome: $counts$(listed "left out" "$work/left_out")"
     rm -rf "$work"
 }
 trap finish EXIT
@@ -102,29 +97,12 @@ run_plan() {
 
 # take_checks runs each check that no other worker has taken.
 take_checks() {
-    local number=0 verdict name command
-    while IFS=$'\t' read -r verdict name command && [ ! -e "$work/failed" ]; do
+    local number=0 name command
+    while IFS=$'\t' read -r name command && [ ! -e "$work/failed" ]; do
         number=$((number + 1))
         mkdir "$work/check.$number" 2>/dev/null || continue
-        if is_due "$verdict"; then
-            run_check "$name" "$command" "$work/check.$number"
-        elif [ "$verdict" = touched ]; then
-            postpone "$name"
-        elif [ "$verdict" = affected ]; then
-            echo "$name" >>"$work/affected"
-        fi
+        run_check "$name" "$command" "$work/check.$number"
     done <"$work/plan"
-}
-
-# is_due VERDICT succeeds if such a check may start now.
-is_due() {
-    [ -z "$everything" ] || return 0
-    case $1 in
-    required) ;;
-    touched) [ "$SECONDS" -lt "$touched_seconds_max" ] ;;
-    affected) [ "$SECONDS" -lt "$affected_seconds_max" ] ;;
-    *) false ;;
-    esac
 }
 
 # run_check NAME COMMAND FOLDER prints the output of a check in one piece, and only a line if it has passed.

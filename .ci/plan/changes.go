@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -74,24 +73,5 @@ func (r repository) findBase(given, newestRelease string) (changes, error) {
 	if err == nil && fork != head {
 		return changes{base: fork, origin: "where HEAD left origin/main"}, nil
 	}
-	return r.baseOnMain(newestRelease)
-}
-
-// baseOnMain returns the base of a commit on main. Releases are too rare for that: soon after one, every change would
-// seem to touch everything, and its own checks would have to share the time with all others.
-func (r repository) baseOnMain(newestRelease string) (changes, error) {
-	const day = 24 * 60 * 60
-	committed, err := r.git("log", "-1", "--format=%ct")
-	if err != nil {
-		return changes{}, err
-	}
-	seconds, err := strconv.ParseInt(committed, 10, 64)
-	if err != nil {
-		return changes{}, err
-	}
-	older, err := r.git("rev-list", "-1", "--first-parent", fmt.Sprint("--min-age=", seconds-day), newestRelease+"..HEAD")
-	if older == "" {
-		return changes{base: newestRelease, origin: "the newest release"}, err
-	}
-	return changes{base: older, origin: "which is a day older than HEAD"}, err
+	return changes{base: newestRelease, origin: "the newest release"}, nil
 }

@@ -8,157 +8,172 @@ import (
 	"strings"
 )
 
-// check is a test that is too expensive to run for every change.
+// check is a test that go test ./... does not run.
 type check struct {
 	name string
 	// command is a function of .ci/lib/checks.sh with its arguments.
 	command string
-	// The check gets the first of these verdicts whose watch matches a changed file. Each may be nil.
-	required, touched, affected watch
+	// always is set if every run includes the check.
+	always bool
+	// watched matches the files whose change starts the check. Without it and without always, only
+	// bash .ci/run all runs the check.
+	watched watch
 }
 
-// checks lists all checks. Required ones start in this order.
-func (r repository) checks(changed changes, commit int) ([]check, error) {
-	t, err := r.readTree()
-	if err != nil {
-		return nil, err
-	}
-	planted, err := r.plantedChecks(changed, t.sourcesOf("engine/simulation"))
-	if err != nil {
-		return nil, err
-	}
-	checks := slices.Concat(suiteChecks(), t.moduleChecks(), t.engineChecks(commit), t.platformChecks(), planted)
+func (c check) runsFor(changed changes) bool {
+	return c.always || (c.watched != nil && changed.include(c.watched))
+}
+
+// checks lists all checks, in the order in which they start. Those with long builds come first, so
+// that the workers end together.
+//
+// A wide change starts every check that watches a file, and must still pass within 50 minutes on
+// two cores with cold caches. Measure a check before you give it a watch.
+func (t *tree) checks() []check {
+	checks := slices.Concat(suiteChecks(), t.moduleChecks(), fixedChecks(), t.engineChecks(), platformChecks())
 	for _, folder := range slices.Sorted(maps.Keys(t.packages)) {
 		checks = append(checks, t.packageChecks(folder)...)
 	}
-	return checks, nil
+	return checks
+}
+
+// alwaysRaced lists the packages that every run tests under the race detector: the stages of the
+// hot path, and the histories, which use whole nodes from many goroutines.
+var alwaysRaced = []string{"pipeline", "wal", "netio", "engine/tests/histories"}
+
+// fixedChecks returns the checks of every run.
+func fixedChecks() []check {
+	checks := []check{{name: "fault injection with lease reads", command: "chaos 1 leases", always: true}}
+	for _, folder := range alwaysRaced {
+		checks = append(checks, check{name: "race " + folder, command: "race " + folder, always: true})
+	}
+	return checks
 }
 
 const peersFolder = "cluster_benchmark/peers"
 
-// The parts of the benchmark suite that its checks watch. All of its packages import the engine, so they can't go by
-// imports. go test ./... covers the suite's use of the engine.
+// The parts of the benchmark suite that its checks watch. All of its packages import the engine, so
+// they can't go by imports. go test ./... covers the suite's use of the engine.
 var (
-	rustSources = []string{peersFolder + "/{Cargo.,rustfmt.toml,programs_,harness/,openraft/,raft-rs/}", ".ci/rust"}
-	rustUsers   = []string{"cluster_benchmark/{measure,member,node,relay,result,safety,setting}/", "codec/frame.go"}
-	peersUsers  = []string{"go.mod", peersFolder + "/{cluster.go,futures.go,program.go,standalone.go,events/go.mod,events/state/}", "internal/loopback/",
-		"cluster_benchmark/{child,cleanup,load,measure,member,node,pause,result,safety,setting,target}/",
-		"examples/events/{go.mod,eventlog/,pebblestate/}"}
-	reportSources = []string{"cluster_benchmark/{report,result}/"}
-	buildSources  = []string{"bench.sh", "cluster_benchmark/{main.go,binary_test.go,versus,result/,safety/,measure/}",
-		"pipeline/{pace,apply}.go"}
+	rustSources   = []string{peersFolder + "/{Cargo.,rustfmt.toml,programs_,harness/,openraft/,raft-rs/}", ".ci/rust"}
+	reportSources = []string{"cluster_benchmark/report/"}
+	buildSources  = []string{"bench.sh", "cluster_benchmark/{binary_test.go,versus}"}
 )
 
 func suiteChecks() []check {
 	return []check{
-		{name: "Rust", command: "rust", required: below(rustSources...), affected: below(rustUsers...)},
-		{name: "browser", command: "browser", touched: below(reportSources...)},
-		{name: "suite builds", command: "suite_builds", touched: below(buildSources...)},
+		{name: "Rust", command: "rust", watched: below(rustSources...)},
+		{name: "browser", command: "browser", watched: below(reportSources...)},
+		{name: "suite builds", command: "suite_builds", watched: below(buildSources...)},
 	}
 }
 
 // moduleChecks returns a check for each nested module.
 func (t *tree) moduleChecks() (checks []check) {
 	for _, file := range t.modules {
-		folder := path.Dir(file)
-		c := check{name: "module " + strings.TrimSuffix(file, "/go.mod"), command: "module " + file, required: below(folder + "/")}
-		if strings.HasPrefix(folder, peersFolder) {
-			c.affected = below(peersUsers...)
-		} else {
-			inside := slices.DeleteFunc(slices.Collect(maps.Keys(t.packages)), func(p string) bool { return !c.required(p + "/") })
-			c.required = anyOf(c.required, t.importsOf(inside...))
-			// Some modules build these two programs instead of importing them.
-			c.affected = t.sourcesOf("examples/kv", "engine/millrace")
+		own := below(path.Dir(file) + "/")
+		c := check{name: "module " + strings.TrimSuffix(file, "/go.mod"), command: "module " + file, watched: own}
+		if !strings.HasPrefix(file, peersFolder+"/") { // other libraries take long to build
+			inside := slices.DeleteFunc(slices.Collect(maps.Keys(t.packages)), func(p string) bool { return !own(p + "/") })
+			c.watched = anyOf(own, t.importsOf(inside...))
 		}
 		checks = append(checks, c)
 	}
 	return checks
 }
 
-// sceneSources has the paths that require the scenes, besides the code that they import. A new release changes their base.
-var sceneSources = []string{"{codec,engine,netio,pipeline,wal}/", releasedList}
-
-// engineChecks returns the checks that run the engine in other ways than its tests do.
-func (t *tree) engineChecks(commit int) []check {
-	engine := t.importsOf("cluster_benchmark/upgrade/member")
-	checks := []check{
-		{name: "upgrades", command: "upgrades", required: anyOf(engine, below("cluster_benchmark/upgrade/", "internal/release/"))},
-		{name: "scenes", command: "scenes", required: anyOf(below(sceneSources...), t.sourcesOf("internal/scenes"))},
-		{name: "certified SHA-256", command: "certified_hash", touched: filesOf("wal/snapshot")},
-		{name: "Linux 6.12", command: "older_kernel",
-			touched: anyOf(filesOf("wal"), filesOf("wal/snapshot"), filesOf("wal/vfs"), below("wal/internal/", "internal/loopdisk/", ".ci/on-kernel"))},
-		{name: "invariants", command: "invariants", required: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica")),
-			affected: t.sourcesOf("engine/simulation")},
-	}
-	// One of the two runs is enough for a change of the engine.
-	for i, groups := range []int{1, 4} {
-		c := check{name: fmt.Sprint("fault injection with ", groups, " groups"), command: fmt.Sprint("chaos ", groups)}
-		if c.affected = anyOf(engine, below("cluster_benchmark/chaos/")); i == commit%2 {
-			c.required = c.affected
-		}
-		checks = append(checks, c)
-	}
-	return checks
-}
-
-// The code that differs on Windows, or handles its files, and the scripts that run it under Wine.
+// The paths that start the comparisons with releases, besides the code that those import.
 var (
-	wineSources = []string{"{wal,netio,internal/errno,engine/tests/portable,cluster_benchmark/cleanup}/", ".ci/in-wine",
-		"engine/internal/{repair,snapshots,storage}/"}
-	wineProgramSources = []string{".ci/windows-programs", "engine/millrace/"}
+	sceneSources   = []string{"{codec,engine,netio,pipeline,wal,internal/scenes}/", releasedList}
+	upgradeSources = []string{"{cluster_benchmark/upgrade,internal/release}/", releasedList}
 )
 
-// platformChecks returns the checks that run code for other systems and processors. None is required, so they
-// can't make a run longer than its bounds. Wine has two, since a check must be short to start late.
-func (t *tree) platformChecks() []check {
-	layout := anyOf(filesOf("codec"), filesOf("wal"), filesOf("wal/snapshot"))
+// engineChecks returns the checks that run the engine in other ways than its tests do.
+func (t *tree) engineChecks() []check {
+	engine := t.importsOf("cluster_benchmark/upgrade/member")
 	return []check{
-		{name: "tests under Wine", command: "wine_tests", touched: below(wineSources...)},
-		{name: "programs under Wine", command: "wine_programs", touched: below(slices.Concat(wineSources, wineProgramSources)...),
-			affected: t.importsOf("cluster_benchmark")},
-		{name: "tests as 386", command: "as_386", touched: layout},
-		{name: "tests as arm64", command: "as_arm64", touched: layout},
+		{name: "upgrades", command: "upgrades", watched: anyOf(engine, below(upgradeSources...))},
+		{name: "scenes", command: "scenes", watched: anyOf(t.importsOf("internal/scenes"), below(sceneSources...))},
+		{name: "invariants", command: "invariants", watched: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica"))},
+		{name: "planted bugs", command: "planted", watched: filesOf("engine/simulation")},
+		{name: "fault injection with groups", command: "chaos 4 default", watched: anyOf(engine, below("cluster_benchmark/chaos/"))},
+		{name: "fault injection with groups and lease reads", command: "chaos 4 leases"},
+		{name: "fault injection", command: "chaos 1 default"},
+		{name: "many histories", command: "many_histories"},
+		{name: "all sites", command: "all_sites"},
+		{name: "certified SHA-256", command: "certified_hash"},
+	}
+}
+
+// wineSources has the paths that start the tests under Wine, besides the Go files for Windows.
+var wineSources = []string{".ci/in-wine", "{internal/errno,engine/tests/portable}/"}
+
+func isForWindows(file string) bool {
+	return strings.HasSuffix(file, "_windows.go") || strings.HasSuffix(file, "_windows_test.go")
+}
+
+// platformChecks returns the checks for other systems and processors. Most of them install an
+// emulator or build the standard library again, so few files start them.
+func platformChecks() []check {
+	return []check{
+		{name: "GitHub workflows", command: "workflows", watched: below(".github/")},
+		{name: "tests under Wine", command: "wine_tests", watched: anyOf(isForWindows, below(wineSources...))},
+		{name: "tests as 386", command: "as_386", watched: filesOf("codec")},
+		{name: "programs under Wine", command: "wine_programs"},
+		{name: "tests as arm64", command: "as_arm64"},
+		{name: "Linux 6.12", command: "older_kernel"},
 	}
 }
 
 // withoutGoroutines lists the packages in which the race detector has nothing to find.
 var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensus", "engine/simulation", searchFolder, "cluster_benchmark/report"}
 
+// withPowerCuts lists the packages whose root tests cut the power of real file systems, or fail
+// their syncs. Any change in diskSources starts them.
+var (
+	withPowerCuts = []string{"wal", "wal/snapshot", "engine/crash"}
+	diskSources   = []string{"wal/", "internal/loopdisk/"}
+)
+
 // searchFolder is the package of the search. Its long form tests the packages in searched.
 const searchFolder = "engine/simulation/search"
 
 var searched = []string{"engine/consensus", "engine/internal/identity", "engine/internal/peers", "engine/internal/replica"}
 
+func isSearched(file string) bool {
+	return path.Ext(file) == ".go" && !isTest(file) && slices.Contains(searched, path.Dir(file))
+}
+
 // packageChecks returns the checks of one package.
 func (t *tree) packageChecks(folder string) (checks []check) {
 	p := t.packages[folder]
-	own, imports := filesOf(folder), t.importsOf(folder)
-	if strings.HasPrefix(folder, "engine/tests/") {
-		// These are the tests of the packages that start and close nodes, whose own tests hardly do.
-		own = anyOf(own, filesOf("engine"), below("engine/internal/{host,node,storage}/"))
-	}
 	if len(p.rootTests) > 0 {
-		checks = append(checks, check{name: "root " + folder, required: own, affected: imports,
-			command: fmt.Sprintf("root_tests %s ^(%s)$", folder, strings.Join(p.rootTests, "|"))})
+		root := check{name: "root " + folder, watched: filesOf(folder),
+			command: fmt.Sprintf("root_tests %s ^(%s)$", folder, strings.Join(p.rootTests, "|"))}
+		switch {
+		case slices.Contains(withPowerCuts, folder):
+			root.watched = anyOf(root.watched, below(diskSources...))
+		case strings.HasPrefix(folder, "engine/tests/"):
+			// These test the packages that start and close nodes, whose own tests hardly do.
+			root.watched = anyOf(root.watched, filesOf("engine"), below("engine/internal/{host,node,storage}/"))
+		}
+		checks = append(checks, root)
 	}
 	if p.hasLongForm {
-		long := check{name: "long " + folder, command: "long " + folder, touched: own, affected: imports}
+		long := check{name: "long " + folder, command: "long " + folder}
 		if folder == searchFolder {
-			long.required = func(file string) bool {
-				return path.Ext(file) == ".go" && !isTest(file) && slices.Contains(searched, path.Dir(file))
-			}
+			long.watched = anyOf(isSearched, filesOf(folder))
 		}
 		checks = append(checks, long)
 	}
 	if strings.HasPrefix(folder, peersFolder+"/") {
 		return checks // other libraries, which take long to build
 	}
-	if p.hasTests && !slices.Contains(withoutGoroutines, folder) {
-		checks = append(checks, check{name: "race " + folder, command: "race " + folder, touched: own, affected: imports})
+	if p.hasTests && !slices.Contains(withoutGoroutines, folder) && !slices.Contains(alwaysRaced, folder) {
+		checks = append(checks, check{name: "race " + folder, command: "race " + folder})
 	}
 	if len(p.fuzzers) > 0 {
-		checks = append(checks, check{name: "fuzz " + folder, touched: own, affected: imports,
-			command: fmt.Sprintf("fuzz %s %s", folder, strings.Join(p.fuzzers, " "))})
+		checks = append(checks, check{name: "fuzz " + folder, command: "fuzz " + folder + " " + strings.Join(p.fuzzers, " ")})
 	}
 	return checks
 }

@@ -7,35 +7,42 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 )
 
+// options holds the command's flags.
+type options struct {
+	base string
+	all  bool
+}
+
 func main() {
-	base := flag.String("base", "", "the commit that the change is based on")
+	var o options
+	flag.StringVar(&o.base, "base", "", "the commit that the change is based on")
+	flag.BoolVar(&o.all, "all", false, "list every check, whatever has changed")
 	flag.Parse()
-	if err := run(".", *base, os.Stdout, os.Stderr); err != nil {
+	if err := run(".", o, os.Stdout, os.Stderr); err != nil {
 		fmt.Fprintln(os.Stderr, "plan:", err)
 		os.Exit(1)
 	}
 }
 
 // run writes the plan to out, and a line about the base to log.
-func run(repo repository, base string, out, log io.Writer) error {
-	changed, err := repo.changesSince(base)
+func run(repo repository, o options, out, log io.Writer) error {
+	changed, err := repo.changesSince(o.base)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(log, changed)
 
-	head, _ := repo.git("rev-parse", "HEAD") // outside a repository the number is 0
-	commit, _ := strconv.ParseInt(fmt.Sprintf("%.7s", head), 16, 0)
-	checks, err := repo.checks(changed, int(commit))
+	t, err := repo.readTree()
 	if err != nil {
 		return err
 	}
-	for _, p := range choose(checks, changed, int(commit)) {
-		fmt.Fprintf(out, "%v\t%s\t%s\n", p.verdict, p.name, p.command)
+	for _, c := range t.checks() {
+		if o.all || c.runsFor(changed) {
+			fmt.Fprintf(out, "%s\t%s\n", c.name, c.command)
+		}
 	}
 	return nil
 }

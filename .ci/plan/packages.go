@@ -133,15 +133,6 @@ func (t *tree) importsOf(folders ...string) watch {
 	}
 }
 
-// sourcesOf watches everything that goes into the tests of some packages.
-func (t *tree) sourcesOf(folders ...string) watch {
-	watches := []watch{t.importsOf(folders...)}
-	for _, folder := range folders {
-		watches = append(watches, filesOf(folder))
-	}
-	return anyOf(watches...)
-}
-
 func anyOf(watches ...watch) watch {
 	return func(file string) bool {
 		for _, w := range watches {

@@ -2,100 +2,93 @@ package main
 
 import (
 	"io"
-	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 const rustFile = "cluster_benchmark/peers/harness/a.rs"
 
-// ofCodecTest has the checks that a change of a test in codec starts.
-var ofCodecTest = []string{"touched fuzz codec", "touched tests as 386", "touched tests as arm64"}
-
 func TestChecksFollowTheirFiles(t *testing.T) {
-	ofWAL := []string{"affected fuzz wal", "affected long wal", "affected race wal", "affected root wal"}
-	simulated := []string{"affected invariants", "touched a few planted bugs"}
-	wine := []string{"touched tests under Wine", "touched programs under Wine"}
-	layout := []string{"touched tests as 386", "touched tests as arm64"}
-	ofCodec := slices.Concat(ofWAL, simulated, layout, []string{"required module examples/events"})
 	for name, c := range map[string]struct {
 		file, text string
 		want       []string
 	}{
 		"documentation":       {"examples/events/README.md", "text", nil},
-		"Rust":                {rustFile, "", []string{"required Rust"}},
-		"crates":              {"cluster_benchmark/peers/Cargo.lock", "", []string{"required Rust"}},
-		"a package":           {"wal/new.go", "package wal", slices.Concat(wine, layout, []string{"required root wal", "touched Linux 6.12", "touched fuzz wal", "touched long wal", "touched race wal"})},
-		"test data":           {"codec/testdata/fuzz/FuzzFrame/1", "", ofCodecTest},
-		"an import":           {"codec/new.go", "package codec", slices.Concat(ofCodec, []string{"touched fuzz codec"})},
-		"an import of tests":  {"wal/vfs/new.go", "package vfs", slices.Concat(ofWAL, wine, []string{"touched Linux 6.12"})},
-		"a test of an import": {"codec/new_test.go", "package codec", ofCodecTest},
-		"a new fuzzer":        {"netio/a_test.go", fuzzFile("netio", "FuzzNew"), append(wine, "touched fuzz netio", "touched race netio")},
-		"a nested module":     {"examples/events/go.sum", "", []string{"required module examples/events"}},
-		"a new planted bug":   {plantedFolder + "/new.txt", "", append(simulated, "touched planted new")},
-		"a function with a bug": {"engine/simulation/code.go", strings.Replace(simulatorCode, ":= 1", ":= 3", 1),
-			append(simulated, "touched planted in_vote")},
-		"a function with rare bugs": {"engine/simulation/code.go", strings.Replace(simulatorCode, "\treturn 2", "\tvote()\n\treturn 2", 1),
-			append(simulated, "touched planted in_commit", "affected planted missed_in_commit", "affected planted rare_in_commit")},
+		"Rust":                {rustFile, "", []string{"Rust"}},
+		"crates":              {"cluster_benchmark/peers/Cargo.lock", "", []string{"Rust"}},
+		"a package":           {"wal/new.go", "package wal", []string{"root wal", "scenes"}},
+		"code for Windows":    {"wal/vfs/new_windows.go", "package vfs", []string{"root wal", "scenes", "tests under Wine"}},
+		"test data":           {"codec/testdata/fuzz/FuzzFrame/1", "", []string{"scenes", "tests as 386"}},
+		"an import":           {"codec/new.go", "package codec", []string{"scenes", "tests as 386", "module examples/events"}},
+		"a test of an import": {"codec/new_test.go", "package codec", []string{"scenes", "tests as 386"}},
+		"a nested module":     {"examples/events/go.sum", "", []string{"module examples/events"}},
+		"a workflow":          {".github/workflows/new.yml", "", []string{"GitHub workflows"}},
+		"dependencies":        {"go.mod", "", []string{"scenes", "upgrades", "fault injection with groups", "module examples/events"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSample(t)
 			s.write(c.file, c.text)
-			s.wantChosen("", c.want...) // before it is committed
+			s.wantChosen("HEAD", c.want...) // before it is committed
 		})
 	}
 }
 
-func TestProtocolChangesRequireTheSearch(t *testing.T) {
-	for file, want := range map[string][]string{
-		"engine/internal/peers/new.go": {"required long " + searchFolder},
-		searchFolder + "/new.go":       {"touched long " + searchFolder},
-		"engine/internal/host/new.go":  nil,
-	} {
-		t.Run(file, func(t *testing.T) {
-			t.Parallel()
-			s := newSample(t)
-			s.write(searchFolder+"/long_test.go", "package search\n\nvar effort = testenv.Pick(1, 2)\n")
-			base := s.commit()
-			s.write(file, "package "+filepath.Base(filepath.Dir(file)))
-			s.wantChosen(base, want...)
-		})
-	}
-}
-
-func TestEngineChangesRequireTheScenes(t *testing.T) {
-	checks, err := repository("../..").checks(changes{}, 0)
+func checksOfThisRepository(t *testing.T) []check {
+	t.Helper()
+	tree, err := repository("../..").readTree()
 	if err != nil {
 		t.Fatal(err)
 	}
-	scenes := checks[slices.IndexFunc(checks, func(c check) bool { return c.name == "scenes" })]
-	for file, want := range map[string]verdict{
-		"engine/a.go": required, "engine/internal/replica/a.go": required, "pipeline/a.go": required, "netio/a.go": required,
-		"wal/a.go": required, "codec/a.go": required, "internal/share/a.go": required, "internal/scenes/a.go": required,
-		"internal/release/a.go": required, releasedList: required,
-		"netio/README.md": untouched, "examples/kv/a.go": untouched,
+	return tree.checks()
+}
+
+func TestWatchesOfThisRepository(t *testing.T) {
+	checks := map[string]check{}
+	for _, c := range checksOfThisRepository(t) {
+		checks[c.name] = c
+	}
+	for name, c := range map[string]struct{ started, notStarted string }{
+		"scenes": {"{engine,engine/internal/replica,pipeline,netio,wal,codec,internal/share,internal/scenes,internal/release}/a.go",
+			"{netio/README.md,examples/kv/a.go}"},
+		"upgrades":             {"{engine/a.go,.ci/released}", "engine/a_test.go"},
+		"root wal":             {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
+		"root engine/crash":    {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
+		"long " + searchFolder: {"engine/{consensus,internal/peers,simulation/search}/a.go", "engine/internal/{host/a,peers/a_test}.go"},
 	} {
-		if got := scenes.judge(changes{base: "base", files: []string{file}}); got != want {
-			t.Errorf("%s: the scenes are %v, want %v", file, got, want)
+		for _, file := range expand(c.started, c.notStarted) {
+			want := slices.Contains(expand(c.started), file)
+			if got := checks[name].runsFor(changes{base: "base", files: []string{file}}); got != want {
+				t.Errorf("%s starts %q: %v, want %v", file, name, got, want)
+			}
 		}
 	}
 }
 
-func TestDependenciesMatterToAllCode(t *testing.T) {
+// TestWidestPlans: without history all watching checks run, but the others still need -all.
+func TestWidestPlans(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
-	s.write("go.mod", "module "+modulePath+"\n\ngo 1.25\n")
-	plan := s.plan("")
-	for _, want := range []string{"required\tupgrades\t", "required\tmodule examples/events\tmodule examples/events/go.mod\n",
-		"affected\tfuzz codec\tfuzz codec FuzzFrame\n", "affected\troot wal\troot_tests wal ^(TestMount)$\n"} {
-		if !strings.Contains(plan, want) {
-			t.Errorf("no %q in\n%s", want, plan)
+	shallow := s.clone("--depth=1").plan(options{})
+	all := s.plan(options{base: "HEAD", all: true})
+	for command, wantInShallow := range map[string]int{
+		"rust":                          1,
+		"race wal":                      1,
+		"module examples/events/go.mod": 1,
+		"root_tests wal ^(TestMount)$":  1,
+		"fuzz codec FuzzFrame":          0,
+		"long wal":                      0,
+		"many_histories":                0,
+	} {
+		field := "\t" + command + "\n"
+		if got := strings.Count(shallow, field); got != wantInShallow {
+			t.Errorf("without history, %q runs %d times, want %d", command, got, wantInShallow)
+		}
+		if got := strings.Count(all, field); got != 1 {
+			t.Errorf("with -all, %q runs %d times, want once", command, got)
 		}
 	}
 }
@@ -105,7 +98,7 @@ func TestFileThatMovesAwayCounts(t *testing.T) {
 	s := newSample(t)
 	s.mustGit("mv", rustFile, "a.rs")
 	s.commit()
-	s.wantChosen("", "required Rust")
+	s.wantChosen("HEAD~", "Rust")
 }
 
 // TestBase changes the Rust code in a commit that is not the last one.
@@ -116,62 +109,35 @@ func TestBase(t *testing.T) {
 	rust := s.commit()
 	s.commit()
 
+	// origin/main is HEAD, so the release is the base. The list of releases has changed since then,
+	// which starts the scenes and the upgrades.
 	fresh := s.clone()
-	fresh.wantChosen("", "required Rust") // origin/main is HEAD, so the release is the base
+	fresh.wantChosen("", "Rust", "scenes", "upgrades")
 	fresh.wantChosen(rust)
-	fresh.wantChosen(rust+"~", "required Rust")
+	fresh.wantChosen(rust+"~", "Rust")
 
-	fresh.write("codec/new_test.go", "package codec")
+	fresh.write("bench.sh", "")
 	fresh.commit()
 	fresh.commit()
-	fresh.wantChosen("", ofCodecTest...) // the Rust change is part of origin/main
+	fresh.wantChosen("", "suite builds") // the Rust change is part of origin/main
 
 	s.write("wal/new.go", "package wal")
 	s.commit()
 	fresh.mustGit("fetch")
-	fresh.wantChosen("", ofCodecTest...) // later commits of origin/main are not part of the change
+	fresh.wantChosen("", "suite builds") // later commits of origin/main are not part of the change
 
 	newest := s.commit()
 	s.write(releasedList, s.release+"\n"+newest+"\n")
 	s.commit()
-	s.wantChosen("")
-
-	for line := range strings.Lines(s.clone("--depth=1").plan("")) {
-		if strings.HasPrefix(line, "untouched\t") {
-			t.Errorf("without history: %q, want every check chosen", line)
-		}
-	}
+	s.wantChosen("", "scenes", "upgrades")
 }
 
-func TestBaseOnMainIsADayOld(t *testing.T) {
+func TestUnknownBase(t *testing.T) {
 	t.Parallel()
-	s := newSample(t)
-	commitAfter := func(d time.Duration) {
-		s.mustGit("add", "--all")
-		commit := exec.Command("git", append(identity, "commit", "--allow-empty", "--message=change")...)
-		commit.Dir, commit.Env = string(s.repository), append(os.Environ(), "GIT_COMMITTER_DATE="+time.Now().Add(d).Format(time.RFC3339))
-		if out, err := commit.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
-	}
-	s.write(rustFile, "")
-	commitAfter(time.Hour)
-	s.write("codec/new_test.go", "package codec")
-	commitAfter(23 * time.Hour)
-	s.wantChosen("", append(ofCodecTest, "required Rust")...)
-	commitAfter(26 * time.Hour)
-	s.wantChosen("", ofCodecTest...)
-}
-
-func TestBadArguments(t *testing.T) {
-	t.Parallel()
-	s := newSample(t)
-	for want, err := range map[string]error{
-		`base "nonsense": want a commit`: run(s.repository, "nonsense", io.Discard, io.Discard),
-	} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
-		}
+	const want = `base "nonsense": want a commit`
+	err := run(newSample(t).repository, options{base: "nonsense"}, io.Discard, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v, want %q", err, want)
 	}
 }
 
@@ -207,39 +173,17 @@ func TestReleasesOnlyGrow(t *testing.T) {
 	s.write(releasedList, first+"\n")
 	s.commit()
 	s.commit()
-	err := run(s.repository, "HEAD", io.Discard, io.Discard)
+	err := run(s.repository, options{base: "HEAD"}, io.Discard, io.Discard)
 	if err == nil {
 		t.Error("a release that an earlier commit removed went unnoticed")
 	}
 }
 
-func TestOrder(t *testing.T) {
-	hit, miss := below("a"), below("b")
-	checks := []check{
-		{name: "untouched", required: miss}, {name: "affected", touched: miss, affected: hit},
-		{name: "touched", touched: hit}, {name: "touched too", touched: hit, affected: hit},
-		{name: "required", required: hit}, {name: "required too", required: hit, touched: hit},
-	}
-	orders := map[string]bool{}
-	for commit := range 20 {
-		var names []string
-		for _, p := range choose(checks, changes{base: "base", files: []string{"a"}}, commit) {
-			names = append(names, p.name)
-		}
-		orders[strings.Join(names, ", ")] = true
-	}
-	want := map[string]bool{
-		"required, required too, touched, touched too, affected, untouched": true,
-		"required, required too, touched too, touched, affected, untouched": true,
-	}
-	if !maps.Equal(orders, want) {
-		t.Errorf("the orders are %v, want %v", orders, want)
-	}
-}
-
 // TestWatchedPathsExist fails when a folder is renamed, which would leave its check blind.
 func TestWatchedPathsExist(t *testing.T) {
-	for _, prefix := range expand(slices.Concat(rustSources, rustUsers, peersUsers, reportSources, buildSources, sceneSources, wineSources, wineProgramSources, withoutGoroutines)...) {
+	paths := slices.Concat(rustSources, reportSources, buildSources, sceneSources, upgradeSources, wineSources,
+		diskSources, withPowerCuts, searched, withoutGoroutines)
+	for _, prefix := range expand(paths...) {
 		found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
 		if len(found) == 0 {
 			t.Errorf("%s does not exist", prefix)
@@ -257,15 +201,11 @@ func TestEachCheckHasACommand(t *testing.T) {
 	if err != nil {
 		t.Skipf("not a clone: %v", err)
 	}
-	checks, err := repository("../..").checks(changes{}, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range checks {
+	for _, c := range checksOfThisRepository(t) {
 		if function, _, _ := strings.Cut(c.command, " "); !strings.Contains(string(script), "\n"+function+"() {") {
 			t.Errorf(".ci/lib/checks.sh has no function %s for %q", function, c.name)
 		}
-		if c.judge(changes{base: "base", files: strings.Split(files, "\n")}) == untouched {
+		if c.watched != nil && !slices.ContainsFunc(strings.Split(files, "\n"), c.watched) {
 			t.Errorf("%q watches no file", c.name)
 		}
 	}

@@ -17,20 +17,6 @@ type sample struct {
 	release string
 }
 
-const simulatorCode = `package simulation
-
-import _ "github.com/millrace/millrace/codec"
-
-func vote() int {
-	a := 1
-	return a + 1
-}
-
-func commit() int {
-	return 2
-}
-`
-
 func fuzzFile(pkg, target string) string {
 	return "package " + pkg + "\n\nimport \"testing\"\n\nfunc " + target + "(*testing.F) {}\n"
 }
@@ -38,30 +24,19 @@ func fuzzFile(pkg, target string) string {
 func newSample(t *testing.T) *sample {
 	s := &sample{repository: repository(t.TempDir()), t: t}
 	s.mustGit("init", "--initial-branch=main")
-	plant := func(old string) string {
-		return "# A bug.\n--- file engine/simulation/code.go\n" + old + "\n--- becomes\n\treturn 0\n"
-	}
 	for file, text := range map[string]string{
-		"go.mod":                                "module " + modulePath + "\n\ngo 1.26\n",
-		"codec/codec.go":                        "package codec\n",
-		"codec/fuzz_test.go":                    fuzzFile("codec", "FuzzFrame"),
-		"wal/wal.go":                            "package wal\n\nimport _ \"github.com/millrace/millrace/codec\"\n",
-		"wal/fuzz_test.go":                      fuzzFile("wal", "FuzzRecord"),
-		"wal/wal_test.go":                       "package wal\n\nimport _ \"github.com/millrace/millrace/wal/vfs\"\n",
-		"wal/long_test.go":                      "package wal\n\nvar rounds = testenv.Pick(1, 2)\n",
-		"wal/root_test.go":                      "//go:build root\n\npackage wal\n\nfunc TestMount(t *testing.T) {}\n",
-		"examples/events/go.mod":                "module events\n",
-		"examples/events/main.go":               "package main\n\nimport _ \"github.com/millrace/millrace/codec\"\n",
-		"wal/vfs/vfs.go":                        "package vfs\n",
-		"engine/simulation/code.go":             simulatorCode,
-		"cluster_benchmark/peers/harness/a.rs":  "fn main() {}\n",
-		plantedFolder + "/in_vote.txt":          plant("\treturn a + 1"),
-		plantedFolder + "/in_commit.txt":        plant("\treturn 2"),
-		plantedFolder + "/rare_in_commit.txt":   plant("\treturn 2"),
-		plantedFolder + "/missed_in_commit.txt": plant("\treturn 2"),
-		plantedEvidence: "x: rare_in_commit in code.go: found by seed 101: event\n" +
-			"x: in_commit in code.go: found by seed 100: event\n" +
-			"    --- FAIL: TestPlantedAreFound/missed_in_commit (429.22s)\n",
+		"go.mod":                               "module " + modulePath + "\n\ngo 1.26\n",
+		"codec/codec.go":                       "package codec\n",
+		"codec/fuzz_test.go":                   fuzzFile("codec", "FuzzFrame"),
+		"wal/wal.go":                           "package wal\n\nimport _ \"github.com/millrace/millrace/codec\"\n",
+		"wal/fuzz_test.go":                     fuzzFile("wal", "FuzzRecord"),
+		"wal/wal_test.go":                      "package wal\n\nimport _ \"github.com/millrace/millrace/wal/vfs\"\n",
+		"wal/long_test.go":                     "package wal\n\nvar rounds = testenv.Pick(1, 2)\n",
+		"wal/root_test.go":                     "//go:build root\n\npackage wal\n\nfunc TestMount(t *testing.T) {}\n",
+		"examples/events/go.mod":               "module events\n",
+		"examples/events/main.go":              "package main\n\nimport _ \"github.com/millrace/millrace/codec\"\n",
+		"wal/vfs/vfs.go":                       "package vfs\n",
+		"cluster_benchmark/peers/harness/a.rs": "fn main() {}\n",
 	} {
 		s.write(file, text)
 	}
@@ -110,28 +85,31 @@ func (s *sample) clone(flags ...string) *sample {
 }
 
 // plan returns the output of the command.
-func (s *sample) plan(base string) string {
+func (s *sample) plan(o options) string {
 	s.t.Helper()
 	var out strings.Builder
-	err := run(s.repository, base, &out, io.Discard)
+	err := run(s.repository, o, &out, io.Discard)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	return out.String()
 }
 
-// wantChosen checks the verdicts and names of all checks that are not untouched. It leaves out the scenes, which
-// every sample requires, since its list of releases is newer than its release.
+// ofEveryRun has the checks that need no change.
+var ofEveryRun = []string{"fault injection with lease reads", "race pipeline", "race wal", "race netio", "race engine/tests/histories"}
+
+// wantChosen checks that the plan has exactly the wanted checks and those of every run.
 func (s *sample) wantChosen(base string, want ...string) {
 	s.t.Helper()
 	var got []string
-	for line := range strings.Lines(s.plan(base)) {
-		if fields := strings.Split(line, "\t"); fields[0] != "untouched" && fields[1] != "scenes" {
-			got = append(got, fields[0]+" "+fields[1])
-		}
+	for line := range strings.Lines(s.plan(options{base: base})) {
+		name, _, _ := strings.Cut(line, "\t")
+		got = append(got, name)
 	}
+	want = slices.Concat(want, ofEveryRun)
+	slices.Sort(want)
 	slices.Sort(got)
-	if want = slices.Sorted(slices.Values(want)); !slices.Equal(got, want) {
+	if !slices.Equal(got, want) {
 		s.t.Errorf("chosen: %q, want %q", got, want)
 	}
 }

@@ -9,27 +9,15 @@ import (
 
 // TestSteps runs small scripts with the functions that .ci/run uses to follow the plan.
 func TestSteps(t *testing.T) {
-	const plan = "required\tfirst\tnote 1\ntouched\tsecond\tnote 2\naffected\tthird\tnote 3\nuntouched\tfourth\tnote 4\n"
+	const plan = "first\tnote 1\nsecond\tnote 2\nthird\tnote 3\nfourth\tnote 4\n"
 	const note = `note() { echo "$1" >>"$work/notes"; }; notes() { sort "$work/notes" | paste -sd ' '; }; `
 	for name, c := range map[string]struct {
 		script string
 		code   int
 		want   string // the end of the output
 	}{
-		"with time": {
-			note + `run_plan 2; notes`, 0,
-			"1 2 3\n==> passed after Ns: no tests run",
-		},
-		"without time": {
-			note + `touched_seconds_max=0 affected_seconds_max=0; run_plan 2; notes`, 0,
-			"\n1\n==> passed after Ns: no tests run; no time for: second, 1 checks of code that only uses the change",
-		},
-		"with time for changed code only": {
-			note + `affected_seconds_max=0; run_plan 2; notes`, 0,
-			"\n1 2\n==> passed after Ns: no tests run; no time for: 1 checks of code that only uses the change",
-		},
-		"everything": {
-			note + `touched_seconds_max=0 affected_seconds_max=0 everything=yes; run_plan 2; notes`, 0,
+		"each check runs once, however late": {
+			note + `SECONDS=86400; run_plan 2; notes`, 0,
 			"1 2 3 4\n==> passed after Ns: no tests run",
 		},
 		"failure in the middle of a check": {
@@ -37,8 +25,8 @@ func TestSteps(t *testing.T) {
 			"second: FAILED\noutput 2\n==> FAILED after Ns in step 'second' (exit code 1): no tests run",
 		},
 		"notes from the background": {
-			`f() { left_out a; postpone b; }; start_background f; join_background; left_out c`, 0,
-			"passed after Ns: no tests run; left out: a, c; no time for: b",
+			`f() { left_out a; }; start_background f; join_background; left_out c`, 0,
+			"passed after Ns: no tests run; left out: a, c",
 		},
 		"failure in the background": {
 			`f() { step lint; (exit 7); step next; }; start_background f; join_background`, 7,
@@ -52,7 +40,7 @@ func TestSteps(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			script := `set -euo pipefail; source .ci/lib/steps.sh; printf %s "$1" >"$work/plan"; ` +
-				`everything="" touched_seconds_max=1000 affected_seconds_max=1000; ` + c.script + "; complete=yes"
+				c.script + "; complete=yes"
 			bash := exec.Command("bash", "-c", script, "bash", plan)
 			bash.Dir = "../.."
 			out, err := bash.Output()
