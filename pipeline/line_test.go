@@ -15,6 +15,15 @@ import (
 // answerAll answers batches, and returns the first letter of each entry.
 func answerAll(t *testing.T, batches []*Batch) (letters string) {
 	t.Helper()
+	for _, data := range answerEntries(t, batches) {
+		letters += string(data[:1])
+	}
+	return letters
+}
+
+// answerEntries answers batches, and returns their entries.
+func answerEntries(t *testing.T, batches []*Batch) (datas [][]byte) {
+	t.Helper()
 	for _, b := range batches {
 		f, err := b.Seal(1, codec.LeaderID{Term: 1, Node: 1}, 1, codec.CompressionNone)
 		if err != nil {
@@ -25,11 +34,11 @@ func answerAll(t *testing.T, batches []*Batch) (letters string) {
 			t.Fatal(err)
 		}
 		for _, e := range all {
-			letters += string(e.Data[:1])
+			datas = append(datas, e.Data)
 		}
 		b.Answer(make([]Result, len(all)))
 	}
-	return letters
+	return datas
 }
 
 // lineUp starts a blocking call with an entry of so many letters, and waits until it is blocked.
