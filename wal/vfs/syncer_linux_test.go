@@ -40,7 +40,7 @@ func openFile(t *testing.T, name string) File {
 	return f
 }
 
-// TestSyncerWritesBack: after a sync, no page of the file is dirty.
+// TestSyncerWritesBack: after a sync or an overwrite, no page of the file is dirty.
 func TestSyncerWritesBack(t *testing.T) {
 	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
 	dirty := func() uint64 {
@@ -64,6 +64,10 @@ func TestSyncerWritesBack(t *testing.T) {
 		s.retryAt = time.Time{} // the last sync may have been slow
 		if err := s.Sync(f); err != nil || dirty() != 0 || !s.HasRing() {
 			t.Fatalf("sync %d: %v, %d dirty pages, ring %v", i, err, dirty(), s.HasRing())
+		}
+		s.retryAt = time.Time{}
+		if err := s.Overwrite(f, make([]byte, 5000), int64(i)*4000); err != nil || dirty() != 0 || !s.HasRing() {
+			t.Fatalf("overwrite %d: %v, %d dirty pages, ring %v", i, err, dirty(), s.HasRing())
 		}
 	}
 }
