@@ -1,0 +1,101 @@
+package writes
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+// unsealedLog is a log whose Close takes a while, and fails.
+type unsealedLog struct {
+	engine.Log
+	err error
+}
+
+func (l unsealedLog) Close() error {
+	time.Sleep(time.Minute)
+	return errors.Join(l.Log.Close(), l.err)
+}
+
+func TestEveryCloseReturnsTheErrorOfTheLog(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		broken := errors.New("broken")
+		r := testbed.OpenAlone(t, testbed.NewRegister(), func(cfg *engine.Config) {
+			cfg.Log = unsealedLog{cfg.Log, broken}
+		})
+		for range 2 {
+			if err := r.Close(); !errors.Is(err, broken) || r.Err() != nil {
+				t.Errorf("Close: %v, Err: %v, want the log's error from Close alone", err, r.Err())
+			}
+		}
+	})
+}
+
+// A program frees its state after Close or Done, so none of its functions may still run then, even
+// long after CloseTimeout.
+func TestCloseWaitsForTheProgram(t *testing.T) {
+	t.Parallel()
+	for _, slow := range []string{"Apply", "ProposeAsync", "OnLeaderChange"} {
+		synctest.Test(t, func(t *testing.T) {
+			var running atomic.Bool
+			run := func(name string) {
+				if name == slow {
+					running.Store(true)
+					time.Sleep(time.Minute)
+					running.Store(false)
+				}
+			}
+			sm := &testbed.Blob{Applying: func(engine.Entry) error { run("Apply"); return nil }}
+			r := testbed.OpenAlone(t, sm, func(cfg *engine.Config) { cfg.CloseTimeout = time.Second })
+			if _, err := r.OnLeaderChange(func(engine.Node, engine.Vote) { run("OnLeaderChange") }); err != nil {
+				t.Fatal(err)
+			}
+			if err := r.ProposeAsync(nil, func(engine.Result, error) { run("ProposeAsync") }); err != nil {
+				t.Fatal(err)
+			}
+			testbed.Until(t, slow, running.Load)
+			var watcher sync.WaitGroup
+			defer watcher.Wait()
+			watcher.Go(func() {
+				if <-r.Done(); running.Load() {
+					t.Errorf("Done is closed while the function of %s runs", slow)
+				}
+			})
+			if err := r.Close(); err != nil || running.Load() {
+				t.Errorf("Close: %v; the function of %s still runs: %v", err, slow, running.Load())
+			}
+		})
+	}
+}
+
+// This test can't use virtual time, which stands still while the second call waits for a lock.
+func TestSecondCloseWaitsForTheFirst(t *testing.T) {
+	t.Parallel()
+	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
+	called, release := make(chan struct{}), make(chan struct{})
+	if err := r.ProposeAsync(nil, func(engine.Result, error) { close(called); <-release }); err != nil {
+		t.Fatal(err)
+	}
+	<-called
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	defer close(release)
+	for range 4 {
+		calls.Go(func() {
+			err := r.Close()
+			select {
+			case <-r.Done():
+			default:
+				t.Errorf("Close returned %v before the node had stopped", err)
+			}
+		})
+	}
+	testbed.AwaitLoopsEnd(t, r)
+}
