@@ -161,3 +161,18 @@ type memory struct{ *wal.Memory }
 func (m memory) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
 	return m.Memory.Group(id, flushed)
 }
+
+// A delivery may have found its group just before Close. It either ends first, or doesn't happen.
+func TestNothingIsDeliveredAfterClose(t *testing.T) {
+	t.Parallel()
+	part := open(t, NewNetwork(&wire{}), 1).transport
+	part.tell(func(*codec.Link) {
+		if part.gate.TryLock() {
+			t.Fatal("Close would not wait for this delivery")
+		}
+	})
+	if err := part.Close(); err != nil {
+		t.Fatal(err)
+	}
+	part.tell(func(*codec.Link) { t.Error("a closed group got a delivery") })
+}

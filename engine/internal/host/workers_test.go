@@ -2,6 +2,7 @@ package host
 
 import (
 	"math/rand/v2"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -164,6 +165,38 @@ func TestPacketsLeaveTogether(t *testing.T) {
 	out.Flush()
 	if len(s.calls) != 3 || s.sizes[0] != 3 || s.sizes[1] != 1 || s.sizes[2] != 3 || s.calls[0].Node != 2 {
 		t.Errorf("sent packets in calls of %v, want 3 for node 2, and 1 and 3 for node 3", s.sizes)
+	}
+}
+
+// recorder keeps the stamps of all packets, by stream.
+type recorder struct {
+	pipeline.Transport
+	stamps [codec.LaneEnd][]int64
+}
+
+func (r *recorder) Send(lane codec.Lane, packets []codec.Packet) {
+	for _, p := range packets {
+		r.stamps[lane] = append(r.stamps[lane], p.Message.Stamp)
+	}
+}
+
+// Each packet leaves once, in order and on its own stream, although its sender reuses the slice.
+func TestOutboxKeepsEveryStreamInOrder(t *testing.T) {
+	t.Parallel()
+	got, want := &recorder{}, &recorder{}
+	out, packets := NewOutbox(got), []codec.Packet{{Node: 2}}
+	for _, count := range []int{3, keptPackets + 1, 0, 3} {
+		for range count {
+			for lane := codec.LaneControl; lane < codec.LaneEnd; lane++ {
+				packets[0].Message.Stamp++
+				out.Send(lane, packets)
+				want.Send(lane, packets)
+			}
+		}
+		out.Flush()
+		if !reflect.DeepEqual(got, want) {
+			t.Fatalf("after a flush of %d packets on each stream, others have left than were sent", count)
+		}
 	}
 }
 

@@ -12,14 +12,13 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// unsealedLog is a log whose Close takes a while, and fails.
+// unsealedLog is a log whose Close fails.
 type unsealedLog struct {
 	engine.Log
 	err error
 }
 
 func (l unsealedLog) Close() error {
-	time.Sleep(time.Minute)
 	return errors.Join(l.Log.Close(), l.err)
 }
 

@@ -3,6 +3,7 @@ package writes
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -24,12 +25,8 @@ const (
 type lateRegister struct{ *testbed.Register }
 
 func (r lateRegister) Apply(entries []engine.Entry, results []engine.Result) error {
-	for _, e := range entries {
-		if string(e.Data) == "late" {
-			time.Sleep(lateApply)
-		}
-	}
-	return r.Register.Apply(entries, results)
+	late := slices.DeleteFunc(slices.Clone(entries), func(e engine.Entry) bool { return string(e.Data) != "late" })
+	return errors.Join(sluggish{lateApply}.Apply(late, nil), r.Register.Apply(entries, results))
 }
 
 // startDistant returns an idle cluster whose leader has a lease. It needs virtual time.
@@ -45,7 +42,7 @@ func startDistant(t *testing.T) *testbed.Cluster {
 			return lateRegister{r}, r
 		},
 	})
-	time.Sleep(10 * distantTrip)
+	c.AwaitApplied()
 	testbed.AwaitLease(t, c.Leader())
 	return c
 }
@@ -126,10 +123,9 @@ func eachFreshRead(t *testing.T, test func(t *testing.T, leader *engine.Raft, re
 func TestReadSharesNoEarlierRequest(t *testing.T) {
 	eachFreshRead(t, func(t *testing.T, leader *engine.Raft, read func() engine.Index) {
 		committed := startWrite(t, leader, "x")
-		time.Sleep(distantTrip / 4)
-		var earlier sync.WaitGroup
-		defer earlier.Wait()
-		earlier.Go(func() { read() })
+		earlier := make(chan engine.Index)
+		time.AfterFunc(distantTrip/4, func() { earlier <- read() })
+		defer func() { <-earlier }()
 		want := <-committed
 		if seen := read(); seen < want {
 			t.Errorf("read up to %d, but %d was committed before", seen, want)
@@ -253,4 +249,58 @@ func TestReadOfAnEntryThatFails(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Close leaves committed entries to the next start. No read may take them for applied.
+func TestReadOfAnEntryThatCloseLeaves(t *testing.T) {
+	t.Parallel()
+	for name, read := range freshReads {
+		synctest.Test(t, func(t *testing.T) {
+			sm := testbed.NewRegister()
+			r := testbed.OpenAlone(t, lateRegister{sm}, func(cfg *engine.Config) {
+				cfg.LeaseReads, cfg.CloseTimeout = true, lateApply/2
+			})
+			<-startWrite(t, r, "late")
+			synctest.Wait()
+			want := <-startWrite(t, r, "x")
+			time.AfterFunc(time.Millisecond, func() { _ = r.Close() })
+			if seen, err := read(t.Context(), r, sm); seen < want && !errors.Is(err, engine.ErrStopped) {
+				t.Errorf("%s: read up to %d, %v, want %d or %v", name, seen, err, want, engine.ErrStopped)
+			}
+			<-r.Done()
+		})
+	}
+}
+
+// A leader with a valid lease refuses a read whose context has ended, and any read after Close.
+func TestLeaseEndsWithTheContextAndTheNode(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		r := testbed.OpenAlone(t, testbed.NewRegister(), func(cfg *engine.Config) { cfg.LeaseReads = true })
+		testbed.AwaitLease(t, r)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := r.LeaseRead(ended, func() error { return nil }); !errors.Is(err, context.Canceled) {
+			t.Errorf("with an ended context: %v", err)
+		}
+		if err := r.LeaseRead(t.Context(), r.Close); !errors.Is(err, engine.ErrStopped) {
+			t.Errorf("on a node that was closed meanwhile: %v, want %v", err, engine.ErrStopped)
+		}
+	})
+}
+
+// A lease ends in time even if the leader's loop is held up, and can't step down.
+func TestLeaseEndsWithoutTheLoop(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := startDistant(t)
+		old, release := c.Leader(), make(chan struct{})
+		defer close(release)
+		go func() { _ = old.Inspect(t.Context(), func(*engine.View) { <-release }) }()
+		proposeAmong(c, c.Others(old.NodeID()), "x")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := old.LeaseRead(ctx, func() error { return nil }); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("after another leader's write: %v, want no answer", err)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -124,4 +125,38 @@ func TestCloseOnEveryPath(t *testing.T) {
 			t.Errorf("the accepted write, or Close: %v", err)
 		}
 	})
+}
+
+// ProposeAsyncContext looks at its context only during the call, also if the write is traced and
+// waits in line. Barrier returns once all such writes are applied.
+func TestAcceptedAsyncWritesStay(t *testing.T) {
+	t.Parallel()
+	for _, trace := range []*engine.CallTrace{nil, {}} {
+		synctest.Test(t, func(t *testing.T) {
+			sm := testbed.NewRegister()
+			r := testbed.OpenAlone(t, lateRegister{sm}, func(cfg *engine.Config) {
+				cfg.UnappliedBytesMax = 1 << 20
+				cfg.Observers = append(cfg.Observers, func(string, engine.NodeID) engine.Observer {
+					return engine.Observer{Trace: func(context.Context, engine.TracedCall) *engine.CallTrace { return trace }}
+				})
+			})
+			ctx, cancel := context.WithCancel(t.Context())
+			datas := append([]string{"late"}, slices.Repeat([]string{strings.Repeat("x", 16<<10)}, 200)...)
+			for _, data := range datas {
+				buffer := []byte(data)
+				if err := r.ProposeAsyncContext(ctx, buffer, func(engine.Result, error) {}); err != nil {
+					t.Fatal(err)
+				}
+				clear(buffer)
+				synctest.Wait()
+			}
+			cancel()
+			if err := r.ProposeAsyncContext(ctx, nil, func(engine.Result, error) {}); !errors.Is(err, context.Canceled) {
+				t.Errorf("with an ended context: %v", err)
+			}
+			if _, err := r.Barrier(t.Context()); err != nil || !slices.Equal(sm.Datas, datas) {
+				t.Errorf("Barrier: %v, with %d entries applied, want the %d accepted ones", err, sm.Len(), len(datas))
+			}
+		})
+	}
 }

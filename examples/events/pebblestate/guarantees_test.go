@@ -16,16 +16,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// slowTables returns a file system that takes a second to create a table. It needs virtual time.
-func slowTables(fs vfs.FS) vfs.FS {
-	return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
-			time.Sleep(time.Second)
-		}
-		return nil
-	}))
-}
-
 // TestDurableOnReturn cuts the power as soon as a call has returned. A flush is already under way,
 // which covers all updates, or misses one.
 func TestDurableOnReturn(t *testing.T) {
@@ -50,7 +40,13 @@ func TestDurableOnReturn(t *testing.T) {
 		} {
 			synctest.Test(t, func(t *testing.T) {
 				fs := vfs.NewCrashableMem()
-				s := open(t, slowTables(fs))
+				slow := errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+					if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+						time.Sleep(time.Second)
+					}
+					return nil
+				}))
+				s := open(t, slow)
 				set(t, s, 1, "a=1")
 				_, err := s.StartFlush()
 				check(t, err)
