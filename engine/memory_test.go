@@ -4,14 +4,13 @@ import (
 	"errors"
 	"runtime"
 	"testing"
-	"time"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/site"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // halted is a state machine that blocks until it is released.
@@ -87,9 +86,9 @@ func TestBoundsHoldWhatANodeTakes(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			before := liveBytes()
-			disk := &testbed.SlowDisk{FS: vfs.OS{}, Work: func(time.Duration) {}}
+			disk := site.NewDisk(1)
 			log, err := wal.OpenSimulation(wal.Config{Dir: t.TempDir(), ClusterID: "test", Node: 1, RecentBytesMax: recent},
-				wal.Simulation{FS: disk, Random: testbed.Incarnations{With: 1}})
+				wal.Simulation{FS: disk.FS(), Random: testbed.Incarnations{With: 1}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -98,9 +97,8 @@ func TestBoundsHoldWhatANodeTakes(t *testing.T) {
 				cfg.Log, cfg.Transport = testbed.FileLog{Log: log}, netio.NewNetwork().Transport(1, "test", log.Incarnation())
 				cfg.UnappliedBytesMax, cfg.IntakeBytesMax, cfg.DiskStallTimeout = unapplied, intake, -1
 			})
-			hang := make(chan struct{})
 			if c.hangs {
-				disk.Hang.Store(&hang)
+				disk.Stall()
 			}
 			if !c.stands {
 				close(sm.release)
@@ -113,8 +111,7 @@ func TestBoundsHoldWhatANodeTakes(t *testing.T) {
 			} else {
 				t.Logf("%d KiB are live, of %d", live>>10, most>>10)
 			}
-			disk.Hang.Store(nil)
-			close(hang)
+			disk.Resume()
 			if c.stands {
 				close(sm.release)
 			}

@@ -41,6 +41,13 @@ type Disk struct {
 	mounted *mount
 }
 
+// NewDisk returns a disk that takes no time yet. The seed decides how its sync times vary.
+func NewDisk(seed uint64) *Disk {
+	d := &Disk{random: rand.New(rand.NewPCG(seed, 0))}
+	d.mounted = &mount{FS: vfs.OS{}, disk: d}
+	return d
+}
+
 // Set changes the mean sync time, and the bandwidth in bytes per second, where 0 means no limit.
 func (d *Disk) Set(syncTime time.Duration, rate float64) {
 	d.bus.set(rate)

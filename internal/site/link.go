@@ -28,9 +28,13 @@ type Link struct {
 //
 // Owner: shared, since all nodes dial; mu guards it.
 type network struct {
-	mu        sync.Mutex
-	listeners map[string]*listener
+	mu          sync.Mutex
+	listeners   map[string]*listener
+	portsChosen int
 }
+
+// firstChosenPort is the start of the range from which operating systems choose ports.
+const firstChosenPort = 49152
 
 // Set changes the round trip, and the bandwidth in bytes per second, where 0 means no limit.
 func (l *Link) Set(roundTrip time.Duration, rate float64) {
@@ -71,6 +75,7 @@ func (l *Link) arrival(to *Link, ready time.Time) time.Time {
 }
 
 // Listen returns a listener for [engine.Config]. The address is only a name, in the form ip:port.
+// Port 0 stands for a new one.
 func (l *Link) Listen(address string) (net.Listener, error) {
 	addr, err := net.ResolveTCPAddr("tcp", address)
 	if err != nil {
@@ -78,6 +83,10 @@ func (l *Link) Listen(address string) (net.Listener, error) {
 	}
 	l.network.mu.Lock()
 	defer l.network.mu.Unlock()
+	if addr.Port == 0 {
+		addr.Port = firstChosenPort + l.network.portsChosen
+		l.network.portsChosen++
+	}
 	if l.network.listeners[addr.String()] != nil {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: addr, Err: syscall.EADDRINUSE}
 	}

@@ -125,7 +125,8 @@ func (m *Machine) Mount(cfg engine.Config) engine.Config {
 func LogConfig(cfg engine.Config) wal.Config {
 	return wal.Config{
 		Dir: cfg.Dir, ClusterID: cfg.ClusterID, Node: cfg.NodeID, Logger: cfg.Logger,
-		SegmentBytes: cfg.SegmentBytes, SpareBytes: cfg.SpareBytes, RecentBytesMax: cfg.RecentBytesMax,
+		SegmentBytes: cfg.SegmentBytes, SpareBytes: cfg.SpareBytes, PreparedBytes: cfg.PreparedBytes,
+		RecentBytesMax: cfg.RecentBytesMax,
 	}
 }
 

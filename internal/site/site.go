@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // MB is a million bytes, for rates.
@@ -69,10 +67,9 @@ func (s *Site) Machine(id engine.NodeID) *Machine {
 	m := &Machine{
 		ID: id, Address: fmt.Sprintf("127.0.0.1:%d", id), Dir: filepath.Join(s.dir, fmt.Sprint(id)),
 		Link: &Link{network: &s.network, conns: map[*conn]bool{}},
-		Disk: &Disk{random: rand.New(rand.NewPCG(uint64(id), 0))},
+		Disk: NewDisk(uint64(id)),
 		Cost: &Cost{}, site: s,
 	}
-	m.Disk.mounted = &mount{FS: vfs.OS{}, disk: m.Disk}
 	m.Change(s.spec)
 	s.machines[id] = m
 	return m

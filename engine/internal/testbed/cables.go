@@ -3,7 +3,6 @@ package testbed
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -130,43 +129,6 @@ func (p *plug) Send(lane codec.Lane, packets []codec.Packet) {
 		}
 	}
 	p.Transport.Send(lane, kept)
-}
-
-// far is a transport that delays packets.
-type far struct {
-	engine.Transport
-	delay time.Duration
-	way   chan batchOnItsWay
-	ended sync.WaitGroup
-}
-
-type batchOnItsWay struct {
-	due     time.Time
-	lane    codec.Lane
-	packets []codec.Packet
-}
-
-func newFar(t engine.Transport, delay time.Duration) engine.Transport {
-	f := &far{Transport: t, delay: delay, way: make(chan batchOnItsWay, 1<<16)}
-	// Goroutine: delays the node's packets; ended and awaited by Close.
-	f.ended.Go(func() {
-		for b := range f.way {
-			time.Sleep(time.Until(b.due))
-			f.Transport.Send(b.lane, b.packets)
-		}
-	})
-	return withMethodsOf(t, f)
-}
-
-// Send implements [Transport]. The caller may reuse the slice when it returns.
-func (f *far) Send(lane codec.Lane, packets []codec.Packet) {
-	f.way <- batchOnItsWay{time.Now().Add(f.delay), lane, append([]codec.Packet(nil), packets...)}
-}
-
-func (f *far) Close() error {
-	close(f.way)
-	f.ended.Wait()
-	return f.Transport.Close()
 }
 
 // withMethodsOf adds the optional methods of a transport to its wrapper, so that a node behaves as

@@ -1,6 +1,7 @@
 package testbed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +15,9 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/site"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/netio"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -26,8 +27,10 @@ type Cluster struct {
 	Nodes    map[codec.NodeID]*engine.Raft
 	Machines map[codec.NodeID]*Register // of those that are no witnesses
 	Configs  map[codec.NodeID]engine.Config
-	Net      *netio.Network // nil over TCP
-	Cables   *Cables        // nil unless asked for
+	Net      *netio.Network            // nil over TCP
+	Cables   *Cables                   // nil unless asked for
+	Site     *site.Site                // has the modeled links and disks
+	Logs     map[codec.NodeID]*wal.Log // those in files, unless the node has opened its own
 	Dir      string
 	Kind     Options
 }
@@ -36,12 +39,17 @@ type Cluster struct {
 type Options struct {
 	Nodes  int
 	Memory bool           // instead of a WAL in a directory
-	TCP    bool           // instead of the in-process network
+	TCP    bool           // instead of the in-process network; in virtual time, on modeled links
 	Cables bool           // that can be cut and tapped, on either network
-	Away   time.Duration  // there and back between two nodes, on the in-process network
+	Away   time.Duration  // the round trip of modeled links; it implies TCP
 	Blind  bool           // with state machines that keep nothing
 	Mode   codec.VoteMode // default: several leaders per term
 	Adjust func(*engine.Config)
+	// SyncTime and DiskRate are those of each node's modeled disk; see [site.Spec].
+	SyncTime time.Duration
+	DiskRate float64
+	// RealDisk replaces the modeled disks, whose files are real but never synced. Benchmarks imply it.
+	RealDisk bool
 	// Machine makes the state machine of a node each time it is opened, and the register in it; nil: a register.
 	Machine func(codec.NodeID) (engine.StateMachine, *Register)
 	// First says what the first membership is, of all nodes; nil: all are voters. Its first voter is initialized.
@@ -110,8 +118,12 @@ func New(t testing.TB, o Options) *Cluster {
 	if o.Mode == 0 {
 		o.Mode = codec.SeveralLeadersPerTerm
 	}
+	_, measures := t.(*testing.B)
+	o.RealDisk = o.RealDisk || measures
+	o.TCP = o.TCP || o.Away > 0
+	spec := site.Spec{RoundTrip: cmp.Or(o.Away, Nearby.RoundTrip), SyncTime: o.SyncTime, DiskRate: o.DiskRate}
 	c := &Cluster{
-		T: t, Dir: TempDir(t), Kind: o,
+		T: t, Dir: TempDir(t), Kind: o, Site: site.New(t, spec), Logs: map[codec.NodeID]*wal.Log{},
 		Nodes: map[codec.NodeID]*engine.Raft{}, Machines: map[codec.NodeID]*Register{}, Configs: map[codec.NodeID]engine.Config{},
 	}
 	if !o.TCP {
@@ -121,6 +133,9 @@ func New(t testing.TB, o Options) *Cluster {
 		c.Cables = newCables()
 	}
 	t.Cleanup(func() {
+		for _, m := range c.Site.Machines() {
+			m.Disk.Resume()
+		}
 		for id := range c.Nodes {
 			c.Close(id)
 		}
@@ -177,8 +192,14 @@ func (c *Cluster) Open(id codec.NodeID) {
 	if log, ok := cfg.Log.(*StallingLog); ok {
 		cfg.Log = log.whole()
 	}
+	if cfg.Listen != "" && (c.Kind.Away > 0 || isTimeVirtual()) {
+		cfg = c.Site.Machine(id).Plug(cfg)
+	}
 	if cfg.Transport == nil && (c.Net != nil || c.Cables != nil) {
 		c.wire(&cfg)
+	}
+	if disk := c.Disk(id); disk != nil {
+		cfg = onDisk(disk, cfg)
 	}
 	var sm engine.StateMachine
 	if !cfg.Witness {
@@ -204,54 +225,38 @@ func (c *Cluster) wire(cfg *engine.Config) {
 		if cfg.SnapshotDir == "" {
 			cfg.SnapshotDir = filepath.Join(cfg.Dir, "snapshots")
 		}
-		cfg.Log, cfg.Dir = OpenFileLog(c.T, *cfg), ""
+		log := openFileLog(c.T, c.Disk(cfg.NodeID), *cfg)
+		c.Logs[cfg.NodeID] = log.Log
+		cfg.Log, cfg.Dir = log, ""
 	}
 	if c.Net != nil {
 		cfg.Transport = c.Net.Transport(cfg.NodeID, cfg.ClusterID, cfg.Log.Incarnation())
 	} else {
-		transport, err := netio.NewTCP(netio.Config{
+		settings := netio.Config{
 			Node: cfg.NodeID, ClusterID: cfg.ClusterID, Incarnation: cfg.Log.Incarnation(), Listen: cfg.Listen, TLS: cfg.TLS, Insecure: cfg.Insecure,
-			Logger: cfg.Logger.With("component", string(engine.ComponentNetwork)),
-		})
+			Listener: cfg.Listener, Logger: cfg.Logger.With("component", string(engine.ComponentNetwork)),
+		}
+		if cfg.Dial != nil {
+			settings.Dialer = netio.DialFunc(cfg.Dial)
+		}
+		transport, err := netio.NewTCP(settings)
 		if err != nil {
 			c.T.Fatal(err)
 		}
 		cfg.Transport, cfg.Listen = transport, ""
+		cfg.Listener, cfg.Dial = nil, nil
 	}
 	if c.Cables != nil {
 		cfg.Transport = c.Cables.plug(cfg.NodeID, cfg.Transport)
 	}
-	if c.Kind.Away > 0 {
-		cfg.Transport = newFar(cfg.Transport, c.Kind.Away/2)
-	}
 }
 
-// FileLog adapts a log as the engine does for [Config].Dir.
-type FileLog struct{ *wal.Log }
-
-// OffersReports lets the engine call Purged and Damage, as it does for its own log.
-func (FileLog) OffersReports() {}
-
-// Group implements [pipeline.Log].
-func (l FileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
-	group, state, err := l.OpenGroup(g, flushed)
-	if err != nil {
-		return nil, state, err
+// Disk returns a node's modeled disk, or nil if the cluster uses the real one.
+func (c *Cluster) Disk(id codec.NodeID) *site.Disk {
+	if c.Kind.RealDisk {
+		return nil
 	}
-	return group, state, nil
-}
-
-// OpenFileLog opens the log of a node in its directory.
-func OpenFileLog(t testing.TB, cfg engine.Config) engine.Log {
-	t.Helper()
-	log, err := wal.Open(wal.Config{
-		Dir: cfg.Dir, ClusterID: cfg.ClusterID, Node: cfg.NodeID, Backend: cfg.WALBackend, Writes: cfg.WALWrites, SegmentBytes: cfg.SegmentBytes,
-		SpareBytes: cfg.SpareBytes, PreparedBytes: cfg.PreparedBytes, RecentBytesMax: cfg.RecentBytesMax, Logger: cfg.Logger,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return FileLog{log}
+	return c.Site.Machine(id).Disk
 }
 
 // Close ends a running node.
@@ -348,7 +353,8 @@ func EachKind(t *testing.T, test func(t *testing.T, o Options)) {
 	}
 }
 
-// Virtually runs a test beside others in virtual time, where no timeout ends because the machine is busy. It can't use TCP.
+// Virtually runs a test beside others in virtual time, where no timeout ends because the machine is busy.
+// It can't use real sockets.
 func Virtually(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()

@@ -1,19 +1,14 @@
 package testbed
 
 import (
-	"io/fs"
 	"sync"
-	"sync/atomic"
-	"testing"
-	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/wal"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
-// StallingLog withholds its reports while it is stalled, like a disk whose sync does not return.
+// StallingLog withholds its reports while it is stalled. Unlike [site.Disk.Stall], that also works
+// for a log in memory, and lets the node close meanwhile.
 type StallingLog struct {
 	engine.Log
 	mu      sync.Mutex
@@ -94,53 +89,12 @@ func StallingLogs(o Options) (Options, map[codec.NodeID]*StallingLog) {
 	return o, logs
 }
 
-// SlowDisk writes 3 MiB a second, by a given clock, unless it hangs.
-type SlowDisk struct {
-	vfs.FS
-	Work func(time.Duration)
-	Hang atomic.Pointer[chan struct{}] // syncs wait until it is closed; nil while the disk works
+// OnSlowDisks gives every node a disk that writes 3 MiB a second, and nothing but the log's entries.
+func OnSlowDisks(o Options) Options {
+	o.DiskRate = 3 << 20
+	o.Adjust = NoSpares
+	return o
 }
 
-const slowDiskBytesPerSecond = 3 << 20
-
-// OpenFile implements [vfs.FS].
-func (d *SlowDisk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	f, err := d.FS.OpenFile(name, flag, perm)
-	return &slowFile{File: f, disk: d}, err
-}
-
-type slowFile struct {
-	vfs.File
-	disk     *SlowDisk
-	unsynced atomic.Int64
-}
-
-func (f *slowFile) WriteAt(p []byte, off int64) (int, error) {
-	f.unsynced.Add(int64(len(p)))
-	return f.File.WriteAt(p, off)
-}
-
-func (f *slowFile) Sync() error {
-	if hang := f.disk.Hang.Load(); hang != nil {
-		<-*hang
-	}
-	f.disk.Work(time.Duration(f.unsynced.Swap(0)) * time.Second / slowDiskBytesPerSecond)
-	return f.File.Sync()
-}
-
-// OnSlowDisks gives every node its own slow disk with a log.
-func OnSlowDisks(t *testing.T, o Options, work func(time.Duration)) (Options, map[codec.NodeID]*SlowDisk, map[codec.NodeID]*wal.Log) {
-	disks, logs := map[codec.NodeID]*SlowDisk{}, map[codec.NodeID]*wal.Log{}
-	o.Memory = true
-	o.Adjust = func(cfg *engine.Config) {
-		disk := &SlowDisk{FS: vfs.NewVolatile(), Work: work}
-		log, err := wal.OpenSimulation(wal.Config{Dir: "node", ClusterID: cfg.ClusterID, Node: cfg.NodeID, SpareBytes: -1},
-			wal.Simulation{FS: disk, Random: Incarnations{With: byte(cfg.NodeID)}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		disks[cfg.NodeID], logs[cfg.NodeID] = disk, log
-		cfg.Log, cfg.Dir = FileLog{log}, ""
-	}
-	return o, disks, logs
-}
+// NoSpares keeps the log from preparing files, which would compete with its entries for the disk.
+func NoSpares(cfg *engine.Config) { cfg.SpareBytes = -1 }

@@ -39,7 +39,8 @@ func (s *Register) Apply(entries []pipeline.Entry, results []pipeline.Result) er
 		if n := len(s.Hashes); n > 0 {
 			hash = s.Hashes[n-1]
 		}
-		s.Hashes = append(s.Hashes, crc32.Update(hash, crc32.IEEETable, fmt.Appendf(nil, "%v %s", e.ID, e.Data)))
+		hash = crc32.Update(hash, crc32.IEEETable, fmt.Appendf(nil, "%v ", e.ID))
+		s.Hashes = append(s.Hashes, crc32.Update(hash, crc32.IEEETable, e.Data))
 		results[i].Data = fmt.Append(nil, len(s.Datas))
 	}
 	close(s.Changed)

@@ -97,13 +97,9 @@ func TestHealthWithoutAnAnswer(t *testing.T) {
 // TestHealthOfADiskThatHangs: the node is alive, since a restart repairs no disk.
 func TestHealthOfADiskThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o, disks, _ := testbed.OnSlowDisks(t, testbed.Options{Nodes: 3}, func(d time.Duration) { time.Sleep(d) })
-		c := testbed.Start(t, o)
+		c := testbed.Start(t, testbed.OnSlowDisks(testbed.Options{Nodes: 3}))
 		follower := c.Others(c.Leader().NodeID())[0]
-		hang := make(chan struct{})
-		disks[follower].Hang.Store(&hang)
-		defer close(hang)
-		defer disks[follower].Hang.Store(nil)
+		c.Disk(follower).Stall()
 		c.Propose("x")
 		node := c.Nodes[follower]
 		testbed.Until(t, "a stall", func() bool { return node.Metrics().DiskWaits >= c.Configs[follower].ElectionTimeoutMin })

@@ -10,11 +10,12 @@ import (
 )
 
 // TestTimesOfEveryRole: followers report the times of their disk and state machine, too, and each sync at most once.
-func TestTimesOfEveryRole(t *testing.T) {
-	t.Parallel()
+func TestTimesOfEveryRole(t *testing.T) { testbed.Virtually(t, testTimesOfEveryRole) }
+
+func testTimesOfEveryRole(t *testing.T) {
 	type told struct{ syncs, applies atomic.Int64 }
 	var nodes [4]told
-	c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
+	c := testbed.Start(t, testbed.Options{Nodes: 3, SyncTime: time.Millisecond, Adjust: func(cfg *engine.Config) {
 		n := &nodes[cfg.NodeID]
 		cfg.SyncTime = func(d time.Duration) {
 			if d <= 0 {

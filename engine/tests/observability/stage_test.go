@@ -95,14 +95,18 @@ func TestStagesAddUp(t *testing.T) {
 
 // TestStagesHoldWhatTheyAreNamedFor: the disk of a single node counts in quorum, a slow state machine in apply.
 func TestStagesHoldWhatTheyAreNamedFor(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testStagesHoldWhatTheyAreNamedFor)
+}
+
+func testStagesHoldWhatTheyAreNamedFor(t *testing.T) {
 	const slow = 20 * time.Millisecond
 	var book testbed.StageBook
-	c := testbed.Start(t, testbed.Options{Nodes: 1,
+	c := testbed.Start(t, testbed.Options{Nodes: 1, SyncTime: time.Millisecond,
 		Adjust: func(cfg *engine.Config) { cfg.Stages, cfg.StageInterval = book.Observe, time.Nanosecond },
 		Machine: func(codec.NodeID) (engine.StateMachine, *testbed.Register) {
-			sm := testbed.NewRegister()
-			return &slowMachine{Register: sm, by: slow}, sm
+			sm := testbed.NewCostly()
+			sm.Cost(slow)
+			return sm, &sm.Register
 		},
 	})
 	c.Propose("x")
@@ -118,16 +122,4 @@ func TestStagesHoldWhatTheyAreNamedFor(t *testing.T) {
 	if book.Count[engine.StageNetwork] != 0 {
 		t.Errorf("told of the network %d times, without peers", book.Count[engine.StageNetwork])
 	}
-}
-
-// slowMachine is a register whose Apply takes a while.
-type slowMachine struct {
-	*testbed.Register
-	by time.Duration
-}
-
-func (m *slowMachine) Apply(entries []engine.Entry, results []engine.Result) error {
-	for begun := time.Now(); time.Since(begun) < m.by; { // a state machine at work
-	}
-	return m.Register.Apply(entries, results)
 }

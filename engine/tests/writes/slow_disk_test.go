@@ -17,8 +17,7 @@ import (
 func TestSlowDiskIsNoStalledDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o, disks, _ := testbed.OnSlowDisks(t, testbed.Options{Nodes: 3}, func(d time.Duration) { time.Sleep(d) })
-		c := testbed.Start(t, o)
+		c := testbed.Start(t, testbed.OnSlowDisks(testbed.Options{Nodes: 3}))
 		leader := c.Leader()
 		vote, began := leader.Metrics().Vote, time.Now()
 		const puts = 24
@@ -41,18 +40,15 @@ func TestSlowDiskIsNoStalledDisk(t *testing.T) {
 		if now := leader.Metrics().Vote; now != vote {
 			t.Errorf("the leadership went from %v to %v", vote, now)
 		}
-		stepsDownWhenItHangs(t, c, leader, disks[leader.NodeID()])
+		stepsDownWhenItHangs(t, c, leader)
 	})
 }
 
 // stepsDownWhenItHangs makes the leader's disk hang until another node leads.
-func stepsDownWhenItHangs(t *testing.T, c *testbed.Cluster, leader *engine.Raft, disk *testbed.SlowDisk) {
+func stepsDownWhenItHangs(t *testing.T, c *testbed.Cluster, leader *engine.Raft) {
 	t.Helper()
 	s := testbed.Events(t, leader, engine.EventRoleChanged)
-	hang := make(chan struct{})
-	disk.Hang.Store(&hang)
-	defer close(hang)
-	defer disk.Hang.Store(nil)
+	c.Disk(leader.NodeID()).Stall()
 	if _, err := leader.Propose(t.Context(), []byte("x")); err != nil {
 		t.Errorf("the others commit without the leader's disk, but: %v", err)
 	}
@@ -68,12 +64,11 @@ func stepsDownWhenItHangs(t *testing.T, c *testbed.Cluster, leader *engine.Raft,
 // another group's writes come first.
 func TestLeaderWaitsForOtherGroupsOfItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o, disks, logs := testbed.OnSlowDisks(t, testbed.Options{Nodes: 3}, func(d time.Duration) { time.Sleep(d) })
-		c := testbed.Start(t, o)
+		c := testbed.Start(t, testbed.OnSlowDisks(testbed.Options{Nodes: 3}))
 		leader := c.Leader()
 		vote, began := leader.Metrics().Vote, time.Now()
 		const other, frames = 2, 24
-		group, _, err := logs[leader.NodeID()].Group(other, func(uint64, error) {})
+		group, _, err := c.Logs[leader.NodeID()].Group(other, func(uint64, error) {})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -96,6 +91,6 @@ func TestLeaderWaitsForOtherGroupsOfItsLog(t *testing.T) {
 		if now := leader.Metrics().Vote; now != vote {
 			t.Errorf("the leadership went from %v to %v", vote, now)
 		}
-		stepsDownWhenItHangs(t, c, leader, disks[leader.NodeID()])
+		stepsDownWhenItHangs(t, c, leader)
 	})
 }

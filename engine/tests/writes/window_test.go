@@ -15,17 +15,12 @@ import (
 
 // startWithSyncs starts a cluster on fast disks. The returned function gives each later sync a fixed cost.
 func startWithSyncs(t *testing.T) (*testbed.Cluster, func(leader, followers time.Duration)) {
-	var costs [4]atomic.Int64
-	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Blind: true, Away: time.Millisecond, Adjust: func(cfg *engine.Config) {
-		cost := &costs[cfg.NodeID]
-		o, _, _ := testbed.OnSlowDisks(t, testbed.Options{}, func(time.Duration) { time.Sleep(time.Duration(cost.Load())) })
-		o.Adjust(cfg)
-	}})
+	c := testbed.Start(t, testbed.Options{Nodes: 3, Blind: true, Away: time.Millisecond, Adjust: testbed.NoSpares})
 	time.Sleep(time.Second)
 	return c, func(leader, followers time.Duration) {
-		costs[1].Store(int64(leader))
-		costs[2].Store(int64(followers))
-		costs[3].Store(int64(followers))
+		c.Disk(1).Set(leader, 0)
+		c.Disk(2).Set(followers, 0)
+		c.Disk(3).Set(followers, 0)
 	}
 }
 
@@ -121,7 +116,7 @@ func TestWindowDoesNotTakeItsOwnWritesForASlowSync(t *testing.T) {
 	for _, size := range []int{600_000, 1_000_000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o, _, _ := testbed.OnSlowDisks(t, testbed.Options{Nodes: 3, Blind: true}, time.Sleep)
+				o := testbed.OnSlowDisks(testbed.Options{Nodes: 3, Blind: true})
 				leader := testbed.Start(t, o).Nodes[1]
 				time.Sleep(time.Second)
 				var calls sync.WaitGroup
@@ -148,7 +143,7 @@ func TestLargeBulkRowsStayOutOfASlowLog(t *testing.T) {
 	for _, size := range []int{600_000, 1_000_000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o, _, _ := testbed.OnSlowDisks(t, testbed.Options{Nodes: 3, Blind: true}, time.Sleep)
+				o := testbed.OnSlowDisks(testbed.Options{Nodes: 3, Blind: true})
 				leader := testbed.Start(t, o).Nodes[1]
 				time.Sleep(time.Second)
 				row := engine.Proposal{Data: make([]byte, size), Bulk: true}
