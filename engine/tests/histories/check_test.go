@@ -1,0 +1,262 @@
+package histories
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/millrace/millrace/engine"
+)
+
+// check examines a complete history, after its nodes were closed.
+func (h *history) check() {
+	if h.t.Failed() {
+		return // the history may have gaps
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, c := range h.calls {
+		h.checkError(c)
+		h.checkResults(c)
+		h.checkCommitted(c)
+		h.checkLogged(c)
+	}
+	for _, w := range h.writes {
+		h.checkFate(w)
+	}
+	h.checkSequence()
+	h.checkOrder()
+	h.checkLinearizable()
+}
+
+func is[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
+}
+
+// checkError checks that a call failed only in a way that its documentation allows.
+func (h *history) checkError(c *call) {
+	if c.err == nil {
+		h.saw(c.name + " on a " + c.role)
+		return
+	}
+	h.saw(fmt.Sprintf("%T", c.err))
+	isAllowed := true
+	switch engine.ClassOf(c.err) {
+	case engine.ClassUnknown:
+		isAllowed = is[*engine.UnknownError](c.err) || is[*engine.OpenCommandError](c.err)
+	case engine.ClassRefused:
+		isAllowed = is[*engine.ForwardError](c.err) || (c.name == "ProposeBatch" && errors.Is(c.err, engine.ErrTooLarge))
+	case engine.ClassRetry:
+		isAllowed = !c.options.Bulk || !is[*engine.OverloadError](c.err)
+	case engine.ClassBroken:
+		isAllowed = c.member.lostPower.Load()
+	case engine.ClassDone:
+		isAllowed = false // the results are too small for a session to drop them
+	}
+	if !isAllowed {
+		h.failf("%v has an unexpected error of class %q", c, engine.ClassOf(c.err))
+	}
+}
+
+// checkResults runs at the end, and so also finds a result whose memory the node has reused.
+func (h *history) checkResults(c *call) {
+	if c.err != nil {
+		return
+	}
+	if len(c.results) != len(c.writes) {
+		h.failf("%v has %d results for %d writes", c, len(c.results), len(c.writes))
+		return
+	}
+	for i, w := range c.writes {
+		switch result := c.results[i]; {
+		case w.position == 0:
+			h.failf("lost write: %v was never applied", c)
+		case result.LogID != w.id || !bytes.Equal(result.Data, encode(w.position)):
+			h.failf("%v returned %v, but was applied as %v at position %d", c, result, w.id, w.position)
+		case !c.options.Forward && c.countAtEnd < w.position:
+			h.failf("%v returned before its node had applied it", c)
+		case w.appliedAt.Before(c.began.time):
+			h.saw("retry of an applied command")
+		}
+	}
+}
+
+func (h *history) checkCommitted(c *call) {
+	if c.options.Committed == nil || (c.err != nil && len(c.commits) == 0) {
+		return
+	}
+	h.saw("Committed called")
+	switch w := c.writes[0]; {
+	case len(c.commits) != 1:
+		h.failf("%v called Committed %d times", c, len(c.commits))
+	case c.commits[0].id != w.id:
+		h.failf("%v was committed as %v, but applied as %v", c, c.commits[0].id, w.id)
+	case c.commits[0].count >= w.position:
+		h.failf("%v called Committed after Apply", c)
+	}
+}
+
+func (h *history) checkLogged(c *call) {
+	for id, number := range c.logged {
+		if number == 0 || number > uint64(len(h.writes)) || h.writes[number-1].id != id {
+			h.failf("%v returned write %d as %v, where it was not applied", c, number, id)
+		}
+	}
+}
+
+// checkFate compares what happened to a write with its errors and its condition.
+func (h *history) checkFate(w *write) {
+	c := w.calls[0]
+	unknown, isUnknown := errors.AsType[*engine.UnknownError](c.err)
+	if w.position == 0 {
+		if isUnknown {
+			h.saw("unknown write lost")
+		}
+		return
+	}
+	if !slices.ContainsFunc(w.calls, func(c *call) bool { return engine.FateOf(c.err) != engine.FateNotDone }) {
+		h.failf("%v was reported as not done, but applied as %v", w.calls, w.id)
+	}
+	if want := c.options.IfLeader; !want.IsZero() && w.id.Leader != want {
+		h.failf("%v was appended as %v, despite IfLeader %v", c, w.id, want)
+	}
+	// In a session, another attempt may have been the one that took effect.
+	if isUnknown && !is[*engine.OpenCommandError](c.err) {
+		h.saw("unknown write applied")
+		if len(c.writes) == 1 && !unknown.LogID.IsZero() && unknown.LogID != w.id {
+			h.failf("%v names entry %v, but was applied as %v", c, unknown.LogID, w.id)
+		}
+	}
+}
+
+func (h *history) checkSequence() {
+	for i := 1; i < len(h.applied); i++ {
+		a, b := h.applied[i-1], h.applied[i]
+		if b.id.Index <= a.id.Index || b.entryTime.Before(a.entryTime) {
+			h.failf("entry %v of %v was applied after %v of %v", b.id, b.entryTime, a.id, a.entryTime)
+		}
+		if a.id.Leader.Node != b.id.Leader.Node {
+			h.saw("leader changed")
+		}
+	}
+}
+
+// line has the last applied writes of one client on one member.
+type line struct{ plain, bulk, answered *write }
+
+// checkOrder checks that the writes of one goroutine on one node keep their order.
+func (h *history) checkOrder() {
+	type key struct {
+		*client
+		*member
+	}
+	lines := map[key]line{}
+	for _, c := range h.calls {
+		l := lines[key{c.client, c.member}]
+		if c.err == nil && c.barrier != 0 {
+			h.checkAfter(l.plain, c, c.barrier)
+			h.checkAfter(l.bulk, c, c.barrier)
+		}
+		for _, w := range c.writes {
+			// A retry takes a new place in the order, and nobody knows which attempt took effect.
+			if w.position != 0 && len(w.calls) == 1 {
+				h.checkPlace(&l, c, w)
+			}
+		}
+		lines[key{c.client, c.member}] = l
+	}
+}
+
+func (h *history) checkPlace(l *line, c *call, w *write) {
+	h.checkAfter(l.plain, c, w.id.Index)
+	if c.options.Bulk {
+		h.checkAfter(l.bulk, c, w.id.Index)
+		l.bulk = w
+		return
+	}
+	if l.bulk != nil && l.bulk.position > w.position {
+		h.saw("bulk write overtaken")
+	}
+	// A blocking call that gave up on a forwarded write promises nothing about when that arrives.
+	if c.isAsync || !c.options.Forward || c.err == nil {
+		l.plain = w
+	}
+	if c.isAsync && !c.options.Forward && c.err == nil {
+		if l.answered != nil && l.answered.calls[0].ended.step > c.ended.step {
+			h.failf("%v got its result before the earlier %v", c, l.answered.calls[0])
+		}
+		l.answered = w
+	}
+}
+
+func (h *history) checkAfter(earlier *write, c *call, index engine.Index) {
+	if earlier != nil && earlier.id.Index > index {
+		h.failf("reordered: %v at index %d overtook %v at %v", c, index, earlier.calls[0], earlier.id)
+	}
+}
+
+// access is an operation on the counter: it adds 0 or 1, and returns the count.
+type access struct {
+	call        *call
+	adds, count int
+	returned    int64
+}
+
+// accesses returns the applied writes and the linearizable reads, by their counts and then by their
+// starts. If any order of them is a linearization, this one is.
+func (h *history) accesses() (all []access) {
+	for _, w := range h.applied {
+		a := access{call: w.calls[0], adds: 1, count: w.position, returned: math.MaxInt64}
+		for _, c := range w.calls {
+			if c.err == nil {
+				a.returned = min(a.returned, c.ended.step)
+			}
+			// A server may acknowledge a write from its Committed hook.
+			for _, commit := range c.commits {
+				a.returned = min(a.returned, commit.step)
+			}
+		}
+		all = append(all, a)
+	}
+	for _, c := range h.calls {
+		if c.err == nil && c.count != nil {
+			all = append(all, access{call: c, count: *c.count, returned: c.ended.step})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b access) int { return cmp.Compare(a.count, b.count) })
+	return all
+}
+
+// checkLinearizable offers porcupine only the order of [history.accesses]. Otherwise it would try
+// every subset of concurrent reads, and need a timeout that depends on the machine's speed.
+func (h *history) checkLinearizable() {
+	all := h.accesses()
+	var operations []porcupine.Operation
+	for turn, a := range all {
+		operations = append(operations, porcupine.Operation{Input: turn, Call: a.call.began.step, Output: a.count, Return: a.returned})
+	}
+	type counter struct{ turn, count int }
+	reached := 0
+	model := porcupine.Model{
+		Init: func() any { return counter{} },
+		Step: func(state, turn, count any) (bool, any) {
+			s := state.(counter)
+			if turn != s.turn || count != s.count+all[s.turn].adds {
+				return false, state
+			}
+			reached = max(reached, s.turn+1)
+			return true, counter{s.turn + 1, count.(int)}
+		},
+	}
+	if !porcupine.CheckOperations(model, operations) {
+		late := all[reached]
+		early := slices.MinFunc(all[reached:], func(a, b access) int { return cmp.Compare(a.returned, b.returned) })
+		h.failf("not linearizable: %v has count %d, but began after %v had count %d", late.call, late.count, early.call, early.count)
+	}
+}

@@ -1,0 +1,136 @@
+package histories
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+)
+
+// place says on which nodes an action can succeed.
+type place int
+
+const (
+	onLeader place = iota
+	anywhere
+)
+
+// action is one step of a client, with one call or several.
+type action struct {
+	name  string
+	place place
+	run   func(*client)
+}
+
+var actions = slices.Concat(writeActions, readActions)
+
+// client is a goroutine that calls the members of one group.
+//
+// Owner: that goroutine.
+type client struct {
+	*group
+	id     int
+	random *rand.Rand
+	// roundTrip is the least time that a read without a lease takes.
+	roundTrip time.Duration
+	// action and member are those of the present step.
+	action string
+	member *member
+	// leadership is the one that the client last saw, for conditional writes.
+	leadership engine.LeaderID
+	session    engine.SessionState
+}
+
+// startClients returns a function that stops the clients, and checks that all their calls return.
+func (c *cluster) startClients() (stop func()) {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	var running atomic.Int32
+	start := func(clients int, gap time.Duration, step func(*client)) {
+		for i := range clients {
+			one := &client{
+				group: c.groups[i%len(c.groups)], id: int(running.Add(1)),
+				random: rand.New(rand.NewPCG(c.random.Uint64(), 0)), roundTrip: c.spec.RoundTrip,
+			}
+			// Goroutine: a client; ends after stop, which waits for it.
+			go func() {
+				defer running.Add(-1)
+				for ctx.Err() == nil {
+					step(one)
+					// Whole milliseconds let clients wake together, so that they really run in parallel.
+					wake := time.Now().Add(time.Duration(one.random.ExpFloat64() * float64(gap)))
+					c.pause(time.Until(wake.Truncate(time.Millisecond)))
+				}
+			}()
+		}
+	}
+	start(8, 30*time.Millisecond, func(one *client) { one.step(actions...) })
+	// These go on while all others wait for their writes, which is when a read could be stale.
+	start(6, 30*time.Millisecond, func(one *client) { one.step(readActions...) })
+	start(2, 20*time.Millisecond, func(one *client) {
+		if c.isFlooded.Load() {
+			one.step(action{"flood", onLeader, (*client).flood})
+		}
+	})
+	return func() {
+		cancel()
+		for _, g := range c.groups {
+			if !c.eventually(func() bool { return running.Load() == 0 && len(g.openCalls()) == 0 }) {
+				c.failf("no answer %v after the last fault: %v", patience, g.openCalls())
+			}
+		}
+	}
+}
+
+func (c *client) step(choices ...action) {
+	a := oneOf(c.random, choices...)
+	c.action, c.member = a.name, c.anyMember(c.random)
+	if a.place == onLeader && !c.oneIn(8) {
+		c.member = c.leader(c.random)
+	}
+	a.run(c)
+}
+
+func (c *client) oneIn(n int) bool { return c.random.IntN(n) == 0 }
+
+// context returns a context that has a deadline, will be canceled, or never ends, and its lifetime.
+func (c *client) context() (context.Context, time.Duration) {
+	if c.oneIn(8) {
+		return context.Background(), 10 * patience
+	}
+	life := oneOf[time.Duration](c.random, 0, 1, 5, 20, 50, 100, 100, 200, 200, 500) * time.Millisecond
+	if c.oneIn(2) {
+		return c.timeout(life), life
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	time.AfterFunc(life, cancel)
+	return ctx, life
+}
+
+func (c *client) timeout(d time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	_ = cancel // callbacks outlive the step, and the deadline releases the context
+	return ctx
+}
+
+// newCall describes a call on the present member.
+func (c *client) newCall(p engine.Proposal, writes ...*write) *call {
+	made := &call{name: c.action, client: c, member: c.member, role: "follower", options: p, writes: writes, done: make(chan struct{})}
+	if c.member.leads() {
+		made.role = "leader"
+	}
+	return made
+}
+
+// block records a blocking call, which must not outlast its context.
+func (c *client) block(made *call, fn func(context.Context) outcome) *call {
+	ctx, life := c.context()
+	c.begin(made)
+	c.end(made, fn(ctx))
+	if made.ended.time.Sub(made.began.time) > life {
+		c.failf("%v outlasted its context of %v", made, life)
+	}
+	return made
+}

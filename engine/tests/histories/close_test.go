@@ -1,0 +1,31 @@
+package histories
+
+import (
+	"context"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
+)
+
+// A host whose log fails closes itself, perhaps while its program closes it too. If the second call
+// waited for a mutex, virtual time would stop, and this test would hang.
+func TestSecondCloseWaitsInVirtualTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := site.New(t, site.Spec{SyncTime: time.Millisecond})
+		node := s.Start(1)[0]
+		host := s.Machine(2).OpenHost(engine.HostConfig{})
+		if _, err := host.Open(1, engine.GroupConfig{}, &site.Counter{Cost: &site.Cost{}}); err != nil {
+			t.Fatal(err)
+		}
+		for _, closer := range []io.Closer{node, host} {
+			calls := site.Burst(2, func(context.Context) error { return closer.Close() }).Wait()
+			if len(calls.Failed()) > 0 || calls[0].Took == 0 || calls[0].Took != calls[1].Took {
+				t.Errorf("%T: got %v, want two calls that both wait for the disk", closer, calls)
+			}
+		}
+	})
+}

@@ -1,0 +1,24 @@
+// Package histories is not for programs: it records concurrent calls on real nodes under faults,
+// and checks them against linearizability and the promises in the documentation of package engine.
+//
+//	clients --> calls on any node --> history <-- entries that any state machine applies
+//	faults  --> links, disks, nodes      |
+//	                                     v
+//	                           porcupine, and the promises
+//
+// The nodes run on package site, in virtual time. A seed selects the hardware, the settings, the
+// calls and the order of the faults. Even seeds use lone nodes, and odd ones hosts with groups. Go's
+// scheduler is not seeded, so repeat a seed to see its failure again:
+//
+//	go test ./engine/tests/histories -histories.seeds 500
+//	go test ./engine/tests/histories -histories.first 17 -histories.seeds 1 -count 20 -v
+//
+// The membership never changes, and the state machine is in memory.
+//
+// # Reading order
+//
+// histories_test.go runs the seeds. cluster_test.go has the nodes, state_test.go their state
+// machine, and faults_test.go the faults. client_test.go makes the calls of writes_test.go,
+// sessions_test.go and reads_test.go. history_test.go records them, and check_test.go has the checks
+// at the end of a run. close_test.go tests a fault that the histories found.
+package histories

@@ -1,0 +1,163 @@
+package histories
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
+)
+
+var (
+	seeds = flag.Uint64("histories.seeds", 0, "number of seeds; 0 lets the form of the tests decide")
+	first = flag.Uint64("histories.first", 0, "first seed")
+)
+
+const (
+	// layouts is the number of seeds that cover lone nodes and hosts, with default and small limits.
+	layouts = 4
+	// extraSeedsMax limits the seeds that are added to see an event that is still missing.
+	extraSeedsMax = 60
+	// patience is the virtual time in which a healthy cluster must answer all calls.
+	patience = time.Minute
+	// problemsMax limits the problems that are printed for a seed.
+	problemsMax = 5
+)
+
+func TestMain(m *testing.M) { testbed.Main(m) }
+
+func TestHistories(t *testing.T) {
+	seen := &tally{counts: map[string]int{}}
+	count := cmp.Or(*seeds, testenv.Pick(usualSeeds(), 30*usualSeeds()))
+	var ran uint64
+	try := func(seed uint64) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			ran++
+			synctest.Test(t, func(t *testing.T) { run(&trial{t: t, tally: seen, pause: time.Sleep}, seed) })
+		})
+	}
+	for i := range count {
+		try(*first + i)
+	}
+	if ran < layouts || t.Failed() {
+		return
+	}
+
+	// The scheduler has a say in what a seed shows, so a rare event may need more of them.
+	for i := uint64(0); i < extraSeedsMax && len(seen.missing()) > 0; i++ {
+		try(*first + count + i)
+	}
+	for _, event := range slices.Sorted(maps.Keys(seen.counts)) {
+		t.Logf("%7d %s", seen.counts[event], event)
+	}
+	if missing := seen.missing(); len(missing) > 0 {
+		t.Errorf("never happened in %d seeds: %q", ran, missing)
+	}
+}
+
+func usualSeeds() uint64 {
+	info, ok := debug.ReadBuildInfo()
+	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		return layouts
+	}
+	return 3 * layouts
+}
+
+func run(r *trial, seed uint64) {
+	// Heartbeats keep virtual time going, so synctest can't tell that Open or Close hangs.
+	watchdog := time.AfterFunc(10*patience, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("BUG: seed %d hangs", seed))
+	})
+	r.t.Cleanup(func() { watchdog.Stop() })
+
+	c := newCluster(r, seed)
+	stopClients := c.startClients()
+	for _, i := range c.random.Perm(len(faults)) {
+		c.wait(electionTimeout)
+		c.inject(faults[i])
+	}
+	stopClients()
+	for _, g := range c.groups {
+		g.settle()
+	}
+	for _, m := range c.site.Machines() {
+		c.close(m)
+	}
+	for _, g := range c.groups {
+		g.check()
+	}
+}
+
+// eventually reports whether a condition comes true within [patience].
+func (r *trial) eventually(holds func() bool) bool {
+	for began := time.Now(); time.Since(began) < patience; r.pause(10 * time.Millisecond) {
+		if holds() {
+			return true
+		}
+	}
+	return false
+}
+
+// stamp formats a virtual time.
+func stamp(at time.Time) string { return at.UTC().Format("04:05.000000") }
+
+// tally counts events over all seeds.
+//
+// Owner: shared by clients and state machines; mu guards it while a seed runs.
+type tally struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+func (t *tally) saw(event string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.counts[event]++
+}
+
+// missing returns the events without which a pass would prove too little.
+func (t *tally) missing() []string {
+	events := []string{
+		"leader changed", "leadership transferred", "snapshot installed", "start from a snapshot",
+		"callback during Close", "Committed called", "read by lease", "ReadStale was stale",
+		"unknown write applied", "unknown write lost", "retry of an applied command", "bulk write overtaken",
+		"*pipeline.BusyError", "*pipeline.OverloadError", "*pipeline.ContextError", "*engine.LagError",
+		"*replica.NotLeaderError", "*replica.LeadershipError", "*replica.QuorumError",
+	}
+	for _, a := range actions {
+		events = append(events, a.name+" on a leader")
+		if a.place == anywhere {
+			events = append(events, a.name+" on a follower")
+		}
+	}
+	for _, f := range faults {
+		events = append(events, f.name+" during a write")
+	}
+	return slices.DeleteFunc(events, func(event string) bool { return t.counts[event] > 0 })
+}
+
+// trial is the test of one seed. Any goroutine may use it.
+type trial struct {
+	*tally
+	t        *testing.T
+	problems atomic.Int32
+	// pause lets the virtual time of the seed pass.
+	pause func(time.Duration)
+}
+
+func (r *trial) failf(format string, args ...any) {
+	r.t.Helper()
+	if r.problems.Add(1) <= problemsMax {
+		r.t.Errorf(format, args...)
+	}
+}

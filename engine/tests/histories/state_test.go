@@ -1,0 +1,69 @@
+package histories
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
+)
+
+// state is a state machine that counts writes, and answers each with its position. The history
+// knows which write has each position, so the count stands for the whole sequence.
+type state struct {
+	history *history
+	machine *site.Machine
+	writes  atomic.Int64
+}
+
+func (s *state) count() int { return int(s.writes.Load()) }
+
+func (s *state) Apply(entries []engine.Entry, results []engine.Result) error {
+	s.machine.Cost.SpendApply(len(entries))
+	for i, e := range entries {
+		position := s.count() + 1
+		s.history.apply(s.machine.ID, position, e)
+		s.writes.Add(1)
+		results[i].Data = encode(position)
+	}
+	return nil
+}
+
+type savedCount struct{ *strings.Reader }
+
+func (savedCount) Close() error { return nil }
+
+func (s *state) Snapshot() (engine.SnapshotSource, error) {
+	return savedCount{strings.NewReader(fmt.Sprint(s.count()))}, nil
+}
+
+func (s *state) Restore(r io.Reader) error {
+	s.machine.Cost.SpendApply(10)
+	var count int64
+	_, err := fmt.Fscan(r, &count)
+	if s.writes.Swap(count) == 0 {
+		s.history.saw("start from a snapshot")
+	} else {
+		s.history.saw("snapshot installed")
+	}
+	return err
+}
+
+const wordBytes = 8
+
+func encode(n int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(n)) }
+
+// payload returns the data of a write: its number, repeated.
+func payload(number, size int) []byte { return bytes.Repeat(encode(number), size/wordBytes) }
+
+// numberOf returns the number in a payload, or 0 if the data is not a payload.
+func numberOf(data []byte) uint64 {
+	if len(data) < wordBytes || !bytes.HasPrefix(data, data[wordBytes:]) {
+		return 0
+	}
+	return binary.BigEndian.Uint64(data)
+}
