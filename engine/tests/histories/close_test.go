@@ -2,6 +2,7 @@ package histories
 
 import (
 	"context"
+	"errors"
 	"io"
 	"testing"
 	"testing/synctest"
@@ -26,6 +27,30 @@ func TestSecondCloseWaitsInVirtualTime(t *testing.T) {
 			if len(calls.Failed()) > 0 || calls[0].Took == 0 || calls[0].Took != calls[1].Took {
 				t.Errorf("%T: got %v, want two calls that both wait for the disk", closer, calls)
 			}
+		}
+	})
+}
+
+func TestRequestKeepsItsDeadlineWhileCloseWaitsForApply(t *testing.T) {
+	const deadline = 10 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		s := site.New(t, site.Spec{})
+		node := s.Start(1)[0]
+		s.Machine(1).Cost.Stall(time.Minute)
+		if err := node.ProposeAsync([]byte("slow"), func(engine.Result, error) {}); err != nil {
+			t.Fatal(err)
+		}
+		barrier := site.Burst(1, site.Call(func(ctx context.Context) error {
+			_, err := node.Barrier(ctx)
+			return err
+		}).Timeout(deadline))
+		time.Sleep(time.Second)
+		if err := node.Close(); err != nil {
+			t.Fatal(err)
+		}
+		got := barrier.Wait()[0]
+		if got.Took != deadline || !errors.Is(got.Err, context.DeadlineExceeded) || engine.FateOf(got.Err) != engine.FateUnknown {
+			t.Errorf("got %v after %v, want an unknown outcome after %v", got.Err, got.Took, deadline)
 		}
 	})
 }
