@@ -74,6 +74,8 @@ func (c *cluster) startClients() (stop func()) {
 			one.step(action{"flood", onLeader, (*client).flood})
 		}
 	})
+	// This one never waits, so each node has forwarded writes under way when a connection breaks.
+	start(1, 10*time.Millisecond, func(one *client) { one.step(action{"stream", anywhere, (*client).stream}) })
 	return func() {
 		cancel()
 		for _, g := range c.groups {

@@ -181,6 +181,10 @@ func (c *client) mix(options func() engine.Proposal) {
 	}
 }
 
+func (c *client) stream() {
+	c.submitAsync(context.Background(), engine.Proposal{Forward: true}, c.next())
+}
+
 // flood writes more than a slow state machine can apply before the deadlines.
 func (c *client) flood() {
 	ctx := c.timeout(200 * time.Millisecond)
