@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -73,4 +74,28 @@ func answerWords(t *testing.T, b *Batch) string {
 	}
 	b.Answer(results)
 	return strings.Join(words, " ")
+}
+
+// A goroutine whose blocking call has given up may write again, and that write must come later.
+func TestAbandonedCallIsNotOvertaken(t *testing.T) {
+	for _, where := range []string{"admitted", "taken and put back"} {
+		synctest.Test(t, func(t *testing.T) {
+			in := newTestIntake(t, IntakeConfig{})
+			submit(t, in, Proposal{Data: []byte("a"), Forward: true})
+			ctx, cancel := context.WithCancel(t.Context())
+			outcome := lineUp(ctx, in, "b", 1)
+			var taken []*Batch
+			if where != "admitted" {
+				taken = in.Take(nil)
+			}
+			cancel()
+			<-outcome
+			in.PutBack(taken)
+			lineUp(t.Context(), in, "c", 1)
+			submit(t, in, Proposal{Data: []byte("d"), Forward: true})
+			if got := answerAll(t, in.Take(nil)); got != "abcd" {
+				t.Errorf("%s: appended %q, want abcd", where, got)
+			}
+		})
+	}
 }
