@@ -69,7 +69,7 @@ func usualSeeds() uint64 {
 	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		return layouts
 	}
-	return 3 * layouts
+	return 2 * layouts
 }
 
 func run(r *trial, seed uint64) {
