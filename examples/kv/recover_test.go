@@ -31,9 +31,13 @@ func TestRecoverAfterAllWereKilled(t *testing.T) {
 	tool := buildTool(t)
 	run := func(args ...string) string {
 		t.Helper()
-		out, err := exec.Command(tool, args...).CombinedOutput()
+		// A command that takes over a second also shows its progress, which is no part of its result.
+		var progress strings.Builder
+		command := exec.Command(tool, args...)
+		command.Stderr = &progress
+		out, err := command.Output()
 		if err != nil {
-			t.Fatalf("%q: %v, %s", args, err, out)
+			t.Fatalf("%q: %v, %s%s", args, err, out, &progress)
 		}
 		return string(out)
 	}
