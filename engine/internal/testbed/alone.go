@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/internal/site"
 	"github.com/millrace/millrace/netio"
 )
 
@@ -57,7 +56,7 @@ func OpenAloneIn(t *testing.T, dir string, sm engine.StateMachine, adjust func(*
 	if adjust != nil {
 		adjust(&cfg)
 	}
-	r, err := engine.Open(Place(site.New(t, Nearby).Machine(1), cfg), sm)
+	r, err := engine.Open(PlaceAlone(t, cfg), sm)
 	if err != nil {
 		t.Fatal(err)
 	}

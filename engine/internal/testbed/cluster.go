@@ -339,18 +339,24 @@ func (c *Cluster) Others(without ...codec.NodeID) (ids []codec.NodeID) {
 	return ids
 }
 
-// EachKind runs a test in memory and on disk, both in virtual time, and over TCP, where only real time passes.
+// EachKind runs a test in memory, on disk, and over TCP, all in virtual time. The long form also
+// runs it on real sockets and the real disk.
 func EachKind(t *testing.T, test func(t *testing.T, o Options)) {
 	for name, o := range map[string]Options{"memory": {Nodes: 3, Memory: true}, "disk": {Nodes: 3}, "tcp": {Nodes: 3, TCP: true}} {
-		t.Run(name, func(t *testing.T) {
-			if o.TCP {
-				t.Parallel()
-				test(t, o)
-			} else {
-				Virtually(t, func(t *testing.T) { test(t, o) })
-			}
+		RunVirtually(t, name, func(t *testing.T) { test(t, o) })
+	}
+	if testenv.Long() {
+		t.Run("real", func(t *testing.T) {
+			t.Parallel()
+			test(t, Options{Nodes: 3, TCP: true, RealDisk: true})
 		})
 	}
+}
+
+// RunVirtually runs a subtest as [Virtually] does.
+func RunVirtually(t *testing.T, name string, test func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { Virtually(t, test) })
 }
 
 // Virtually runs a test beside others in virtual time, where no timeout ends because the machine is busy.

@@ -1,8 +1,9 @@
 package testbed
 
 import (
-	"fmt"
+	"encoding/binary"
 	"hash/crc32"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -32,6 +33,7 @@ func (s *Register) Apply(entries []pipeline.Entry, results []pipeline.Result) er
 	if s.Fail != nil || s.Blind {
 		return s.Fail
 	}
+	var id []byte
 	for i, e := range entries {
 		s.IDs = append(s.IDs, e.ID)
 		s.Datas = append(s.Datas, string(e.Data))
@@ -39,9 +41,12 @@ func (s *Register) Apply(entries []pipeline.Entry, results []pipeline.Result) er
 		if n := len(s.Hashes); n > 0 {
 			hash = s.Hashes[n-1]
 		}
-		hash = crc32.Update(hash, crc32.IEEETable, fmt.Appendf(nil, "%v ", e.ID))
+		id = binary.AppendUvarint(id[:0], uint64(e.ID.Leader.Term))
+		id = binary.AppendUvarint(id, uint64(e.ID.Leader.Node))
+		id = binary.AppendUvarint(id, uint64(e.ID.Index))
+		hash = crc32.Update(hash, crc32.IEEETable, id)
 		s.Hashes = append(s.Hashes, crc32.Update(hash, crc32.IEEETable, e.Data))
-		results[i].Data = fmt.Append(nil, len(s.Datas))
+		results[i].Data = strconv.AppendInt(nil, int64(len(s.Datas)), 10)
 	}
 	close(s.Changed)
 	s.Changed = make(chan struct{})

@@ -25,8 +25,32 @@ func Place(m *site.Machine, cfg engine.Config) engine.Config {
 	return onDisk(m.Disk, cfg)
 }
 
-// Unsynced puts a node's files on a modeled disk whose syncs take no time.
-func Unsynced(cfg engine.Config) engine.Config { return onDisk(site.NewDisk(0), cfg) }
+// OpenOn opens a node on a machine; see [Place]. If that fails, the address is free again.
+func OpenOn(m *site.Machine, cfg engine.Config, sm engine.StateMachine) (*engine.Raft, error) {
+	cfg = Place(m, cfg)
+	r, err := engine.Open(cfg, sm)
+	closeListenerAfter(err, cfg)
+	return r, err
+}
+
+// OpenHostOn is like [OpenOn] for a host.
+func OpenHostOn(m *site.Machine, cfg engine.Config) (*engine.Host, error) {
+	cfg = Place(m, cfg)
+	host, err := engine.OpenHost(engine.HostConfig{Config: cfg})
+	closeListenerAfter(err, cfg)
+	return host, err
+}
+
+func closeListenerAfter(err error, cfg engine.Config) {
+	if err != nil && cfg.Listener != nil {
+		cfg.Listener.Close()
+	}
+}
+
+// PlaceAlone is like [Place] for a node or a host without peers, which gets a site of its own.
+func PlaceAlone(t testing.TB, cfg engine.Config) engine.Config {
+	return Place(site.New(t, Nearby).Machine(1), cfg)
+}
 
 // isTimeVirtual reports whether the caller runs under testing/synctest, whose clock starts in 2000.
 func isTimeVirtual() bool { return time.Now().Year() == 2000 }

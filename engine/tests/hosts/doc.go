@@ -1,4 +1,4 @@
-// Package hosts is not for programs: it tests hosts with several groups, over TCP and on disk,
+// Package hosts is not for programs: it tests hosts with several groups, mostly in virtual time,
 // through the exported API of package engine alone. cost_test.go measures what a thousand groups at
 // rest cost.
 package hosts

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
 // TestErrorsNameTheGroup, since the node alone doesn't say which of the host's groups it was.
-func TestErrorsNameTheGroup(t *testing.T) {
-	t.Parallel()
+func TestErrorsNameTheGroup(t *testing.T) { testbed.Virtually(t, testErrorsNameTheGroup) }
+
+func testErrorsNameTheGroup(t *testing.T) {
 	h := startHosts(t, 3, 4)
 	x, ctx := []byte("x"), h.context()
 	refused := &engine.NotLeaderError{}

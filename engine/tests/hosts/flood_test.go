@@ -9,12 +9,16 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
 // TestOneFloodHoldsUpNobodyElse: the state machines of one group hang while its callers propose as much as they can. It fills its part of
 // the queues and no more, other groups write as fast as before, and a new one finds room.
 func TestOneFloodHoldsUpNobodyElse(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testOneFloodHoldsUpNobodyElse)
+}
+
+func testOneFloodHoldsUpNobodyElse(t *testing.T) {
 	const flooded, quiet, fresh = 1, 2, 3
 	const intake, unapplied, size = 2 << 20, 8 << 20, 16 << 10
 	h := startHostsAs(t, func(c *engine.Config) {
@@ -42,7 +46,7 @@ func TestOneFloodHoldsUpNobodyElse(t *testing.T) {
 	}
 	at := int(leader.ID) - 1
 	for i := range h.sms {
-		h.sms[i][flooded].Mu.Lock() // its Apply waits for that
+		h.sms[i][flooded].cost.Stall(time.Minute)
 	}
 	answers, proposed := make(chan error, 10_000), 0
 	flood := func() (full error) {
@@ -83,8 +87,8 @@ func TestOneFloodHoldsUpNobodyElse(t *testing.T) {
 		}
 	}
 
-	for i := range h.sms {
-		h.sms[i][flooded].Mu.Unlock()
+	if len(answers) > 0 {
+		t.Error("the stall ended before the other groups had written")
 	}
 	for range proposed {
 		if err := <-answers; err != nil {

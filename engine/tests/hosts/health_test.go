@@ -13,7 +13,10 @@ import (
 
 // TestHostIsReadyWithItsGroups: after a start all groups count, later only whether the host is cut off.
 func TestHostIsReadyWithItsGroups(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testHostIsReadyWithItsGroups)
+}
+
+func testHostIsReadyWithItsGroups(t *testing.T) {
 	h := startHosts(t, 1, 2)
 	host := func() *engine.Host { return h.hosts[0] }
 	ready := func() error {

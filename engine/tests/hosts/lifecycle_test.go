@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/site"
 )
 
 // joined is three hosts with Config.Join that have formed group 1.
@@ -21,6 +22,7 @@ type joined struct {
 	t      *testing.T
 	ctx    context.Context
 	dir    string
+	site   *site.Site
 	listen []string
 	hosts  [3]*engine.Host
 }
@@ -29,7 +31,7 @@ func startJoined(t *testing.T) *joined {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	f := &joined{t: t, ctx: ctx, dir: t.TempDir(), listen: loopback.Addresses(t, 3)}
+	f := &joined{t: t, ctx: ctx, dir: t.TempDir(), site: site.New(t, testbed.Nearby), listen: loopback.Addresses(t, 3)}
 	for i := range f.hosts {
 		f.start(i)
 		t.Cleanup(func() { f.stop(i) })
@@ -48,10 +50,10 @@ func (f *joined) must(err error) {
 
 func (f *joined) start(i int) {
 	f.t.Helper()
-	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{
+	host, err := testbed.OpenHostOn(f.site.Machine(engine.NodeID(i+1)), engine.Config{
 		ClusterID: "fleet", Dir: filepath.Join(f.dir, fmt.Sprint(i)), Listen: f.listen[i], Join: f.listen, JoinExpect: 3, SegmentBytes: 64 << 10,
 		ElectionTimeoutMin: 300 * time.Millisecond, ElectionTimeoutMax: 600 * time.Millisecond,
-	}})
+	})
 	f.must(err)
 	f.hosts[i] = host
 }
@@ -120,7 +122,10 @@ func (f *joined) dissolve(group engine.GroupID, on ...int) (last int) {
 // TestFoundersStartWithoutAHost, and only once: a replaced host and the one that was down are a
 // quorum of group 1 that has never seen the new group.
 func TestFoundersStartWithoutAHost(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testFoundersStartWithoutAHost)
+}
+
+func testFoundersStartWithoutAHost(t *testing.T) {
 	f := startJoined(t)
 	founders := f.member(0, 1).Membership().Nodes
 	f.stop(2)
@@ -178,7 +183,10 @@ func TestInvalidFounders(t *testing.T) {
 // TestDeleteGroupWhileAHostIsDown: that host can't revive the group, even if the others open it
 // again, and learns that it is gone if they don't.
 func TestDeleteGroupWhileAHostIsDown(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testDeleteGroupWhileAHostIsDown)
+}
+
+func testDeleteGroupWhileAHostIsDown(t *testing.T) {
 	f := startJoined(t)
 	// The host goes down as a follower with the whole log, so that only Dissolve puts it behind.
 	testbed.Until(t, "host 0 to lead", func() bool {
@@ -217,7 +225,10 @@ func TestDeleteGroupWhileAHostIsDown(t *testing.T) {
 
 // TestJoinDoesNotFormADeletedGroup while one host remembers it, whether that opens it or not.
 func TestJoinDoesNotFormADeletedGroup(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testJoinDoesNotFormADeletedGroup)
+}
+
+func testJoinDoesNotFormADeletedGroup(t *testing.T) {
 	f := startJoined(t)
 	last := f.dissolve(1, 0, 1, 2)
 	f.must(f.hosts[last].Abandon(1))

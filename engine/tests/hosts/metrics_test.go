@@ -3,14 +3,16 @@ package hosts
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
 // TestHostMetrics: a host shows its log and transport once, and finds the group that does most.
-func TestHostMetrics(t *testing.T) {
-	t.Parallel()
+func TestHostMetrics(t *testing.T) { testbed.Virtually(t, testHostMetrics) }
+
+func testHostMetrics(t *testing.T) {
 	groups := []engine.GroupID{1, 2, 3, 9}
 	h := startHosts(t, groups...)
 	h.initialize(groups...)
@@ -18,6 +20,7 @@ func TestHostMetrics(t *testing.T) {
 		h.write(0, group, "x")
 		for i := range h.hosts {
 			h.sms[i][group].Await(t, 1)
+			h.sms[i][group].cost.SetEntryTime(time.Microsecond)
 		}
 	}
 	var before [3]engine.HostMetrics
@@ -83,8 +86,9 @@ func TestMetricsWakeNoGroup(t *testing.T) {
 }
 
 // TestHostEvents: one stream has the events of all groups.
-func TestHostEvents(t *testing.T) {
-	t.Parallel()
+func TestHostEvents(t *testing.T) { testbed.Virtually(t, testHostEvents) }
+
+func testHostEvents(t *testing.T) {
 	h := startHosts(t, 1, 2)
 	stream, err := h.hosts[1].Events(engine.EventLeaderChanged)
 	if err != nil {

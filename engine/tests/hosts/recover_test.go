@@ -20,7 +20,7 @@ func (h *hosts) recoveredHost(name string, from engine.StoppedNode, groups, take
 	if err := engine.RecoverHost(cfg, from, cfg.Listen, taken...); err != nil {
 		h.t.Fatal(err)
 	}
-	host, err := engine.OpenHost(cfg)
+	host, err := testbed.OpenHostOn(h.site.Machine(1), cfg.Config)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -58,8 +58,9 @@ func (h *hosts) recoveredHost(name string, from engine.StoppedNode, groups, take
 }
 
 // TestRecoverHost: two of three hosts are lost for good, and the groups of the third go on in a new cluster.
-func TestRecoverHost(t *testing.T) {
-	t.Parallel()
+func TestRecoverHost(t *testing.T) { testbed.Virtually(t, testRecoverHost) }
+
+func testRecoverHost(t *testing.T) {
 	groups := []engine.GroupID{1, 2, 7}
 	h := startHosts(t)
 	for i := range h.hosts {
@@ -69,7 +70,7 @@ func TestRecoverHost(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			h.rafts[i][group], h.sms[i][group] = r, state
+			h.rafts[i][group], h.sms[i][group] = r, &timedRegister{Register: state}
 		}
 	}
 	h.initialize(groups...)
@@ -134,8 +135,9 @@ func TestRecoverHost(t *testing.T) {
 	}
 }
 
-func TestRecoverHostRejects(t *testing.T) {
-	t.Parallel()
+func TestRecoverHostRejects(t *testing.T) { testbed.Virtually(t, testRecoverHostRejects) }
+
+func testRecoverHostRejects(t *testing.T) {
 	h := startHosts(t, 1, 2)
 	h.initialize(1, 2)
 	h.write(0, 1, "x")

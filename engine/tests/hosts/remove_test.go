@@ -42,8 +42,9 @@ func (c *awaitedContext) Done() <-chan struct{} {
 }
 
 // TestRemoveStoppedGroup: a member that stopped by itself is removed without its state machine, once it has left the group.
-func TestRemoveStoppedGroup(t *testing.T) {
-	t.Parallel()
+func TestRemoveStoppedGroup(t *testing.T) { testbed.Virtually(t, testRemoveStoppedGroup) }
+
+func testRemoveStoppedGroup(t *testing.T) {
 	h := startHosts(t, 1, 2)
 	h.initialize(1, 2)
 	h.write(0, 2, "a")
@@ -88,8 +89,9 @@ func TestRemoveStoppedGroup(t *testing.T) {
 }
 
 // TestRemoveStoppedGroupAlone: no other host says whether this one was removed, until ctx ends or the host closes.
-func TestRemoveStoppedGroupAlone(t *testing.T) {
-	t.Parallel()
+func TestRemoveStoppedGroupAlone(t *testing.T) { testbed.Virtually(t, testRemoveStoppedGroupAlone) }
+
+func testRemoveStoppedGroupAlone(t *testing.T) {
 	h := startHosts(t, 1)
 	h.initialize(1)
 	h.write(0, 1, "a")
@@ -169,8 +171,9 @@ func TestRemoveClosedGroup(t *testing.T) {
 }
 
 // TestRemoveClosedWitness: GroupConfig made it one, which the host does not remember.
-func TestRemoveClosedWitness(t *testing.T) {
-	t.Parallel()
+func TestRemoveClosedWitness(t *testing.T) { testbed.Virtually(t, testRemoveClosedWitness) }
+
+func testRemoveClosedWitness(t *testing.T) {
 	h := startHosts(t)
 	members := h.members.Clone()
 	members.Nodes[2].Witness = true
@@ -205,7 +208,10 @@ func TestRemoveClosedWitness(t *testing.T) {
 
 // TestRemoveRightAfterTheChange: the host waits for the news that it has left the group.
 func TestRemoveRightAfterTheChange(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testRemoveRightAfterTheChange)
+}
+
+func testRemoveRightAfterTheChange(t *testing.T) {
 	h := startHosts(t, 1)
 	h.initialize(1)
 	for _, leads := range []bool{false, true} {
@@ -239,7 +245,10 @@ func TestRemoveRightAfterTheChange(t *testing.T) {
 
 // TestRemoveGroupThatAllHaveLeft while this host was down: those that it knows as members have deleted the group, and say so.
 func TestRemoveGroupThatAllHaveLeft(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testRemoveGroupThatAllHaveLeft)
+}
+
+func testRemoveGroupThatAllHaveLeft(t *testing.T) {
 	h := startHostsAs(t, testbed.LongTimeouts, 1, 2)
 	h.initialize(1, 2)
 	h.write(0, 2, "x")
@@ -282,7 +291,10 @@ func TestRemoveGroupThatAllHaveLeft(t *testing.T) {
 // TestLostGroupReturnsUnderANewNumber: a group that has lost its quorum for good goes on beside the others of its hosts, as
 // [Host.Abandon] says.
 func TestLostGroupReturnsUnderANewNumber(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testLostGroupReturnsUnderANewNumber)
+}
+
+func testLostGroupReturnsUnderANewNumber(t *testing.T) {
 	h := startHosts(t, 1)
 	h.initialize(1)
 	begin := func(group engine.GroupID) (members [3]*engine.Raft, states [3]*testbed.Register, leads int) {

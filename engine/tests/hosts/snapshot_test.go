@@ -58,6 +58,7 @@ func soleHost(t *testing.T, cfg engine.HostConfig) (h *engine.Host, open func(en
 		cfg.Log = engine.MemoryLog()
 		cfg.Transport = netio.NewNetwork().Transport(1, "test", cfg.Log.Incarnation())
 	}
+	cfg.Config = testbed.PlaceAlone(t, cfg.Config)
 	h, err := engine.OpenHost(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -243,8 +244,9 @@ func TestRestoresTakeTurns(t *testing.T) {
 }
 
 // A host that was away gets the snapshots of many groups from several others, which send more at a time than it receives.
-func TestManyGroupsGetSnapshots(t *testing.T) {
-	t.Parallel()
+func TestManyGroupsGetSnapshots(t *testing.T) { testbed.Virtually(t, testManyGroupsGetSnapshots) }
+
+func testManyGroupsGetSnapshots(t *testing.T) {
 	var groups []engine.GroupID
 	for group := range engine.GroupID(12) {
 		groups = append(groups, group+1)

@@ -33,7 +33,7 @@ func loneConfig(t *testing.T) engine.Config {
 
 func openLone(t *testing.T, cfg engine.Config) loneHost {
 	t.Helper()
-	h, err := engine.OpenHost(engine.HostConfig{Config: cfg})
+	h, err := engine.OpenHost(engine.HostConfig{Config: testbed.PlaceAlone(t, cfg)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,9 @@ import (
 )
 
 // TestStoppedLogs reads what hosts with several groups have written, after their end.
-func TestStoppedLogs(t *testing.T) {
-	t.Parallel()
+func TestStoppedLogs(t *testing.T) { testbed.Virtually(t, testStoppedLogs) }
+
+func testStoppedLogs(t *testing.T) {
 	h := startHosts(t, 1, 7)
 	h.initialize(1, 7)
 	for _, group := range []engine.GroupID{1, 7} {

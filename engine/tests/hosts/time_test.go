@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
-	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/site"
 )
 
 // clock is a state machine that passes on the time of each entry and tick.
@@ -24,15 +24,12 @@ func (c *clock) Tick(e engine.Entry) error {
 }
 
 // TestEachGroupHasItsTime: a group has a time only if its configuration, or the host's, asks for that.
-func TestEachGroupHasItsTime(t *testing.T) {
-	t.Parallel()
-	began := time.Now().Truncate(time.Millisecond) // not just before a call, since the leader may have read its clock already
-	node := engine.Node{ID: 1, Address: loopback.Address(t)}
-	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "clocks", Dir: t.TempDir(), Listen: node.Address}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer host.Close()
+func TestEachGroupHasItsTime(t *testing.T) { testbed.Virtually(t, testEachGroupHasItsTime) }
+
+func testEachGroupHasItsTime(t *testing.T) {
+	began := time.Now()
+	machine := site.New(t, site.Spec{SyncTime: time.Millisecond}).Machine(1)
+	node, host := machine.Member(), machine.OpenHost(engine.HostConfig{})
 	for group, every := range map[engine.GroupID]time.Duration{1: -1, 2: 10 * time.Millisecond, 3: time.Hour} {
 		sm := &clock{times: make(chan time.Time, 1), ticks: make(chan time.Time, 1)}
 		sm.Applying = func(e engine.Entry) error {
@@ -52,11 +49,8 @@ func TestEachGroupHasItsTime(t *testing.T) {
 		if _, err := r.Propose(t.Context(), []byte("x")); err != nil {
 			t.Fatal(err)
 		}
-		// The entry time passes at least at half speed, counted from the start of a round. If the leader
-		// loses its processor before it reads the clock, the next time is ahead by up to half of that delay.
 		at := <-sm.times
-		latest := time.Now().Add(time.Since(began) / 2)
-		if every < 0 && !at.IsZero() || every > 0 && (at.Before(began) || at.After(latest)) {
+		if (every < 0 && !at.IsZero()) || (every > 0 && (at.Before(began) || at.After(time.Now()))) {
 			t.Errorf("group %d, which asked for %v: an entry since %v has time %v", group, every, began, at)
 		}
 		if every == 10*time.Millisecond {

@@ -11,18 +11,21 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/testbed"
-	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/site"
 )
 
 // operator runs a cluster of three by hand and makes mistakes: it copies, restores and forgets directories.
+// It needs virtual time.
 type operator struct {
 	t       *testing.T
 	dir     string
+	site    *site.Site
 	members []engine.Node
 	nodes   map[engine.NodeID]*engine.Raft
 	notes   map[engine.NodeID]*notebook
@@ -77,9 +80,12 @@ func (n diskNotebook) Adopt(r io.Reader, at engine.LogID) error {
 }
 
 func newOperator(t *testing.T) *operator {
-	o := &operator{t: t, dir: t.TempDir(), nodes: map[engine.NodeID]*engine.Raft{}, notes: map[engine.NodeID]*notebook{}}
+	o := &operator{
+		t: t, dir: t.TempDir(), site: site.New(t, site.Spec{RoundTrip: time.Millisecond, SyncTime: 4 * time.Millisecond}),
+		nodes: map[engine.NodeID]*engine.Raft{}, notes: map[engine.NodeID]*notebook{},
+	}
 	for id := engine.NodeID(1); id <= 3; id++ {
-		o.members = append(o.members, engine.Node{ID: id, Address: loopback.Address(t)})
+		o.members = append(o.members, o.site.Machine(id).Member())
 	}
 	t.Cleanup(func() { o.close(1, 2, 3) })
 	return o
@@ -100,6 +106,11 @@ func (o *operator) config(id engine.NodeID) engine.Config {
 	}
 }
 
+// start opens a node on its machine.
+func (o *operator) start(cfg engine.Config, sm engine.StateMachine) (*engine.Raft, error) {
+	return testbed.OpenOn(o.site.Machine(cfg.NodeID), cfg, sm)
+}
+
 func (o *operator) open(ids ...engine.NodeID) {
 	o.t.Helper()
 	for _, id := range ids {
@@ -112,7 +123,7 @@ func (o *operator) openWith(id engine.NodeID, notes *notebook, sm engine.StateMa
 	if sm == nil {
 		sm = notes
 	}
-	node, err := engine.Open(o.config(id), sm)
+	node, err := o.start(o.config(id), sm)
 	o.must(err)
 	o.nodes[id], o.notes[id] = node, notes
 }
@@ -163,7 +174,7 @@ func (o *operator) export(lines ...string) string {
 	dir := filepath.Join(o.dir, "export-"+strings.Join(lines, "-"))
 	cfg := o.config(1)
 	cfg.ClusterID, cfg.Dir = "exported", dir+"-of"
-	r, err := engine.Open(cfg, &notebook{})
+	r, err := o.start(cfg, &notebook{})
 	o.must(err)
 	defer r.Close()
 	o.must(r.Initialize(o.t.Context(), engine.NewMembership(o.members[0])))
@@ -189,6 +200,7 @@ func (o *operator) remove(id engine.NodeID) { o.must(os.RemoveAll(o.config(id).D
 func (o *operator) backUp(ids ...engine.NodeID) {
 	o.t.Helper()
 	for _, id := range ids {
+		synctest.Wait() // so that the copy of a running node is of one moment
 		to := o.config(id).Dir + "-backup"
 		o.must(os.RemoveAll(to))
 		o.must(os.CopyFS(to, os.DirFS(o.config(id).Dir)))
@@ -331,8 +343,7 @@ func TestOneClusterOneState(t *testing.T) {
 			o.open(3)
 		}},
 	} {
-		t.Run(s.name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, s.name, func(t *testing.T) {
 			o := newOperator(t)
 			s.run(o)
 			o.put(1, "put")
@@ -352,8 +363,7 @@ func TestImportThatComesLate(t *testing.T) {
 		"with an older export":       {"a"},
 		"with one of the same index": {"1", "2", "3", "4", "5", "6", "7", "8"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, name, func(t *testing.T) {
 			o := newOperator(t)
 			o.imports(3, o.export("a", "b", "c", "d", "e", "f", "g", "h"))
 			if first != nil {
@@ -380,11 +390,14 @@ func TestImportThatComesLate(t *testing.T) {
 
 // TestImportBesideTheOldDatabase: a state on disk that is behind the export is neither taken for the import nor replaced.
 func TestImportBesideTheOldDatabase(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testImportBesideTheOldDatabase)
+}
+
+func testImportBesideTheOldDatabase(t *testing.T) {
 	o := newOperator(t)
 	o.imports(1, o.export("a", "b"))
 	old := &notebook{lines: []string{"a"}, at: engine.LogID{Leader: engine.LeaderID{Term: 1, Node: 1}, Index: 3}}
-	node, err := engine.Open(o.config(1), diskNotebook{old})
+	node, err := o.start(o.config(1), diskNotebook{old})
 	if err == nil {
 		o.nodes[1] = node
 	}
@@ -394,12 +407,13 @@ func TestImportBesideTheOldDatabase(t *testing.T) {
 }
 
 // TestRecoveryMadeAgain: nodes of a first recovery that are added to the second take its state, also if they start late.
-func TestRecoveryMadeAgain(t *testing.T) {
-	t.Parallel()
+func TestRecoveryMadeAgain(t *testing.T) { testbed.Virtually(t, testRecoveryMadeAgain) }
+
+func testRecoveryMadeAgain(t *testing.T) {
 	o := newOperator(t)
 	lost := o.config(1)
 	lost.ClusterID, lost.Dir = "lost", filepath.Join(o.dir, "lost")
-	r, err := engine.Open(lost, &notebook{})
+	r, err := o.start(lost, &notebook{})
 	o.must(err)
 	o.must(r.Initialize(t.Context(), engine.NewMembership(o.members[0])))
 	_, err = r.WaitLeader(t.Context())
@@ -433,8 +447,9 @@ func TestRecoveryMadeAgain(t *testing.T) {
 
 // TestOldMemberComesLate: a cluster is created again under its old name. A node of the old one, which was added while it was
 // down, is rejected when it starts.
-func TestOldMemberComesLate(t *testing.T) {
-	t.Parallel()
+func TestOldMemberComesLate(t *testing.T) { testbed.Virtually(t, testOldMemberComesLate) }
+
+func testOldMemberComesLate(t *testing.T) {
 	o := newOperator(t)
 	old := engine.NewMembership(o.members[0], o.members[2])
 	o.open(1, 3)
@@ -487,8 +502,9 @@ func (o *operator) backUpAndGoOn(id engine.NodeID, line string) {
 }
 
 // TestDiskThatWentBackIsNamed: the node itself reports it, and a peer that remembers more of its log.
-func TestDiskThatWentBackIsNamed(t *testing.T) {
-	t.Parallel()
+func TestDiskThatWentBackIsNamed(t *testing.T) { testbed.Virtually(t, testDiskThatWentBackIsNamed) }
+
+func testDiskThatWentBackIsNamed(t *testing.T) {
 	o := newOperator(t)
 	o.begin("backup")
 	o.backUpAndGoOn(3, "monday")
@@ -510,8 +526,9 @@ func TestDiskThatWentBackIsNamed(t *testing.T) {
 
 // TestOnlyVoterPutBack: the only voter was restored from a copy. It still leads, and a learner with more entries takes nothing
 // from it. A recovery from the learner has everything.
-func TestOnlyVoterPutBack(t *testing.T) {
-	t.Parallel()
+func TestOnlyVoterPutBack(t *testing.T) { testbed.Virtually(t, testOnlyVoterPutBack) }
+
+func testOnlyVoterPutBack(t *testing.T) {
 	o := newOperator(t)
 	o.open(1, 2)
 	m := engine.NewMembership(o.members[:2]...)
@@ -540,7 +557,7 @@ func TestOnlyVoterPutBack(t *testing.T) {
 	cfg.ClusterID = "recovered"
 	o.must(engine.Recover(cfg, learner, o.members[0].Address))
 	o.notes[1] = &notebook{}
-	r, err := engine.Open(cfg, o.notes[1])
+	r, err := o.start(cfg, o.notes[1])
 	o.must(err)
 	o.nodes[1] = r
 	if got := o.oneState(1); got != "backup monday" {
@@ -552,38 +569,38 @@ func TestOnlyVoterPutBack(t *testing.T) {
 // acknowledged since. It tells the node, which catches up, so that the entry outlives the leader.
 func TestRunningCopyPutBack(t *testing.T) {
 	t.Parallel()
-	o := newOperator(t)
-	o.begin("backup")
-	leader, err := o.nodes[1].WaitLeader(t.Context())
-	o.must(err)
-	back, down := leader.ID%3+1, (leader.ID+1)%3+1
-	o.backUp(back)
-	o.close(down)
-	o.put(leader.ID, "monday")
-	o.everywhere("monday")
-	o.close(back)
-	o.putBack(back)
-	o.open(back)
-	caughtUp := func() bool { return strings.HasSuffix(o.notes[back].text(), "monday") }
-	testbed.Until(t, "the node to catch up, or the leader to step down", func() bool {
-		return caughtUp() || o.nodes[leader.ID].Metrics().Role != engine.RoleLeader
-	})
-	if !caughtUp() { // the restore outlasted an election timeout, and without a leader the node waits for both others
-		o.open(down)
-		o.everywhere("monday")
+	synctest.Test(t, func(t *testing.T) {
+		o := newOperator(t)
+		o.begin("backup")
+		leader, err := o.nodes[1].WaitLeader(t.Context())
+		o.must(err)
+		back, down := leader.ID%3+1, (leader.ID+1)%3+1
+		o.backUp(back)
 		o.close(down)
-	}
-	o.close(leader.ID)
-	o.open(down)
-	o.put(down, "tuesday")
-	if got, want := o.oneState(2), "backup monday tuesday"; !strings.HasPrefix(got, want) { // a put may be repeated
-		t.Errorf("the state is %q, want %q", got, want)
-	}
+		o.put(leader.ID, "monday")
+		o.everywhere("monday")
+		o.close(back)
+		o.putBack(back)
+		o.open(back)
+		o.everywhere("monday")
+		// Before it votes again, the node needs a report from each of the other voters. The entries can
+		// arrive before the leader's report, which has no event.
+		time.Sleep(time.Second)
+		o.close(leader.ID)
+		o.open(down)
+		o.put(down, "tuesday")
+		if got, want := o.oneState(2), "backup monday tuesday"; !strings.HasPrefix(got, want) { // a put may be repeated
+			t.Errorf("the state is %q, want %q", got, want)
+		}
+	})
 }
 
 // TestSurvivorNamesExchangedDisks: the only node that kept its directory says why it does not count the others.
 func TestSurvivorNamesExchangedDisks(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testSurvivorNamesExchangedDisks)
+}
+
+func testSurvivorNamesExchangedDisks(t *testing.T) {
 	o := newOperator(t)
 	o.begin("backup")
 	o.close(1, 2)
@@ -602,8 +619,7 @@ func TestSurvivorNamesExchangedDisks(t *testing.T) {
 // reaches it, also if the copy was made in the run in which the others joined.
 func TestFirstNodePutBack(t *testing.T) {
 	for _, running := range []bool{false, true} {
-		t.Run(fmt.Sprint("copied while it runs=", running), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprint("copied while it runs=", running), func(t *testing.T) {
 			o := newOperator(t)
 			o.open(1)
 			o.must(o.nodes[1].Initialize(t.Context(), engine.NewMembership(o.members[0])))
@@ -637,8 +653,9 @@ func TestFirstNodePutBack(t *testing.T) {
 }
 
 // TestInitializeAfterImport has no effect, and does not say that the memberships differ.
-func TestInitializeAfterImport(t *testing.T) {
-	t.Parallel()
+func TestInitializeAfterImport(t *testing.T) { testbed.Virtually(t, testInitializeAfterImport) }
+
+func testInitializeAfterImport(t *testing.T) {
 	o := newOperator(t)
 	o.imports(1, o.export("backup"))
 	o.open(1, 2, 3)
@@ -650,14 +667,15 @@ func TestInitializeAfterImport(t *testing.T) {
 }
 
 // TestImportedClusterIsNew: like an initialized cluster, it gets an entry time although a member has never started.
-func TestImportedClusterIsNew(t *testing.T) {
-	t.Parallel()
+func TestImportedClusterIsNew(t *testing.T) { testbed.Virtually(t, testImportedClusterIsNew) }
+
+func testImportedClusterIsNew(t *testing.T) {
 	o := newOperator(t)
 	o.imports(1, o.export("a"))
 	for id := engine.NodeID(1); id <= 2; id++ {
 		cfg := o.config(id)
 		cfg.EntryTime = time.Second
-		node, err := engine.Open(cfg, &notebook{})
+		node, err := o.start(cfg, &notebook{})
 		o.must(err)
 		o.nodes[id] = node
 	}

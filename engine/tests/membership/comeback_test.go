@@ -19,13 +19,8 @@ import (
 
 // eachNetwork runs a test on both networks, with logs that outlive their nodes.
 func eachNetwork(t *testing.T, test func(t *testing.T, o testbed.Options)) {
-	t.Run("tcp=false", func(t *testing.T) {
-		testbed.Virtually(t, func(t *testing.T) { test(t, testbed.Options{Nodes: 3}) })
-	})
-	t.Run("tcp=true", func(t *testing.T) {
-		t.Parallel()
-		test(t, testbed.Options{Nodes: 3, TCP: true})
-	})
+	testbed.RunVirtually(t, "tcp=false", func(t *testing.T) { test(t, testbed.Options{Nodes: 3}) })
+	testbed.RunVirtually(t, "tcp=true", func(t *testing.T) { test(t, testbed.Options{Nodes: 3, TCP: true}) })
 }
 
 // TestLeaderResumesAfterACleanRestart: all nodes are closed and opened again. The leader resumes without an election, unless
@@ -299,7 +294,10 @@ func TestAddingAMemberWhoseDiskWasExchanged(t *testing.T) {
 // TestNodeThatLagsAcceptsALeaderItDoesNotKnow: all other nodes were replaced while it was away. lagging_test.go has
 // the same without TCP, and with many more unknown nodes.
 func TestNodeThatLagsAcceptsALeaderItDoesNotKnow(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testNodeThatLagsAcceptsALeaderItDoesNotKnow)
+}
+
+func testNodeThatLagsAcceptsALeaderItDoesNotKnow(t *testing.T) {
 	// What the leader sends must not be lost and sent again after two timeouts.
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Cables: true, Adjust: testbed.LongTimeouts})
 	c.Propose("0")
@@ -433,8 +431,7 @@ func copyDir(t *testing.T, from, to string) {
 // calls Initialize at each start.
 func TestMemberWithANewDiskIsToldSo(t *testing.T) {
 	for _, initializes := range []bool{false, true} {
-		t.Run(fmt.Sprint("initializes=", initializes), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprint("initializes=", initializes), func(t *testing.T) {
 			c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, TCP: true, Adjust: testbed.LongTimeouts})
 			leader, follower := c.Follower()
 			id, known := follower.NodeID(), follower.Membership()

@@ -108,8 +108,7 @@ func TestLearnerOfAnotherCluster(t *testing.T) {
 func TestFoundingOutlivesThePurgeOfTheFirstEntry(t *testing.T) {
 	t.Parallel()
 	for name, leads := range map[string]engine.NodeID{"a first member leads": 1, "one that came by a snapshot leads": 9} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, name, func(t *testing.T) {
 			o, _ := testbed.Kept(testbed.Options{Nodes: 2, Adjust: func(cfg *engine.Config) { testbed.ManualSnapshots(cfg); testbed.LongTimeouts(cfg) }})
 			c := testbed.Start(t, o)
 			c.Propose("0")
@@ -156,7 +155,10 @@ func TestTwoMembersAtOneAddress(t *testing.T) {
 
 // TestMembersAtEachOthersAddresses can't elect a leader, and calls that wait for one say why.
 func TestMembersAtEachOthersAddresses(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testMembersAtEachOthersAddresses)
+}
+
+func testMembersAtEachOthersAddresses(t *testing.T) {
 	c := testbed.New(t, testbed.Options{TCP: true, Memory: true})
 	one, two, three := c.Add(1), c.Add(2), c.Add(3)
 	two.Address, three.Address = three.Address, two.Address
@@ -176,7 +178,10 @@ func TestMembersAtEachOthersAddresses(t *testing.T) {
 
 // TestNodeInitializedAloneIsExplainedOnce in the log of the leader that is to add it, with advice.
 func TestNodeInitializedAloneIsExplainedOnce(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testNodeInitializedAloneIsExplainedOnce)
+}
+
+func testNodeInitializedAloneIsExplainedOnce(t *testing.T) {
 	var lines bytes.Buffer
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Memory: true, Adjust: func(cfg *engine.Config) {
 		if cfg.NodeID == 1 {
@@ -286,7 +291,10 @@ func TestInitializeWithoutThePeers(t *testing.T) {
 // TestFirstNodeLosesItsDiskInAClusterThatHasGrown: it is started as the first time, with a membership of itself alone. The other member finds
 // and refuses it, so it doesn't begin a second cluster.
 func TestFirstNodeLosesItsDiskInAClusterThatHasGrown(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testFirstNodeLosesItsDiskInAClusterThatHasGrown)
+}
+
+func testFirstNodeLosesItsDiskInAClusterThatHasGrown(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true})
 	alone := engine.NewMembership(c.Node(1))
 	if _, err := c.Leader().ChangeMembership(t.Context(), engine.AddVoter(c.Add(2))); err != nil {

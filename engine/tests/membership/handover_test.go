@@ -22,7 +22,7 @@ import (
 func TestWhatTheNextLeaderCommitsIsAnswered(t *testing.T) {
 	t.Parallel()
 	for _, tcp := range []bool{false, true} {
-		t.Run(fmt.Sprint("tcp=", tcp), func(t *testing.T) {
+		testbed.RunVirtually(t, fmt.Sprint("tcp=", tcp), func(t *testing.T) {
 			o, logs := testbed.StallingLogs(testbed.Options{Nodes: 3, TCP: tcp, Cables: true, Adjust: func(cfg *engine.Config) {
 				cfg.DiskStallTimeout = -1
 				testbed.LongTimeouts(cfg)
@@ -114,7 +114,10 @@ func noNextLeader(t *testing.T, heal bool) {
 
 // TestLeaderThatCanApplyNothingAnswersWhenItLeaves: it waits for a snapshot, which it never gets once it is removed.
 func TestLeaderThatCanApplyNothingAnswersWhenItLeaves(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testLeaderThatCanApplyNothingAnswersWhenItLeaves)
+}
+
+func testLeaderThatCanApplyNothingAnswersWhenItLeaves(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 2, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.ManualSnapshots(cfg)
 		testbed.LongTimeouts(cfg) // the leader would hand over to the other one after the longest timeout

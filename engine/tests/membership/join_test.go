@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/site"
 	"github.com/millrace/millrace/internal/trust"
 )
 
@@ -27,6 +28,7 @@ import (
 type joining struct {
 	t      *testing.T
 	dir    string
+	site   *site.Site
 	listen []string // the addresses of all nodes
 	join   []string // those that the next one to start is given
 	expect int
@@ -37,7 +39,7 @@ type joining struct {
 
 func newJoining(t *testing.T, addresses, expect int) *joining {
 	listen := loopback.Addresses(t, addresses)
-	j := &joining{t: t, dir: t.TempDir(), listen: listen, join: listen, expect: expect,
+	j := &joining{t: t, dir: t.TempDir(), site: site.New(t, testbed.Nearby), listen: listen, join: listen, expect: expect,
 		nodes: make([]*engine.Raft, addresses), sms: make([]*testbed.Register, addresses)}
 	t.Cleanup(func() {
 		for i := range j.nodes {
@@ -59,10 +61,19 @@ func (j *joining) config(i int) engine.Config {
 	return cfg
 }
 
+// machine returns the machine that has the address of a configuration.
+func (j *joining) machine(cfg engine.Config) *site.Machine {
+	return j.site.Machine(engine.NodeID(slices.Index(j.listen, cfg.Listen) + 1))
+}
+
+func (j *joining) open(cfg engine.Config, sm engine.StateMachine) (*engine.Raft, error) {
+	return testbed.OpenOn(j.machine(cfg), cfg, sm)
+}
+
 func (j *joining) start(i int) *engine.Raft {
 	j.t.Helper()
 	j.sms[i] = testbed.NewRegister()
-	r, err := engine.Open(j.config(i), j.sms[i])
+	r, err := j.open(j.config(i), j.sms[i])
 	if err != nil {
 		j.t.Fatal(err)
 	}
@@ -166,8 +177,7 @@ func TestJoin(t *testing.T) {
 func TestJoinWithoutAFixedAddress(t *testing.T) {
 	t.Parallel()
 	for _, reached := range []bool{false, true} {
-		t.Run(fmt.Sprint("reached ", reached), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprint("reached ", reached), func(t *testing.T) {
 			j := newJoining(t, 3, 3)
 			for i := range 3 {
 				j.start(i)
@@ -231,8 +241,7 @@ func TestJoinWithNewAddresses(t *testing.T) {
 		"new":     func(t *testing.T, old []string) []string { return loopback.Addresses(t, len(old)) },
 		"swapped": func(_ *testing.T, old []string) []string { return append(slices.Clone(old[1:]), old[0]) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, name, func(t *testing.T) {
 			j := newJoining(t, 3, 3)
 			for i := range 3 {
 				j.start(i)
@@ -291,8 +300,9 @@ func TestJoinWithOneCertificate(t *testing.T) {
 }
 
 // TestJoinAfterTheOthersMoved: the first node to create the cluster finds the other ones, though they have moved since they agreed.
-func TestJoinAfterTheOthersMoved(t *testing.T) {
-	t.Parallel()
+func TestJoinAfterTheOthersMoved(t *testing.T) { testbed.Virtually(t, testJoinAfterTheOthersMoved) }
+
+func testJoinAfterTheOthersMoved(t *testing.T) {
 	j := newJoining(t, 3, 0)
 	var agreed []engine.Node
 	for i := range 3 {
@@ -309,8 +319,9 @@ func TestJoinAfterTheOthersMoved(t *testing.T) {
 
 // TestJoinBeforeItIsReached: a node may move after the leader has added it, and is reached at the new address. If it is removed
 // instead, it does not join again.
-func TestJoinBeforeItIsReached(t *testing.T) {
-	t.Parallel()
+func TestJoinBeforeItIsReached(t *testing.T) { testbed.Virtually(t, testJoinBeforeItIsReached) }
+
+func testJoinBeforeItIsReached(t *testing.T) {
 	j := newJoining(t, 3, 1)
 	j.join = j.listen[:1]
 	j.found(0)
@@ -341,8 +352,9 @@ func TestJoinBeforeItIsReached(t *testing.T) {
 
 // TestJoinAfterAnotherCluster: a node was added to a cluster that is gone, and received nothing there. The next cluster of that name
 // doesn't say that it was removed.
-func TestJoinAfterAnotherCluster(t *testing.T) {
-	t.Parallel()
+func TestJoinAfterAnotherCluster(t *testing.T) { testbed.Virtually(t, testJoinAfterAnotherCluster) }
+
+func testJoinAfterAnotherCluster(t *testing.T) {
 	j := newJoining(t, 2, 1)
 	j.join = j.listen[:1]
 	j.found(0)
@@ -361,8 +373,9 @@ func TestJoinAfterAnotherCluster(t *testing.T) {
 }
 
 // TestJoinAsLostLearner: a machine that was made a learner stays one after it has lost its disk.
-func TestJoinAsLostLearner(t *testing.T) {
-	t.Parallel()
+func TestJoinAsLostLearner(t *testing.T) { testbed.Virtually(t, testJoinAsLostLearner) }
+
+func testJoinAsLostLearner(t *testing.T) {
 	j := newJoining(t, 2, 1)
 	j.join = j.listen[:1]
 	j.found(0)
@@ -420,7 +433,10 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 // TestJoinAfterAddressIsCorrected: nodes that were given the same address form no cluster, or join none, until it is corrected. Each one
 // says so.
 func TestJoinAfterAddressIsCorrected(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testJoinAfterAddressIsCorrected)
+}
+
+func testJoinAfterAddressIsCorrected(t *testing.T) {
 	j := newJoining(t, 4, 3)
 	j.join = j.listen[:3]
 	copied := func(_ int, cfg *engine.Config) { cfg.Advertise = j.listen[1] }
@@ -446,8 +462,9 @@ func TestJoinAfterAddressIsCorrected(t *testing.T) {
 }
 
 // TestCallsWhileANodeJoins say what it waits for. Reads wait, too.
-func TestCallsWhileANodeJoins(t *testing.T) {
-	t.Parallel()
+func TestCallsWhileANodeJoins(t *testing.T) { testbed.Virtually(t, testCallsWhileANodeJoins) }
+
+func testCallsWhileANodeJoins(t *testing.T) {
 	r := newJoining(t, 2, 2).start(0)
 	for name, call := range map[string]func(context.Context) error{
 		"Propose":            func(ctx context.Context) error { return testbed.Err(r.Propose(ctx, nil)) },
@@ -465,8 +482,9 @@ func TestCallsWhileANodeJoins(t *testing.T) {
 
 // TestJoinByOneName: all nodes know one address. The node there loses its disk: it begins no cluster of its own, but joins the one that looks
 // for it.
-func TestJoinByOneName(t *testing.T) {
-	t.Parallel()
+func TestJoinByOneName(t *testing.T) { testbed.Virtually(t, testJoinByOneName) }
+
+func testJoinByOneName(t *testing.T) {
 	j := newJoining(t, 3, 1)
 	j.join = j.listen[:1]
 	j.start(0)
@@ -483,15 +501,18 @@ func TestJoinByOneName(t *testing.T) {
 
 // TestHostsJoin: hosts form the groups that they open, and one without its disk gets back those that it had. A group may be on some of
 // them only, and a host may return to one that it has left.
-func TestHostsJoin(t *testing.T) {
-	t.Parallel()
+func TestHostsJoin(t *testing.T) { testbed.Virtually(t, testHostsJoin) }
+
+func testHostsJoin(t *testing.T) {
 	dir, listen := t.TempDir(), loopback.Addresses(t, 4)
+	s := site.New(t, testbed.Nearby)
 	hosts := make([]*engine.Host, len(listen))
 	data := func(i int) string { return filepath.Join(dir, fmt.Sprint(i)) }
 	start := func(i int) {
 		t.Helper()
+		cfg := engine.Config{ClusterID: "test", Dir: data(i), Listen: listen[i], Join: listen, JoinExpect: 3}
 		var err error
-		if hosts[i], err = engine.OpenHost(engine.HostConfig{Config: engine.Config{ClusterID: "test", Dir: data(i), Listen: listen[i], Join: listen, JoinExpect: 3}}); err != nil {
+		if hosts[i], err = testbed.OpenHostOn(s.Machine(engine.NodeID(i+1)), cfg); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -566,8 +587,9 @@ func (j *joining) write() (written *atomic.Int64, end func()) {
 
 // TestJoinAsLearner: a learner stays one, also at the address of a lost voter and when its program
 // no longer has the setting.
-func TestJoinAsLearner(t *testing.T) {
-	t.Parallel()
+func TestJoinAsLearner(t *testing.T) { testbed.Virtually(t, testJoinAsLearner) }
+
+func testJoinAsLearner(t *testing.T) {
 	j := newJoining(t, 4, 0)
 	j.found(0)
 	j.start(1)
@@ -606,7 +628,10 @@ func TestJoinAsLearner(t *testing.T) {
 
 // TestNodeWithoutAnAddressTakesItsOwn, whether its first peer joins or is added.
 func TestNodeWithoutAnAddressTakesItsOwn(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testNodeWithoutAnAddressTakesItsOwn)
+}
+
+func testNodeWithoutAnAddressTakesItsOwn(t *testing.T) {
 	for _, joins := range []bool{true, false} {
 		j := newJoining(t, 2, 0)
 		if !joins {

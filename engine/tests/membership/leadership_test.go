@@ -220,8 +220,7 @@ func TestElectionsCanBeSwitchedOff(t *testing.T) {
 func TestLeaderWhoseProcessEnds(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
-		t.Run(fmt.Sprintf("leases %v", leases), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprintf("leases %v", leases), func(t *testing.T) {
 			c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, TCP: true, Adjust: func(cfg *engine.Config) {
 				cfg.NoTransferOnClose = cfg.NodeID == 1 // which leads at first: to its peers it then ends as in a crash
 				cfg.LeaseReads, cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = leases, time.Minute, time.Hour

@@ -11,8 +11,9 @@ import (
 
 // TestLevelOfACluster: one node with ProtocolLevel 1 keeps the cluster at that level. Once it is lifted, the time in entries raises
 // the level, which outlasts a change of the membership and a restart, and keeps such a node out.
-func TestLevelOfACluster(t *testing.T) {
-	t.Parallel()
+func TestLevelOfACluster(t *testing.T) { testbed.Virtually(t, testLevelOfACluster) }
+
+func testLevelOfACluster(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 		testbed.ManualSnapshots(cfg)
 		cfg.EntryTime = time.Second
@@ -40,7 +41,7 @@ func TestLevelOfACluster(t *testing.T) {
 	c.Purge(3)
 	c.Close(3)
 
-	_, err := engine.Open(restricted, &testbed.KeptRegister{})
+	_, err := engine.Open(testbed.PlaceAlone(t, restricted), &testbed.KeptRegister{})
 	var refused *engine.LevelError
 	if !errors.As(err, &refused) || *refused != (engine.LevelError{Node: 3, Level: 1, Required: 2}) {
 		t.Errorf("a node of level 1 opens with %v", err)

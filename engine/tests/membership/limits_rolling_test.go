@@ -12,7 +12,10 @@ import (
 // TestLimitsDifferWhileTheyAreChanged: limits apply to proposals at a node. Entries in another node's log always get through,
 // also to a node that returns.
 func TestLimitsDifferWhileTheyAreChanged(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testLimitsDifferWhileTheyAreChanged)
+}
+
+func testLimitsDifferWhileTheyAreChanged(t *testing.T) {
 	const generous codec.NodeID = 3
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)

@@ -69,7 +69,10 @@ func TestEmptyLogBesideOldSnapshots(t *testing.T) {
 // TestImportForTheMembersOfAnotherCluster: a program may import with the membership that it read from the old cluster,
 // including the incarnations there.
 func TestImportForTheMembersOfAnotherCluster(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testImportForTheMembersOfAnotherCluster)
+}
+
+func testImportForTheMembersOfAnotherCluster(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, TCP: true, Adjust: testbed.ManualSnapshots})
 	c := testbed.Start(t, o)
 	c.Propose("old")

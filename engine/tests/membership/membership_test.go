@@ -252,7 +252,10 @@ func (l *load) check() {
 
 // TestNewVoterAtACorrectedAddress: a call that added a voter at a wrong address succeeds with the right one.
 func TestNewVoterAtACorrectedAddress(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testNewVoterAtACorrectedAddress)
+}
+
+func testNewVoterAtACorrectedAddress(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Memory: true, Adjust: testbed.LongTimeouts})
 	right := c.Add(2)
 	wrong := right

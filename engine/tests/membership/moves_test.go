@@ -66,8 +66,7 @@ func named(c *testbed.Cluster) {
 func TestNodesMoveOneByOne(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{3, 5} {
-		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprint(size), func(t *testing.T) {
 			c := testbed.Start(t, testbed.Options{Nodes: size, TCP: true})
 			meet(c)
 			for round := range 2 {
@@ -92,8 +91,9 @@ func TestNodesMoveOneByOne(t *testing.T) {
 }
 
 // TestOnlyMemberMoves: it has no peers to find, and corrects its address in the membership before others join.
-func TestOnlyMemberMoves(t *testing.T) {
-	t.Parallel()
+func TestOnlyMemberMoves(t *testing.T) { testbed.Virtually(t, testOnlyMemberMoves) }
+
+func testOnlyMemberMoves(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true})
 	move(c, 1)
 	c.Propose("x")
@@ -103,7 +103,10 @@ func TestOnlyMemberMoves(t *testing.T) {
 // TestNodeAndLeaderMissedEachOther: a node that was away while the leader moved returns at a new address itself. A third node
 // knows both.
 func TestNodeAndLeaderMissedEachOther(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testNodeAndLeaderMissedEachOther)
+}
+
+func testNodeAndLeaderMissedEachOther(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true})
 	meet(c)
 	c.Close(1)

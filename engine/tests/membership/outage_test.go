@@ -64,7 +64,7 @@ func TestSetNodeWithoutItsAddress(t *testing.T) {
 	t.Parallel()
 	for _, address := range []string{"", "no port"} {
 		for _, self := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%q self=%v", address, self), func(t *testing.T) {
+			testbed.RunVirtually(t, fmt.Sprintf("%q self=%v", address, self), func(t *testing.T) {
 				c := testbed.Start(t, testbed.Options{Nodes: 2, TCP: true, Adjust: testbed.LongTimeouts})
 				c.Propose("x")
 				c.Agree(1)
@@ -188,7 +188,10 @@ func testWipedNodeIsRefusedByOneThatNeverMetIt(t *testing.T) {
 
 // A change that waits for an unreachable node without a deadline, and Close.
 func TestCloseWhileAVoterIsStaged(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testCloseWhileAVoterIsStaged)
+}
+
+func testCloseWhileAVoterIsStaged(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.LongTimeouts})
 	c.Propose("x")
 	leader := c.Leader()
@@ -216,7 +219,10 @@ func TestCloseWhileAVoterIsStaged(t *testing.T) {
 
 // The entry of the membership in force may be purged; it is committed all the same.
 func TestChangeAfterItsMembershipWasPurged(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testChangeAfterItsMembershipWasPurged)
+}
+
+func testChangeAfterItsMembershipWasPurged(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	for n := range 20 {

@@ -16,7 +16,10 @@ import (
 // TestDataVolumeIsMountedLate: a node has joined in the bare mount point, and has taken a snapshot. After
 // the mount, the old log must not start from that.
 func TestDataVolumeIsMountedLate(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testDataVolumeIsMountedLate)
+}
+
+func testDataVolumeIsMountedLate(t *testing.T) {
 	j := formed(t, snapshotsApart)
 	old, err := wal.NodeOf(j.data(2))
 	must(t, err)
@@ -56,8 +59,9 @@ func TestDataVolumeIsMountedLate(t *testing.T) {
 
 // TestClaimIsOutOfDate: a version before 0.5 leaves the claim alone when it replaces the log. The node keeps
 // its ID, and a directory that has only a claim counts as empty.
-func TestClaimIsOutOfDate(t *testing.T) {
-	t.Parallel()
+func TestClaimIsOutOfDate(t *testing.T) { testbed.Virtually(t, testClaimIsOutOfDate) }
+
+func testClaimIsOutOfDate(t *testing.T) {
 	j := formed(t, snapshotsApart)
 	cfg := j.config(2)
 	id, err := wal.NodeOf(cfg.Dir)
@@ -88,7 +92,7 @@ func TestClaimIsOutOfDate(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(to.SnapshotDir, stale), nil, 0o600))
 	must(t, engine.Recover(to, from, to.Listen))
 	sm, _ := testbed.KeptMachine(0)
-	r, err := engine.Open(to, sm)
+	r, err := j.open(to, sm)
 	must(t, err)
 	must(t, r.Close())
 }

@@ -16,7 +16,7 @@ import (
 func runAlone(t *testing.T, cfg engine.Config, group engine.GroupID, sm engine.StateMachine) {
 	t.Helper()
 	cfg.NodeID, cfg.Join, cfg.JoinExpect = 1, nil, 0
-	h, err := engine.OpenHost(engine.HostConfig{Config: cfg})
+	h, err := engine.OpenHost(engine.HostConfig{Config: testbed.PlaceAlone(t, cfg)})
 	must(t, err)
 	defer func() { must(t, h.Close()) }()
 	r, err := h.Open(group, engine.GroupConfig{}, sm)
@@ -27,7 +27,7 @@ func runAlone(t *testing.T, cfg engine.Config, group engine.GroupID, sm engine.S
 // hostRefuses checks that a host does not open, and says why.
 func hostRefuses(t *testing.T, cfg engine.Config, why string) {
 	t.Helper()
-	h, err := engine.OpenHost(engine.HostConfig{Config: cfg})
+	h, err := engine.OpenHost(engine.HostConfig{Config: testbed.PlaceAlone(t, cfg)})
 	if err == nil {
 		t.Fatalf("the host opened; closing it: %v", h.Close())
 	}

@@ -41,7 +41,7 @@ func (j *joining) flip(i int) {
 // refuses checks that a damaged node stays closed and keeps its data, and says why.
 func (j *joining) refuses(i int, why string) {
 	j.t.Helper()
-	r, err := engine.Open(j.config(i), testbed.NewRegister())
+	r, err := j.open(j.config(i), testbed.NewRegister())
 	if err == nil {
 		j.nodes[i] = r
 		j.t.Fatal("the node opened")
@@ -56,8 +56,9 @@ func (j *joining) refuses(i int, why string) {
 
 // TestDamagedNodeJoinsAgain: a node with a damaged log sets it aside and takes its old place, but not twice a day, and not while the others have no
 // leader without it.
-func TestDamagedNodeJoinsAgain(t *testing.T) {
-	t.Parallel()
+func TestDamagedNodeJoinsAgain(t *testing.T) { testbed.Virtually(t, testDamagedNodeJoinsAgain) }
+
+func testDamagedNodeJoinsAgain(t *testing.T) {
 	j := newJoining(t, 3, 3)
 	for i := range 3 {
 		j.start(i)
@@ -127,7 +128,7 @@ func snapshotsApart(_ int, cfg *engine.Config) { cfg.SnapshotDir = cfg.Dir + "-s
 func (j *joining) fails(cfg engine.Config) error {
 	j.t.Helper()
 	sm, _ := testbed.KeptMachine(0)
-	r, err := engine.Open(cfg, sm)
+	r, err := j.open(cfg, sm)
 	if err == nil {
 		j.t.Fatalf("the node opened; closing it: %v", r.Close())
 	}
@@ -139,7 +140,7 @@ func (j *joining) startKept(i int) {
 	j.t.Helper()
 	for range 10 {
 		sm, register := testbed.KeptMachine(0)
-		r, err := engine.Open(j.config(i), sm)
+		r, err := j.open(j.config(i), sm)
 		if err == nil {
 			j.nodes[i], j.sms[i] = r, register
 			return
@@ -162,8 +163,9 @@ func must(t *testing.T, err error) {
 
 // TestSnapshotsOfALostLog: no node starts from the snapshots of another log. One that may replace itself
 // sets them aside, but not if they may be the last copy, or belong to another cluster.
-func TestSnapshotsOfALostLog(t *testing.T) {
-	t.Parallel()
+func TestSnapshotsOfALostLog(t *testing.T) { testbed.Virtually(t, testSnapshotsOfALostLog) }
+
+func testSnapshotsOfALostLog(t *testing.T) {
 	j := formed(t, snapshotsApart)
 	snapshots := j.config(2).SnapshotDir
 	before := testbed.Contents(t, snapshots)
@@ -197,8 +199,9 @@ func TestSnapshotsOfALostLog(t *testing.T) {
 }
 
 // TestLogIsNotMounted: that is no damage, and the node keeps its ID once the volume is there.
-func TestLogIsNotMounted(t *testing.T) {
-	t.Parallel()
+func TestLogIsNotMounted(t *testing.T) { testbed.Virtually(t, testLogIsNotMounted) }
+
+func testLogIsNotMounted(t *testing.T) {
 	j := formed(t, nil)
 	id, err := wal.NodeOf(j.data(2))
 	must(t, err)
@@ -245,8 +248,7 @@ func TestInterruptedRepairsEnd(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, name, func(t *testing.T) {
 			j := formed(t, nil)
 			interrupt(t, j.data(2))
 			j.startKept(2)
@@ -260,13 +262,14 @@ func TestInterruptedRepairsEnd(t *testing.T) {
 
 // TestRepairThatMustNotBegin: the files stay as they are if the start would fail anyway, or another
 // process uses them.
-func TestRepairThatMustNotBegin(t *testing.T) {
-	t.Parallel()
+func TestRepairThatMustNotBegin(t *testing.T) { testbed.Virtually(t, testRepairThatMustNotBegin) }
+
+func testRepairThatMustNotBegin(t *testing.T) {
 	j := formed(t, snapshotsApart)
 	cfg := j.config(2)
 	must(t, os.WriteFile(filepath.Join(cfg.Dir, "IDENTITY"), []byte("rotten"), 0o600))
 	before := testbed.Contents(t, cfg.Dir)
-	if _, err := engine.Open(cfg, nil); !errors.As(err, new(*engine.ConfigError)) {
+	if _, err := j.open(cfg, nil); !errors.As(err, new(*engine.ConfigError)) {
 		t.Errorf("without a state machine: %v, want a ConfigError", err)
 	}
 	for _, name := range []string{cfg.Dir + "/LOCK", cfg.Dir + "/wal", cfg.SnapshotDir + "/LOCK"} {
@@ -283,13 +286,15 @@ func TestRepairThatMustNotBegin(t *testing.T) {
 }
 
 // TestHostRepairsItself: but only once none of its groups needs it, or has a state machine on disk.
-func TestHostRepairsItself(t *testing.T) {
-	t.Parallel()
+func TestHostRepairsItself(t *testing.T) { testbed.Virtually(t, testHostRepairsItself) }
+
+func testHostRepairsItself(t *testing.T) {
 	j := newJoining(t, 3, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	openHost := func(i int) (*engine.Host, error) {
-		h, err := engine.OpenHost(engine.HostConfig{Config: j.config(i)})
+		cfg := j.config(i)
+		h, err := testbed.OpenHostOn(j.machine(cfg), cfg)
 		if err == nil {
 			t.Cleanup(func() { must(t, h.Close()) })
 		}

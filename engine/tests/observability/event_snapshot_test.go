@@ -9,8 +9,9 @@ import (
 )
 
 // TestEventsOfASnapshot that fails, is taken, purges the log, and is restored at the next start; conditions on it hold.
-func TestEventsOfASnapshot(t *testing.T) {
-	t.Parallel()
+func TestEventsOfASnapshot(t *testing.T) { testbed.Virtually(t, testEventsOfASnapshot) }
+
+func testEventsOfASnapshot(t *testing.T) {
 	for _, tcp := range []bool{false, true} {
 		o, machines := testbed.Kept(testbed.Options{Nodes: 1, TCP: tcp, Adjust: testbed.ManualSnapshots})
 		c := testbed.Start(t, o)

@@ -122,8 +122,9 @@ func records(l *testbed.LogLines, t *testing.T) (all []record) {
 }
 
 // TestLogForMachines checks every record of a cluster's life with a JSON handler.
-func TestLogForMachines(t *testing.T) {
-	t.Parallel()
+func TestLogForMachines(t *testing.T) { testbed.Virtually(t, testLogForMachines) }
+
+func testLogForMachines(t *testing.T) {
 	logs := map[codec.NodeID]*testbed.LogLines{1: {}, 2: {}, 3: {}}
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)

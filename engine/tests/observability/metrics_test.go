@@ -172,7 +172,7 @@ func TestSilenceBeginsWithTheLeadership(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
-		time.Sleep(time.Hour)
+		time.Sleep(3 * time.Minute)
 		first := c.Leader()
 		others := c.Others(first.NodeID())
 		dead, next := others[0], others[1]

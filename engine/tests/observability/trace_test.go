@@ -60,8 +60,9 @@ func (b *callBook) take() []string {
 }
 
 // TestTracedCalls: the observers that want to trace a call get its stages and its end, once, and other calls none.
-func TestTracedCalls(t *testing.T) {
-	t.Parallel()
+func TestTracedCalls(t *testing.T) { testbed.Virtually(t, testTracedCalls) }
+
+func testTracedCalls(t *testing.T) {
 	one, other := new(callBook), new(callBook)
 	c := testbed.Start(t, testbed.Options{Nodes: 2, Memory: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)
@@ -132,8 +133,9 @@ func TestTracedCalls(t *testing.T) {
 }
 
 // TestTracingChangesNoAnswer: the same calls return the same errors.
-func TestTracingChangesNoAnswer(t *testing.T) {
-	t.Parallel()
+func TestTracingChangesNoAnswer(t *testing.T) { testbed.Virtually(t, testTracingChangesNoAnswer) }
+
+func testTracingChangesNoAnswer(t *testing.T) {
 	book := new(callBook)
 	c := testbed.Start(t, testbed.Options{Nodes: 2, Memory: true, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)
@@ -176,8 +178,9 @@ func TestTracingChangesNoAnswer(t *testing.T) {
 }
 
 // TestLeaderContinuesATrace: its observer gets what that of the forwarding node returned, and for other calls nothing.
-func TestLeaderContinuesATrace(t *testing.T) {
-	t.Parallel()
+func TestLeaderContinuesATrace(t *testing.T) { testbed.Virtually(t, testLeaderContinuesATrace) }
+
+func testLeaderContinuesATrace(t *testing.T) {
 	parent, state := engine.TraceParent{1, 24: 1}, "vendor="+strings.Repeat("x", 18) // as long as a parent
 	leaders := make(chan string, 10)
 	c := testbed.Start(t, testbed.Options{Nodes: 2, Memory: true, Adjust: func(cfg *engine.Config) {

@@ -171,32 +171,33 @@ func brisk(cfg *engine.Config) {
 func TestRestartWithAnotherStateMachine(t *testing.T) {
 	t.Parallel()
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
-		t.Parallel()
-		others := &sync.Map{}
-		c := testbed.Start(t, versions(testbed.Options{Nodes: 3, Adjust: brisk}, by, others))
-		for n := range 20 {
-			c.Propose(fmt.Sprint(n))
-		}
-		c.Agree(20)
-		for id := range c.Nodes {
-			c.Snapshot(id)
-		}
-		c.Propose("behind")
-		last := c.Propose("the snapshot").LogID.Index
-		c.Agree(22)
-		compared(c, 1)
-		odd := c.Others(c.Leader().NodeID())[0]
-		c.Close(odd)
-		others.Store(odd, true)
-		c.Open(odd)
-		if e := stops(c, odd); e.Last < last {
-			t.Errorf("the node stops with %v, its states parted up to entry %d", e, last)
-		}
-		others.Delete(odd)
-		c.Open(odd) // by its own snapshot, which the right version wrote
-		compared(c, 2)
-		c.Propose("all go on")
-		c.Agree(23)
+		testbed.Virtually(t, func(t *testing.T) {
+			others := &sync.Map{}
+			c := testbed.Start(t, versions(testbed.Options{Nodes: 3, Adjust: brisk}, by, others))
+			for n := range 20 {
+				c.Propose(fmt.Sprint(n))
+			}
+			c.Agree(20)
+			for id := range c.Nodes {
+				c.Snapshot(id)
+			}
+			c.Propose("behind")
+			last := c.Propose("the snapshot").LogID.Index
+			c.Agree(22)
+			compared(c, 1)
+			odd := c.Others(c.Leader().NodeID())[0]
+			c.Close(odd)
+			others.Store(odd, true)
+			c.Open(odd)
+			if e := stops(c, odd); e.Last < last {
+				t.Errorf("the node stops with %v, its states parted up to entry %d", e, last)
+			}
+			others.Delete(odd)
+			c.Open(odd) // by its own snapshot, which the right version wrote
+			compared(c, 2)
+			c.Propose("all go on")
+			c.Agree(23)
+		})
 	})
 }
 
@@ -205,57 +206,58 @@ func TestRestartWithAnotherStateMachine(t *testing.T) {
 func TestSameStateMachinesAgree(t *testing.T) {
 	t.Parallel()
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
-		t.Parallel()
-		o := versions(testbed.Options{Nodes: 3, Adjust: brisk}, by, &sync.Map{})
-		c := testbed.Start(t, o)
-		var told []*engine.EventStream
-		listen := func(id codec.NodeID) { told = append(told, testbed.Events(t, c.Nodes[id], engine.EventStatesDiverged)) }
-		for id := range c.Nodes {
-			listen(id)
-		}
-		for round := range 3 {
-			session := c.OpenSession()
-			for n := range 5 {
-				c.Propose(fmt.Sprint("round ", round, ", entry ", n))
-			}
-			for range 2 {
-				c.Retry(engine.SessionState{ID: session, Next: 2, Open: []uint64{1}}, 1, "once")
-			}
-			away := c.Others(c.Leader().NodeID())[round%2]
-			c.Close(away)
-			c.Propose("while one is away")
+		testbed.Virtually(t, func(t *testing.T) {
+			o := versions(testbed.Options{Nodes: 3, Adjust: brisk}, by, &sync.Map{})
+			c := testbed.Start(t, o)
+			var told []*engine.EventStream
+			listen := func(id codec.NodeID) { told = append(told, testbed.Events(t, c.Nodes[id], engine.EventStatesDiverged)) }
 			for id := range c.Nodes {
-				c.Snapshot(id) // behind which its log is purged: who was away gets one
+				listen(id)
 			}
-			c.Propose("behind the snapshot")
-			c.Open(away)
-			listen(away)
-			compared(c, 1)
-			if _, err := c.Leader().Restore(t.Context(), bytes.NewReader(testbed.ForeignState(t, "another", "state"))); err != nil {
-				t.Logf("restore: %v", err) // where the leader has changed
-			}
-			c.Propose("behind the restore")
-			if err := c.Leader().TransferLeadership(t.Context(), 0); err != nil {
-				t.Logf("transfer: %v", err)
-			}
-			c.Propose("with another leader")
-			compared(c, 1)
-		}
-		for _, s := range told {
-			s.Close()
-			for {
-				e, err := s.Next(t.Context())
-				if err != nil {
-					break
+			for round := range 3 {
+				session := c.OpenSession()
+				for n := range 5 {
+					c.Propose(fmt.Sprint("round ", round, ", entry ", n))
 				}
-				t.Errorf("the same state machines differ: %+v", e)
+				for range 2 {
+					c.Retry(engine.SessionState{ID: session, Next: 2, Open: []uint64{1}}, 1, "once")
+				}
+				away := c.Others(c.Leader().NodeID())[round%2]
+				c.Close(away)
+				c.Propose("while one is away")
+				for id := range c.Nodes {
+					c.Snapshot(id) // behind which its log is purged: who was away gets one
+				}
+				c.Propose("behind the snapshot")
+				c.Open(away)
+				listen(away)
+				compared(c, 1)
+				if _, err := c.Leader().Restore(t.Context(), bytes.NewReader(testbed.ForeignState(t, "another", "state"))); err != nil {
+					t.Logf("restore: %v", err) // where the leader has changed
+				}
+				c.Propose("behind the restore")
+				if err := c.Leader().TransferLeadership(t.Context(), 0); err != nil {
+					t.Logf("transfer: %v", err)
+				}
+				c.Propose("with another leader")
+				compared(c, 1)
 			}
-		}
-		for id, n := range c.Nodes {
-			if err := n.Err(); err != nil {
-				t.Errorf("node %d stopped: %v", id, err)
+			for _, s := range told {
+				s.Close()
+				for {
+					e, err := s.Next(t.Context())
+					if err != nil {
+						break
+					}
+					t.Errorf("the same state machines differ: %+v", e)
+				}
 			}
-		}
+			for id, n := range c.Nodes {
+				if err := n.Err(); err != nil {
+					t.Errorf("node %d stopped: %v", id, err)
+				}
+			}
+		})
 	})
 }
 

@@ -71,7 +71,10 @@ func awaitDraft(t *testing.T, c *testbed.Cluster, id codec.NodeID) {
 
 // TestSnapshotIsSentWhileItIsWritten to each peer that can read that. Others get it afterwards.
 func TestSnapshotIsSentWhileItIsWritten(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testSnapshotIsSentWhileItIsWritten)
+}
+
+func testSnapshotIsSentWhileItIsWritten(t *testing.T) {
 	c, goOn := withHaltingLeader(t)
 	for id := codec.NodeID(2); id <= 4; id++ {
 		c.Change(engine.AddLearner(c.Add(id)))
@@ -91,7 +94,10 @@ func TestSnapshotIsSentWhileItIsWritten(t *testing.T) {
 
 // TestWriteFailsWhileItIsSent: the peer gets the next snapshot.
 func TestWriteFailsWhileItIsSent(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testWriteFailsWhileItIsSent)
+}
+
+func testWriteFailsWhileItIsSent(t *testing.T) {
 	c, goOn := withHaltingLeader(t)
 	c.Change(engine.AddLearner(c.Add(2)))
 	awaitDraft(t, c, 2)

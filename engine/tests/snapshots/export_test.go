@@ -51,8 +51,7 @@ func adopting(o testbed.Options) (testbed.Options, map[codec.NodeID]*testbed.Reg
 func TestExportAndImport(t *testing.T) {
 	t.Parallel()
 	for _, onDisk := range []bool{false, true} {
-		t.Run(fmt.Sprintf("onDisk=%v", onDisk), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprintf("onDisk=%v", onDisk), func(t *testing.T) {
 			machines := func(o testbed.Options) testbed.Options {
 				if onDisk {
 					o, _ = adopting(o)
@@ -286,8 +285,9 @@ func TestExportLooksAtItsDirectoryFirst(t *testing.T) {
 	}
 }
 
-func TestExportEnds(t *testing.T) {
-	t.Parallel()
+func TestExportEnds(t *testing.T) { testbed.Virtually(t, testExportEnds) }
+
+func testExportEnds(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: testbed.ManualSnapshots})
 	c := testbed.Start(t, o)
 	c.Propose("x")
@@ -335,7 +335,10 @@ func testRestoreOverAnOnDiskStateMachine(t *testing.T) {
 // TestOldSessionsAreUnknownAfterAnImport: the new cluster's log has sessions at the same indexes as the old one. A command of
 // an old session must neither get another client's answer nor take effect.
 func TestOldSessionsAreUnknownAfterAnImport(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testOldSessionsAreUnknownAfterAnImport)
+}
+
+func testOldSessionsAreUnknownAfterAnImport(t *testing.T) {
 	machine := func(o testbed.Options) testbed.Options { o, _ = testbed.Kept(o); return o }
 	old := testbed.Start(t, machine(testbed.Options{Nodes: 1, TCP: true, Adjust: testbed.ManualSnapshots}))
 	dir := filepath.Join(t.TempDir(), "export")

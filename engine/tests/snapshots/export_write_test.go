@@ -51,8 +51,9 @@ func (w *fullWriter) Write(p []byte) (int, error) {
 }
 
 // TestWriteExport: the archive is an export; a damaged snapshot is found while it is written, and the next attempt takes another one.
-func TestWriteExport(t *testing.T) {
-	t.Parallel()
+func TestWriteExport(t *testing.T) { testbed.Virtually(t, testWriteExport) }
+
+func testWriteExport(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})
 	c := testbed.Start(t, o)
 	c.Propose("x")

@@ -17,7 +17,7 @@ import (
 func TestStateThatCannotBeRestoredStopsTheNode(t *testing.T) {
 	t.Parallel()
 	for _, onDisk := range []bool{false, true} {
-		t.Run(fmt.Sprintf("onDisk=%v", onDisk), func(t *testing.T) {
+		testbed.RunVirtually(t, fmt.Sprintf("onDisk=%v", onDisk), func(t *testing.T) {
 			var failing atomic.Bool
 			broken := errors.New("out of paper")
 			o := testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still}
@@ -90,7 +90,10 @@ func (f failingOnDisk) Restore(r io.Reader) error {
 
 // TestStateMachineThatFailsWhileSnapshotsMove ends the node, with the snapshots that it sends and receives.
 func TestStateMachineThatFailsWhileSnapshotsMove(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testStateMachineThatFailsWhileSnapshotsMove)
+}
+
+func testStateMachineThatFailsWhileSnapshotsMove(t *testing.T) {
 	o, machines := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotWindowBytes, cfg.SnapshotBytesPerSecond = 4<<10, 16<<10, 100<<10

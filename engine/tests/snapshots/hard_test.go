@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -18,7 +19,10 @@ import (
 
 // TestManyPeersAreSentSnapshots: five learners at once, two at a time.
 func TestManyPeersAreSentSnapshots(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testManyPeersAreSentSnapshots)
+}
+
+func testManyPeersAreSentSnapshots(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotWindowBytes, cfg.SnapshotBytesPerSecond = 4<<10, 16<<10, 100<<10
@@ -57,7 +61,10 @@ func TestManyPeersAreSentSnapshots(t *testing.T) {
 
 // TestOnDiskPeersAreSentAState: the stored snapshots of an on-disk state machine have no state, so a new one is written.
 func TestOnDiskPeersAreSentAState(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testOnDiskPeersAreSentAState)
+}
+
+func testOnDiskPeersAreSentAState(t *testing.T) {
 	o, disks := testbed.OnDisks(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	leader := c.Leader().NodeID()
@@ -94,7 +101,7 @@ func TestOnDiskPeersAreSentAState(t *testing.T) {
 func TestNodeWithoutAnIntactSnapshotAsksItsLeader(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"rot", "gone"} {
-		t.Run(kind, func(t *testing.T) {
+		testbed.RunVirtually(t, kind, func(t *testing.T) {
 			o, machines := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 			c := testbed.Start(t, o)
 			leader := c.Leader().NodeID()
@@ -131,8 +138,11 @@ func TestNodeWithoutAnIntactSnapshotAsksItsLeader(t *testing.T) {
 
 // TestSendingToAPeerThatIsGone ends by itself, delays neither commits nor Close, and does not keep entries for ever.
 func TestSendingToAPeerThatIsGone(t *testing.T) {
-	t.Parallel()
-	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
+	testbed.Virtually(t, testSendingToAPeerThatIsGone)
+}
+
+func testSendingToAPeerThatIsGone(t *testing.T) {
+	o, _ := testbed.Kept(testbed.Options{Nodes: 3, Away: 50 * time.Millisecond, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotWindowBytes, cfg.SnapshotBytesPerSecond = 4<<10, 16<<10, 100<<10
 	}})
@@ -154,7 +164,10 @@ func TestSendingToAPeerThatIsGone(t *testing.T) {
 
 // TestDamagedSnapshotIsNotSentAgain: the peer notices the damage, the leader checks its own file, and sends another one.
 func TestDamagedSnapshotIsNotSentAgain(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testDamagedSnapshotIsNotSentAgain)
+}
+
+func testDamagedSnapshotIsNotSentAgain(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	leader, away := c.LeaveBehind(50)
@@ -167,8 +180,9 @@ func TestDamagedSnapshotIsNotSentAgain(t *testing.T) {
 }
 
 // TestFullDiskOfAReceiver: it rejects the snapshot, and gets it once there is room.
-func TestFullDiskOfAReceiver(t *testing.T) {
-	t.Parallel()
+func TestFullDiskOfAReceiver(t *testing.T) { testbed.Virtually(t, testFullDiskOfAReceiver) }
+
+func testFullDiskOfAReceiver(t *testing.T) {
 	var full atomic.Bool
 	disk := vfs.NewFault(vfs.NewMem())
 	disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
@@ -198,8 +212,9 @@ func TestFullDiskOfAReceiver(t *testing.T) {
 }
 
 // TestSlowTransferUnderLoad: the leader takes snapshots and purges faster than it can send one, but the peer still catches up.
-func TestSlowTransferUnderLoad(t *testing.T) {
-	t.Parallel()
+func TestSlowTransferUnderLoad(t *testing.T) { testbed.Virtually(t, testSlowTransferUnderLoad) }
+
+func testSlowTransferUnderLoad(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Cables: true, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)
 		cfg.Snapshot, cfg.Keep = engine.SnapshotPolicy{Entries: 20}, engine.LogKeep{Entries: -1}
@@ -251,7 +266,10 @@ func TestSlowTransferUnderLoad(t *testing.T) {
 // TestProposalsCoveredByASnapshot: a leader that is cut off accepts proposals that are never committed, and then receives a
 // snapshot. Every call returns.
 func TestProposalsCoveredByASnapshot(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testProposalsCoveredByASnapshot)
+}
+
+func testProposalsCoveredByASnapshot(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Cables: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	c.Propose("first")
@@ -292,7 +310,10 @@ func TestProposalsCoveredByASnapshot(t *testing.T) {
 
 // TestSnapshotForAStateMachineThatCannotTakeIt: the node gets everything except the snapshot, and the others continue.
 func TestSnapshotForAStateMachineThatCannotTakeIt(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testSnapshotForAStateMachineThatCannotTakeIt)
+}
+
+func testSnapshotForAStateMachineThatCannotTakeIt(t *testing.T) {
 	o, machines := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	able := o.Machine
 	o.Machine = func(id codec.NodeID) (engine.StateMachine, *testbed.Register) {
@@ -325,7 +346,10 @@ func TestSnapshotForAStateMachineThatCannotTakeIt(t *testing.T) {
 
 // TestCloseWhileASnapshotIsOnItsWay at either end, while one waits for the byte rate.
 func TestCloseWhileASnapshotIsOnItsWay(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testCloseWhileASnapshotIsOnItsWay)
+}
+
+func testCloseWhileASnapshotIsOnItsWay(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotWindowBytes, cfg.SnapshotBytesPerSecond = 16<<10, 64<<10, 1<<10

@@ -39,8 +39,7 @@ func TestImportState(t *testing.T) {
 	t.Parallel()
 	onDisk, _ := adopting(testbed.Options{})
 	for name, o := range map[string]testbed.Options{"in memory": {Machine: testbed.KeptMachine}, "on disk": onDisk} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, name, func(t *testing.T) {
 			c := beginWithState(t, o)
 			c.Change(engine.AddVoter(c.Add(2))) // gets the snapshot of the import
 			c.Snapshot(2)
@@ -61,7 +60,10 @@ func TestImportState(t *testing.T) {
 
 // TestImportedClusterKeepsOthersOut: a node that was initialized or imported by mistake is not taken for an empty one.
 func TestImportedClusterKeepsOthersOut(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testImportedClusterKeepsOthersOut)
+}
+
+func testImportedClusterKeepsOthersOut(t *testing.T) {
 	c := beginWithState(t, testbed.Options{Machine: testbed.KeptMachine})
 	leader := c.Leader()
 	initialized := c.Add(2)

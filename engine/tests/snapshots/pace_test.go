@@ -13,7 +13,10 @@ import (
 // TestSnapshotsKeepUpWithTheLog: the log can't be purged while a snapshot is written, which would take minutes at the
 // configured rate. Once the log has outgrown the snapshot, there is no limit.
 func TestSnapshotsKeepUpWithTheLog(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testSnapshotsKeepUpWithTheLog)
+}
+
+func testSnapshotsKeepUpWithTheLog(t *testing.T) {
 	const slow = 1 << 10
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: func(cfg *engine.Config) {
 		cfg.Snapshot, cfg.Keep = engine.SnapshotPolicy{Bytes: 256 << 10}, engine.LogKeep{Bytes: 64 << 10}

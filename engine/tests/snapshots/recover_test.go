@@ -68,8 +68,7 @@ func TestRecoverFromOneOfThree(t *testing.T) {
 		{"tidwall and zstd", wal.BackendTidwall, codec.CompressionZstd, false},
 		{"state on disk", wal.BackendDirect, codec.CompressionS2, true},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, test.name, func(t *testing.T) {
 			o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true})
 			if test.onDisk {
 				o, _ = testbed.OnDisks(o)
@@ -151,7 +150,10 @@ func equalFiles(a, b map[string]string) bool {
 // TestRecoverTakesWhatWasNotCommitted: after the old leader had lost the others, it accepted a write and a membership change.
 // Both are in its log, so the write takes effect, and the joint membership has no effect.
 func TestRecoverTakesWhatWasNotCommitted(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testRecoverTakesWhatWasNotCommitted)
+}
+
+func testRecoverTakesWhatWasNotCommitted(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	c.Propose("answered")
@@ -214,7 +216,10 @@ func TestRecoverTakesWhatWasNotCommitted(t *testing.T) {
 // TestLostNodesThatComeBackDoNotMix: two nodes that were believed lost return, and elect a leader. The recovered node, at an
 // address and with an ID that they know, remains separate.
 func TestLostNodesThatComeBackDoNotMix(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testLostNodesThatComeBackDoNotMix)
+}
+
+func testLostNodesThatComeBackDoNotMix(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	c.Propose("both")
@@ -252,8 +257,9 @@ func TestLostNodesThatComeBackDoNotMix(t *testing.T) {
 	}
 }
 
-func TestRecoverRefuses(t *testing.T) {
-	t.Parallel()
+func TestRecoverRefuses(t *testing.T) { testbed.Virtually(t, testRecoverRefuses) }
+
+func testRecoverRefuses(t *testing.T) {
 	o := testbed.WithWitness(testbed.Options{Nodes: 3, TCP: true})
 	c := testbed.Start(t, o)
 	c.Propose("x")
@@ -322,7 +328,10 @@ func TestRecoverRefuses(t *testing.T) {
 
 // TestNodeWithoutLeaderSaysThatItMayLag: its results end with the entries that it knows to be committed.
 func TestNodeWithoutLeaderSaysThatItMayLag(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testNodeWithoutLeaderSaysThatItMayLag)
+}
+
+func testNodeWithoutLeaderSaysThatItMayLag(t *testing.T) {
 	lines := map[codec.NodeID]*testbed.LogLines{1: {}, 2: {}, 3: {}}
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)

@@ -65,8 +65,9 @@ func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
 }
 
 // TestRestoreAmongWrites: writes before the restore are lost with the old state, and later ones remain.
-func TestRestoreAmongWrites(t *testing.T) {
-	t.Parallel()
+func TestRestoreAmongWrites(t *testing.T) { testbed.Virtually(t, testRestoreAmongWrites) }
+
+func testRestoreAmongWrites(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	leader := c.Leader()
@@ -139,7 +140,10 @@ func (s *slowly) Read(p []byte) (int, error) {
 
 // TestLeaderChangesDuringRestore: the state is unchanged, and the next leader can restore.
 func TestLeaderChangesDuringRestore(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testLeaderChangesDuringRestore)
+}
+
+func testLeaderChangesDuringRestore(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still})
 	c := testbed.Start(t, o)
 	c.AwaitConnections()
@@ -179,8 +183,9 @@ func TestLeaderChangesDuringRestore(t *testing.T) {
 }
 
 // TestRestoreThatIsLeftAlone: after a canceled call or a failed reader nothing remains, and snapshots continue.
-func TestRestoreThatIsLeftAlone(t *testing.T) {
-	t.Parallel()
+func TestRestoreThatIsLeftAlone(t *testing.T) { testbed.Virtually(t, testRestoreThatIsLeftAlone) }
+
+func testRestoreThatIsLeftAlone(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})
 	c := testbed.Start(t, o)
 	c.Propose("old")

@@ -108,7 +108,10 @@ func (f *fragile) Restore(r io.Reader) error {
 
 // TestTrialThatBreaksTheLeader: the leader stops, the others continue, and so does the node when it is opened again.
 func TestTrialThatBreaksTheLeader(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testTrialThatBreaksTheLeader)
+}
+
+func testTrialThatBreaksTheLeader(t *testing.T) {
 	for _, panics := range []bool{true, false} {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.Still, Machine: func(codec.NodeID) (engine.StateMachine, *testbed.Register) {
 			sm := &fragile{KeptRegister: testbed.KeptRegister{Register: testbed.Register{Changed: make(chan struct{})}}, panics: panics}
@@ -136,7 +139,10 @@ func TestTrialThatBreaksTheLeader(t *testing.T) {
 
 // TestFollowerWithoutRoomForAState stops when the state is complete, and loads it when it is opened with more room.
 func TestFollowerWithoutRoomForAState(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testFollowerWithoutRoomForAState)
+}
+
+func testFollowerWithoutRoomForAState(t *testing.T) {
 	full := map[codec.NodeID]*atomic.Bool{}
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)

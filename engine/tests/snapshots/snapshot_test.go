@@ -14,8 +14,7 @@ import (
 
 func TestSnapshotPurgesAndRestartsFromIt(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprint(nodes), func(t *testing.T) {
 			o, machines := testbed.Kept(testbed.Options{Nodes: nodes, TCP: true, Adjust: testbed.Still})
 			c := testbed.Start(t, o)
 			for n := range 50 {
@@ -56,8 +55,9 @@ func TestSnapshotPurgesAndRestartsFromIt(t *testing.T) {
 	}
 }
 
-func TestSnapshotErrors(t *testing.T) {
-	t.Parallel()
+func TestSnapshotErrors(t *testing.T) { testbed.Virtually(t, testSnapshotErrors) }
+
+func testSnapshotErrors(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) {
 		testbed.ManualSnapshots(cfg)
 		cfg.Witness = cfg.NodeID == 3

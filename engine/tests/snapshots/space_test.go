@@ -61,8 +61,9 @@ func (f quotaFile) WriteAt(p []byte, at int64) (int, error) {
 }
 
 // TestSnapshotOnAFullDisk: damaged data that was set aside, the older snapshot and the kept log give way, each only if it must.
-func TestSnapshotOnAFullDisk(t *testing.T) {
-	t.Parallel()
+func TestSnapshotOnAFullDisk(t *testing.T) { testbed.Virtually(t, testSnapshotOnAFullDisk) }
+
+func testSnapshotOnAFullDisk(t *testing.T) {
 	q := &quota{}
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 		testbed.ManualSnapshots(cfg)
@@ -113,8 +114,9 @@ func TestSnapshotOnAFullDisk(t *testing.T) {
 }
 
 // TestLeaderHealsItsLog: an old entry has rotted on the leader's disk when a follower needs it. The leader goes on, and opens again.
-func TestLeaderHealsItsLog(t *testing.T) {
-	t.Parallel()
+func TestLeaderHealsItsLog(t *testing.T) { testbed.Virtually(t, testLeaderHealsItsLog) }
+
+func testLeaderHealsItsLog(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)
 		cfg.RecentBytesMax = 1 << 10

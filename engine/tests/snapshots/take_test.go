@@ -31,8 +31,7 @@ func TestSnapshotPolicies(t *testing.T) {
 		"bytes":    {Bytes: 10 << 10},
 		"interval": {Interval: 20 * time.Millisecond},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, name, func(t *testing.T) {
 			o, _ := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: func(cfg *engine.Config) { cfg.Snapshot, cfg.Keep = policy, engine.LogKeep{Entries: 5} }})
 			c := testbed.Start(t, o)
 			for n := range 100 {
@@ -109,7 +108,10 @@ func testTriggerMissedDuringASnapshot(t *testing.T) {
 
 // TestSnapshotHoldsExactlyItsEntries: entries that are applied while a snapshot is written are not in it.
 func TestSnapshotHoldsExactlyItsEntries(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testSnapshotHoldsExactlyItsEntries)
+}
+
+func testSnapshotHoldsExactlyItsEntries(t *testing.T) {
 	o, machines := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})
 	c := testbed.Start(t, o)
 	c.Propose("first")
@@ -160,8 +162,9 @@ func TestSnapshotHoldsExactlyItsEntries(t *testing.T) {
 }
 
 // TestSnapshotThatFails changes neither the state nor older snapshots, and the next one succeeds.
-func TestSnapshotThatFails(t *testing.T) {
-	t.Parallel()
+func TestSnapshotThatFails(t *testing.T) { testbed.Virtually(t, testSnapshotThatFails) }
+
+func testSnapshotThatFails(t *testing.T) {
 	var full atomic.Bool
 	disk := vfs.NewFault(vfs.NewMem())
 	disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
@@ -231,7 +234,7 @@ func testSnapshotIsTriedAgain(t *testing.T) {
 
 // TestCloseEndsASnapshot that is being written.
 func TestCloseEndsASnapshot(t *testing.T) {
-	t.Parallel()
+	t.Parallel() // in real time, since the endless snapshot never waits
 	o, machines := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})
 	c := testbed.Start(t, o)
 	c.Propose("x")
@@ -257,7 +260,10 @@ func TestCloseEndsASnapshot(t *testing.T) {
 
 // TestDamagedSnapshotGivesWayToTheOneBefore, which the log still covers.
 func TestDamagedSnapshotGivesWayToTheOneBefore(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testDamagedSnapshotGivesWayToTheOneBefore)
+}
+
+func testDamagedSnapshotGivesWayToTheOneBefore(t *testing.T) {
 	o, machines := testbed.Kept(testbed.Options{Nodes: 1, Adjust: func(cfg *engine.Config) { testbed.ManualSnapshots(cfg); cfg.Keep = engine.LogKeep{Entries: 1000} }})
 	c := testbed.Start(t, o)
 	for n := range 9 {
@@ -298,8 +304,9 @@ func TestDamagedSnapshotGivesWayToTheOneBefore(t *testing.T) {
 	}
 }
 
-func TestPurgeByHand(t *testing.T) {
-	t.Parallel()
+func TestPurgeByHand(t *testing.T) { testbed.Virtually(t, testPurgeByHand) }
+
+func testPurgeByHand(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: func(cfg *engine.Config) { testbed.ManualSnapshots(cfg); cfg.Keep = engine.LogKeep{Entries: 1000} }})
 	c := testbed.Start(t, o)
 	for n := range 50 {
@@ -361,8 +368,9 @@ func TestSnapshotDirBelongsToOneNode(t *testing.T) {
 
 // TestLogShrinksOnDisk: a purge frees disk space, except for SpareBytes, also after a restart. Entries that other nodes have
 // remain available.
-func TestLogShrinksOnDisk(t *testing.T) {
-	t.Parallel()
+func TestLogShrinksOnDisk(t *testing.T) { testbed.Virtually(t, testLogShrinksOnDisk) }
+
+func testLogShrinksOnDisk(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SegmentBytes, cfg.RecentBytesMax, cfg.SpareBytes = 64<<10, 64<<10, 128<<10

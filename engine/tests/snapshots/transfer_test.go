@@ -70,8 +70,7 @@ func TestLaggingFollowerGetsASnapshot(t *testing.T) {
 // no more writes.
 func TestLearnerOfAnIdleLeader(t *testing.T) {
 	for _, tcp := range []bool{false, true} {
-		t.Run(fmt.Sprintf("tcp=%v", tcp), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprintf("tcp=%v", tcp), func(t *testing.T) {
 			o, _ := testbed.Kept(testbed.Options{Nodes: 1, TCP: tcp, Adjust: testbed.Still})
 			c := testbed.Start(t, o)
 			c.Fill(20)
@@ -94,8 +93,9 @@ func TestLearnerOfAnIdleLeader(t *testing.T) {
 }
 
 // TestWitnessBehindAPurgedLog receives the position at which the log begins, and no state.
-func TestWitnessBehindAPurgedLog(t *testing.T) {
-	t.Parallel()
+func TestWitnessBehindAPurgedLog(t *testing.T) { testbed.Virtually(t, testWitnessBehindAPurgedLog) }
+
+func testWitnessBehindAPurgedLog(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) { testbed.Still(cfg); cfg.Witness = cfg.NodeID == 3 }})
 	c := testbed.Start(t, o)
 	c.Propose("first")
@@ -139,8 +139,9 @@ func testWitnessPurgesItsLog(t *testing.T) {
 }
 
 // TestBrokenTransferIsResumed: the connection breaks repeatedly, and only data that was in flight is sent again.
-func TestBrokenTransferIsResumed(t *testing.T) {
-	t.Parallel()
+func TestBrokenTransferIsResumed(t *testing.T) { testbed.Virtually(t, testBrokenTransferIsResumed) }
+
+func testBrokenTransferIsResumed(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Cables: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotWindowBytes, cfg.SnapshotBytesPerSecond = 4<<10, 16<<10, 200<<10
@@ -173,7 +174,10 @@ func TestBrokenTransferIsResumed(t *testing.T) {
 
 // TestReceiverThatRestartsGoesOn from the data on its disk.
 func TestReceiverThatRestartsGoesOn(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testReceiverThatRestartsGoesOn)
+}
+
+func testReceiverThatRestartsGoesOn(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotWindowBytes, cfg.SnapshotBytesPerSecond = 4<<10, 16<<10, 200<<10
@@ -192,7 +196,10 @@ func TestReceiverThatRestartsGoesOn(t *testing.T) {
 
 // TestLeaderChangesMidTransfer: another leader completes the transfer, with its own snapshot.
 func TestLeaderChangesMidTransfer(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testLeaderChangesMidTransfer)
+}
+
+func testLeaderChangesMidTransfer(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotWindowBytes, cfg.SnapshotBytesPerSecond = 4<<10, 16<<10, 200<<10

@@ -30,8 +30,7 @@ func TestUnreadableSnapshotIsReplaced(t *testing.T) {
 		},
 	} {
 		for _, reader := range []string{"peer", "export"} {
-			t.Run(name+"/"+reader, func(t *testing.T) {
-				t.Parallel()
+			testbed.RunVirtually(t, name+"/"+reader, func(t *testing.T) {
 				c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
 				c.Propose("a")
 				c.Purge(1)
@@ -63,7 +62,10 @@ func (w refusing) Write([]byte) (int, error) { return 0, w.err }
 
 // TestErrorOfTheWriterSetsNothingAside: a pipe may return the error of whatever reads from it.
 func TestErrorOfTheWriterSetsNothingAside(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testErrorOfTheWriterSetsNothingAside)
+}
+
+func testErrorOfTheWriterSetsNothingAside(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
 	c.Propose("a")
 	c.Purge(1)
@@ -80,7 +82,10 @@ func TestErrorOfTheWriterSetsNothingAside(t *testing.T) {
 }
 
 func TestDeletedFolderIsCreatedAgain(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testDeletedFolderIsCreatedAgain)
+}
+
+func testDeletedFolderIsCreatedAgain(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
 	c.Snapshot(1)
 	if err := os.RemoveAll(filepath.Dir(c.SnapshotFiles(1)[0])); err != nil {

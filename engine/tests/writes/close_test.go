@@ -109,9 +109,8 @@ func TestStateMachineMayAskForMetricsWhileItsNodeCloses(t *testing.T) {
 func TestNodeKnowsAloneWhatItKnewToBeCommitted(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []wal.Backend{wal.BackendDirect, wal.BackendTidwall} {
-		t.Run(string(backend), func(t *testing.T) {
-			t.Parallel()
-			c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { cfg.WALBackend = backend }})
+		testbed.RunVirtually(t, string(backend), func(t *testing.T) {
+			c := testbed.Start(t, testbed.Options{Nodes: 3, RealDisk: true, Adjust: func(cfg *engine.Config) { cfg.WALBackend = backend }})
 			for !proposedMany(c, 5000) {
 			}
 			c.Agree(5000)

@@ -89,8 +89,7 @@ func mustBeUnknown(t *testing.T, err, cause error) {
 func TestLostAnswerIsUnknown(t *testing.T) {
 	t.Parallel()
 	for _, tcp := range []bool{false, true} {
-		t.Run(fmt.Sprint("tcp=", tcp), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprint("tcp=", tcp), func(t *testing.T) {
 			c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, TCP: tcp, Cables: true, Adjust: func(cfg *engine.Config) {
 				cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 30*time.Second, 60*time.Second
 				cfg.ForwardTimeout = 3 * time.Second // in which a starved leader applies what comes

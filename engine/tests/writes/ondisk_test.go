@@ -15,7 +15,10 @@ import (
 
 // TestOnDiskIsGivenOnlyWhatItLacks: after a restart, an on-disk state machine continues after its last stored entry.
 func TestOnDiskIsGivenOnlyWhatItLacks(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testOnDiskIsGivenOnlyWhatItLacks)
+}
+
+func testOnDiskIsGivenOnlyWhatItLacks(t *testing.T) {
 	o, disks := testbed.OnDisks(testbed.Options{Nodes: 1})
 	c := testbed.Start(t, o)
 	for n := range 5 {

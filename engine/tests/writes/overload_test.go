@@ -403,7 +403,7 @@ func TestCommitHookDoesNotHideAnOverload(t *testing.T) {
 	t.Parallel()
 	for _, call := range []string{"blocking", "asynchronous", "hangs up"} {
 		synctest.Test(t, func(t *testing.T) {
-			c, machines := startCostly(t, testbed.Options{})
+			c, machines := startCostly(t, testbed.Options{Blind: true})
 			leader := c.Leader()
 			write := func(ctx context.Context, data []byte) error {
 				p := engine.Proposal{Data: data, Committed: func(engine.LogID) {}}
@@ -464,7 +464,7 @@ func TestFixedCostsDoNotShrinkTheWindow(t *testing.T) {
 	for _, c := range []struct{ call, away time.Duration }{{110 * time.Millisecond, 0}, {300 * time.Millisecond, 0}, {0, 300 * time.Millisecond}} {
 		for _, at := range []codec.NodeID{1, 2} {
 			synctest.Test(t, func(t *testing.T) {
-				cluster, machines := startCostly(t, testbed.Options{Away: c.away})
+				cluster, machines := startCostly(t, testbed.Options{Blind: true, Away: c.away})
 				for _, m := range machines {
 					m.Cost(0)
 					m.CallCost(c.call)

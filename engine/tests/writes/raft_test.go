@@ -70,8 +70,9 @@ func testResultsAreTheStateMachines(t *testing.T) {
 	c.Agree(5)
 }
 
-func TestFollowerNamesTheLeader(t *testing.T) {
-	t.Parallel()
+func TestFollowerNamesTheLeader(t *testing.T) { testbed.Virtually(t, testFollowerNamesTheLeader) }
+
+func testFollowerNamesTheLeader(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, TCP: true, Adjust: testbed.LongTimeouts})
 	c.Propose("x")
 	c.Agree(1) // a node that knows the leader may not know its address before
@@ -155,8 +156,9 @@ func TestNotLeaderErrorWithoutAnAddress(t *testing.T) {
 	}
 }
 
-func TestSingleNode(t *testing.T) {
-	t.Parallel()
+func TestSingleNode(t *testing.T) { testbed.Virtually(t, testSingleNode) }
+
+func testSingleNode(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true})
 	for n := range 100 {
 		c.Propose(fmt.Sprint(n))
@@ -168,7 +170,10 @@ func TestSingleNode(t *testing.T) {
 }
 
 func TestClusterRestartsWithEverythingItAcknowledged(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testClusterRestartsWithEverythingItAcknowledged)
+}
+
+func testClusterRestartsWithEverythingItAcknowledged(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true}) // a put that is repeated stands twice
 	for n := range 200 {
 		c.Propose(fmt.Sprint(n))
@@ -194,7 +199,10 @@ func TestClusterRestartsWithEverythingItAcknowledged(t *testing.T) {
 // TestNodeThatWasAwayCatchesUp restarts the leader repeatedly. Each time another node takes over, and the returning one gets
 // the missing entries from the others' disks, since they keep little in memory.
 func TestNodeThatWasAwayCatchesUp(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testNodeThatWasAwayCatchesUp)
+}
+
+func testNodeThatWasAwayCatchesUp(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		cfg.RecentBytesMax, cfg.SegmentBytes = 1<<10, 16<<10
 	}})
@@ -377,8 +385,9 @@ func testStateMachineErrorStopsTheNode(t *testing.T) {
 	c.Agree(3)
 }
 
-func TestInitializeRefusals(t *testing.T) {
-	t.Parallel()
+func TestInitializeRefusals(t *testing.T) { testbed.Virtually(t, testInitializeRefusals) }
+
+func testInitializeRefusals(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
 	members := []codec.Node{{ID: 1}, {ID: 2}, {ID: 3}}
 	n := c.Nodes[1]

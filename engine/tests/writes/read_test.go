@@ -239,8 +239,9 @@ func TestReadWaitsForTheStateMachine(t *testing.T) {
 }
 
 // TestReadRefusals: reads on a witness, and others that must return an error.
-func TestReadRefusals(t *testing.T) {
-	t.Parallel()
+func TestReadRefusals(t *testing.T) { testbed.Virtually(t, testReadRefusals) }
+
+func testReadRefusals(t *testing.T) {
 	c := testbed.Start(t, testbed.WithWitness(testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) { cfg.LeaseReads = cfg.NodeID != 1 }}))
 	at := c.Propose("x").LogID.Index
 	var witness, plain *engine.Raft

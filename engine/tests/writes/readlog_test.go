@@ -83,8 +83,9 @@ func testReadLogLeavesOutWhatIsNotCommitted(t *testing.T) {
 	<-lost // with a result, or unknown where the leader changed
 }
 
-func TestReadLogRefuses(t *testing.T) {
-	t.Parallel()
+func TestReadLogRefuses(t *testing.T) { testbed.Virtually(t, testReadLogRefuses) }
+
+func testReadLogRefuses(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) { cfg.Witness = cfg.NodeID == 3 }})
 	c.Propose("x")
 	leader := c.Leader()

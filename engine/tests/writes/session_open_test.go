@@ -52,7 +52,10 @@ func TestOpenSessionWaitsForALeader(t *testing.T) {
 
 // TestRemovedNodeEndsASessionsAttempts: calls don't wait for a leader on a node that will never have one.
 func TestRemovedNodeEndsASessionsAttempts(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testRemovedNodeEndsASessionsAttempts)
+}
+
+func testRemovedNodeEndsASessionsAttempts(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true})
 	c.AwaitConnections()
 	leader := c.Leader()
@@ -74,7 +77,10 @@ func TestRemovedNodeEndsASessionsAttempts(t *testing.T) {
 
 // TestForwardTimeoutEndsOneAttempt: a session's command waits for the next leader for as long as its context allows.
 func TestForwardTimeoutEndsOneAttempt(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testForwardTimeoutEndsOneAttempt)
+}
+
+func testForwardTimeoutEndsOneAttempt(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		cfg.ForwardTimeout = 20 * time.Millisecond // much less than an election takes
 		cfg.NoTransferOnClose = true

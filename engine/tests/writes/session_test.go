@@ -114,8 +114,7 @@ func deposed(t *testing.T, c *testbed.Cluster) (engine.SessionState, uint64) {
 func TestOpenCommandGoesOnAtTheNextLeader(t *testing.T) {
 	t.Parallel()
 	for _, tcp := range []bool{false, true} {
-		t.Run(fmt.Sprint("tcp=", tcp), func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, fmt.Sprint("tcp=", tcp), func(t *testing.T) {
 			c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: tcp, Cables: true, Adjust: testbed.LongTimeouts})
 			state, serial := deposed(t, c)
 			first := c.Retry(state, serial, "lost?")
@@ -313,7 +312,10 @@ func TestSessionStateThatCannotBe(t *testing.T) {
 // TestOnDiskRetryIsAppliedOnce: with an on-disk state machine, answers from before a crash are lost, but the commands are
 // still known.
 func TestOnDiskRetryIsAppliedOnce(t *testing.T) {
-	t.Parallel()
+	testbed.Virtually(t, testOnDiskRetryIsAppliedOnce)
+}
+
+func testOnDiskRetryIsAppliedOnce(t *testing.T) {
 	o, disks := testbed.OnDisks(testbed.Options{Nodes: 1})
 	c := testbed.Start(t, o)
 	s := testbed.OpenSession(t, c.Nodes[1])
