@@ -182,6 +182,9 @@ func (g *group) settle() {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for i := range g.members {
+		if g.t.Failed() {
+			return // further waits could trip the watchdog, whose panic would hide the failure
+		}
 		m := g.members[i].Load()
 		if _, err := m.OpenSession(ctx, engine.Forwarding()); err != nil {
 			g.failf("node %d of group %d can't write after the faults: %v", m.NodeID(), g.id, err)
