@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -19,8 +21,8 @@ var (
 // root is the module's root directory.
 const root = "../.."
 
-// TestPlantedApplyAndBuild checks that the old text of every planted bug exists. With -planted it also compiles all of
-// them, combining those that don't overlap.
+// TestPlantedApplyAndBuild checks that the old text of every planted bug exists, and any test that it
+// names. With -planted it also compiles the simulator's bugs, combining those that don't overlap.
 func TestPlantedApplyAndBuild(t *testing.T) {
 	rest := planted.Load(t, root, "testdata/planted")
 	for i := range rest {
@@ -31,7 +33,11 @@ func TestPlantedApplyAndBuild(t *testing.T) {
 		if !p.Plant(t, map[string]string{}) {
 			t.Errorf("planted bug %s: an old text does not occur exactly once", p.Name)
 		}
+		if hasTest(*p) && !testExists(t, p) {
+			t.Errorf("planted bug %s: there is no %s in %s", p.Name, p.Test, p.Package)
+		}
 	}
+	rest = slices.DeleteFunc(rest, hasTest)
 	for !t.Failed() && len(rest) > 0 && *plantedFlag != "" {
 		texts, later := map[string]string{}, []planted.Bug(nil)
 		for i := range rest {
@@ -51,7 +57,7 @@ func TestPlantedApplyAndBuild(t *testing.T) {
 // plantedDefault are tested with every change: some in the protocol, one in the log, one in the encoding.
 var plantedDefault = []string{"late_completion", "message_checksum", "no_directory_sync", "joint_by_last"}
 
-// TestPlantedAreFound builds the simulator with each planted bug and expects some seed to fail. Bugs named
+// TestPlantedAreFound builds the simulator with each of its planted bugs and expects some seed to fail. Bugs named
 // groups_* need several groups to show, and those named ondisk_* state machines on disk.
 func TestPlantedAreFound(t *testing.T) {
 	switch {
@@ -64,7 +70,7 @@ func TestPlantedAreFound(t *testing.T) {
 	if *plantedFlag == "few" {
 		seeds, names = 60, plantedDefault
 	}
-	all, tried := planted.Load(t, root, "testdata/planted"), 0
+	all, tried := slices.DeleteFunc(planted.Load(t, root, "testdata/planted"), hasTest), 0
 	defer func() { t.Logf("%d of %d planted bugs, each looked for in %d seeds", tried, len(all), seeds) }()
 	for _, p := range all {
 		if *plantedFlag != "all" && !slices.Contains(names, p.Name) {
@@ -86,4 +92,64 @@ func TestPlantedAreFound(t *testing.T) {
 			t.Logf("%s in %s: found by seed %s", p.Name, p.Edits[0].File, found)
 		})
 	}
+}
+
+func hasTest(p planted.Bug) bool { return p.Test != "" }
+
+func testExists(t *testing.T, p *planted.Bug) bool {
+	files, err := filepath.Glob(filepath.Join(root, p.Package, "*_test.go"))
+	return err == nil && slices.ContainsFunc(files, func(name string) bool {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return bytes.Contains(text, []byte("\nfunc "+p.Test+"("))
+	})
+}
+
+// TestPlantedFailTheirTests takes the planted bugs that name a test. That test must pass without
+// the bug, and fail with it.
+func TestPlantedFailTheirTests(t *testing.T) {
+	if *plantedFlag == "" {
+		t.Skip("builds take long: -planted all, or some names")
+	}
+	var bugs []planted.Bug
+	tests, total := map[string][]string{}, 0
+	for _, p := range planted.Load(t, root, "testdata/planted") {
+		if !hasTest(p) {
+			continue
+		}
+		total++
+		if *plantedFlag == "all" || slices.Contains(strings.Split(*plantedFlag, ","), p.Name) {
+			bugs = append(bugs, p)
+			tests[p.Package] = append(tests[p.Package], p.Test)
+		}
+	}
+	t.Logf("%d planted bugs name a test", total)
+	for folder, names := range tests {
+		if out, err := runTests(t, folder, names); err != nil {
+			t.Fatalf("without a planted bug: %v\n%s", err, out)
+		}
+	}
+	for _, p := range bugs {
+		t.Run(p.Name, func(t *testing.T) {
+			out, _ := runTests(t, p.Package, []string{p.Test}, "-overlay", p.Overlay(t))
+			switch {
+			case bytes.Contains(out, []byte("--- FAIL: "+p.Test+" ")):
+				t.Logf("%s in %s: found by %s of %s", p.Name, p.Edits[0].File, p.Test, p.Package)
+			case bytes.Contains(out, []byte("--- SKIP: "+p.Test+" ")), bytes.Contains(out, []byte("no tests to run")):
+				t.Skipf("SKIPPED: %s does not run on this machine", p.Test)
+			default:
+				t.Errorf("%s\nnot found by %s:\n%s", p.What, p.Test, out[max(0, len(out)-2000):])
+			}
+		})
+	}
+}
+
+// runTests runs tests in a folder, which may belong to a nested module.
+func runTests(t *testing.T, folder string, names []string, flags ...string) ([]byte, error) {
+	return planted.Go(t, append([]string{
+		"test", "-C", filepath.Join(root, folder), "-vet=off", "-count=1", "-timeout", "3m", "-v", "-failfast",
+		"-run", "^(" + strings.Join(names, "|") + ")$",
+	}, flags...)...)
 }

@@ -1,7 +1,10 @@
-// Package planted builds the engine with deliberate bugs, for the tests that judge the simulator
-// and the search by what they find.
+// Package planted builds the engine with deliberate bugs, for the tests that judge the simulator,
+// the search and other tests by what they find.
 //
 // A file NAME.txt in a folder testdata/planted describes a bug in a line that starts with "# ". Each
 // change follows as "--- file PATH", the old text, "--- becomes", and the new text. The changes are
 // passed to the go command as an overlay, so no file of the module is modified.
+//
+// The simulator must find a bug, unless a line "--- found by FOLDER TEST" follows the description.
+// That line names an ordinary test, for code or a promise that the simulator doesn't exercise.
 package planted

@@ -17,7 +17,9 @@ type Edit struct{ File, Old, New string }
 type Bug struct {
 	Name, What string
 	Edits      []Edit
-	root       string
+	// Test is the test that finds the bug, in the folder Package. Both are empty if the simulator does.
+	Package, Test string
+	root          string
 }
 
 // Load returns the bugs in a folder, ordered by name. root is the module's directory.
@@ -34,10 +36,15 @@ func Load(t *testing.T, root, folder string) []Bug {
 			t.Fatal(err)
 		}
 		parts := strings.Split(string(text), "--- file ")
+		what, finder, named := strings.Cut(parts[0], "--- found by ")
 		b := Bug{
 			Name: strings.TrimSuffix(filepath.Base(name), ".txt"),
-			What: strings.TrimSpace(strings.TrimPrefix(parts[0], "# ")),
+			What: strings.TrimSpace(strings.TrimPrefix(what, "# ")),
 			root: root,
+		}
+		b.Package, b.Test, _ = strings.Cut(strings.TrimSpace(finder), " ")
+		if named && b.Test == "" {
+			t.Fatalf("%s: found by %q, want a folder and a test", name, finder)
 		}
 		for _, part := range parts[1:] {
 			file, change, _ := strings.Cut(part, "\n")
