@@ -281,6 +281,7 @@ func (o *output) bugs() string {
 	for _, name := range missedBug.FindAllStringSubmatch(o.text, -1) {
 		fmt.Fprintf(&b, "It did not find `%s`.\n", name[1])
 	}
+	b.WriteString(o.plantedPackages())
 	b.WriteString("\n| planted in | bugs found | seeds needed, median | seeds needed, maximum |\n|---|--:|--:|---|\n")
 	for _, part := range slices.Sorted(maps.Keys(parts)) {
 		all := parts[part]
@@ -289,4 +290,17 @@ func (o *output) bugs() string {
 		fmt.Fprintf(&b, "| `%s` | %d | %d | %d (`%s`) |\n", strings.Trim(part, "/"), len(all), all[len(all)/2].seeds, worst.seeds, worst.name)
 	}
 	return b.String()
+}
+
+// plantedPackages returns a line that counts the found bugs by the package of their first change.
+func (o *output) plantedPackages() string {
+	counts := map[string]int{}
+	for _, folder := range o.find(` in ([\w/]+)/\w+\.go: found by `) {
+		counts[folder]++
+	}
+	var each []string
+	for _, folder := range slices.Sorted(maps.Keys(counts)) {
+		each = append(each, fmt.Sprintf("`%s` (%d)", folder, counts[folder]))
+	}
+	return "They are in " + strings.Join(each, ", ") + ".\n"
 }
