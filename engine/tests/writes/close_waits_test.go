@@ -60,41 +60,20 @@ func TestCloseWaitsForTheProgram(t *testing.T) {
 				t.Fatal(err)
 			}
 			testbed.Until(t, slow, running.Load)
-			var watcher sync.WaitGroup
-			defer watcher.Wait()
-			watcher.Go(func() {
+			var callers sync.WaitGroup
+			defer callers.Wait()
+			callers.Go(func() {
 				if <-r.Done(); running.Load() {
 					t.Errorf("Done is closed while the function of %s runs", slow)
 				}
 			})
-			if err := r.Close(); err != nil || running.Load() {
-				t.Errorf("Close: %v; the function of %s still runs: %v", err, slow, running.Load())
+			for range 2 { // the second call must wait as well
+				callers.Go(func() {
+					if err := r.Close(); err != nil || running.Load() {
+						t.Errorf("Close: %v; the function of %s still runs: %v", err, slow, running.Load())
+					}
+				})
 			}
 		})
 	}
-}
-
-// This test can't use virtual time, which stands still while the second call waits for a lock.
-func TestSecondCloseWaitsForTheFirst(t *testing.T) {
-	t.Parallel()
-	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
-	called, release := make(chan struct{}), make(chan struct{})
-	if err := r.ProposeAsync(nil, func(engine.Result, error) { close(called); <-release }); err != nil {
-		t.Fatal(err)
-	}
-	<-called
-	var calls sync.WaitGroup
-	defer calls.Wait()
-	defer close(release)
-	for range 4 {
-		calls.Go(func() {
-			err := r.Close()
-			select {
-			case <-r.Done():
-			default:
-				t.Errorf("Close returned %v before the node had stopped", err)
-			}
-		})
-	}
-	testbed.AwaitLoopsEnd(t, r)
 }
