@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/wal"
 )
 
 var costGroups = flag.Int("cost.groups", 0, "number of groups with which TestIdleGroups measures what they cost; 0: it only checks them, with a few")
@@ -19,8 +21,13 @@ var costGroups = flag.Int("cost.groups", 0, "number of groups with which TestIdl
 // TestIdleGroups has three hosts with many groups, of which one is busy. With -cost.groups 1000 it logs what they cost.
 func TestIdleGroups(t *testing.T) {
 	if *costGroups == 0 {
-		t.Parallel()
+		testbed.Virtually(t, testIdleGroups)
+	} else {
+		testIdleGroups(t)
 	}
+}
+
+func testIdleGroups(t *testing.T) {
 	var groups []engine.GroupID
 	for group := range engine.GroupID(max(*costGroups, 60)) {
 		groups = append(groups, group+1)
@@ -74,7 +81,12 @@ func (h *hosts) reopen(i int) {
 	if err := h.hosts[i].Close(); err != nil {
 		h.t.Fatal(err)
 	}
-	h.adjust = func(c *engine.Config) { c.NoTransferOnClose, c.SegmentBytes = true, 0 }
+	h.adjust = func(c *engine.Config) {
+		c.NoTransferOnClose, c.SegmentBytes = true, 0
+		if *costGroups > 0 {
+			c.WALWrites = wal.WritesAuto // which makes the testbed use the real disk
+		}
+	}
 	h.open(i)
 }
 

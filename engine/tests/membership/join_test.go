@@ -268,8 +268,9 @@ func TestJoinWithNewAddresses(t *testing.T) {
 
 // TestJoinWithOneCertificate: all nodes may have the same one, which names only the cluster. A node with that of another authority
 // gets no place.
-func TestJoinWithOneCertificate(t *testing.T) {
-	t.Parallel()
+func TestJoinWithOneCertificate(t *testing.T) { testbed.Virtually(t, testJoinWithOneCertificate) }
+
+func testJoinWithOneCertificate(t *testing.T) {
 	named := func(authority *trust.Authority) *engine.TLS {
 		issued, err := authority.Issue("test", 1, func(c *x509.Certificate) { c.URIs = []*url.URL{trust.AnyName("x", "test")} })
 		if err != nil {
