@@ -59,7 +59,7 @@ var mayImport = map[string][]string{
 	"engine/millrace/...":         withLowerLayers("engine", "engine/admin", "engine/internal/offline"),
 	"engine/internal/testbed/...": withLowerLayers("engine"),
 	"engine/tests/...":            withLowerLayers("engine/..."),
-	"internal/scenes":             {"engine", "internal/release", "internal/site", "netio"},
+	"internal/scenes":             {"engine", "internal/release", "internal/site"},
 	"internal/site":               {"codec", "engine", "wal/..."},
 	"examples/...":                withLowerLayers("engine", "engine/admin", "engine/health", "engine/metrics", "engine/storagetest"),
 	"examples/events/...":         withLowerLayers("engine", "engine/admin", "engine/storagetest", "examples/events/..."),

@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
 )
 
 // leaveWithBacklog: a leader accepts rows that its own state machine needs 3 s for, and then gives up
 // its leadership. The cluster must get all of them, since ProposeAsync can't forward refused rows.
 func leaveWithBacklog(s *stage, leave func(leader *engine.Raft) error) {
 	leader := s.start(3)
-	s.machines[2].quick.Store(true)
-	s.machines[3].quick.Store(true)
+	s.machines[2].SetEntryTime(0)
+	s.machines[3].SetEntryTime(0)
 	const rows = 3 * capacity
 	a := s.send(leader, rows, row)
 	time.Sleep(300 * time.Millisecond)
@@ -35,6 +36,8 @@ func backlogAtRemoval(s *stage) {
 
 func backlogAtClose(s *stage) { leaveWithBacklog(s, (*engine.Raft).Close) }
 
+const transferFails = "0.9 appends the whole import, so the leadership does not move and other writes wait"
+
 // transferBesideImport: half a minute of rows from ProposeAsync waits, and the caller of a transfer
 // has 10 s. The leadership moves, and the next leader serves writes.
 func transferBesideImport(s *stage) {
@@ -45,44 +48,47 @@ func transferBesideImport(s *stage) {
 	began := time.Now()
 	s.fails("errors of the transfer", leader.TransferLeadership(s.within(10*time.Second), 2))
 	s.wait("transfer", time.Since(began), 10*time.Second).
-		differs("0.9 fails after a second; now the accepted rows are served for most of the caller's time")
-	next := offer(10, time.Second, submit(s.nodes[2], engine.Proposal{Data: cheap, Forward: true})).done()
-	s.wait("slowest write afterwards", next.slowest, 2*time.Second)
-	s.mistakes("failed writes afterwards", next.failed)
+		differs("0.6 refuses the rows, and 0.9 fails after a second; now the accepted rows are served for most of the caller's time", v06, v09)
+	next := site.Arrive(10, time.Second, site.Submit(s.nodes[2], engine.Proposal{Data: cheap, Forward: true})).Wait()
+	s.wait("slowest write afterwards", next.Quantile(1), 2*time.Second)
+	s.failed("failed writes afterwards", next)
 	time.Sleep(30 * time.Second)
 	s.count("callbacks", a.all.Load(), rows)
+	s.refusals("refused rows", a, 70).differs(transferFails, v09)
 }
 
 // leaveBesideBulk: the leadership moves while half a minute of bulk rows waits. They don't get ahead
 // of other writes on that occasion, and each is either applied or answered with an error.
-func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) {
+func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) (refused *outcome) {
 	leader := s.start(3)
 	// A closing leader asks its followers in turn. Equal ones would catch up at the same virtual
 	// instant, and might both start an election.
-	s.machines[3].quick.Store(true)
+	s.machines[3].SetEntryTime(0)
 	const rows = 30 * capacity
 	a := s.sendBulk(leader, rows)
-	done := offerBeside(10, 8*time.Second, submit(s.nodes[3], engine.Proposal{Data: cheap, Forward: true}))
+	load := site.Arrive(10, 8*time.Second, site.Submit(s.nodes[3], engine.Proposal{Data: cheap, Forward: true}))
 	time.Sleep(2 * time.Second)
 	began := time.Now()
 	s.fails("errors of the call", leave(leader))
 	s.wait("call", time.Since(began), time.Second)
-	others := done()
-	s.wait("slowest other write", others.slowest, 2*time.Second)
-	s.mistakes("failed other writes", others.failed)
+	others := load.Wait()
+	s.wait("slowest other write", others.Quantile(1), 2*time.Second)
+	s.failed("failed other writes", others)
 	time.Sleep(30 * time.Second)
 	s.count("callbacks", a.all.Load(), rows)
 	s.mistakes("rows that were confirmed and lost", max(0, a.all.Load()-a.failed.Load()-s.machines[2].rows.Load()))
+	return s.refusals("refused rows", a, 95)
 }
 
 func bulkAtTransfer(s *stage) {
-	leaveBesideBulk(s, func(r *engine.Raft) error { return r.TransferLeadership(s.within(10*time.Second), 2) })
+	leaveBesideBulk(s, func(r *engine.Raft) error { return r.TransferLeadership(s.within(10*time.Second), 2) }).
+		differs(transferFails, v09)
 }
 
 func bulkAtPriority(s *stage) {
 	leaveBesideBulk(s, func(r *engine.Raft) error {
 		return errorOf(r.ChangeMembership(s.within(10*time.Second), engine.SetNode(engine.Node{ID: 2, Priority: 1})))
-	})
+	}).differs(transferFails, v09)
 }
 
 func bulkAtClose(s *stage) { leaveBesideBulk(s, (*engine.Raft).Close) }
@@ -90,7 +96,7 @@ func bulkAtClose(s *stage) { leaveBesideBulk(s, (*engine.Raft).Close) }
 // leaderCallbacks: a program starts a job whenever OnLeaderChange names its own node. The leader
 // publishes its MemberData after its election, which is no new leadership.
 func leaderCallbacks(s *stage) {
-	s.adjust = func(cfg *engine.Config) { cfg.MemberData = fmt.Sprint("node ", cfg.NodeID) }
+	s.Adjust = func(cfg *engine.Config) { cfg.MemberData = fmt.Sprint("node ", cfg.NodeID) }
 	s.open(3)
 	var starts atomic.Int64
 	for id, r := range s.nodes {
@@ -105,5 +111,5 @@ func leaderCallbacks(s *stage) {
 	s.must(leader.TransferLeadership(s.within(10*time.Second), 2))
 	time.Sleep(5 * time.Second)
 	s.count("starts of the job under two leaders", starts.Load(), 2).
-		differs("0.9 names a leadership again when the leader's data appears, so the job starts twice")
+		differs("0.9 names a leadership again when the leader's data appears, so the job starts twice", v09)
 }

@@ -2,8 +2,23 @@ package scenes
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 )
+
+// version names a release by its commit.
+type version string
+
+const (
+	v06  version = "7310e123"
+	v09  version = "9facb61b"
+	v010 version = "5f002f6d"
+)
+
+// bases are the releases that the checkout is compared with. With only the newest, each regression
+// that was released would become the baseline.
+var bases = []version{v06, v09, v010}
 
 // kind says how an outcome is compared. For every kind but exact, less is better.
 type kind string
@@ -32,13 +47,13 @@ type outcome struct {
 	Value int64
 	// Promise is the value that the present code must have if Kind is exact, and else its limit.
 	Promise int64
-	// Reason, if not empty, declares a deliberate difference from the newest release.
+	// Reason explains a deliberate difference from the releases in From.
 	Reason string
+	From   []version
 }
 
-// differs declares that the outcome deliberately differs from that of the newest release, or is
-// worse. Its promise is then the only requirement.
-func (o *outcome) differs(reason string) { o.Reason = reason }
+// differs declares that the outcome deliberately differs from that of some releases, or is worse.
+func (o *outcome) differs(reason string, from ...version) { o.Reason, o.From = reason, from }
 
 func (o outcome) keepsPromise() bool {
 	if o.Kind == exact {
@@ -63,30 +78,28 @@ func (o outcome) matches(base int64) bool {
 	}
 }
 
-// declarations says what a comparison does with [outcome.differs].
-type declarations int
+// problem returns what is wrong with an outcome beside that of a base, or "". Any declaration counts
+// for a commit that is not one of the [bases].
+func (o outcome) problem(base version, value int64) string {
+	declared, isBase := slices.Contains(o.From, base), slices.Contains(bases, base)
+	switch differs := !o.matches(value); {
+	case differs && !declared && (isBase || len(o.From) == 0):
+		return fmt.Sprintf("changes what programs of %s see; undo that, or declare it with differs", base)
+	case !differs && declared:
+		return fmt.Sprintf("does not differ from %s; remove it from the call of differs", base)
+	}
+	return ""
+}
 
-const (
-	// ignored is for a comparison of two commits, since declarations describe the checkout.
-	ignored declarations = iota
-	// allowed is for the checkout and some commit, which may lack a declared difference.
-	allowed
-	// required is for the checkout and the newest release. An unnecessary declaration fails.
-	required
-)
-
-// problems returns what is wrong with an outcome. The base is nil if it has no such outcome.
-func (o outcome) problems(base *outcome, d declarations) (found []string) {
+// problems returns what is wrong with an outcome, given its value in each base that has one.
+func (o outcome) problems(before map[version]int64) (found []string) {
 	if !o.keepsPromise() {
 		found = append(found, fmt.Sprintf("breaks the promise of %s", o.format(o.Promise)))
 	}
-	differs := base != nil && !o.matches(base.Value)
-	declared := o.Reason != "" && d != ignored
-	if differs && !declared {
-		found = append(found, "changes what programs see; undo that, or declare it with differs")
-	}
-	if !differs && declared && d == required {
-		found = append(found, "does not differ from the newest release; remove the call of differs")
+	for _, base := range slices.Sorted(maps.Keys(before)) {
+		if problem := o.problem(base, before[base]); problem != "" {
+			found = append(found, problem)
+		}
 	}
 	return found
 }

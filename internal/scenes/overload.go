@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
 )
 
 // recoverFromStall: a server runs at half its capacity, and its clients make three attempts. The
 // state machine stalls for 3 s, so the retries alone exceed the capacity. The overload must end.
-func recoverFromStall(s *stage, attempt call) {
+func recoverFromStall(s *stage, attempt site.Call) {
 	request := func(ctx context.Context) (err error) {
 		for range 3 {
 			if err = attempt(ctx); err == nil {
@@ -18,27 +19,27 @@ func recoverFromStall(s *stage, attempt call) {
 		}
 		return err
 	}
-	offer(capacity/2, 2*time.Second, request)
-	s.machines[1].stall.Store(int64(3 * time.Second))
-	offer(capacity/2, 10*time.Second, request)
-	later := offer(capacity/2, 4*time.Second, request).done()
-	s.failures("failed requests from 7 s after the stall", later.failed, later.all, 5)
+	load := site.Arrive(capacity/2, 16*time.Second, request)
+	time.Sleep(2 * time.Second)
+	s.machines[1].Stall(3 * time.Second)
+	later := load.Wait().From(12 * time.Second)
+	s.failures("failed requests from 7 s after the stall", later, 5)
 }
 
 // stallWithDeadlines: each attempt has a deadline of a second.
 func stallWithDeadlines(s *stage) {
-	recoverFromStall(s, submit(s.start(1), engine.Proposal{Data: row}).timeout(time.Second))
+	recoverFromStall(s, site.Submit(s.start(1), engine.Proposal{Data: row}).Timeout(time.Second))
 }
 
 // stallWithCommitHook: the writes also have a Committed hook, but the clients need their results.
 func stallWithCommitHook(s *stage) {
 	p := engine.Proposal{Data: row, Committed: func(engine.LogID) {}}
-	recoverFromStall(s, submit(s.start(1), p).timeout(time.Second))
+	recoverFromStall(s, site.Submit(s.start(1), p).Timeout(time.Second))
 }
 
 // stallWithHangUps: the server's deadline is 5 s, but clients disconnect after one.
 func stallWithHangUps(s *stage) {
-	handle := submit(s.start(1), engine.Proposal{Data: row}).timeout(5 * time.Second)
+	handle := site.Submit(s.start(1), engine.Proposal{Data: row}).Timeout(5 * time.Second)
 	recoverFromStall(s, func(ctx context.Context) error {
 		ctx, hangUp := context.WithCancel(ctx)
 		defer hangUp()
@@ -51,32 +52,24 @@ func stallWithHangUps(s *stage) {
 // workersWithTime: workers keep the node so busy that a write takes 0.7 s of its second. After a
 // short stall, which makes some of them late, none is refused any more.
 func workersWithTime(s *stage) {
-	write := submit(s.start(1), engine.Proposal{Data: row}).timeout(time.Second)
-	var later tally
-	measured := time.Now().Add(8 * time.Second)
-	workers := repeat(capacity*7/10, 14*time.Second, func(ctx context.Context) error {
-		if time.Now().Before(measured) {
-			return write(ctx)
-		}
-		later.run(write)
-		return nil
-	})
+	write := site.Submit(s.start(1), engine.Proposal{Data: row}).Timeout(time.Second)
+	workers := site.Repeat(capacity*7/10, pause, 14*time.Second, write)
 	time.Sleep(3 * time.Second)
-	s.machines[1].stall.Store(int64(500 * time.Millisecond))
-	workers.done()
-	s.failures("failed writes from 5 s after the stall", later.failed, later.all, 0)
+	s.machines[1].Stall(500 * time.Millisecond)
+	later := workers.Wait().From(8 * time.Second)
+	s.failures("failed writes from 5 s after the stall", later, 0)
 }
 
 // requestsBesideBulk: requests use 70 % of the capacity when an import begins. It gets the rest.
 func requestsBesideBulk(s *stage) {
 	leader := s.start(1)
-	request := submit(leader, engine.Proposal{Data: row}).timeout(time.Second)
-	offer(capacity*7/10, 2*time.Second, request)
+	request := site.Submit(leader, engine.Proposal{Data: row}).Timeout(time.Second)
+	site.Arrive(capacity*7/10, 2*time.Second, request).Wait()
 	imported := s.sendBulk(leader, 4*capacity)
-	done := offerBeside(capacity*7/10, 15*time.Second, request)
+	load := site.Arrive(capacity*7/10, 15*time.Second, request)
 	took := await(time.Minute, func() bool { return imported.all.Load() == 4*capacity })
-	requests := done()
-	s.failures("failed requests", requests.failed, requests.all, 5)
+	requests := load.Wait()
+	s.failures("failed requests", requests, 5)
 	s.wait("import", took, 20*time.Second) // 13.3 s with all of the rest
 	s.mistakes("failed rows", imported.failed.Load())
 }
@@ -88,7 +81,7 @@ func bulkAfterCheapWrites(s *stage) {
 	s.send(leader, 50_000, cheap)
 	time.Sleep(5 * time.Second)
 	s.sendBulk(leader, 30*capacity)
-	writes := offer(10, 5*time.Second, submit(leader, engine.Proposal{Data: cheap})).done()
-	s.wait("slowest write", writes.slowest, 2*time.Second)
-	s.mistakes("failed writes", writes.failed)
+	writes := site.Arrive(10, 5*time.Second, site.Submit(leader, engine.Proposal{Data: cheap})).Wait()
+	s.wait("slowest write", writes.Quantile(1), 2*time.Second)
+	s.failed("failed writes", writes)
 }

@@ -28,4 +28,9 @@ var scenes = map[string]func(*stage){
 	"learner-sees-every-entry": learnerSeesEveryEntry,
 	"slow-host":                slowHost,
 	"examine-healthy-node":     examineHealthyNode,
+
+	"rolling-restart":     rollingRestart,
+	"restart-of-all":      restartOfAll,
+	"import-on-one-node":  importOnOneNode,
+	"import-on-all-nodes": importOnAllNodes,
 }

@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	baseFlag    = flag.String("scenes.base", "", `the commit to compare with, or "released" for the newest in `+release.ListFile)
+	baseFlag    = flag.String("scenes.base", "", `the commit to compare with, or "released" for 0.6, 0.9 and 0.10`)
 	subjectFlag = flag.String("scenes.subject", "", "the commit to judge instead of the checkout")
 	playFlag    = flag.String("scenes.play", "", "the scene that this process plays for TestScenes, in its working directory")
 )
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestScenes plays each scene with two versions of the engine, and judges the outcomes.
+// TestScenes plays each scene with several versions of the engine, and judges the outcomes.
 func TestScenes(t *testing.T) {
 	if *baseFlag == "" {
 		t.Skip("needs -scenes.base, and the history of the repository")
@@ -41,28 +41,33 @@ func TestScenes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	commit, rule := *baseFlag, allowed
-	if commit == "released" {
-		all := release.List(t, checkout)
-		commit, rule = all[len(all)-1], required
+	commits := []version{version(*baseFlag)}
+	if *baseFlag == "released" {
+		commits = bases
 	}
 	subject, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if *subjectFlag != "" {
-		subject, rule = build(t, checkout, *subjectFlag), ignored
+		subject = build(t, checkout, *subjectFlag)
 	}
-	base := build(t, checkout, commit)
+	programs := map[version]string{}
+	for _, commit := range commits {
+		programs[commit] = build(t, checkout, string(commit))
+	}
 
 	for _, name := range slices.Sorted(maps.Keys(scenes)) {
 		t.Run(name, func(t *testing.T) {
-			before, _ := play(t, base, name)
+			before := map[version][]outcome{}
+			for commit, program := range programs {
+				before[commit], _ = play(t, program, name)
+			}
 			now, log := play(t, subject, name)
 			if len(now) == 0 && *subjectFlag == "" {
 				t.Error("the scene has no outcomes")
 			}
-			judge(t, before, now, rule)
+			judge(t, before, now)
 			if t.Failed() {
 				t.Log(log)
 			}
@@ -70,9 +75,16 @@ func TestScenes(t *testing.T) {
 	}
 }
 
+func TestNewestReleaseIsABase(t *testing.T) {
+	all := release.List(t, "../..")
+	if newest := all[len(all)-1]; !strings.HasPrefix(newest, string(bases[len(bases)-1])) {
+		t.Errorf("bases ends with %s, want the newest release, %s", bases[len(bases)-1], newest)
+	}
+}
+
 // build returns this test program with the engine of a commit.
 func build(t *testing.T, checkout, commit string) string {
-	overlay := release.Overlay(t, checkout, commit, "internal/scenes", "internal/release", "internal/testenv")
+	overlay := release.Overlay(t, checkout, commit, "internal/scenes", "internal/release", "internal/site", "internal/testenv")
 	program := filepath.Join(t.TempDir(), "scenes.exe") // Windows needs the suffix
 	release.Command(t, checkout, nil, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", program, "./internal/scenes")
 	return program
@@ -83,6 +95,8 @@ func play(t *testing.T, program, name string) (outcomes []outcome, log string) {
 	c := exec.CommandContext(t.Context(), program, "-test.run=^TestPlay$", "-test.v", "-test.timeout=10m", "-scenes.play="+name)
 	// With one processor, runs differ less from each other and from machine to machine.
 	c.Dir, c.Env = t.TempDir(), append(os.Environ(), "GOMAXPROCS=1")
+	// The process exits without a cleanup, so its temporary files go where this test deletes them.
+	c.Env = append(c.Env, "TMPDIR="+c.Dir, "TMP="+c.Dir, "GOTMPDIR="+c.Dir)
 	out, err := c.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", program, err, out)
@@ -97,16 +111,20 @@ func play(t *testing.T, program, name string) (outcomes []outcome, log string) {
 	return outcomes, string(out)
 }
 
-// judge logs each outcome beside that of the base, and fails the test for each problem.
-func judge(t *testing.T, before, now []outcome, rule declarations) {
+// judge logs each outcome beside those of the bases, and fails the test for each problem.
+func judge(t *testing.T, before map[version][]outcome, now []outcome) {
 	for _, o := range now {
-		var base *outcome
-		was := "none"
-		if i := slices.IndexFunc(before, func(b outcome) bool { return b.Name == o.Name }); i >= 0 {
-			base, was = &before[i], o.format(before[i].Value)
+		values := map[version]int64{}
+		for base, outcomes := range before {
+			if i := slices.IndexFunc(outcomes, func(b outcome) bool { return b.Name == o.Name }); i >= 0 {
+				values[base] = outcomes[i].Value
+			}
 		}
-		line := fmt.Sprintf("%s: base %s, now %s", o.Name, was, o.format(o.Value))
-		if problems := o.problems(base, rule); len(problems) > 0 {
+		if *subjectFlag != "" {
+			o.From = nil // declarations describe the checkout
+		}
+		line := fmt.Sprintf("%s: now %s, before %v", o.Name, o.format(o.Value), values)
+		if problems := o.problems(values); len(problems) > 0 {
 			t.Errorf("%s: %s", line, strings.Join(problems, "; "))
 		} else {
 			t.Log(line)
@@ -122,7 +140,7 @@ func TestPlay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		// Heartbeats keep virtual time going, so synctest would not notice a call that never returns.
 		time.AfterFunc(10*time.Minute, func() { panic("the scene has not ended after ten virtual minutes") })
-		s := newStage(t, ".")
+		s := newStage(t)
 		// The process exits instead of closing its nodes: a version that fails a scene may never
 		// finish its backlog, or leave a caller blocked, and its outcomes are still needed.
 		defer func() {

@@ -13,14 +13,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/netio"
+	"github.com/millrace/millrace/internal/site"
 )
 
 const (
 	kib = 1 << 10
 	mib = 1 << 20
 
-	clusterID = "scene"
 	// capacity is the number of rows that a state machine applies in a second.
 	capacity = 500
 )
@@ -31,25 +30,23 @@ var (
 	cheap = []byte(strings.Repeat("c", 100)) // takes no time
 )
 
-// stage has the nodes and the outcomes of one scene. The scene's process ends with it, so nothing
-// needs to be closed or stopped.
+// zones is the site of a scene, unless the scene changes it.
+var zones = site.Spec{RoundTrip: time.Millisecond, SyncTime: time.Millisecond, ApplyTime: time.Second / capacity}
+
+// stage has the site, the nodes and the outcomes of one scene. The scene's process ends with it, so
+// nothing needs to be closed or stopped.
 //
 // Owner: the scene's goroutine.
 type stage struct {
 	*testing.T
-	// dir is an empty directory.
-	dir string
-	// adjust, if not nil, changes the configuration of each node.
-	adjust   func(*engine.Config)
-	network  *netio.Network
+	*site.Site
 	nodes    map[engine.NodeID]*engine.Raft
 	machines map[engine.NodeID]*machine
 	outcomes []*outcome
 }
 
-func newStage(t *testing.T, dir string) *stage {
-	return &stage{T: t, dir: dir, network: netio.NewNetwork(),
-		nodes: map[engine.NodeID]*engine.Raft{}, machines: map[engine.NodeID]*machine{}}
+func newStage(t *testing.T) *stage {
+	return &stage{T: t, Site: site.New(t, zones), nodes: map[engine.NodeID]*engine.Raft{}, machines: map[engine.NodeID]*machine{}}
 }
 
 func (s *stage) record(name string, k kind, value, promise int64) *outcome {
@@ -78,13 +75,30 @@ func (s *stage) fails(name string, err error) *outcome {
 	return s.mistakes(name, 1)
 }
 
+// failed records each failed call as a mistake.
+func (s *stage) failed(name string, calls site.Results) *outcome {
+	failed := calls.Failed()
+	if len(failed) > 0 {
+		s.Logf("%s: %v", name, failed[0].Err)
+	}
+	return s.mistakes(name, int64(len(failed)))
+}
+
+// refusals records which share of some accepted writes has got an error, rounded up to a percentage.
+func (s *stage) refusals(name string, a *answers, percentMax int64) *outcome {
+	return s.record(name, failures, percent(a.failed.Load(), a.all.Load()), percentMax)
+}
+
+func percent(part, all int64) int64 { return (100*part + all - 1) / max(all, 1) }
+
 func (s *stage) wait(name string, value, atMost time.Duration) *outcome {
 	return s.record(name, wait, value.Milliseconds(), atMost.Milliseconds())
 }
 
 // failures records which share of some calls has failed, rounded up to a percentage.
-func (s *stage) failures(name string, failed, all, percentMax int64) *outcome {
-	return s.record(name, failures, (100*failed+all-1)/all, percentMax)
+func (s *stage) failures(name string, calls site.Results, percentMax int64) *outcome {
+	failed, all := int64(len(calls.Failed())), int64(len(calls))
+	return s.record(name, failures, percent(failed, all), percentMax)
 }
 
 func (s *stage) size(name string, used, usedMax int64) *outcome {
@@ -117,49 +131,30 @@ func await(limit time.Duration, holds func() bool) time.Duration {
 	return time.Since(began)
 }
 
-// config returns the defaults, with a log and a network in memory unless adjust chooses others.
-func (s *stage) config(id engine.NodeID) engine.Config {
-	cfg := engine.Config{ClusterID: clusterID, NodeID: id, Seed: uint64(id)}
-	if s.adjust != nil {
-		s.adjust(&cfg)
-	}
-	if cfg.Dir == "" {
-		cfg.Log = engine.MemoryLog()
-	}
-	if cfg.Listener == nil {
-		cfg.Transport = s.network.Transport(id, clusterID, cfg.Log.Incarnation())
-	}
-	return cfg
+// newMachine returns an empty state machine for a node.
+func (s *stage) newMachine(id engine.NodeID) *machine {
+	s.machines[id] = &machine{Cost: s.Machine(id).Cost}
+	return s.machines[id]
 }
+
+// openNode starts or restarts one node.
+func (s *stage) openNode(id engine.NodeID) { s.nodes[id] = s.Machine(id).Open(s.newMachine(id)) }
 
 // open opens the nodes 1 to n.
 func (s *stage) open(n engine.NodeID) {
 	for id := engine.NodeID(1); id <= n; id++ {
-		s.machines[id] = &machine{}
-		r, err := engine.Open(s.config(id), s.machines[id])
-		s.must(err)
-		s.nodes[id] = r
+		s.openNode(id)
 	}
 }
 
-func address(id engine.NodeID) string { return fmt.Sprintf("127.0.0.1:%d", id) }
-
 // form makes a cluster of the nodes 1 to n, and returns node 1 once it leads.
 func (s *stage) form(n engine.NodeID) *engine.Raft {
-	var members []engine.Node
+	var nodes []*engine.Raft
 	for id := engine.NodeID(1); id <= n; id++ {
-		members = append(members, engine.Node{ID: id, Address: address(id)})
+		nodes = append(nodes, s.nodes[id])
 	}
-	s.must(s.nodes[1].Initialize(s.within(time.Minute), engine.NewMembership(members...)))
-	leader, err := s.nodes[1].WaitLeader(s.within(time.Minute))
-	s.must(err)
-	// The nodes still exchange their protocol levels and member data.
-	time.Sleep(time.Second)
-	if leader.ID != 1 {
-		s.must(s.nodes[leader.ID].TransferLeadership(s.within(time.Minute), 1))
-	}
-	s.must(errorOf(s.nodes[1].EnsureLinearizable(s.within(time.Minute))))
-	return s.nodes[1]
+	s.Form(nodes...)
+	return nodes[0]
 }
 
 // start opens and forms a cluster.
@@ -172,28 +167,26 @@ func (s *stage) start(n engine.NodeID) *engine.Raft {
 //
 // Owner: shared. The node applies entries, while the scene reads the counts and sets the faults.
 type machine struct {
+	// Cost applies to rows only.
+	*site.Cost
 	rows atomic.Int64
 	// seen counts the entries that Apply has got. Restore does not change it.
 	seen     atomic.Int64
 	restores atomic.Int64
-	// stall delays the next call of Apply, and restoreTime each call of Restore, in nanoseconds.
-	stall, restoreTime atomic.Int64
-	// quick makes rows take no time, and broken makes Apply fail.
-	quick, broken atomic.Bool
+	// broken makes Apply fail.
+	broken atomic.Bool
 }
 
 func (m *machine) Apply(entries []engine.Entry, results []engine.Result) error {
-	cost, rows := time.Duration(m.stall.Swap(0)), m.rows.Load()
+	cost, rows := 0, m.rows.Load()
 	for i, e := range entries {
 		if e.Data[0] == row[0] {
 			rows++
-			if !m.quick.Load() {
-				cost += costOf(e.Data)
-			}
+			cost += costOf(e.Data)
 		}
 		results[i].Data = binary.LittleEndian.AppendUint64(nil, uint64(rows))
 	}
-	time.Sleep(cost)
+	m.SpendApply(cost)
 	if m.broken.Load() {
 		return io.ErrUnexpectedEOF
 	}
@@ -202,10 +195,8 @@ func (m *machine) Apply(entries []engine.Entry, results []engine.Result) error {
 	return nil
 }
 
-// costOf returns the time that a row takes. A large one counts as a row for each 4 KiB.
-func costOf(data []byte) time.Duration {
-	return time.Duration(max(1, len(data)/(4*kib))) * time.Second / capacity
-}
+// costOf returns how many rows an entry counts for: one for each 4 KiB.
+func costOf(data []byte) int { return max(1, len(data)/(4*kib)) }
 
 // sized returns an entry like row or cheap, with another size.
 func sized(like []byte, size int) []byte { return bytes.Repeat(like[:1], size) }
@@ -220,7 +211,7 @@ func (m *machine) Snapshot() (engine.SnapshotSource, error) {
 
 func (m *machine) Restore(r io.Reader) error {
 	m.restores.Add(1)
-	time.Sleep(time.Duration(m.restoreTime.Load()))
+	m.SpendRestore()
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return err

@@ -5,25 +5,26 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
 )
 
 // addLearner adds node 3 to a cluster of two.
 func (s *stage) addLearner() {
-	s.must(errorOf(s.nodes[1].ChangeMembership(s.within(time.Minute), engine.AddLearner(engine.Node{ID: 3, Address: address(3)}))))
+	s.must(errorOf(s.nodes[1].ChangeMembership(s.within(time.Minute), engine.AddLearner(s.Machine(3).Member()))))
 }
 
 // writeSteadily writes 2 MiB a second, in entries that cost nothing.
-func writeSteadily(leader *engine.Raft, d time.Duration) (done func() *tally) {
-	return offerBeside(100, d, submit(leader, engine.Proposal{Data: sized(cheap, 20*kib)}))
+func writeSteadily(leader *engine.Raft, d time.Duration) *site.Load {
+	return site.Arrive(100, d, site.Submit(leader, engine.Proposal{Data: sized(cheap, 20*kib)}))
 }
 
 // slowRestore: a new node needs 6 s to restore a snapshot, while the leader takes one every 4 s.
 // It restores once, and then applies the entries that it has received meanwhile.
 func slowRestore(s *stage) {
-	s.adjust = func(cfg *engine.Config) { cfg.Snapshot.Entries = 400 }
+	s.Adjust = func(cfg *engine.Config) { cfg.Snapshot.Entries = 400 }
 	s.open(3)
 	leader, m := s.form(2), s.machines[3]
-	m.restoreTime.Store(int64(6 * time.Second))
+	m.SetRestoreTime(6 * time.Second)
 	writeSteadily(leader, 25*time.Second)
 	time.Sleep(5 * time.Second)
 	s.addLearner()
@@ -35,71 +36,59 @@ func slowRestore(s *stage) {
 // learnerSeesEveryEntry: a learner passes each entry on to a system that is down for 10 s. The
 // cluster keeps its whole log, so no snapshot takes the place of entries.
 func learnerSeesEveryEntry(s *stage) {
-	s.adjust = func(cfg *engine.Config) {
+	s.Adjust = func(cfg *engine.Config) {
 		cfg.Snapshot.Entries = 400
 		cfg.Keep = engine.LogKeep{Entries: 1 << 40, Bytes: 1 << 40, Ratio: 1 << 30}
 	}
 	s.open(3)
 	leader := s.form(2)
 	s.addLearner()
-	done := writeSteadily(leader, 15*time.Second)
+	load := writeSteadily(leader, 15*time.Second)
 	time.Sleep(2 * time.Second)
-	s.machines[3].stall.Store(int64(10 * time.Second))
-	writes := done()
+	s.machines[3].Stall(10 * time.Second)
+	writes := load.Wait()
 	time.Sleep(5 * time.Second)
-	s.mistakes("entries that Apply has missed", writes.all-s.machines[3].seen.Load())
+	s.mistakes("entries that Apply has missed", int64(len(writes))-s.machines[3].seen.Load())
 }
 
 // slowHost: one host applies a quarter of what is written. HostConfig.LogBytesMax bounds its log.
 func slowHost(s *stage) {
 	const limit = 4 * mib
-	s.adjust = func(cfg *engine.Config) {
-		cfg.Dir = s.dirOf(cfg.NodeID)
+	s.Adjust = func(cfg *engine.Config) {
 		cfg.SegmentBytes = 256 * kib
 	}
-	s.usePipes()
 	for id := engine.NodeID(1); id <= 3; id++ {
-		host, err := engine.OpenHost(engine.HostConfig{Config: s.config(id), LogBytesMax: limit})
-		s.must(err)
-		var m engine.StateMachine = &machine{}
+		host := s.Machine(id).OpenHost(engine.HostConfig{LogBytesMax: limit})
+		var m engine.StateMachine = s.newMachine(id)
 		if id == 3 {
-			m = &slowMachine{}
+			s.Machine(id).Cost.SetEntryTime(time.Second / 25)
+			m = &site.Counter{Cost: s.Machine(id).Cost}
 		}
+		var err error
 		s.nodes[id], err = host.Open(1, engine.GroupConfig{}, m)
 		s.must(err)
 	}
-	done := writeSteadily(s.form(3), 20*time.Second)
+	load := writeSteadily(s.form(3), 20*time.Second)
 	var largest int64
 	for range 200 {
 		time.Sleep(100 * time.Millisecond)
 		largest = max(largest, s.nodes[3].Metrics().WAL.LiveBytes)
 	}
 	s.size("largest log of the slow host", largest, 3*limit)
-	s.mistakes("failed writes", done().failed)
-}
-
-// slowMachine applies 25 entries a second.
-type slowMachine struct{ machine }
-
-func (m *slowMachine) Apply(entries []engine.Entry, results []engine.Result) error {
-	time.Sleep(time.Duration(len(entries)) * time.Second / 25)
-	return m.machine.Apply(entries, results)
+	s.failed("failed writes", load.Wait())
 }
 
 // examineHealthyNode: a program discards a directory if NodeData.Missing is set. It is not set for
 // a node that was closed in good health, with its state on disk and its log purged.
 func examineHealthyNode(s *stage) {
-	s.adjust = func(cfg *engine.Config) {
-		cfg.Dir = s.dirOf(cfg.NodeID)
+	s.Adjust = func(cfg *engine.Config) {
 		cfg.Keep.Entries = 10
 	}
-	s.usePipes()
-	m := &durableMachine{}
+	m := &durableMachine{machine: s.newMachine(1)}
 	m.applied.Store(&engine.LogID{})
-	r, err := engine.Open(s.config(1), m)
-	s.must(err)
+	r := s.Machine(1).Open(m)
 	s.nodes[1] = r
-	offer(50, time.Second, submit(s.form(1), engine.Proposal{Data: cheap})).done()
+	site.Arrive(50, time.Second, site.Submit(s.form(1), engine.Proposal{Data: cheap})).Wait()
 	s.must(errorOf(r.Trigger().Snapshot(s.within(time.Minute))))
 	time.Sleep(time.Second)
 	if r.Metrics().Purged.Index == 0 {
@@ -107,14 +96,14 @@ func examineHealthyNode(s *stage) {
 	}
 	s.must(r.Close())
 
-	data, err := engine.StoppedNode{Dir: s.dirOf(1)}.Examine()
+	data, err := engine.StoppedNode{Dir: s.Machine(1).Dir}.Examine()
 	s.must(err)
 	s.fails("reports of a missing file", data.Missing)
 }
 
 // durableMachine is an [engine.OnDisk] state machine.
 type durableMachine struct {
-	machine
+	*machine
 	applied atomic.Pointer[engine.LogID]
 }
 

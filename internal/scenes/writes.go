@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
 )
 
 // orderOfCalls: a goroutine sends two seconds of rows without waiting, and then makes a blocking
@@ -51,7 +52,7 @@ func orderOfCalls(s *stage) {
 // nodeFails: the state machine fails while callers without a deadline wait beside a backlog that
 // has filled the memory. Every call returns, and every accepted write gets one callback.
 func nodeFails(s *stage) {
-	s.adjust = smallMemory
+	s.Adjust = smallMemory
 	leader, large := s.start(1), sized(row, 64*kib)
 	var a answers
 	var accepted int64
@@ -60,7 +61,7 @@ func nodeFails(s *stage) {
 	}
 	const callers = 20
 	var returned atomic.Int64
-	new(tally).start(callers, func(ctx context.Context) error {
+	site.Burst(callers, func(ctx context.Context) error {
 		defer returned.Add(1)
 		return errorOf(leader.Propose(ctx, large))
 	})
@@ -82,41 +83,41 @@ func burstWithCommitHook(s *stage) {
 	leader := s.start(3)
 	const rows = 2 * capacity
 	var commits atomic.Int64
-	var burst tally
-	burst.start(rows, submit(leader, engine.Proposal{Data: row, Committed: func(engine.LogID) { commits.Add(1) }}))
+	burst := site.Burst(rows, site.Submit(leader, engine.Proposal{Data: row, Committed: func(engine.LogID) { commits.Add(1) }}))
 	s.wait("last commit", await(time.Minute, func() bool { return commits.Load() >= rows }), 500*time.Millisecond)
-	s.mistakes("failed writes", burst.done().failed)
+	s.failed("failed writes", burst.Wait())
 	s.count("calls of Committed", commits.Load(), rows)
 }
 
 // smallBesideUploads: more uploads wait than fit into memory, and leave a gap that is too small for
 // another. Small asynchronous writes fit into it, and the uploads still get their turns.
 func smallBesideUploads(s *stage) {
-	s.adjust = smallMemory
+	s.Adjust = smallMemory
 	leader := s.start(1)
-	uploads := repeat(100, 8*time.Second, submit(leader, engine.Proposal{Data: sized(row, 256*kib)}))
+	uploads := site.Repeat(100, pause, 8*time.Second, site.Submit(leader, engine.Proposal{Data: sized(row, 256*kib)}))
 	time.Sleep(3 * time.Second)
-	small := offer(10, 5*time.Second, func(context.Context) error {
+	small := site.Arrive(10, 5*time.Second, func(context.Context) error {
 		return leader.ProposeAsync(cheap, func(engine.Result, error) {})
-	}).done()
-	s.failures("refused small writes", small.failed, small.all, 10)
-	s.mistakes("failed uploads", uploads.done().failed)
-	s.wait("slowest upload", uploads.slowest, 20*time.Second) // one of each takes 12.8 s
+	}).Wait()
+	s.failures("refused small writes", small, 10)
+	s.failed("failed uploads", uploads.Wait())
+	s.wait("slowest upload", uploads.Wait().Quantile(1), 20*time.Second) // one of each takes 12.8 s
 }
 
 // pauseOfTheNetwork: nothing arrives for 8 s in a cluster with election timeouts of 15 s. Forwarded
 // writes are late, but none fails.
 func pauseOfTheNetwork(s *stage) {
-	s.adjust = func(cfg *engine.Config) {
+	s.Adjust = func(cfg *engine.Config) {
 		cfg.ElectionTimeoutMin = 15 * time.Second
 		cfg.ForwardTimeout = 20 * time.Second
 	}
-	network := s.usePipes()
 	s.start(3)
-	done := offerBeside(10, 12*time.Second, submit(s.nodes[2], engine.Proposal{Data: cheap, Forward: true}))
+	load := site.Arrive(10, 12*time.Second, site.Submit(s.nodes[2], engine.Proposal{Data: cheap, Forward: true}))
 	time.Sleep(time.Second)
-	network.freeze(8 * time.Second)
-	writes := done()
-	s.mistakes("failed writes", writes.failed)
-	s.wait("slowest write", writes.slowest, 9*time.Second)
+	for _, m := range s.Machines() {
+		m.Link.Pause(8 * time.Second)
+	}
+	writes := load.Wait()
+	s.failed("failed writes", writes)
+	s.wait("slowest write", writes.Quantile(1), 9*time.Second)
 }

@@ -115,7 +115,7 @@ func (m *Machine) Mount(cfg engine.Config) engine.Config {
 	}
 	log, err := wal.OpenSimulation(LogConfig(cfg), wal.Simulation{FS: m.Disk.FS(), Random: rand.Reader})
 	m.site.must(err)
-	cfg.SnapshotDir = cmp.Or(cfg.SnapshotDir, filepath.Join(cfg.Dir, "snapshots"))
+	cfg.SnapshotDir = cmp.Or(cfg.SnapshotDir, filepath.Join(cfg.Dir, "snapshot"))
 	cfg.SnapshotFS = m.Disk.FS()
 	cfg.Log, cfg.Dir = FileLog{log}, ""
 	return cfg
