@@ -16,8 +16,10 @@ type window struct {
 	// limits says that the window has held back a frame since the last acknowledgement.
 	limits   bool
 	shrunkAt Instant
-	// base is the shortest round trip of the current stream, 0 if unknown.
+	// base is the shortest round trip of the current stream and path, 0 if unknown.
 	base time.Duration
+	// late is the round trip for which the window last shrank, 0 once one was in time.
+	late time.Duration
 }
 
 // windowParts is the ratio of the maximum window to the minimum, and also the fraction by which a window grows per
@@ -39,13 +41,20 @@ func (w *window) acknowledged(cfg *Config, bytes int, stamp, now Instant) {
 	if w.base == 0 || trip < w.base {
 		w.base = trip
 	}
+	isLate := trip > w.base+lateAfter(cfg)
+	if !isLate {
+		w.late = 0
+	}
 	switch {
-	case trip > w.base+lateAfter(cfg):
-		// Sent after the window last shrank, so shrinking was not enough.
-		if stamp >= w.shrunkAt {
-			w.bytes = max(windowMin(cfg), w.bytes-w.bytes/4)
-			w.slow, w.shrunkAt = w.bytes, now
-		}
+	case isLate && stamp < w.shrunkAt: // sent before the window last shrank
+	case isLate && (trip-w.late).Abs() < trip/16:
+		// A queue would have shrunk with the window, or gone on growing. So the path has become
+		// longer, and no window would be small enough.
+		w.base, w.slow = trip, cfg.WindowBytesMax
+	case isLate:
+		w.bytes = max(windowMin(cfg), w.bytes-w.bytes/4)
+		w.slow, w.shrunkAt = w.bytes, now
+		w.late = trip
 	case !w.limits:
 	case w.bytes < w.slow:
 		w.bytes = min(cfg.WindowBytesMax, w.bytes+bytes)
@@ -56,7 +65,7 @@ func (w *window) acknowledged(cfg *Config, bytes int, stamp, now Instant) {
 }
 
 func (w *window) broken(cfg *Config, inflight bool) {
-	w.base = 0
+	w.base, w.late = 0, 0
 	if inflight {
 		w.bytes = max(windowMin(cfg), w.bytes/2)
 		w.slow = w.bytes

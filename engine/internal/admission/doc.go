@@ -20,6 +20,7 @@
 //
 // # Reading order
 //
-// window.go, the size; latency.go, the latency without a backlog; meter.go, the capacity;
-// overload.go, the evidence of overload. pipeline/admit.go describes the whole path.
+// window.go, the size; latency.go, the latency without a backlog; probe.go, how a full window
+// measures that; meter.go, the capacity; overload.go, the evidence of overload.
+// pipeline/admit.go describes the whole path.
 package admission

@@ -30,13 +30,16 @@ func (s *stage) note(d time.Duration, backlog bool) {
 }
 
 // hasBacklog reports whether the window holds so much that a measurement may be the time for its bytes.
-// If the path becomes longer under load, the window shrinks until it does not, and then learns that.
 func (w *Window) hasBacklog() bool {
 	return w.Shared || (w.held > fewBytes && (w.entries > fewCalls || w.held > startBytesMin))
 }
 
 // NoteTrip records how long a quorum took to answer a heartbeat.
-func (w *Window) NoteTrip(d time.Duration) { w.path.trip.note(d, w.hasBacklog()) }
+func (w *Window) NoteTrip(d time.Duration) {
+	// While a probe drains the window, heartbeats have waited behind more than it still holds.
+	draining := w.drains() && (!w.frames[w.uncommitted].probes || w.held > startBytesMin/2)
+	w.path.trip.note(d, draining || w.hasBacklog())
+}
 
 // NoteCall records what a call of the state machine takes whatever its size.
 func (w *Window) NoteCall(d time.Duration) { w.path.call = d }
@@ -47,21 +50,27 @@ func (w *Window) SharePath(whole *Window) { w.path = whole.path }
 // Trip returns the round trip to a quorum, 0 if unknown.
 func (w *Window) Trip() time.Duration { return w.path.trip.time }
 
+// toCommit returns how long a frame takes until its commit.
+func (p *path) toCommit() time.Duration { return p.trip.time + p.commit.time }
+
 // latency returns how long a write takes without a backlog.
-func (w *Window) latency() time.Duration {
-	return w.path.trip.time + w.path.commit.time + w.path.call
-}
+func (w *Window) latency() time.Duration { return w.path.toCommit() + w.path.call }
 
 // Target returns the latency that a full window should have. Where a stage has a high fixed cost, such as a
 // slow sync, a frame waits for the one before it however small both are.
 func (w *Window) Target() time.Duration {
-	target := w.latency() + max(queueTime, 2*w.latency())
+	target := w.latency() + max(queueTime, 2*w.latency(), w.groupCommitTime())
 	if w.bulk {
 		// Other writes that fill the whole window make these frames take its target, too.
 		return 2 * target
 	}
 	return target
 }
+
+// groupCommitTime returns how much longer than its own sync a frame takes on a busy disk. That moves no
+// bytes while it completes a sync. To reach two thirds of its bandwidth, it needs group commits of
+// three sync times, and a frame may take two of those.
+func (w *Window) groupCommitTime() time.Duration { return 5 * min(w.path.commit.time, probedMax) }
 
 // noise returns the delay that proves no backlog.
 func (w *Window) noise() time.Duration { return w.Target() / 8 }

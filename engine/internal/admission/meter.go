@@ -16,6 +16,15 @@ type meter struct {
 	rates [2]float64
 	// capacity is the newest rate that two such intervals have shown, 0 for none. It outlasts the backlog.
 	capacity float64
+	// best is the interval with the highest rate in the last forgetAfter or so, with or without a backlog.
+	best sample
+}
+
+// sample is the rate of an interval, its end, and the time of a commit then.
+type sample struct {
+	rate float64
+	at   consensus.Instant
+	path time.Duration
 }
 
 // resume is called when work begins after a pause.
@@ -31,15 +40,19 @@ func (m *meter) add(bytes int, backlogged bool) {
 }
 
 // measure ends the interval once it is long enough. It is called when frames were applied.
-func (m *meter) measure(now consensus.Instant, interval time.Duration) {
+func (m *meter) measure(now consensus.Instant, interval, path time.Duration) {
 	m.pausedAt = now
 	took := time.Duration(now - m.since)
 	if took < interval {
 		return
 	}
+	rate := float64(m.bytes) / took.Seconds()
+	if rate > m.best.rate || now > m.best.at.Add(forgetAfter) {
+		m.best = sample{rate: rate, at: now, path: path}
+	}
 	m.rates = [2]float64{m.rates[1], 0}
 	if m.backlogged {
-		m.rates[1] = float64(m.bytes) / took.Seconds()
+		m.rates[1] = rate
 	}
 	if m.rates[0] > 0 && m.rates[1] > 0 {
 		m.capacity = max(m.rates[0], m.rates[1]) // one interval may contain a stall

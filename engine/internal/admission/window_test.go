@@ -75,7 +75,9 @@ func (p *model) measure() {
 
 func (p *model) append(bytes int) {
 	ready := p.now.Add(p.delay)
-	if p.fixed > 0 { // like a sync: it begins at the next multiple
+	if len(p.sent) == 0 { // an idle disk begins its sync at once
+		ready = ready.Add(p.fixed)
+	} else if p.fixed > 0 { // a busy one at the next multiple
 		ready = (ready/consensus.Instant(p.fixed) + 2) * consensus.Instant(p.fixed)
 	}
 	p.free = max(p.free, ready).Add(time.Duration(float64(bytes) / p.bytesPerSecond * float64(time.Second)))
@@ -155,7 +157,7 @@ func (p model) followChanges(t *testing.T) {
 		{"ten times slower", func() { p.bytesPerSecond /= 10 }, 300 * time.Millisecond, 0.9},
 		{"after a stall", func() { p.free = p.free.Add(3 * time.Second) }, 300 * time.Millisecond, 0.9},
 		{"a hundred times faster", func() { p.bytesPerSecond *= 100 }, 300 * time.Millisecond, 0.9},
-		{"a little beyond the target", func() { p.delay = 250 * time.Millisecond }, 1000 * time.Millisecond, 0.6},
+		{"a little beyond the target", func() { p.delay = 250 * time.Millisecond }, 1250 * time.Millisecond, 0.9},
 		{"far away", func() { p.delay = 400 * time.Millisecond }, 2000 * time.Millisecond, 0.9},
 		{"near again", func() { p.delay = 0 }, 300 * time.Millisecond, 0.9},
 	} {

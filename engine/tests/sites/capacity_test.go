@@ -1,0 +1,118 @@
+package sites
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/internal/testenv"
+)
+
+var allFlag = flag.Bool("sites.all", false, "run every cell of the sweeps")
+
+const (
+	us = time.Microsecond
+	ms = time.Millisecond
+)
+
+// origin is a site before its change. Its capacity is low, because each write costs real time.
+type origin struct {
+	name string
+	site.Spec
+}
+
+var origins = []origin{
+	{"zones", site.Spec{RoundTrip: ms, SyncTime: ms, LinkRate: 12 * site.MB, DiskRate: 20 * site.MB, ApplyTime: 500 * us}},
+	{"regions", site.Spec{RoundTrip: 30 * ms, SyncTime: 5 * ms, LinkRate: 25 * site.MB, DiskRate: 8 * site.MB, ApplyTime: ms}},
+}
+
+// change is something that happens to a site under load.
+type change struct {
+	name string
+	// before and after describe the quorum. The site changes from one to the other.
+	before, after site.Spec
+	// byFailure says that node 2 is like after from the start, and that the quorum needs it once
+	// node 3 has stopped.
+	byFailure bool
+}
+
+func changesOf(spec site.Spec) (all []change) {
+	with := func(edit func(*site.Spec)) site.Spec {
+		edited := spec
+		edit(&edited)
+		return edited
+	}
+	for _, d := range []time.Duration{60 * ms, 110 * ms, 140 * ms, 180 * ms, 210 * ms, 240 * ms, 280 * ms, 330 * ms, 420 * ms} {
+		far := with(func(s *site.Spec) { s.RoundTrip = d })
+		slow := with(func(s *site.Spec) { s.SyncTime = d })
+		all = append(all,
+			change{name: fmt.Sprint("trip-to-", d), before: spec, after: far},
+			change{name: fmt.Sprint("sync-to-", d), before: spec, after: slow},
+			change{name: fmt.Sprint("quorum-to-", d), before: spec, after: far, byFailure: true})
+	}
+	return append(all,
+		change{name: "trip-from-250ms", before: with(func(s *site.Spec) { s.RoundTrip = 250 * ms }), after: spec},
+		change{name: "sync-from-120ms", before: with(func(s *site.Spec) { s.SyncTime = 120 * ms }), after: spec},
+		change{name: "link-narrows", before: spec, after: with(func(s *site.Spec) { s.LinkRate /= 10 })},
+		change{name: "disk-narrows", before: spec, after: with(func(s *site.Spec) { s.DiskRate /= 10 })},
+		change{name: "apply-slows", before: spec, after: with(func(s *site.Spec) { s.ApplyTime *= 10 })})
+}
+
+// capacity returns how many writes of a size three nodes can carry in a second.
+func capacity(spec site.Spec, size int) float64 {
+	const headerBytes = 128 // of a frame with one write, in a packet or in the log
+	// The leader sends each byte twice, and a new log writes it twice, since it fills its files with zeros.
+	return min(1/spec.ApplyTime.Seconds(), min(spec.LinkRate, spec.DiskRate)/2/float64(size+headerBytes))
+}
+
+// TestBelowCapacity offers half of what a site can carry, and changes the site. Writes may fail
+// while admission adapts, but none after that.
+func TestBelowCapacity(t *testing.T) {
+	// The stride has no factor in common with the inner loops, so the sample has all of their values.
+	const stride = 19
+	cells := 0
+	for _, o := range origins {
+		for _, c := range changesOf(o.Spec) {
+			for _, size := range []int{200, 4 << 10, 64 << 10} {
+				for at, role := range []string{"leader", "follower"} {
+					if cells++; cells%stride != 8 && !*allFlag && !testenv.Long() {
+						continue
+					}
+					t.Run(fmt.Sprintf("%s,%s,%dB,%s", o.name, c.name, size, role), func(t *testing.T) {
+						synctest.Test(t, func(t *testing.T) { offerHalf(t, c, size, at) })
+					})
+				}
+			}
+		}
+	}
+}
+
+func offerHalf(t *testing.T, c change, size, at int) {
+	const changed, adapted, end = time.Second, 11 * time.Second, 16 * time.Second
+	s := site.New(t, c.before)
+	nodes := s.Start(3)
+	if c.byFailure {
+		s.Machine(2).Change(c.after)
+	}
+	rate := min(capacity(c.before, size), capacity(c.after, size)) / 2
+	deadline := max(2*time.Second, 10*c.after.Latency())
+	write := site.Submit(nodes[at], engine.Proposal{Data: make([]byte, size), Forward: true})
+	load := site.Arrive(rate, end, write.Timeout(deadline))
+
+	<-time.After(changed)
+	if !c.byFailure {
+		s.Change(c.after)
+	} else if err := s.Machine(3).Close(); err != nil {
+		t.Error(err)
+	}
+
+	writes := load.Wait().From(adapted)
+	t.Logf("%.0f writes a second: p50 %v, slowest %v", rate, writes.Quantile(0.5).Round(ms), writes.Quantile(1).Round(ms))
+	if failed := writes.Failed(); len(failed) > 0 {
+		t.Errorf("%d of %d writes fail, the first with: %v", len(failed), len(writes), failed[0].Err)
+	}
+}
