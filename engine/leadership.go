@@ -115,8 +115,9 @@ func (t Trigger) AllowReversion(peer NodeID) error {
 // once it leads. It must be called on the leader. The best voter is a responsive one, chosen by the
 // progress of its state machine, then by its log, then by its priority.
 //
-// The leader first serves the writes that it has accepted, except bulk ones, as far as the deadline
-// of ctx leaves time for that. If the target is far behind, needs a snapshot, or is still loading
+// The leader first serves the writes that it has accepted, as far as the deadline of ctx leaves
+// time for that, and bulk ones only briefly. They go at the pace of the target's state machine if
+// that is the faster one. If the target is far behind, needs a snapshot, or is still loading
 // its state after a start, it catches up while proposals continue. A second call during that time
 // replaces this one. Then proposals wait, for at most [Config].ElectionTimeoutMin. Those that are
 // still waiting when another node becomes the leader return a [NotLeaderError] that names it.

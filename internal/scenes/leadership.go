@@ -24,17 +24,51 @@ func leaveWithBacklog(s *stage, leave func(leader *engine.Raft) error) {
 	s.count("callbacks", a.all.Load(), rows)
 }
 
-func backlogAtTransfer(s *stage) {
-	leaveWithBacklog(s, func(r *engine.Raft) error { return r.TransferLeadership(s.within(10*time.Second), 2) })
+func (s *stage) transfer(r *engine.Raft) error {
+	return r.TransferLeadership(s.within(10*time.Second), 2)
 }
 
-func backlogAtRemoval(s *stage) {
-	leaveWithBacklog(s, func(r *engine.Raft) error {
-		return errorOf(r.ChangeMembership(s.within(10*time.Second), engine.Remove(1)))
-	})
+func (s *stage) remove(r *engine.Raft) error {
+	return errorOf(r.ChangeMembership(s.within(10*time.Second), engine.Remove(1)))
 }
 
-func backlogAtClose(s *stage) { leaveWithBacklog(s, (*engine.Raft).Close) }
+func backlogAtTransfer(s *stage) { leaveWithBacklog(s, s.transfer) }
+func backlogAtRemoval(s *stage)  { leaveWithBacklog(s, s.remove) }
+func backlogAtClose(s *stage)    { leaveWithBacklog(s, (*engine.Raft).Close) }
+
+// leaveAfterSmallImport: a program loads 40 ms of bulk rows without a retry, and then gives up its
+// leadership. All of them reach the cluster.
+func leaveAfterSmallImport(s *stage, leave func(leader *engine.Raft) error) {
+	const rows = 2000
+	leader := s.start(3)
+	for _, m := range s.machines {
+		m.SetEntryTime(20 * time.Microsecond)
+	}
+	a := s.sendBulk(leader, rows)
+	s.fails("errors of the call", leave(leader))
+	time.Sleep(5 * time.Second)
+	s.refusals("refused rows", a, 0)
+	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
+}
+
+func smallImportAtTransfer(s *stage) { leaveAfterSmallImport(s, s.transfer) }
+func smallImportAtRemoval(s *stage)  { leaveAfterSmallImport(s, s.remove) }
+func smallImportAtClose(s *stage)    { leaveAfterSmallImport(s, (*engine.Raft).Close) }
+
+// transferFromSlowLeader: a minute of rows waits for the leader's state machine, so the program moves
+// the leadership to a fast node. That neither takes the minute nor loses rows.
+func transferFromSlowLeader(s *stage) {
+	const rows = 60 * capacity
+	leader := s.start(3)
+	s.machines[2].SetEntryTime(0)
+	s.send(leader, rows, row)
+	time.Sleep(time.Second)
+	began := time.Now()
+	s.fails("errors of the transfer", leader.TransferLeadership(s.Context(), 2))
+	s.wait("transfer", time.Since(began), time.Second)
+	time.Sleep(time.Second)
+	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
+}
 
 const transferFails = "0.9 appends the whole import, so the leadership does not move and other writes wait"
 
@@ -81,8 +115,7 @@ func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) (refused *
 }
 
 func bulkAtTransfer(s *stage) {
-	leaveBesideBulk(s, func(r *engine.Raft) error { return r.TransferLeadership(s.within(10*time.Second), 2) }).
-		differs(transferFails, v09)
+	leaveBesideBulk(s, s.transfer).differs(transferFails, v09)
 }
 
 func bulkAtPriority(s *stage) {

@@ -85,3 +85,40 @@ func bulkAfterCheapWrites(s *stage) {
 	s.wait("slowest write", writes.Quantile(1), 2*time.Second)
 	s.failed("failed writes", writes)
 }
+
+// bulkOnALongLink: a program imports a batch now and then. Each takes one round trip.
+func bulkOnALongLink(s *stage) {
+	const trip, rows = 100 * time.Millisecond, 2000
+	s.Change(site.Spec{RoundTrip: trip, SyncTime: time.Millisecond})
+	leader := s.start(3)
+	var slowest time.Duration
+	for range 3 {
+		time.Sleep(3 * time.Second)
+		a := s.sendBulk(leader, rows)
+		slowest = max(slowest, await(time.Minute, func() bool { return a.all.Load() == rows }))
+	}
+	s.wait("slowest batch", slowest, trip*3/2)
+}
+
+// pathGrows: the round trip grows to a quarter of a second under a light load.
+func pathGrows(s *stage) {
+	load := site.Arrive(1000, 16*time.Second, site.Submit(s.start(3), engine.Proposal{Data: sized(cheap, 200)}).Timeout(2*time.Second))
+	time.Sleep(time.Second)
+	s.Change(site.Spec{RoundTrip: 250 * time.Millisecond, SyncTime: time.Millisecond})
+	s.failures("failed writes from 10 s after the change", load.Wait().From(11*time.Second), 0)
+}
+
+// overloadOnTwoNodes: the leader and a follower each get more than the capacity. The follower's
+// clients get a share of the answers, and the others are told early.
+func overloadOnTwoNodes(s *stage) {
+	const deadline, settled = 3 * time.Second, 15 * time.Second
+	s.start(3)
+	offer := func(id engine.NodeID, rate float64) *site.Load {
+		return site.Arrive(rate, 3*settled, site.Submit(s.nodes[id], engine.Proposal{Data: row, Forward: true}).Timeout(deadline))
+	}
+	offer(1, 1.25*capacity)
+	forwarded := offer(2, 1.2*capacity).Wait().From(settled)
+	const reason = "0.6 gives the follower two fifths of the answers, and refuses the rest at once; 0.9 is the measure"
+	s.failures("failed writes at the follower", forwarded, 87).differs(reason, v06) // 15 % of the capacity
+	s.wait("median time until a failure", forwarded.Failed().Quantile(0.5), deadline/2).differs(reason, v06)
+}

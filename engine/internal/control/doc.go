@@ -12,6 +12,7 @@
 //	ClusterProbe   any node, a peer            before a leader replicates to it;      answers as to a pre-vote, with its VoteInfo
 //	                                           before a cluster is initialized;
 //	                                           while the node went back
+//	ApplyProbe     the leader, its successor   while a transfer waits for writes      answers once it has applied its entries
 //	RemovalQuery   a node without a leader     once per election timeout              answers if it knows of the removal
 //	RemovalReply   a member, the asker         after a RemovalQuery                   reports that it was removed
 //	GroupGone      a host without the group    after a RemovalQuery                   the same, if no quorum is left
@@ -48,7 +49,7 @@
 // these messages don't all use the control stream.
 //
 // [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica handles StateCheck, AddressHint,
-// TraceContext, Withdraw, MemberData, the two about clocks and the three about removals, and package peers the rest.
+// ApplyProbe, TraceContext, Withdraw, MemberData, the two about clocks and the three about removals, and package peers the rest.
 //
 // # Reading order
 //

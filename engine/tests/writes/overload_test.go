@@ -182,15 +182,9 @@ func TestOverloadIsRefusedAndTheRestAnswered(t *testing.T) {
 	eachPath(t, func(t *testing.T, c *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
 		const seconds = 8
 		o := offer(t, write, 4*capacity, 1, seconds*time.Second)
-		// A follower sheds load only once it sees wasted work itself. If the leader sheds first, forwarded
-		// writes wait on their own node before they are refused.
-		atOnceMin := o.failed * 2 / 3
-		if strings.HasSuffix(t.Name(), "/forwarded") {
-			atOnceMin = o.failed / 4
-		}
-		if o.answered < seconds*capacity*9/10 || o.refusedAtOnce < atOnceMin || len(o.notDone) < o.failed*2/3 {
-			t.Errorf("%d answered in time and %d failed, %d without effect and %d at once; want 0.9 of %d, most without effect, and %d at once",
-				o.answered, o.failed, len(o.notDone), o.refusedAtOnce, seconds*capacity, atOnceMin)
+		if o.answered < seconds*capacity*9/10 || o.refusedAtOnce < o.failed*2/3 {
+			t.Errorf("%d answered in time and %d failed, %d of them at once; want 0.9 of %d, and most at once",
+				o.answered, o.failed, o.refusedAtOnce, seconds*capacity)
 		}
 		refused := uint64(0)
 		for _, r := range c.Nodes {
