@@ -59,12 +59,12 @@ func (w *Window) latency() time.Duration { return w.path.toCommit() + w.path.cal
 // Target returns the latency that a full window should have. Where a stage has a high fixed cost, such as a
 // slow sync, a frame waits for the one before it however small both are.
 func (w *Window) Target() time.Duration {
-	target := w.latency() + max(queueTime, 2*w.latency(), w.groupCommitTime())
+	target := w.latency() + max(queueTime, 2*w.latency())
 	if w.bulk {
 		// Other writes that fill the whole window make these frames take its target, too.
-		return 2 * target
+		target *= 2
 	}
-	return target
+	return max(target, w.latency()+w.groupCommitTime())
 }
 
 // groupCommitTime returns how much longer than its own sync a frame takes on a busy disk. That moves no

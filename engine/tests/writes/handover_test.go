@@ -242,3 +242,37 @@ func TestCancelledTransferDoesNotHappenMuchLater(t *testing.T) {
 		}
 	})
 }
+
+func TestHandOverFinishesASmallImport(t *testing.T) {
+	t.Parallel()
+	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
+		c, _ := startCostly(t, testbed.Options{})
+		time.Sleep(3 * time.Second) // a new leader ignores priorities
+		r := importRows(t, c.Nodes[1], capacity/2, true)
+		handOver(t.Context(), c)
+		if r.checkNextLeader(t, c); r.refused > 0 {
+			t.Errorf("%d rows were refused", r.refused)
+		}
+	})
+}
+
+// TestTransferGoesAtThePaceOfAFasterTarget: with the smaller factor, the leader's state machine falls
+// behind by more than DiskStallTimeout before the last row is in the log.
+func TestTransferGoesAtThePaceOfAFasterTarget(t *testing.T) {
+	t.Parallel()
+	const backlog = 40 * time.Second
+	for _, factor := range []time.Duration{3, 100} {
+		synctest.Test(t, func(t *testing.T) {
+			c, machines := startCostly(t, testbed.Options{})
+			for _, id := range c.Others(1) {
+				machines[id].Cost(time.Second / capacity / factor)
+			}
+			r, began := importRows(t, c.Nodes[1], int(backlog.Seconds())*capacity, false), time.Now()
+			err := c.Nodes[1].TransferLeadership(t.Context(), 2)
+			took := time.Since(began)
+			if r.checkNextLeader(t, c); err != nil || took > backlog/factor*3/2+time.Second || r.refused > 0 {
+				t.Errorf("%d times as fast: the transfer returned %v after %v, with %d rows refused", factor, err, took, r.refused)
+			}
+		})
+	}
+}

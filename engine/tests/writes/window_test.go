@@ -80,12 +80,10 @@ func TestWindowLearnsThatAllDisksBecameSlower(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, setSyncs := startWithSyncs(t)
-		// TODO: also try 200 ms, once the window learns of a delay that is too short to make its
-		// frames late. It stays small then in most runs, and the clients get half of their rate.
-		setSyncs(400*time.Millisecond, 400*time.Millisecond)
+		setSyncs(200*time.Millisecond, 200*time.Millisecond)
 		got := writesPerSecond(t, c.Nodes[1], 200, 15*time.Second, 30*time.Second)
-		if got < 200 {
-			t.Errorf("200 clients got %d writes/s, want about 250: two syncs for each write", got)
+		if got < 400 {
+			t.Errorf("200 clients got %d writes/s, want about 500: two syncs for each write", got)
 		}
 	})
 }
