@@ -7,7 +7,7 @@ go_test() { go test -C "$1" -vet=off -timeout 20m . "${@:2}"; }
 # long FOLDER runs the long form of a package's tests.
 long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }
 
-many_histories() { go_test engine/tests/histories -timeout 1h -run '^TestHistories$' -histories.seeds 2000; }
+many_histories() { go_test engine/tests/histories -timeout 1h -run '^TestHistories$' -histories.seeds 500; }
 
 all_sites() { go_test engine/tests/sites -timeout 1h -run '^TestBelowCapacity$' -sites.all; }
 

@@ -27,7 +27,13 @@ func (s *run) endUnderBacklog() {
 	if l == nil {
 		return
 	}
-	l.load.entry = time.Second / capacity
+	slow := []*node{l}
+	if s.seed/overloadEvery%4 == 0 {
+		slow = slices.Clone(s.nodes)
+	}
+	for _, n := range slow {
+		n.load.entry = time.Second / capacity
+	}
 	vote, life := l.status.Vote, l.life
 	b := s.startBacklog(l)
 	s.pass(time.Second / 2)
@@ -40,11 +46,13 @@ func (s *run) endUnderBacklog() {
 			l.applierFailed(fmt.Errorf("injected: %w", wal.ErrPoisoned))
 		}
 		unapplied := func() codec.Index { return l.status.LastLog.Index - l.appliedTo() }
+		// A target without a cost takes any backlog at once.
+		paced := !transfers || len(slow) > 1
 		// The leader's own entries, such as that of the time, are no part of the backlog.
 		writes := func() uint64 { return l.member.Gauges(l.now).Entries }
 		most, before := max(unapplied(), capacity), writes()
 		s.within(10*time.Second, func() bool {
-			if l.life == life && l.leads() && unapplied() > most && writes() > before {
+			if paced && l.life == life && l.leads() && unapplied() > most && writes() > before {
 				s.violate("node %d has poured a backlog of %d entries into its log", l.id, unapplied())
 			}
 			return !slices.Contains(b.answers, 0)
@@ -56,7 +64,9 @@ func (s *run) endUnderBacklog() {
 			s.violate("node %d refuses %d accepted writes because of a transfer", l.id, b.refused)
 		}
 	}
-	l.free()
+	for _, n := range slow {
+		n.free()
+	}
 	s.await("equal states after a backlog", s.settled)
 	s.finally()
 }

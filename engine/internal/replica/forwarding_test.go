@@ -247,9 +247,6 @@ func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 // TestDroppedProposalsDoNotBlockTheLine: a leader drops packets for which it has no room, and never answers them.
 func TestDroppedProposalsDoNotBlockTheLine(t *testing.T) {
 	g, _, follower := led(t, 3)
-	first, answer := forwarding1("shows the time of the path")
-	follower.mail.Asks = append(follower.mail.Asks, first)
-	g.until("the answer", func() bool { return len(answer.errs) > 0 })
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
 	for range 2 {
 		dropped, _ := forwarding1(string(make([]byte, 300<<10)))

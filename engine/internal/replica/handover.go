@@ -139,7 +139,7 @@ func (h *transferHold) askTarget(r *Replica) {
 	if target == nil {
 		return
 	}
-	probe := control.ApplyProbe{Vote: r.status.Vote, Commit: min(r.out.Commit, target.Match)}
+	probe := control.ApplyProbe{Vote: r.status.Vote, Mode: r.core.Membership().Mode, Commit: min(r.out.Commit, target.Match)}
 	if probe.Commit <= r.admitting.applied() || (probe.Commit == h.asked && h.askAgain.pending(r.now)) {
 		return
 	}
