@@ -118,7 +118,7 @@ func overloadOnTwoNodes(s *stage) {
 	}
 	offer(1, 1.25*capacity)
 	forwarded := offer(2, 1.2*capacity).Wait().From(settled)
-	const reason = "0.6 gives the follower two fifths of the answers, and refuses the rest at once; 0.9 is the measure"
-	s.failures("failed writes at the follower", forwarded, 87).differs(reason, v06) // 15 % of the capacity
-	s.wait("median time until a failure", forwarded.Failed().Quantile(0.5), deadline/2).differs(reason, v06)
+	share := percent(int64(len(forwarded)-len(forwarded.Failed())), int64(2*settled/time.Second*capacity))
+	s.mistakes("points that the follower's share lacks to 30 %", max(0, 30-share))
+	s.wait("median time until a failure", forwarded.Failed().Quantile(0.5), deadline/2)
 }

@@ -81,7 +81,9 @@ func (w *Window) judgeDepartures() {
 	if waste.left.calls < wasteCallsMin {
 		return
 	}
-	if o.until == 0 || w.now > o.until.Add(shedTimeMin) {
+	// A trial shows its waste only once the callers that it let in have run out of time.
+	patience := waste.left.waited / time.Duration(waste.left.calls)
+	if o.until == 0 || w.now > o.until.Add(shedTimeMin+patience) {
 		o.since = w.now
 	}
 	if w.now > o.until {
