@@ -1,6 +1,9 @@
 package consensus
 
-import "github.com/millrace/millrace/codec"
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/origin"
+)
 
 // The base of a log is the entry before its first one, or nothing. A purge moves it after a snapshot; a received
 // snapshot that the log lacks replaces the whole log by a base (a jump). The base is committed, so every established
@@ -11,7 +14,7 @@ import "github.com/millrace/millrace/codec"
 // it, the entry promises nothing: the node discards it if a leader began differently, and takes that leader's state.
 
 func (l *raftLog) onlyImported() bool {
-	return l.base.Index == 1 && l.base.Leader.Term == 0 && l.last == l.base
+	return origin.IsFirst(l.base) && l.last == l.base
 }
 
 // beganDifferently reports whether the leader's cluster began with another state than this log, and marks the log as

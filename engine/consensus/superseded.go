@@ -1,6 +1,9 @@
 package consensus
 
-import "github.com/millrace/millrace/codec"
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/origin"
+)
 
 // If a quorum is lost for good, a new cluster can be created from one remaining node. It begins with a membership entry
 // whose leader's term is at least RecoveryTerms above all earlier ones. If that is repeated with better data, the
@@ -9,11 +12,11 @@ import "github.com/millrace/millrace/codec"
 // entry of this log's recovery, and the leader has a later recovery there, this log is merely obsolete.
 
 // RecoveryTerms is the minimum distance between a recovered cluster's first term and all earlier terms.
-const RecoveryTerms codec.Term = 1 << 20
+const RecoveryTerms codec.Term = origin.RecoveryTerms
 
 // Recovers reports whether leader, which follows before in a log, can be that of a recovery. Its first entry is then a membership;
 // every elected leader begins with a blank entry, however many terms a node that was cut off has counted.
-func Recovers(before, leader codec.LeaderID) bool { return leader.Term >= before.Term+RecoveryTerms }
+func Recovers(before, leader codec.LeaderID) bool { return origin.Recovers(before, leader) }
 
 // recovered returns the first entry of the newest recovery in the log, if there is one.
 func (l *raftLog) recovered() (codec.LogID, bool) {

@@ -8,9 +8,8 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/offline"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -155,16 +154,16 @@ func (s *run) importAt(n *node, e export, form importForm, r *rand.Rand) (err er
 	}
 	defer func() { err = errors.Join(err, from.Close()) }()
 	var meta snapshot.Meta
-	last := codec.LogID{Leader: peers.ImportLeader, Index: e.last.Index}
+	last := origin.Import(e.last.Index)
 	if form == atIndex1 {
 		sum := from.Info().Hash
-		last = peers.ImportLogID(&m, binary.LittleEndian.Uint64(sum[:]))
+		last = origin.FirstOfImport(&m, binary.LittleEndian.Uint64(sum[:]))
 		meta.Base = codec.LogBase{ID: last, Membership: codec.MembershipRecord{ID: last, Membership: m}}
 	} else {
 		if meta, err = snapshots.Imported(from, m); err != nil {
 			return err
 		}
-		if err := n.writeFirstVote(offline.ImportVote(from)); err != nil {
+		if err := n.writeFirstVote(origin.ImportVote(e.last)); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/snapshot"
 )
@@ -311,7 +312,7 @@ func (n *node) copyNewestSnapshot(st *codec.LogState) (given snapshot.Info) {
 	}
 	info, ok := from.snaps.Store().Newest()
 	// An empty log takes any snapshot of a cluster's first entry for an import, which beginnings.go simulates.
-	imported := n.s.check.isImport(info.Base.ID) || info.Base.ID.Leader.Term == 0
+	imported := n.s.check.isImport(info.Base.ID) || origin.BeforeElections(info.Base.ID)
 	if !ok || imported || info.Stateless || info.Base.ID.Index <= n.snaps.durable {
 		return snapshot.Info{}
 	}

@@ -78,9 +78,9 @@ type subject struct {
 	name   string
 	tested pipeline.StateMachine
 	position
-	tickedLast bool     // told is a tick that it was given in this life
-	origins    []origin // snapshots and restarts through which the state came
-	sources    []*saved // that are not closed yet
+	tickedLast bool          // told is a tick that it was given in this life
+	origins    []stateOrigin // snapshots and restarts through which the state came
+	sources    []*saved      // that are not closed yet
 
 	storage   *Storage
 	old       bool         // it is the old version
@@ -92,8 +92,8 @@ type subject struct {
 	crashed bool // its storage has lost power since Applied was last called
 }
 
-// origin is a line of the history about a snapshot that a node loaded, or a restart.
-type origin struct {
+// stateOrigin is a line of the history about a snapshot that a node loaded, or a restart.
+type stateOrigin struct {
 	after, shown int // it follows so many steps, and refers to so many
 	text         string
 }
@@ -259,7 +259,7 @@ type saved struct {
 	by *subject
 	position
 	written int // steps that its node had applied when it was written
-	origins []origin
+	origins []stateOrigin
 	state   pipeline.SnapshotSource
 	bytes   []byte // the simulator's own state, the snapshot's number and, once it is written, the user's state
 }
@@ -334,7 +334,7 @@ func (x *subject) loads(from *saved) {
 	if had > 0 {
 		text += fmt.Sprintf(", in place of its state after command %d", had)
 	}
-	x.origins = append(slices.Clone(from.origins), origin{from.steps, from.written, text})
+	x.origins = append(slices.Clone(from.origins), stateOrigin{from.steps, from.written, text})
 }
 
 // found ends the run with an error that shows what led to it: the commands, and the snapshots through which the states came. what is about the

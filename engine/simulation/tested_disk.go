@@ -276,7 +276,7 @@ func (x diskSubject) Applied() (codec.LogID, error) {
 	}
 	if reached > 0 {
 		text := fmt.Sprintf("%s %s, and Applied returns %s", x.name, how, x.t.describe(kept))
-		x.origins = append(x.origins, origin{after: reached, shown: reached, text: text})
+		x.origins = append(x.origins, stateOrigin{after: reached, shown: reached, text: text})
 	}
 	x.synced = x.position
 	x.resume(x.t.s.check.stateAt(x.applied.Index))

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	lifecycle "github.com/millrace/millrace/engine/internal/node"
 	"github.com/millrace/millrace/engine/internal/storage"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -61,7 +62,7 @@ func (n *node) namedInSnapshot(id codec.NodeID) (named codec.Node, usable bool) 
 	}
 	info, ok := n.snaps.Store().Newest()
 	named, _ = info.Base.Membership.Membership.Node(id)
-	return named, ok && info.Base.ID.Leader.Term != 0 && !n.snaps.rotten[info.Base.ID]
+	return named, ok && !origin.BeforeElections(info.Base.ID) && !n.snaps.rotten[info.Base.ID]
 }
 
 // isFlawless reports whether no operation has failed in this life.

@@ -37,21 +37,21 @@ var mayImport = map[string][]string{
 	"engine/shipment/...": {"codec", "wal/..."},
 
 	// Its pure parts, which must not reach a clock or a goroutine through another package.
-	"engine/consensus/...":        {"codec", "internal/blocks"},
+	"engine/consensus/...":        {"codec", "internal/blocks", "internal/origin"},
 	"engine/internal/control/...": {"codec"},
 	"engine/internal/join":        {"codec"},
 	"engine/internal/peers/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
-		"engine/internal/identity", "internal/blocks"},
+		"engine/internal/identity", "internal/blocks", "internal/origin"},
 	"engine/internal/admission/...": {"codec", "engine/consensus", "pipeline"},
 	"engine/internal/replica/...": {"codec", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
-		"engine/internal/identity", "engine/internal/peers", "internal/blocks", "internal/share", "pipeline/...", "wal"},
+		"engine/internal/identity", "engine/internal/peers", "internal/blocks", "internal/origin", "internal/share", "pipeline/...", "wal"},
 	"engine/internal/snapshots/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment",
-		"internal/datadir", "pipeline/...", "wal/..."},
+		"internal/datadir", "internal/origin", "pipeline/...", "wal/..."},
 
 	// The engine, and the simulator, which takes its place.
 	"engine":                 withLowerLayers("engine/consensus", "engine/internal/...", "engine/shipment", "engine/storagetest"),
-	"engine/simulation/...":  {"codec", "engine/consensus", "engine/internal/...", "engine/shipment", "engine/simulation/internal/...", "internal/errno", "pipeline/...", "wal/..."},
+	"engine/simulation/...":  {"codec", "engine/consensus", "engine/internal/...", "engine/shipment", "engine/simulation/internal/...", "internal/errno", "internal/origin", "pipeline/...", "wal/..."},
 	"engine/storagetest/...": {"codec", "engine/simulation", "pipeline", "wal/..."},
 
 	// Packages on top of the engine use its exported API.

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
@@ -46,7 +47,7 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 			return inGroup(s.Group, len(states), err)
 		}
 	}
-	leader := codec.LeaderID{Term: 1, Node: importerMin + rand.N(importerMin)}
+	leader := origin.StateImporter(rand.Uint64())
 	for _, s := range states {
 		if err := pipeline.LoadForeign(s.Machine, s.Reader, codec.LogID{Leader: leader, Index: s.At}); err != nil {
 			return inGroup(s.Group, len(states), err)
@@ -79,9 +80,6 @@ func inGroup(group codec.GroupID, groups int, err error) error {
 	return fmt.Errorf("group %d: %w", group, err)
 }
 
-// importerMin is the least ID of the made-up leader, far above the IDs that nodes draw.
-const importerMin codec.NodeID = 1 << 62
-
 // mustBeUnused protects the database of a node whose directory was mistyped. One that holds nothing but an import may be
 // replaced, so that an import can be repeated.
 func mustBeUnused(sm pipeline.StateMachine) error {
@@ -90,7 +88,7 @@ func mustBeUnused(sm pipeline.StateMachine) error {
 		return nil
 	}
 	held, err := pipeline.AskApplied(disk)
-	if imported := held.Leader.Term == 1 && held.Leader.Node >= importerMin; err != nil || held.IsZero() || imported {
+	if err != nil || held.IsZero() || origin.IsImportedState(held) {
 		return err
 	}
 	return fmt.Errorf("the state machine has applied entries up to %v, want an empty one: %w", held, fs.ErrExist)

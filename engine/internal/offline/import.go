@@ -10,9 +10,9 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/fault"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -93,20 +93,13 @@ func planImport(e Export, m codec.Membership) (plannedImport, error) {
 	if p.group == 0 {
 		return p, fault.Argument("Import", brief.Value(e.Dir)+", which does not name its group", "the group to be given")
 	}
-	p.vote = ImportVote(from)
+	p.vote = origin.ImportVote(from.Info().Base.ID)
 	describe := snapshots.Imported
 	if e.ResetTime {
 		describe = snapshots.ImportedWithoutTime
 	}
 	p.meta, err = describe(from, m)
 	return p, err
-}
-
-// ImportVote returns the only record that an import writes to the log. With this vote, the first
-// leader's term is above that of every entry in the export.
-func ImportVote(from *snapshot.Reader) codec.Vote {
-	term := max(from.Info().Base.ID.Leader.Term, peers.ImportLeader.Term)
-	return codec.Vote{Leader: codec.LeaderID{Term: term, Node: importerMin}}
 }
 
 func (t *Target) writeImports(log *wal.Log, planned []plannedImport) error {
@@ -173,14 +166,14 @@ func (t *Target) importedGroups(log *wal.Log) (map[codec.GroupID]codec.LogID, er
 		if err != nil {
 			return nil, err
 		}
-		if state.Vote.Leader.Node != importerMin || !state.Base.ID.IsZero() || len(state.Frames) > 0 {
+		if !origin.IsImportVote(state.Vote) || !state.Base.ID.IsZero() || len(state.Frames) > 0 {
 			return nil, used
 		}
 		base, err := t.newestSnapshot(group)
 		if err != nil {
 			return nil, err
 		}
-		if !peers.IsImport(base.ID) {
+		if !origin.IsImport(base.ID) {
 			return nil, fmt.Errorf("%s has no snapshot of group %d, want the directory for snapshots of the earlier import: %w", t.Snapshots.Dir, group, fs.ErrExist)
 		}
 		first[group] = base.Membership.ID
@@ -246,7 +239,7 @@ func (t *Target) clearInterrupted(group codec.GroupID) error {
 	if err != nil {
 		return err
 	}
-	if !base.ID.IsZero() && !peers.IsImport(base.ID) {
+	if !base.ID.IsZero() && !origin.IsImport(base.ID) {
 		return fmt.Errorf("%s has a snapshot that is no import, want an empty directory: %w", cfg.Dir, fs.ErrExist)
 	}
 	return clearSnapshots(cfg.FS, cfg.Dir)

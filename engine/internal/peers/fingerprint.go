@@ -1,12 +1,13 @@
 package peers
 
 import (
-	"hash/fnv"
+	"cmp"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/internal/origin"
 )
 
 // Rules 3 and 4. A cluster's fingerprint is a hash of its first membership and of the state that it began with. Vote requests and
@@ -43,43 +44,6 @@ func (c *clusterState) noteVote(m *codec.Message, now consensus.Instant) {
 // the first leader.
 const SharedEntries = 2
 
-// isFirst reports whether a cluster started with this entry.
-func isFirst(id codec.LogID) bool { return id.Index == 1 && id.Leader.Term == 0 }
-
-// ImportLeader is the made-up leader of the entry that stands for an imported state, at the index of the export. It is
-// below every real leader, so a node that holds only an import never wins an election against an entry that may be committed.
-var ImportLeader = codec.LeaderID{Term: 1}
-
-// IsImport reports whether an entry stands for an imported state at the index of its export.
-func IsImport(id codec.LogID) bool { return id.Leader == ImportLeader }
-
-// ImportLogID returns the first log ID of a cluster that starts with an imported state. Only nodes with the same
-// membership and state derive the same one. Its node is the cluster's fingerprint.
-func ImportLogID(m *codec.Membership, state uint64) codec.LogID {
-	members := FingerprintOf(m)
-	low := uint32(mix(members ^ state))
-	if low == uint32(members) { // reserved for the cluster without a state
-		low++
-	}
-	return codec.LogID{Index: 1, Leader: codec.LeaderID{Node: codec.NodeID(members>>32<<32 | uint64(low))}}
-}
-
-// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities, incarnations, data and level.
-func FingerprintOf(m *codec.Membership) uint64 {
-	voters := m.Clone()
-	voters.Level = 0
-	for i := range voters.Nodes {
-		n := &voters.Nodes[i]
-		n.Address, n.Priority, n.Incarnation, n.Data = "", 0, codec.Incarnation{}, ""
-	}
-	h := fnv.New64a()
-	h.Write(codec.AppendMembership(nil, &voters))
-	return max(h.Sum64(), 1)
-}
-
-// SameMembers reports whether two clusters started with the same membership, with any state.
-func SameMembers(a, b uint64) bool { return a>>32 == b>>32 }
-
 // Fingerprint returns the fingerprint of this member's cluster, 0 if it is unknown.
 func (t *Table) Fingerprint() uint64 { return t.fingerprint }
 
@@ -94,13 +58,7 @@ func (t *Table) ProbeAnswer(id codec.NodeID, since consensus.Instant) (fingerpri
 
 // noteFirstMembership takes the fingerprint from a membership if the cluster began with it.
 func (t *Table) noteFirstMembership(first *codec.MembershipRecord) {
-	switch {
-	case !isFirst(first.ID):
-	case first.ID.Leader.Node != 0:
-		t.fingerprint = uint64(first.ID.Leader.Node)
-	default:
-		t.fingerprint = FingerprintOf(&first.Membership)
-	}
+	t.fingerprint = cmp.Or(origin.Fingerprint(first), t.fingerprint)
 }
 
 func (t *Table) saveFingerprint() {
@@ -130,18 +88,18 @@ func (t *Table) sameCluster(from codec.NodeID, m *codec.Message) bool {
 	if t.fingerprint == 0 || theirs == 0 || theirs == t.fingerprint {
 		return true
 	}
-	if IsImport(m.Log) || IsImport(status.LastLog) {
-		return SameMembers(t.fingerprint, theirs) && t.replacesBeginning(from, m)
+	if origin.IsImport(m.Log) || origin.IsImport(status.LastLog) {
+		return origin.SameMembers(t.fingerprint, theirs) && t.replacesBeginning(from, m)
 	}
 	// One of the two nodes may only have been prepared for the cluster, with another state. The first leader's state wins.
-	onlyPrepared := isFirst(m.Log) || isFirst(status.LastLog)
-	if onlyPrepared && SameMembers(t.fingerprint, theirs) {
+	onlyPrepared := origin.IsFirst(m.Log) || origin.IsFirst(status.LastLog)
+	if onlyPrepared && origin.SameMembers(t.fingerprint, theirs) {
 		return true
 	}
 	// A voter in a membership that outlived the first one belongs to this cluster, whatever its log starts with. Version 0.1
 	// accepted such nodes. An import purges nothing, although the log begins after it.
 	now := t.core.Membership()
-	return now != nil && status.Purged.Index >= 1 && !IsImport(status.Purged) && now.IsVoter(from)
+	return now != nil && status.Purged.Index >= 1 && !origin.IsImport(status.Purged) && now.IsVoter(from)
 }
 
 // replacesBeginning reports whether the candidate in an exchange of votes could give the voter its own state. The two began
@@ -151,7 +109,7 @@ func (t *Table) sameCluster(from codec.NodeID, m *codec.Message) bool {
 // it followed any other leader, it would answer reads from the wrong state.
 func (t *Table) replacesBeginning(from codec.NodeID, m *codec.Message) bool {
 	status := t.member.Status()
-	if m.Kind == codec.MessageVote && IsImport(m.Log) && m.Log.Index < status.Purged.Index {
+	if m.Kind == codec.MessageVote && origin.IsImport(m.Log) && m.Log.Index < status.Purged.Index {
 		// The core refuses this candidate for its shorter log. If it were rejected here instead, this
 		// node could not give it its own state afterwards.
 		return true
@@ -159,20 +117,20 @@ func (t *Table) replacesBeginning(from codec.NodeID, m *codec.Message) bool {
 	voter, candidateBase := m.Log, status.Purged
 	// A leader's refusal counts like its request. It may have sent its last one, and this node would
 	// then ignore it for good because of its own campaign.
-	byLeader := m.Status == codec.StatusRefused && m.Vote.Committed && m.Vote.Leader.Node == from && IsImport(status.LastLog)
+	byLeader := m.Status == codec.StatusRefused && m.Vote.Committed && m.Vote.Leader.Node == from && origin.IsImport(status.LastLog)
 	if m.Kind == codec.MessageVote || byLeader {
 		// The request doesn't say where the candidate's log begins. Its end is an upper bound, and
 		// the candidate makes the exact check when it gets the reply.
 		voter, candidateBase = status.LastLog, m.Log
 	}
-	return isFirst(voter) || (IsImport(voter) && candidateBase.Index > voter.Index)
+	return origin.IsFirst(voter) || (origin.IsImport(voter) && candidateBase.Index > voter.Index)
 }
 
 // mayContinueOtherImport reports whether an append follows the log ID of this node's import, but its sender has not reported
 // this node's fingerprint. Different exports may have equal log IDs. The leader's own check is not enough: this node may
 // have been empty then, and have received its import from an earlier leader since.
 func (t *Table) mayContinueOtherImport(p *peer, m *codec.Message) bool {
-	return m.Kind == codec.MessageAppend && IsImport(m.Log) && p.cluster.fingerprint != t.fingerprint && t.core.Holds(m.Log)
+	return m.Kind == codec.MessageAppend && origin.IsImport(m.Log) && p.cluster.fingerprint != t.fingerprint && t.core.Holds(m.Log)
 }
 
 // AddVoteInfo completes a vote request or reply of this node, and leaves other messages as they are.

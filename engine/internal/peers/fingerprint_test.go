@@ -6,6 +6,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/internal/origin"
 )
 
 // probingMember counts the probes that its table sends.
@@ -29,8 +30,8 @@ func (m *probingMember) SendControl(_ codec.NodeID, c control.Message) {
 func TestAppendAfterImportWithEqualLogID(t *testing.T) {
 	t.Parallel()
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3})
-	own, other := ImportLogID(&m, 1), ImportLogID(&m, 2)
-	base := codec.LogBase{ID: codec.LogID{Leader: ImportLeader, Index: 9}, Membership: codec.MembershipRecord{ID: own, Membership: m}}
+	own, other := origin.FirstOfImport(&m, 1), origin.FirstOfImport(&m, 2)
+	base := codec.LogBase{ID: origin.Import(9), Membership: codec.MembershipRecord{ID: own, Membership: m}}
 	vote := codec.Vote{Leader: codec.LeaderID{Term: 2, Node: 2}, Committed: true}
 	state := codec.LogState{Vote: vote, Base: base, Snapshot: base}
 	core, err := consensus.New(consensus.Config{
@@ -58,7 +59,7 @@ func TestAppendAfterImportWithEqualLogID(t *testing.T) {
 func importedTable(t *testing.T, at codec.Index) *Table {
 	t.Helper()
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3})
-	base := codec.LogBase{ID: codec.LogID{Leader: ImportLeader, Index: at}, Membership: codec.MembershipRecord{ID: ImportLogID(&m, 1), Membership: m}}
+	base := codec.LogBase{ID: origin.Import(at), Membership: codec.MembershipRecord{ID: origin.FirstOfImport(&m, 1), Membership: m}}
 	state := codec.LogState{Vote: codec.Vote{Leader: codec.LeaderID{Term: 2, Node: 2}, Committed: true}, Base: base, Snapshot: base}
 	cfg := consensus.Config{Node: 1, Group: 1, ElectionTimeoutMin: 2, ElectionTimeoutMax: 3, HeartbeatInterval: 1, WindowBytesMax: 1, WindowFramesMax: 1}
 	core, err := consensus.New(cfg, state, 0)
@@ -81,7 +82,7 @@ func TestDigestOfAnotherImportIsNotAdopted(t *testing.T) {
 		if p.cluster.fingerprint = table.fingerprint; !same {
 			p.cluster.fingerprint++
 		}
-		table.compareDigest(p, control.Digest{Entry: codec.LogID{Leader: ImportLeader, Index: 9}, Sum: RandomDigest(7)})
+		table.compareDigest(p, control.Digest{Entry: origin.Import(9), Sum: RandomDigest(7)})
 		if adopted := table.history.hasDigests(); adopted != same {
 			t.Errorf("same fingerprint: %v; digest adopted: %v", same, adopted)
 		}
@@ -100,8 +101,8 @@ func TestCampaignWithAnOlderImportRejectsNobody(t *testing.T) {
 	}{
 		"the leader refuses":       {2, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Vote: leads, Log: entry}, true},
 		"a follower refuses":       {3, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Vote: leads, Log: entry}, false},
-		"an older import asks":     {3, codec.Message{Kind: codec.MessageVote, Log: codec.LogID{Leader: ImportLeader, Index: 8}}, true},
-		"one of the same age asks": {3, codec.Message{Kind: codec.MessageVote, Log: codec.LogID{Leader: ImportLeader, Index: 9}}, false},
+		"an older import asks":     {3, codec.Message{Kind: codec.MessageVote, Log: origin.Import(8)}, true},
+		"one of the same age asks": {3, codec.Message{Kind: codec.MessageVote, Log: origin.Import(9)}, false},
 	} {
 		if got := importedTable(t, 9).replacesBeginning(c.from, &c.m); got != c.want {
 			t.Errorf("%s: accepted %v", name, got)

@@ -5,6 +5,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/internal/blocks"
+	"github.com/millrace/millrace/internal/origin"
 )
 
 // history has a digest of the log up to each frame's end, to tell apart logs that have the same log IDs (rule 5).
@@ -79,7 +80,7 @@ func (h *history) reset(id codec.LogID, told control.LogDigest) {
 	switch {
 	case id.Index == 0:
 		h.origin, h.offset = fromBeginning, 0
-	case isFirst(id):
+	case origin.IsFirst(id):
 		h.origin, h.offset = fromBeginning, firstDigest(id)
 	case id == h.snapshot:
 		h.origin, h.offset = h.snapshotSum.Origin, h.snapshotSum.Digest
@@ -92,7 +93,7 @@ func firstDigest(id codec.LogID) uint64 { return mix(uint64(id.Leader.Node)) | 1
 
 // frameDigest returns what a frame adds to the sum.
 func frameDigest(f *codec.FrameMeta, checksum uint32) uint64 {
-	if first := (codec.LogID{Leader: f.Leader, Index: f.First}); isFirst(first) {
+	if first := (codec.LogID{Leader: f.Leader, Index: f.First}); origin.IsFirst(first) {
 		return firstDigest(first)
 	}
 	return mix(uint64(f.First)<<32 ^ uint64(checksum))
@@ -111,12 +112,12 @@ func (h *history) last() digestMark { return *h.marks.At(h.marks.Len() - 1) }
 // add appends a frame with its checksum, 0 if unknown. A recovery starts a new chain, because it rewrites the
 // memberships before it.
 func (h *history) add(f *codec.FrameMeta, checksum uint32) {
-	if before, _ := h.core.LogIDAt(f.First - 1); f.Kind == codec.EntryMembership && consensus.Recovers(before.Leader, f.Leader) {
+	if before, _ := h.core.LogIDAt(f.First - 1); f.Kind == codec.EntryMembership && origin.Recovers(before.Leader, f.Leader) {
 		h.reset(f.LastID(), control.LogDigest{})
 		h.origin, h.offset = fromBeginning, mix(uint64(f.Leader.Term))^uint64(f.First)
 		return
 	}
-	if checksum == 0 && !isFirst(codec.LogID{Leader: f.Leader, Index: f.First}) {
+	if checksum == 0 && !origin.IsFirst(codec.LogID{Leader: f.Leader, Index: f.First}) {
 		// Every later digest would include this frame. No digest is better than a wrong one, which
 		// would make an equal log look diverged. [Table.compareDigest] gets one from a peer again.
 		h.reset(f.LastID(), control.LogDigest{})

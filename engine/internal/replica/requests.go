@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -167,7 +167,7 @@ func (i Initialize) begin(r *Replica) {
 	case r.out.Refused:
 		reason := r.out.Reason
 		if now, first := r.core.Membership(), r.table.Fingerprint(); errors.Is(reason, consensus.ErrInitialized) && now != nil && first != 0 &&
-			!peers.SameMembers(first, peers.FingerprintOf(i.Membership)) {
+			!origin.SameMembers(first, origin.FingerprintOf(i.Membership)) {
 			reason = fmt.Errorf("%w with a different membership, %v", reason, now.Configs)
 		}
 		r.answerFailed(i.Caller, reason)

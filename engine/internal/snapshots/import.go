@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/pipeline/session"
 	"github.com/millrace/millrace/wal/snapshot"
@@ -16,7 +17,7 @@ import (
 // An imported state is a snapshot that looks as if the log had been purged up to the index of the export:
 //
 //	index 1                      the first membership, whose log ID has the cluster's fingerprint
-//	index of the export          the state, under [peers.ImportLeader]
+//	index of the export          the state, under the log ID from [origin.Import]
 //
 // Nodes of every version can start from it and receive it. It has the time of the export, and no sessions.
 
@@ -65,8 +66,8 @@ func describeImport(from *snapshot.Reader, m codec.Membership, clock []byte, sta
 	}
 	// Versions up to 0.9 import the same export at index 1. That is another log, so the index is part
 	// of the fingerprint.
-	id := codec.LogID{Leader: peers.ImportLeader, Index: max(info.Base.ID.Index, 2)}
-	first := peers.ImportLogID(&m, state+uint64(id.Index))
+	id := origin.Import(info.Base.ID.Index)
+	first := origin.FirstOfImport(&m, state+uint64(id.Index))
 	return snapshot.Meta{
 		Base:     codec.LogBase{ID: id, Membership: codec.MembershipRecord{ID: first, Membership: m}},
 		Sessions: ClockAt(given, clock),
@@ -107,13 +108,12 @@ func WriteImport(cfg snapshot.Config, meta snapshot.Meta, from io.Reader) error 
 }
 
 // forApplier returns a snapshot's base and sessions as the applier needs them. It gets an import
-// under a log ID of term 0, which makes a state machine on disk adopt the state. That ID has the
-// fingerprint, so the state machine can't be mistaken to hold another import with the same index.
+// under a log ID of term 0, which makes a state machine on disk adopt the state.
 func forApplier(base codec.LogBase, sessions []byte) (codec.LogBase, []byte) {
-	if !peers.IsImport(base.ID) {
+	if !origin.IsImport(base.ID) {
 		return base, sessions
 	}
-	base.ID.Leader = base.Membership.ID.Leader
+	base.ID = origin.Adopted(&base)
 	if clock, err := pipeline.OnlyTime(sessions); err == nil { // otherwise the applier reports the error
 		sessions = clock
 	}
@@ -124,9 +124,8 @@ func forApplier(base codec.LogBase, sessions []byte) (codec.LogBase, []byte) {
 // must adopt an imported state. exported is the log ID that this state had in the old cluster.
 func needsImport(held, exported codec.LogID, base *codec.LogBase) (bool, error) {
 	switch {
-	case held.Leader.Term == 0:
-		adopted, _ := forApplier(*base, nil)
-		return held != adopted.ID, nil
+	case origin.BeforeElections(held):
+		return held != origin.Adopted(base), nil
 	case held == exported:
 		return true, nil
 	case held.Index > base.ID.Index:

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/identity"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/repair"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 )
@@ -96,12 +96,8 @@ func (c *Config) hasOnlyImports() bool {
 	}
 	groups := data.SnapshotGroups()
 	bases, err := c.newestSnapshots(groups)
-	return err == nil && len(bases) == len(groups) && !slices.ContainsFunc(bases, func(b codec.LogBase) bool { return !isLeaderless(b.ID) })
+	return err == nil && len(bases) == len(groups) && !slices.ContainsFunc(bases, func(b codec.LogBase) bool { return !origin.IsLeaderless(b.ID) })
 }
-
-// isLeaderless reports whether no leader has proposed a snapshot's last entry. That is true of a
-// first membership, and of the entry that stands for an import.
-func isLeaderless(id codec.LogID) bool { return id.Leader.Term == 0 || peers.IsImport(id) }
 
 // Started is called once the member has accepted its snapshots, whose directory it has locked. If
 // it is the only one, that settles to which log they belong.
@@ -142,7 +138,7 @@ func (c *Config) newestSnapshots(groups []codec.GroupID) (bases []codec.LogBase,
 func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation) error {
 	member, isMember := base.Membership.Membership.Node(id)
 	switch {
-	case isLeaderless(base.ID):
+	case origin.IsLeaderless(base.ID):
 		return nil
 	case !isMember:
 		return wal.ErrNoLog

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 )
@@ -21,13 +21,13 @@ func TestEmptyLogClaimsOnlyImports(t *testing.T) {
 	members := codec.Membership{
 		Mode: codec.SeveralLeadersPerTerm, Nodes: []codec.Node{{ID: 1, Address: "a:1"}}, Configs: []codec.VoterConfig{codec.MajorityConfig(1)},
 	}
-	imported, taken := peers.ImportLogID(&members, 7), codec.LogID{Leader: codec.LeaderID{Term: 2, Node: 1}, Index: 9}
+	imported, taken := origin.FirstOfImport(&members, 7), codec.LogID{Leader: codec.LeaderID{Term: 2, Node: 1}, Index: 9}
 	for name, c := range map[string]struct {
 		snapshots []codec.LogID // one for each group
 		claims    int
 	}{
 		"no snapshot":              {nil, 1},
-		"imports":                  {[]codec.LogID{imported, {Leader: peers.ImportLeader, Index: 9}}, 1},
+		"imports":                  {[]codec.LogID{imported, origin.Import(9)}, 1},
 		"an import and a snapshot": {[]codec.LogID{imported, taken}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
