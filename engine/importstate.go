@@ -35,7 +35,7 @@ const importIndexMax Index = 1 << 61
 // state. Until they are voters, writes are on one disk only.
 //
 // The state becomes group 1; [ImportHostStates] takes other groups. If it is the result of
-// [OpenExport], it keeps its group instead, and indexes and the entry time continue as with [Import].
+// [OpenExport], its group, indexes and entry time are as with [Import].
 //
 // Errors:
 //

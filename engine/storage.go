@@ -47,6 +47,7 @@ func (c *Config) storage(rules storage.Rules) storage.Config {
 		Log: c.Log, Simulation: wal.Simulation{FS: c.fs, Random: rand.Reader},
 		SnapshotDir: c.SnapshotDir, SnapshotFS: c.SnapshotFS, SnapshotLogger: c.logger(ComponentSnapshots),
 		Rules: rules, Now: time.Now,
+		Renumber: func(log *wal.Log, from GroupID) error { return c.target().Renumber(log, from) },
 	}
 }
 

@@ -29,7 +29,7 @@ func importCommand() *cobra.Command {
 export isn't changed. Don't initialize the new cluster: it already has its members. Its indexes continue after that of the export.
 
 For a host, name several exports, or a backup of all groups. Each state keeps the group in which it was exported, unless --group names another.
-Until the host is first started, further imports add groups to NEW.
+Until the host is first started, further imports add groups to NEW. A node that is not a host takes a single import of any group.
 
 Import the exports for one member, or for several with the same --members. The others start with empty directories and get the state from the
 leader. The new cluster rejects commands from the old cluster's sessions.`,

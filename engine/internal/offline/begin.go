@@ -64,7 +64,7 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 				return inGroup(s.Group, len(states), err)
 			}
 			registry.Book(s.Group, func(codec.NodeID) {}).SaveFingerprint(rand.Uint64() | 1) // durable once the log is closed
-			if err := beginLog(log, s.Group, &codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: leader}, Jump: &base}); err != nil {
+			if err := writeGroup(log, s.Group, &codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: leader}, Jump: &base}); err != nil {
 				return err
 			}
 		}
@@ -122,13 +122,14 @@ func (t *Target) writeFirstSnapshot(s *State, base codec.LogBase) (err error) {
 	return errors.Join(err, store.Close())
 }
 
-// beginLog writes a log without entries, and waits until that is durable.
-func beginLog(log *wal.Log, group codec.GroupID, first *codec.LogWrite) (err error) {
+// writeGroup makes one write to a group that is not open, and waits until that is durable.
+func writeGroup(log *wal.Log, group codec.GroupID, w *codec.LogWrite) (err error) {
 	c := &logCopy{progress: make(chan flushReport, 1)}
 	if c.group, _, err = log.Group(group, c.report); err != nil {
 		return err
 	}
-	if err := c.submit(first); err != nil {
+	defer func() { err = errors.Join(err, c.group.Close()) }()
+	if err := c.submit(w); err != nil {
 		return err
 	}
 	return c.flush()

@@ -9,5 +9,5 @@
 //
 // stopped.go opens and interprets the data, and overlay.go is the file system for that. make.go makes a node, and copy.go fills one with
 // the data of a stopped node. import.go fills one with exports, and begin.go with states from readers. unfinished.go
-// deletes what an interrupted attempt has left.
+// deletes what an interrupted attempt has left. renumber.go turns a host's only import into that of a lone node.
 package offline

@@ -108,7 +108,7 @@ func (t *Target) writeImports(log *wal.Log, planned []plannedImport) error {
 		err := t.writeImportedState(p)
 		if err == nil {
 			// The node makes its log begin at the snapshot when it is opened.
-			err = beginLog(log, p.group, &codec.LogWrite{HasVote: true, Vote: p.vote})
+			err = writeGroup(log, p.group, &codec.LogWrite{HasVote: true, Vote: p.vote})
 		}
 		if err != nil {
 			return inGroup(p.group, len(planned), err)
@@ -157,7 +157,8 @@ func (t *Target) mayAdd(fsys vfs.FS, occupied error) error {
 // its import. The error wraps [fs.ErrExist] unless all groups are as an import has left them.
 func (t *Target) importedGroups(log *wal.Log) (map[codec.GroupID]codec.LogID, error) {
 	used := fmt.Errorf("%s belongs to a node that has run, want an empty directory, or one with imports only: %w", t.Log.Dir, fs.ErrExist)
-	if len(log.Groups()) == 0 || len(log.GroupsRemoved()) > 0 {
+	// A node records its epoch among the peers when it starts.
+	if len(log.Groups()) == 0 || len(log.GroupsRemoved()) > 0 || len(log.Peers()) > 0 {
 		return nil, used
 	}
 	first := map[codec.GroupID]codec.LogID{}

@@ -42,13 +42,16 @@ func exportOf(t *testing.T, group codec.GroupID, state string) Export {
 	return Export{Dir: dir}
 }
 
-func importOn(disk vfs.FS, snapshotDir string, exports ...Export) error {
-	target := &Target{
+func targetOn(disk vfs.FS, snapshotDir string) *Target {
+	return &Target{
 		Log:       wal.Config{Dir: "/new", ClusterID: "new", Node: 1, Backend: wal.BackendTidwall},
 		Snapshots: snapshot.Config{FS: disk, Dir: snapshotDir, Cluster: "new"},
 		Apart:     snapshotDir != "/new/snapshot",
 	}
-	_, err := target.Import(disk, exports, alone)
+}
+
+func importOn(disk vfs.FS, snapshotDir string, exports ...Export) error {
+	_, err := targetOn(disk, snapshotDir).Import(disk, exports, alone)
 	return err
 }
 

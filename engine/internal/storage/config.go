@@ -42,6 +42,8 @@ type Config struct {
 	// AwaitLeaders returns nil once all groups have shown that they have a quorum without this
 	// node. It is nil if the node must not repair itself.
 	AwaitLeaders func([]codec.GroupID) error
+	// Renumber, unless nil, makes a group the OnlyGroup if it is an import that has never run.
+	Renumber func(*wal.Log, codec.GroupID) error
 	// MayRepeat reports whether an attempt of [Start] may be repeated after this error. If it is
 	// nil, every attempt may.
 	MayRepeat func(error) bool

@@ -104,8 +104,13 @@ func (c *Config) openLog() (pipeline.Log, error) {
 // snapshots, if it takes any.
 func (s *Storage) prepareForOne() error {
 	c := &s.cfg
-	others := slices.DeleteFunc(host.Held(s.log), func(id codec.GroupID) bool { return id == c.OnlyGroup })
-	if len(others) > 0 {
+	if others := s.otherGroups(); len(others) == 1 && c.hasLogFiles() && c.Renumber != nil {
+		// An import can't know whether a host or a lone node will open it.
+		if err := c.Renumber(s.log.(FileLog).Log, others[0]); err != nil {
+			return fmt.Errorf("making the import of group %d in %s the only group: %w", others[0], c.WAL.Dir, err)
+		}
+	}
+	if others := s.otherGroups(); len(others) > 0 {
 		want := fmt.Sprintf("a directory with one group, or OpenHost: this one has groups %v too", others)
 		return fault.Config("Dir", c.WAL.Dir, want)
 	}
@@ -119,6 +124,11 @@ func (s *Storage) prepareForOne() error {
 		list.Wait()
 	}
 	return nil
+}
+
+// otherGroups returns the groups in a lone node's log that are not its own.
+func (s *Storage) otherGroups() []codec.GroupID {
+	return slices.DeleteFunc(host.Held(s.log), func(id codec.GroupID) bool { return id == s.cfg.OnlyGroup })
 }
 
 // prepareForMany prepares the directories of a host, which holds them even while no group is open.
