@@ -14,20 +14,50 @@ import (
 // it, the entry promises nothing: the node discards it if a leader began differently, and takes that leader's state.
 
 func (l *raftLog) onlyImported() bool {
-	return origin.IsFirst(l.base) && l.last == l.base
+	return l.last == l.base && !l.base.IsZero() && origin.IsLeaderless(l.base)
 }
 
-// beganDifferently reports whether the leader's cluster began with another state than this log, and marks the log as
-// obsolete if so. The leader's message then names another first entry, or is about to send it.
+// beganDifferently reports whether the leader's cluster began with another state than this log, and
+// marks the log as obsolete if so.
 func (c *Core) beganDifferently(in *Input) bool {
-	if !c.log.onlyImported() {
-		return c.logObsolete
-	}
-	at := in.Message.Log
-	if (at.Index == 1 && at != c.log.base) || (at.Index == 0 && in.Message.Kind == codec.MessageAppend) {
-		c.logObsolete = true
+	at, kind := in.Message.Log, in.Message.Kind
+	switch {
+	case !c.log.onlyImported():
+	case origin.IsFirst(c.log.base):
+		// The leader names another first entry, or is about to send it.
+		if kind == codec.MessageAppend && at.Index <= 1 && at != c.log.base {
+			c.logObsolete = true
+		}
+	case kind == codec.MessageSnapshot:
+		c.logObsolete = !origin.Same(in.Base, c.log.baseAt(c.log.base))
+	default:
+		c.logObsolete = in.OtherOrigin
 	}
 	return c.logObsolete
+}
+
+// replacementIndex returns the index that a snapshot must reach to replace this obsolete log.
+func (c *Core) replacementIndex() codec.Index {
+	if c.unwrittenBase == nil {
+		return c.log.base.Index + 1 // a stored log can only begin anew after its base
+	}
+	return min(c.log.base.Index, origin.ImportIndexMin)
+}
+
+// replacesObsolete reports whether a snapshot can replace this obsolete log.
+func (c *Core) replacesObsolete(in *Input) bool {
+	id, own := in.Base.ID, c.log.base
+	switch {
+	case id.Index > own.Index:
+		return true
+	case id.Index < c.replacementIndex():
+		return false
+	case in.MetadataOnly:
+		// The state machine would seem to have the state up to there already.
+		return false
+	}
+	// A node starts from the snapshot with the greatest log ID, so a crash would bring this import back.
+	return !origin.IsImport(own) || id.Compare(own) >= 0
 }
 
 // purge makes the last entry of a frame the base. The entry is durable.

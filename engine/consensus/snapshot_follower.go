@@ -41,6 +41,9 @@ func (c *Core) install(in *Input) {
 	if c.contradicted(in, in.Base.ID) {
 		return
 	}
+	if c.beganDifferently(in) && !c.replacesObsolete(in) {
+		return // an acknowledgement would name an entry of the obsolete log
+	}
 	c.take(in)
 	reply.Vote = c.vote
 	c.acknowledge(in.Peer, reply, c.verified)
@@ -102,10 +105,12 @@ func (c *Core) restores(in *Input) bool {
 // take installs the new part of a snapshot that contradicts nothing.
 func (c *Core) take(in *Input) {
 	switch id := in.Base.ID; {
-	case c.logObsolete && id.Index <= c.log.base.Index && c.unwrittenBase == nil:
-		return // a log can't begin anew at its own base
+	case c.logObsolete && !c.replacesObsolete(in):
+		return
 	case c.logObsolete:
-		c.before.commit, c.before.snapshot = 0, 0 // entries committed in an obsolete log no longer count
+		// Entries committed in an obsolete log no longer count.
+		c.before.commit, c.before.snapshot = 0, 0
+		c.before.base = 0
 		c.jumpTo(cloneBase(in.Base))
 	case id.Index <= c.commit && !c.restores(in):
 		return

@@ -250,14 +250,28 @@ func (k *checker) onUnconfirmedBeginning(n *node) bool {
 	return len(k.imports) > 0 && len(g.entries) > 1 && !k.provisional(g) && (len(k.committed) == 0 || g.entries[0].id != k.committed[0].id)
 }
 
-// keepsImport reports whether a node has only an import that a leader with another first entry may be unable to replace,
-// because its log does not begin at a higher index.
+// keepsImport reports whether a node has only an import that a leader with another first entry may
+// be unable to replace. If the log on disk begins there, that takes a higher index. Otherwise it
+// takes an import that is at least as late, or any committed entry.
 func (k *checker) keepsImport(n *node, first codec.LogID) bool {
 	own := &n.ghost.mem
-	if !k.provisional(own) || own.entries[0].id == first {
+	if !k.provisional(own) || own.entries[0].id == first || len(own.entries) == 1 {
 		return false
 	}
-	return len(own.entries) > 1 && len(own.entries) >= len(k.imports[first].entries)
+	theirs := len(k.imports[first].entries)
+	if n.ghost.unwritten {
+		return len(k.committed) == 0 && len(own.entries) > theirs
+	}
+	return len(own.entries) >= theirs
+}
+
+// lastingIndex returns the index that all of a node's later snapshots reach, once it has this one.
+// An import may give way to a lower index.
+func lastingIndex(snapshot codec.LogID) codec.Index {
+	if origin.IsImport(snapshot) {
+		return 1
+	}
+	return snapshot.Index
 }
 
 // noteBeginning records the first entry of a node's log.

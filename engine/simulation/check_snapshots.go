@@ -21,10 +21,13 @@ func (k *checker) standsFor(n *node, jump *codec.LogBase) []ghostEntry {
 	case h == nil:
 		k.s.violate("node %d replaces its log by a snapshot up to %v, which is not committed", n.id, jump.ID)
 		return nil
-	case i <= k.seen[n.id].commit && (!k.provisional(&n.ghost.mem) || len(n.ghost.mem.entries) > 1):
+	case i <= k.seen[n.id].commit && !k.provisional(&n.ghost.mem):
 		k.s.violate("node %d replaces its log by a snapshot up to %v, having committed %d", n.id, jump.ID, k.seen[n.id].commit)
 	case n.ghost.mem.holds(jump.ID):
 		k.s.violate("node %d replaces its log by a snapshot up to %v, which the log holds", n.id, jump.ID)
+	}
+	if k.provisional(&n.ghost.mem) {
+		k.seen[n.id].commit, k.seen[n.id].fed = 0, 0 // an import counts for nothing once it is replaced
 	}
 	k.names(n, jump, h)
 	k.s.jumps++

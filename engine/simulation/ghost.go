@@ -137,9 +137,9 @@ type ghost struct {
 	unwritten bool // disk begins with an imported state that only the snapshot records; the log records it with its first entry
 }
 
-func (g *ghost) imports(e ghostEntry) {
+func (g *ghost) imports(entries []ghostEntry) {
 	for _, l := range [...]*ghostLog{&g.mem, &g.disk} {
-		l.apply(&ghostRecord{jump: []ghostEntry{e}, cut: -1})
+		l.apply(&ghostRecord{jump: entries, cut: -1})
 	}
 	g.unwritten = true
 }

@@ -201,7 +201,7 @@ func (k *snapshotFiles) Install(base *codec.LogBase) {
 	if n.member.Status().Commit >= base.ID.Index && !n.member.Status().WantsSnapshot {
 		n.s.skips++
 	}
-	beginsAnew := base.ID.Index == 1 && n.fed == 1 && len(n.s.check.imports) > 0 // after another first entry than its import
+beginsAnew := n.s.check.isImport(n.member.Status().LastLog) // the status is from before this step
 	if base.ID.Index <= n.fed && !beginsAnew && !n.fromEarlierCluster {
 		n.s.violate("node %d installs a snapshot up to %v, having applied %d", n.id, base.ID, n.fed)
 		return
@@ -257,7 +257,7 @@ func (n *node) checkPicked(from *snapshots.StartPoint, base codec.LogBase) {
 		n.s.violate("node %d finds a snapshot up to %v, one up to %d was durable", n.id, have, n.snaps.durable)
 	}
 	n.snapshotDamaged = n.snapshotDamaged && (from.Base.ID.Index < base.ID.Index || n.isAheadOfLog(from))
-	n.snaps.durable = have.Index
+	n.snaps.durable = lastingIndex(have)
 	if !from.Base.ID.IsZero() {
 		n.s.check.starts(n, from.Base.ID)
 	}

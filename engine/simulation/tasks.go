@@ -141,7 +141,7 @@ func (k *snapshotFiles) noteDurable() {
 	}
 	info, ok := k.Store().Newest()
 	if ok && k.isOfOwnCluster(info.Base.ID) {
-		k.durable = max(k.durable, info.Base.ID.Index)
+		k.durable = max(k.durable, lastingIndex(info.Base.ID))
 	}
 }
 

@@ -151,7 +151,7 @@ func (s *starting) openSnapshots() (err error) {
 
 func (s *starting) pickSnapshot() error {
 	log := &s.found.Log
-	from, err := s.Snapshots.Pick(s.cfg.Machine, log.Base, log.CleanClose)
+	from, err := s.Snapshots.Pick(s.cfg.Machine, log)
 	if err == nil {
 		err = s.checkUnusedSnapshots()
 	}

@@ -35,9 +35,9 @@
 //     outside. If such a node has this log with later entries, or remembers a later epoch of this disk, then the disk is an old copy
 //     from when the voter was alone. The voter stops.
 //  3. One fingerprint (fingerprint.go). Clusters that began with different memberships or imported states ignore each other, even if
-//     their names are the same. If both began with the same membership and one node holds only the first entry, that node takes the
-//     other's state. One that holds only an import takes it only from a log that begins at a higher index. Different imports may
-//     have equal log IDs, so entries follow an import only if their leader has reported the same fingerprint.
+//     their names are the same. If both began with the same membership, a node that holds only the first entry or an import takes
+//     the leader's state; origins.go has the table. Different imports may have equal log IDs, so entries follow an import only if
+//     their leader has reported the same fingerprint.
 //  4. A leader sends a member no entries or heartbeats until that member has reported its fingerprint (fingerprint.go).
 //  5. Equal log IDs mean equal logs (digest.go). Two nodes that hold the same entry with different digests have diverged. They
 //     ignore each other until one of the logs is replaced. A node answers each packet that it ignores for this reason with its

@@ -18,6 +18,8 @@ import (
 type clusterState struct {
 	// fingerprint is the one that the peer last reported, 0 if unknown.
 	fingerprint uint64
+	// lastLog is the last entry that it has reported with that fingerprint, zero for none.
+	lastLog codec.LogID
 	// candidacy is the leadership for which the peer last asked for a vote, and candidateFingerprint the fingerprint in that request.
 	candidacy            codec.LeaderID
 	candidateFingerprint uint64
@@ -32,12 +34,21 @@ type clusterState struct {
 
 // noteVote records a vote request or reply of the peer.
 func (c *clusterState) noteVote(m *codec.Message, now consensus.Instant) {
+	c.lastLog = c.lastLogAfter(m)
 	c.fingerprint = control.VoteInfoOf(m).Fingerprint
 	if m.Kind == codec.MessageVoteReply {
 		c.answeredAt = now + 1
 	} else {
 		c.candidacy, c.candidateFingerprint = m.Vote.Leader, c.fingerprint
 	}
+}
+
+// lastLogAfter returns the peer's last entry as of a vote request or reply. A follower's probe names none.
+func (c *clusterState) lastLogAfter(m *codec.Message) codec.LogID {
+	if m.Log.IsZero() && control.VoteInfoOf(m).Fingerprint == c.fingerprint {
+		return c.lastLog
+	}
+	return m.Log
 }
 
 // SharedEntries is how many entries all clusters have in common that began with the same membership: that and the blank entry of
@@ -80,57 +91,6 @@ func (t *Table) adoptFingerprint() {
 		t.fingerprint = leader.candidateFingerprint
 		t.saveFingerprint()
 	}
-}
-
-// sameCluster reports whether a vote request or its reply may come from this cluster.
-func (t *Table) sameCluster(from codec.NodeID, m *codec.Message) bool {
-	theirs, status := control.VoteInfoOf(m).Fingerprint, t.member.Status()
-	if t.fingerprint == 0 || theirs == 0 || theirs == t.fingerprint {
-		return true
-	}
-	if origin.IsImport(m.Log) || origin.IsImport(status.LastLog) {
-		return origin.SameMembers(t.fingerprint, theirs) && t.replacesBeginning(from, m)
-	}
-	// One of the two nodes may only have been prepared for the cluster, with another state. The first leader's state wins.
-	onlyPrepared := origin.IsFirst(m.Log) || origin.IsFirst(status.LastLog)
-	if onlyPrepared && origin.SameMembers(t.fingerprint, theirs) {
-		return true
-	}
-	// A voter in a membership that outlived the first one belongs to this cluster, whatever its log starts with. Version 0.1
-	// accepted such nodes. An import purges nothing, although the log begins after it.
-	now := t.core.Membership()
-	return now != nil && status.Purged.Index >= 1 && !origin.IsImport(status.Purged) && now.IsVoter(from)
-}
-
-// replacesBeginning reports whether the candidate in an exchange of votes could give the voter its own state. The two began
-// differently, and at least one holds only an import.
-//
-// A node has applied its import, and never goes back to a lower index. Only a snapshot beyond that index can replace it. If
-// it followed any other leader, it would answer reads from the wrong state.
-func (t *Table) replacesBeginning(from codec.NodeID, m *codec.Message) bool {
-	status := t.member.Status()
-	if m.Kind == codec.MessageVote && origin.IsImport(m.Log) && m.Log.Index < status.Purged.Index {
-		// The core refuses this candidate for its shorter log. If it were rejected here instead, this
-		// node could not give it its own state afterwards.
-		return true
-	}
-	voter, candidateBase := m.Log, status.Purged
-	// A leader's refusal counts like its request. It may have sent its last one, and this node would
-	// then ignore it for good because of its own campaign.
-	byLeader := m.Status == codec.StatusRefused && m.Vote.Committed && m.Vote.Leader.Node == from && origin.IsImport(status.LastLog)
-	if m.Kind == codec.MessageVote || byLeader {
-		// The request doesn't say where the candidate's log begins. Its end is an upper bound, and
-		// the candidate makes the exact check when it gets the reply.
-		voter, candidateBase = status.LastLog, m.Log
-	}
-	return origin.IsFirst(voter) || (origin.IsImport(voter) && candidateBase.Index > voter.Index)
-}
-
-// mayContinueOtherImport reports whether an append follows the log ID of this node's import, but its sender has not reported
-// this node's fingerprint. Different exports may have equal log IDs. The leader's own check is not enough: this node may
-// have been empty then, and have received its import from an earlier leader since.
-func (t *Table) mayContinueOtherImport(p *peer, m *codec.Message) bool {
-	return m.Kind == codec.MessageAppend && origin.IsImport(m.Log) && p.cluster.fingerprint != t.fingerprint && t.core.Holds(m.Log)
 }
 
 // AddVoteInfo completes a vote request or reply of this node, and leaves other messages as they are.

@@ -89,23 +89,37 @@ func TestDigestOfAnotherImportIsNotAdopted(t *testing.T) {
 	}
 }
 
-// TestCampaignWithAnOlderImportRejectsNobody who could replace that import, on either side.
-func TestCampaignWithAnOlderImportRejectsNobody(t *testing.T) {
+// TestVotesBetweenImports: a node with only an import refuses just those peers that could not replace it.
+func TestVotesBetweenImports(t *testing.T) {
 	t.Parallel()
-	leads := codec.Vote{Leader: codec.LeaderID{Term: 2, Node: 2}, Committed: true}
-	entry := codec.LogID{Leader: leads.Leader, Index: 20}
+	leader := codec.LeaderID{Term: 2, Node: 2}
 	for name, c := range map[string]struct {
-		from codec.NodeID
-		m    codec.Message
-		want bool
+		kind     codec.MessageKind
+		last     codec.LogID
+		ifStored bool
 	}{
-		"the leader refuses":       {2, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Vote: leads, Log: entry}, true},
-		"a follower refuses":       {3, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Vote: leads, Log: entry}, false},
-		"an older import asks":     {3, codec.Message{Kind: codec.MessageVote, Log: origin.Import(8)}, true},
-		"one of the same age asks": {3, codec.Message{Kind: codec.MessageVote, Log: origin.Import(9)}, false},
+		"an older import asks":        {codec.MessageVote, origin.Import(8), true},
+		"one of the same age asks":    {codec.MessageVote, origin.Import(9), false},
+		"one of the same age answers": {codec.MessageVoteReply, origin.Import(9), true},
+		"a newer one asks":            {codec.MessageVote, origin.Import(10), true},
+		"a short log asks":            {codec.MessageVote, codec.LogID{Leader: leader, Index: 9}, false},
+		"a long log answers":          {codec.MessageVoteReply, codec.LogID{Leader: leader, Index: 10}, true},
 	} {
-		if got := importedTable(t, 9).replacesBeginning(c.from, &c.m); got != c.want {
-			t.Errorf("%s: accepted %v", name, got)
+		table := importedTable(t, 9)
+		accepts := func(fingerprint uint64) bool {
+			m := codec.Message{Kind: c.kind, Log: c.last}
+			control.VoteInfo{Fingerprint: fingerprint}.AddTo(&m)
+			return table.sameCluster(table.add(2), &m)
+		}
+		if !accepts(table.fingerprint ^ 1) {
+			t.Errorf("%s: refused", name)
+		}
+		if accepts(^table.fingerprint) {
+			t.Errorf("%s: accepted with another first membership", name)
+		}
+		table.baseStored = true
+		if got := accepts(table.fingerprint ^ 1); got != c.ifStored {
+			t.Errorf("%s: accepted %v by a log that begins at its import", name, got)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func (g *Group) draftFor(s *sending) *draft {
 	if run == nil || run.draft == nil || !g.member.Understands(s.to.To, draftLevel) {
 		return nil
 	}
-	if info := &run.draft.info; info.Base.ID.Index < s.to.AtLeast || superseded(info, g.member.Status().Purged) {
+	if info := &run.draft.info; info.Base.ID.Index < s.to.AtLeast || g.isOtherImport(info) {
 		return nil
 	}
 	return run.draft

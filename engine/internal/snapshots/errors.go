@@ -18,6 +18,9 @@ var errReconnected = errors.New("the connection to the peer broke; sending conti
 // errOtherCluster is why a received snapshot is not kept.
 var errOtherCluster = errors.New("its membership has other data directories for the same node IDs, so it belongs to another cluster")
 
+// errOtherImport is why an import is not kept.
+var errOtherImport = errors.New("it is an import, and the cluster began with another state")
+
 // ErrKept is wrapped by [Config.Remove] if the system refuses to delete a file. Call it again before
 // the group is used.
 var ErrKept = errors.New("a file could not be deleted")

@@ -137,3 +137,46 @@ func needsImport(held, exported codec.LogID, base *codec.LogBase) (bool, error) 
 		Cause: fmt.Errorf("it has applied entries up to %v of another cluster, but this one begins with an import at index %d: "+
 			"open the node with an empty state machine", held, base.ID.Index)}
 }
+
+// Superseded reports whether a snapshot is an import with which a stored log did not begin, and
+// which must not replace it.
+func Superseded(info *snapshot.Info, log *codec.LogState) bool {
+	id := info.Base.ID
+	switch {
+	case id.Index == log.Base.ID.Index:
+		return !origin.Same(&info.Base, &log.Base)
+	case !origin.IsImport(id):
+		return false
+	}
+	for f := range log.All() {
+		if !origin.IsLeaderless(f.LastID()) {
+			return true
+		}
+	}
+	return !origin.IsLeaderless(log.Base.ID)
+}
+
+// isOtherImport reports whether a snapshot reaches the running member's log, but is an import with
+// which that did not begin.
+func (g *Group) isOtherImport(info *snapshot.Info) bool {
+	id := info.Base.ID
+	if !origin.IsLeaderless(id) || id.Index < g.member.Status().Purged.Index {
+		return false
+	}
+	own, committed := g.member.Core().BaseAt(id.Index)
+	return !committed || !origin.Same(&info.Base, own)
+}
+
+// setOtherImportsAside renames the files of such imports, which older versions could take for the
+// cluster's state. It waits for a leader's entry on disk, after which the node takes no other import.
+func (g *Group) setOtherImportsAside() {
+	if !g.mayHaveOtherImport || g.installing || origin.IsLeaderless(g.member.Status().Flushed) {
+		return
+	}
+	g.mayHaveOtherImport = false
+	for _, info := range g.store.List() {
+		if origin.IsImport(info.Base.ID) && g.isOtherImport(&info) {
+			g.putAside(info, errOtherImport)
+		}
+	}
+}

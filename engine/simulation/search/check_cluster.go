@@ -41,6 +41,9 @@ func (r *run) checkFact(i int, f *fact) {
 		if f.id.Index < needed {
 			r.violate("node %d confirms a read at index %d, but %d was committed before it began", idOf(i), f.id.Index, needed)
 		}
+		if own := r.node(i); r.logs.isImport(own.log) && f.id.Index <= own.commit {
+			r.violate("node %d answers a read at index %d from its import", idOf(i), f.id.Index)
+		}
 		r.readNeeds[i] = 0
 	default:
 		r.notePromise(i, f)
@@ -117,7 +120,7 @@ func (r *run) wasCommitted(entries logID) bool {
 // checkLog checks a node whose log or commit index has changed.
 func (r *run) checkLog(i int, before *nodeState) {
 	now := r.node(i)
-	if applied := r.logs.upTo(now.log, now.commit); !r.wasCommitted(applied) {
+	if applied := r.logs.upTo(now.log, now.commit); !r.wasCommitted(applied) && !r.logs.isImport(applied) {
 		r.violate("node %d takes %v for committed, but no leader has committed that entry", idOf(i), r.logs.last(applied))
 	}
 	if now.log == before.log {

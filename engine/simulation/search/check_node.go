@@ -37,7 +37,7 @@ func (n *node) checkStep(in *consensus.Input, out *consensus.Output, before *con
 	newest := logs.membership(n.storage.written.log)
 	isPreVote := in.Message.Kind == codec.MessageVote && in.Message.PreVote
 	switch {
-	case now.Commit < before.Commit:
+	case now.Commit < before.Commit && !(logs.isImport(logBefore) && out.Install != nil):
 		n.violate("lowers its commit index from %d to %d", before.Commit, now.Commit)
 	case now.LastLog != logs.last(n.storage.written.log):
 		n.violate("takes %v for its last entry, but has written %v", now.LastLog, logs.last(n.storage.written.log))

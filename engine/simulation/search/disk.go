@@ -105,6 +105,11 @@ func (s *storage) decodeBase(text string) codec.LogBase {
 // open loads a disk, and returns the state from which a member starts.
 func (s *storage) open(d *disk) codec.LogState {
 	s.durable, s.written = d.logFile, d.logFile
+	if d.base == "" && d.purged > 0 {
+		// Only the snapshot has the import, and another one may have replaced it.
+		s.durable.log, s.durable.purged = d.snapshot.state, s.logs.length(d.snapshot.state)
+		s.written = s.durable
+	}
 	s.snapshot, s.records = d.snapshot, decodeRecords(d.records)
 	state := codec.LogState{
 		Vote: d.vote, Commit: d.commit, CleanClose: !d.crashed, Base: s.decodeBase(d.base),
@@ -174,6 +179,9 @@ func (s *storage) Submit(w *codec.LogWrite) {
 // jump replaces the log by a snapshot that has just arrived, or that the node has started with.
 func (s *storage) jump(base *codec.LogBase) {
 	f := &s.written
+	if f.base != "" && base.ID.Index <= f.purged {
+		s.fail(fmt.Errorf("its log jumps to %v, but begins after index %d", base.ID, f.purged))
+	}
 	f.log, f.base, f.purged = s.arriving, encodeBase(base), base.ID.Index
 	if s.arriving == 0 {
 		f.log = s.snapshot.state

@@ -51,6 +51,7 @@
 //     entries that earlier leaders have committed. It steps down if no quorum answers.
 //   - Entries that a leader commits are on the disks of a write quorum, and are never replaced.
 //     Other nodes commit only what some leader has. Equal log IDs mean equal logs.
+//   - A node with only an import may replace it, but never continues it with another's entries.
 //   - Messages claim only votes and entries that are durable. Only entries in a snapshot are purged.
 //   - Memberships follow the rules of engine/consensus/change.go, and a witness never campaigns.
 //   - A read sees every entry that was committed before it began.
@@ -64,6 +65,7 @@
 // # Order of reading
 //
 //	scenarios.go, scenario.go      what is searched
+//	imports.go                     clusters that begin with different imports
 //	steps.go, bounds.go            the steps, and which of them a state offers
 //	world.go, network.go           a state of the cluster, and the packets in it
 //	search.go, replay.go, trace.go the search; confirming and describing a fault

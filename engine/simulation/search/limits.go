@@ -5,7 +5,7 @@ import (
 	"github.com/millrace/millrace/engine/simulation/internal/quorums"
 )
 
-// limit is a reason, named in docs/data.md, why a cluster with restored disks needs an operator.
+// limit is a reason, named in docs/data.md, why a cluster with restored disks or imports needs an operator.
 type limit uint8
 
 const (
@@ -15,6 +15,7 @@ const (
 	limitFloorDiverged
 	limitDiverged
 	limitDenied
+	limitImports
 	limitEnd
 )
 
@@ -24,10 +25,14 @@ var limitNames = [limitEnd]string{
 	limitFloorDiverged: "a node waits for an entry of a log with other entries under the same log IDs",
 	limitDiverged:      "no quorum has logs that agree",
 	limitDenied:        "the leader waits for AllowReversion",
+	limitImports:       "the quorum needs a node that keeps another import",
 }
 
 // limit returns why a cluster that has failed to heal could not.
 func (r *run) limit() limit {
+	if r.cluster.beginnings != nil && r.needsOtherBeginning() {
+		return limitImports
+	}
 	if !r.anyRestored() {
 		return noLimit
 	}
@@ -106,6 +111,9 @@ func (r *run) canFollow(i, leader int) bool {
 // mayStayApart reports whether a leader may refuse node i. That includes a node with an entry of an
 // abandoned history, even if it does not know that the entry was committed there.
 func (r *run) mayStayApart(i, leader int) bool {
+	if r.cluster.beginnings != nil {
+		return r.keepsBeginning(i, leader)
+	}
 	ours := r.node(i).log
 	differsAt := r.logs.shared(ours, r.node(leader).log) + 1
 	isAbandoned := differsAt <= r.logs.length(ours) && r.wasCommitted(r.logs.upTo(ours, differsAt))

@@ -3,6 +3,7 @@ package search
 import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/internal/origin"
 )
 
 // logID is the number of a sequence of entries that begins at index 1. It includes the entries that
@@ -83,10 +84,11 @@ func (l *logs) extends(log, start logID) bool {
 }
 
 // reusedID returns a log ID that stands for different histories in two logs, zero for none.
+// Only imports may have one.
 func (l *logs) reusedID(a, b logID) codec.LogID {
 	ours, theirs := l.items[a], l.items[b]
 	for i := int(l.shared(a, b)); i < min(len(ours), len(theirs)); i++ {
-		if ours[i].id == theirs[i].id {
+		if ours[i].id == theirs[i].id && !origin.IsImport(ours[i].id) {
 			return ours[i].id
 		}
 	}

@@ -39,6 +39,9 @@ var foundIn = []bugList{
 	{"lease-transfer", "lease_kept_on_transfer"},
 	{"lease-late-answer", "lease_from_receipt"},
 	{"lease-late-transfer", "transfer_late"},
+	{"import", "import_follows_any_leader unused_import_stays"},
+	{"import-ages", "import_awaited_for_ever"},
+	{"import-late", "import_saved_as_committed"},
 	{"restore-pair", "lives_not_compared"},
 	{"restore-restart", `
 		committed_floor_forgotten committed_not_told elected_without_committed
@@ -66,9 +69,8 @@ var outOfReach = []bugList{
 	{"The bug costs only time, memory or disk space, which it does not measure.", `
 		disk_not_checked idle_to_commit idle_to_own_flush kept_for_slow_peer
 		transfer_before_backlog transfer_incomplete transfer_stops_proposals window_ignored`},
-	{"It has no imports, other clusters, emptied disks, or groups that leave a host.", `
-		groups_returned_as_rolled_back import_by_members import_follows_any_leader removed_by_strangers
-		stranger_heard_early unused_import_stays`},
+	{"It has no other clusters, emptied disks, or groups that leave a host.", `
+		groups_returned_as_rolled_back removed_by_strangers stranger_heard_early`},
 	{"Its nodes have the same settings, and never learn that a peer's process has ended.", `
 		lease_ends_with_connection lease_terms_ignored`},
 	{"Its frames have one entry each, and its disks complete records and entries in order.", `

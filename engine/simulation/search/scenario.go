@@ -41,6 +41,8 @@ type cluster struct {
 	// changes are the memberships that a leader may be asked for. A node that only they name starts
 	// with an empty disk.
 	changes []members
+	// beginnings has one for each node, or none. With them, the search starts before any election.
+	beginnings []beginning
 	// witness is 0 for none.
 	witness codec.NodeID
 
@@ -116,6 +118,9 @@ func (s *Scenario) Cluster() string {
 	if c.witness != 0 {
 		text += fmt.Sprint(", witness ", c.witness)
 	}
+	if c.beginnings != nil {
+		text += fmt.Sprint(", imports ", c.beginnings)
+	}
 	if c.oneLeaderPerTerm {
 		text += ", one leader per term"
 	}
@@ -147,10 +152,18 @@ func (s *Scenario) startSteps() []step {
 // begin returns a run in the scenario's first state. t may be nil.
 func (s *Scenario) begin(m *memo, t *trace) run {
 	r := run{memo: m, left: s.bounds}
-	r.form()
+	if s.cluster.beginnings == nil {
+		r.form()
+	} else {
+		r.prepare()
+	}
 	if r.trace = t; t != nil {
 		t.noteChanges(&r)
-		t.line("The cluster has formed, with " + s.Cluster() + ":")
+		state := "has formed"
+		if s.cluster.beginnings != nil {
+			state = "is prepared"
+		}
+		t.line("The cluster " + state + ", with " + s.Cluster() + ":")
 	}
 	for _, next := range s.startSteps() {
 		if r.fault == "" {

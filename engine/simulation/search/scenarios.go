@@ -29,6 +29,24 @@ var (
 	replacing = cluster{first: withLearner.first, changes: []members{{voters: "124"}, {voters: "134"}}}
 )
 
+// The clusters that begin with imports. That of state C lies beyond all entries that a search writes.
+var (
+	importA = beginning{state: 'A', index: 3}
+	importB = beginning{state: 'B', index: 3}
+	importC = beginning{state: 'C', index: 12}
+
+	sameIndex    = importing(importA, importB, importB)
+	twoAges      = importing(importA, importA, importC)
+	besideEmpty  = importing(importA, importB, beginning{})
+	besideFirst  = importing(beginning{initialized: true}, beginning{}, importC)
+	besideOld    = importing(beginning{state: 'A', index: 1}, beginning{state: 'A', index: 1}, importA)
+	besideStored = importing(importA, importA, beginning{state: 'B', index: 4, stored: true})
+)
+
+func importing(beginnings ...beginning) cluster {
+	return cluster{first: three.first, beginnings: beginnings}
+}
+
 // The starts.
 const (
 	// copied and backedUp give each node a copy of its disk: one of a running node, or of a closed one.
@@ -105,6 +123,10 @@ var ofSeconds = []Scenario{
 	{Name: "lease-late-answer", cluster: withLeases, start: "beat2 split21.1 timeout", bounds: bounds{elections: 1, reads: 1, splits: 1}},
 	{Name: "lease-late-transfer", cluster: withLeases, start: "transfer21 timeout lane21.2 split12.1", bounds: bounds{reads: 1, splits: 1}},
 
+	// Different imports.
+	{Name: "import", cluster: sameIndex, start: "settle", heals: true, bounds: bounds{elections: 1}},
+	{Name: "import-behind", cluster: twoAges, start: "elect1 talk12", heals: true, bounds: bounds{writes: 1}},
+
 	// Restored disks.
 	{Name: "restore-pair", cluster: two, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
 	{Name: "restore-pair-stall", cluster: two, start: "backup1 settle backup2 settle beat2 settle stall1 write2 talk12 restore2", heals: true, bounds: bounds{crashes: 1}},
@@ -128,6 +150,15 @@ var ofSeconds = []Scenario{
 }
 
 var ofMinutes = []Scenario{
+	{Name: "import-ages", cluster: twoAges, heals: true, bounds: bounds{elections: 1}},
+	{Name: "import-first", cluster: besideFirst, heals: true, bounds: bounds{elections: 1}},
+	{Name: "import-old", cluster: besideOld, heals: true, bounds: bounds{elections: 1}},
+	{Name: "import-stored", cluster: besideStored, heals: true, bounds: bounds{elections: 1}},
+	{Name: "import-late", cluster: twoAges, start: "elect1 talk12", bounds: bounds{writes: 1, crashes: 1}},
+	{Name: "import-elect", cluster: sameIndex, start: "settle elect1", heals: true, bounds: bounds{elections: 1}},
+	{Name: "import-crash", cluster: sameIndex, start: "settle elect1 talk12", heals: true, bounds: bounds{crashes: 1}},
+	{Name: "import-late-crash", cluster: twoAges, start: "elect1 talk12", heals: true, bounds: bounds{stalls: 1, crashes: 1}},
+	{Name: "import-read", cluster: twoAges, start: "elect1 talk12", bounds: bounds{writes: 1, reads: 1}},
 	{Name: "crash", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 1, crashes: 1}},
 	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 1, packets: 1}},
 	{Name: "elect-twice", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 2}},
@@ -167,6 +198,10 @@ var ofAnHour = []Scenario{
 	{Name: "large-shrink", cluster: shrinking, heals: true, bounds: bounds{changes: 2, elections: 2}},
 	{Name: "large-grow", cluster: growingByWitness, heals: true, bounds: bounds{writes: 1, changes: 2, elections: 1, purges: 1, crashes: 1}},
 	{Name: "large-replace", cluster: replacing, heals: true, bounds: bounds{changes: 1, elections: 1, splits: 1}},
+	{Name: "large-import-crash", cluster: sameIndex, start: "settle elect1", heals: true, bounds: bounds{stalls: 1, crashes: 1}},
+	{Name: "large-import-empty", cluster: besideEmpty, start: "settle", heals: true, bounds: bounds{elections: 2}},
+	{Name: "large-import-ages", cluster: twoAges, start: "elect1", heals: true, bounds: bounds{elections: 1}},
+	{Name: "large-import-old", cluster: besideOld, start: "elect1", heals: true, bounds: bounds{elections: 1}},
 	{Name: "large-read", cluster: three, bounds: bounds{writes: 1, elections: 1, reads: 2, splits: 1}},
 	{Name: "large-lease", cluster: withLeases, bounds: bounds{elections: 1, reads: 1, ticks: 2, transfers: 1}},
 

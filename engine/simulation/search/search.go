@@ -23,8 +23,8 @@ type Result struct {
 	Unconfirmed int
 }
 
-// origin says how a state was first reached: by a step from the state with that number.
-type origin struct {
+// lineage says how a state was first reached: by a step from the state with that number.
+type lineage struct {
 	parent uint32
 	step   step
 }
@@ -43,8 +43,8 @@ type searcher struct {
 	healer   *healer
 	seed     maphash.Seed
 	// visited has a hash of each state with its remaining bounds.
-	visited map[uint64]struct{}
-	origins []origin
+	visited  map[uint64]struct{}
+	lineages []lineage
 	// next has the states of the next depth, in chunks that are freed one by one.
 	next   [][]openState
 	result Result
@@ -66,14 +66,14 @@ func (s *Scenario) Search() Result {
 		visited: map[uint64]struct{}{}, result: Result{Limits: map[string]int{}},
 	}
 	first := s.begin(x.memo, nil)
-	x.visit(&first, origin{})
+	x.visit(&first, lineage{})
 	for x.result.Fault == nil && !x.result.Stopped && len(x.next) > 0 {
 		x.searchDepth()
 		if len(x.next) > 0 && !x.result.Stopped {
 			x.result.Depth++
 		}
 	}
-	x.result.States, x.result.NodeStates = len(x.origins), len(x.memo.states)-nodesMax
+	x.result.States, x.result.NodeStates = len(x.lineages), len(x.memo.states)-nodesMax
 	return x.result
 }
 
@@ -84,7 +84,7 @@ func (x *searcher) searchDepth() {
 	var possible choices
 	var from, to run
 	for i, chunk := range chunks {
-		if len(x.origins) > statesMax || len(x.memo.states) > nodeStatesMax {
+		if len(x.lineages) > statesMax || len(x.memo.states) > nodeStatesMax {
 			x.result.Stopped = true
 			return
 		}
@@ -94,7 +94,7 @@ func (x *searcher) searchDepth() {
 			for _, s := range possible.of(&from) {
 				to = from
 				to.take(s)
-				if x.visit(&to, origin{chunk[k].number, s}); x.result.Fault != nil {
+				if x.visit(&to, lineage{chunk[k].number, s}); x.result.Fault != nil {
 					return
 				}
 			}
@@ -103,7 +103,7 @@ func (x *searcher) searchDepth() {
 }
 
 // visit checks a state and opens it, unless it is known.
-func (x *searcher) visit(r *run, o origin) {
+func (x *searcher) visit(r *run, o lineage) {
 	if r.fault != "" {
 		if !x.confirm(o) {
 			x.result.Unconfirmed++
@@ -130,8 +130,8 @@ func (x *searcher) visit(r *run, o origin) {
 		x.next = append(x.next, nil)
 	}
 	last := &x.next[len(x.next)-1]
-	*last = append(*last, openState{r.world, r.left, uint32(len(x.origins))})
-	x.origins = append(x.origins, o)
+	*last = append(*last, openState{r.world, r.left, uint32(len(x.lineages))})
+	x.lineages = append(x.lineages, o)
 }
 
 // markVisited reports whether a state is new. It is not if the search has been there with a step more
@@ -157,11 +157,11 @@ func (x *searcher) markVisited(r *run) bool {
 }
 
 // confirm replays the steps to a state without merging, and reports whether they break a rule.
-func (x *searcher) confirm(o origin) bool {
+func (x *searcher) confirm(o lineage) bool {
 	var steps []step
-	if len(x.origins) > 0 {
+	if len(x.lineages) > 0 {
 		for steps = append(steps, o.step); o.parent != 0; steps = append(steps, o.step) {
-			o = x.origins[o.parent]
+			o = x.lineages[o.parent]
 		}
 		slices.Reverse(steps)
 	}

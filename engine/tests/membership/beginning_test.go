@@ -29,6 +29,8 @@ type operator struct {
 	members []engine.Node
 	nodes   map[engine.NodeID]*engine.Raft
 	notes   map[engine.NodeID]*notebook
+
+	snapshotsKept int // 0 for the default
 }
 
 // notebook is a state machine that stores lines. On disk it keeps them for the next one that is opened at the same place.
@@ -103,6 +105,7 @@ func (o *operator) config(id engine.NodeID) engine.Config {
 		NodeID: id, ClusterID: "new", Dir: filepath.Join(o.dir, fmt.Sprint(id)), Listen: o.members[id-1].Address,
 		Logger:             slog.New(slog.NewTextHandler(o.t.Output(), nil)).With("node", id),
 		ElectionTimeoutMin: time.Second, ElectionTimeoutMax: 2 * time.Second, HeartbeatInterval: 50 * time.Millisecond,
+		SnapshotsKept: o.snapshotsKept,
 	}
 }
 
@@ -355,7 +358,8 @@ func TestOneClusterOneState(t *testing.T) {
 }
 
 // TestImportThatComesLate: the cluster has begun with another state, and has no snapshot beyond the
-// import. The node that holds it serves no reads, and the others keep their writes.
+// import. The node that holds it takes the cluster's state, serves no read before that, and keeps it
+// after a restart.
 func TestImportThatComesLate(t *testing.T) {
 	t.Parallel()
 	for name, first := range map[string][]string{
@@ -372,20 +376,72 @@ func TestImportThatComesLate(t *testing.T) {
 			o.open(1, 2)
 			o.initialize(1)
 			o.put(1, "first")
-			o.open(3)
-			// The fingerprint keeps the node from following at all. Equal log IDs also have their digests compared.
-			testbed.Until(t, "node 3 to find another cluster", func() bool {
-				soon, cancel := context.WithTimeout(t.Context(), time.Second)
-				defer cancel()
-				why := fmt.Sprint(o.nodes[3].Ready(soon))
-				return strings.Contains(why, "belongs to another cluster") || (len(first) == 8 && strings.Contains(why, "diverged"))
-			})
-			o.put(1, "put")
-			if got, want := o.oneState(2), strings.Join(append(first, "first", "put"), " "); got != want {
-				t.Errorf("the state is %q, want %q", got, want)
+			want := strings.Join(append(first, "first"), " ")
+			for range 2 {
+				o.open(3)
+				o.reads(3, want)
+				o.put(3, "put")
+				want += " put"
+				o.close(3)
 			}
 		})
 	}
+}
+
+// reads checks the state that a node has at its first successful read.
+func (o *operator) reads(id engine.NodeID, want string) {
+	o.t.Helper()
+	testbed.Until(o.t, fmt.Sprint("a read at node ", id), func() bool {
+		soon, cancel := context.WithTimeout(o.t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := o.nodes[id].EnsureLinearizable(soon)
+		return err == nil
+	})
+	if got := o.notes[id].text(); got != want {
+		o.t.Errorf("node %d reads %q, want %q", id, got, want)
+	}
+}
+
+// TestImportsWithOneLogID: the first commit needs a node with another export of the same index. Both
+// have the leader's state afterwards, also after a restart.
+func TestImportsWithOneLogID(t *testing.T) {
+	testbed.Virtually(t, testImportsWithOneLogID)
+}
+
+func testImportsWithOneLogID(t *testing.T) {
+	o := newOperator(t)
+	o.snapshotsKept = 1
+	for i, line := range []string{"a", "b", "c"} {
+		o.imports(engine.NodeID(i+1), o.export(line))
+	}
+	o.open(1, 2)
+	o.put(1, "put")
+	o.everywhere("put")
+	want := o.notes[1].text()
+	o.reads(2, want)
+	o.close(1, 2)
+	o.open(1, 2, 3)
+	for id := range o.nodes {
+		o.reads(id, want)
+	}
+}
+
+// TestGroupMovesToItsOwnCluster: Open takes the import of any group, and empty nodes can join it.
+func TestGroupMovesToItsOwnCluster(t *testing.T) {
+	testbed.Virtually(t, testGroupMovesToItsOwnCluster)
+}
+
+func testGroupMovesToItsOwnCluster(t *testing.T) {
+	o := newOperator(t)
+	export := engine.GroupExport{Dir: o.export("moved"), Group: 2}
+	_, err := engine.ImportHost(engine.HostConfig{Config: o.config(1)}, engine.NewMembership(o.members...), export)
+	o.must(err)
+	o.open(1, 2)
+	o.put(1, "put")
+	o.close(1)
+	o.open(1)
+	o.reads(1, "moved put")
+	o.reads(2, "moved put")
 }
 
 // TestImportBesideTheOldDatabase: a state on disk that is behind the export is neither taken for the import nor replaced.
