@@ -176,7 +176,7 @@ func (g *Group) setOtherImportsAside() {
 	g.mayHaveOtherImport = false
 	for _, info := range g.store.List() {
 		if origin.IsImport(info.Base.ID) && g.isOtherImport(&info) {
-			g.putAside(info, errOtherImport)
+			g.env.Run(func() { g.putAside(info, errOtherImport) })
 		}
 	}
 }
