@@ -3,6 +3,7 @@ package sites
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,15 @@ func capacity(spec site.Spec, size int) float64 {
 	return min(1/spec.ApplyTime.Seconds(), min(spec.LinkRate, spec.DiskRate)/2/float64(size+headerBytes))
 }
 
+// alwaysSampled has a cell for each kind of change that the stride of [TestBelowCapacity] misses.
+var alwaysSampled = []string{
+	"zones,trip-to-240ms,4096B,leader",
+	"zones,trip-from-250ms,65536B,follower",
+	"regions,sync-from-120ms,65536B,leader",
+	"regions,disk-narrows,4096B,follower",
+	"zones,apply-slows,200B,leader",
+}
+
 // TestBelowCapacity offers half of what a site can carry, and changes the site. Writes may fail
 // while admission adapts, but none after that.
 func TestBelowCapacity(t *testing.T) {
@@ -79,10 +89,13 @@ func TestBelowCapacity(t *testing.T) {
 		for _, c := range changesOf(o.Spec) {
 			for _, size := range []int{200, 4 << 10, 64 << 10} {
 				for at, role := range []string{"leader", "follower"} {
-					if cells++; cells%stride != 8 && !*allFlag && !testenv.Long() {
+					cells++
+					name := fmt.Sprintf("%s,%s,%dB,%s", o.name, c.name, size, role)
+					isSampled := cells%stride == 8 || slices.Contains(alwaysSampled, name)
+					if !isSampled && !*allFlag && !testenv.Long() {
 						continue
 					}
-					t.Run(fmt.Sprintf("%s,%s,%dB,%s", o.name, c.name, size, role), func(t *testing.T) {
+					t.Run(name, func(t *testing.T) {
 						synctest.Test(t, func(t *testing.T) { offerHalf(t, c, size, at) })
 					})
 				}
