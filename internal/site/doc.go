@@ -20,6 +20,9 @@
 // Confirm a gain in real time. Links lose no packets and have no slow start. Goroutines that are
 // ready at the same instant run in any order, so two runs are close but not identical.
 //
+// The log makes buffered writes and plain syncs. Direct writes, io_uring, the tidwall backend and
+// event loops need real files or sockets, so they don't run here.
+//
 // Virtual time stands still while a goroutine waits for a mutex. A test therefore hangs if code
 // holds a contended mutex across a sync, or if it uses a real socket.
 //

@@ -79,8 +79,9 @@ func (m *Machine) Close() error {
 	return running.Close()
 }
 
-// CutPower ends the node or host without a word to its peers, and treats the data that it has not
-// synced as the crash says. It needs [Disk.UseMemory].
+// CutPower ends the node or host, and treats the data that it has not synced as the crash says. It
+// needs [Disk.UseMemory]. Unlike after a real power cut, the peers' connections are reset at once.
+// The link works afterwards, even if it was cut before.
 func (m *Machine) CutPower(crash vfs.Crash) {
 	m.site.t.Helper()
 	files := m.Disk.mount()
