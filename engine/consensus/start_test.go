@@ -26,7 +26,8 @@ func TestOnlyVoterStartsEarly(t *testing.T) {
 		"crashed as leader":         {st: crashed(alone), early: true},
 		"crashed as candidate":      {st: logOf(asked(1, 1), alone), early: true},
 		"crashed before its vote":   {st: logOf(codec.Vote{}, alone), early: true},
-		"with learners":             {st: crashed(learners), early: true},
+		"with learners":             {st: crashed(learners)},
+		"within reach of peers":     {st: crashed(alone), adjust: func(c *Config) { c.Unreachable = false }},
 		"alone by its snapshot":     {st: withSnapshot(crashed(joint), alone), early: true},
 		"not alone by its snapshot": {st: withSnapshot(crashed(alone), joint)},
 		"joint with other voters":   {st: crashed(joint)},
@@ -37,7 +38,7 @@ func TestOnlyVoterStartsEarly(t *testing.T) {
 		"with elections on request": {st: crashed(alone), adjust: func(c *Config) { c.Switches.NoElections = true }},
 	} {
 		cfg := testConfig(1)
-		cfg.RestoreLeader = true
+		cfg.RestoreLeader, cfg.Unreachable = true, true
 		if test.adjust != nil {
 			test.adjust(&cfg)
 		}
@@ -58,12 +59,4 @@ func TestOnlyVoterStartsEarly(t *testing.T) {
 		want(t, name+": role", c.role, Leader)
 		want(t, name+": term", c.vote.Leader.Term, test.st.Vote.Leader.Term+1)
 	}
-}
-
-// Learners are no reason to wait at the first start either.
-func TestOnlyVoterWithLearnersIsInitialized(t *testing.T) {
-	m := testMembership(several, 3)
-	m.Configs = testMembership(several, 1).Configs
-	l := open(t, 1, codec.LogState{})
-	want(t, "deadline", l.step(Input{Kind: InputInitialize, Membership: m}).Deadline, l.now.Add(testTimeout/10))
 }
