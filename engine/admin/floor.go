@@ -15,11 +15,12 @@ type LiftFloor struct {
 
 // FloorLifted is the answer to a [LiftFloor]. It describes the node as it was before.
 type FloorLifted struct {
-	Node   engine.NodeID `json:"node"`
-	Below  bool          `json:"below"`           // a floor kept it from voting
-	Floor  string        `json:"floor,omitempty"` // the last entry that may be lost; absent if unknown
-	Last   string        `json:"last,omitempty"`  // the last entry that the node has
-	Lifted bool          `json:"lifted"`
+	Node   engine.NodeID  `json:"node"`
+	Below  bool           `json:"below"`           // a floor kept it from voting
+	Floor  string         `json:"floor,omitempty"` // the last entry that may be lost; absent if unknown
+	Last   string         `json:"last,omitempty"`  // the last entry that the node has
+	Lifted bool           `json:"lifted"`
+	Group  engine.GroupID `json:"group,omitempty"`
 }
 
 func (h *handler) liftFloor(r *http.Request) (any, error) {
@@ -28,7 +29,7 @@ func (h *handler) liftFloor(r *http.Request) (any, error) {
 		return nil, err
 	}
 	floor, below := h.node.Floor()
-	answer := FloorLifted{Node: h.node.NodeID(), Below: below, Lifted: below && request.AcceptLoss}
+	answer := FloorLifted{Node: h.node.NodeID(), Group: h.node.Group(), Below: below, Lifted: below && request.AcceptLoss}
 	if below {
 		answer.Last = floor.Last.String()
 	}

@@ -78,6 +78,9 @@ func TestLiftFloor(t *testing.T) {
 		return votesForNobody && err != nil && strings.Contains(err.Error(), "millrace lift-floor")
 	})
 	c.setSwitches(2, engine.Switches{})
+	if out := c.do("status"); !strings.Contains(out, "no node leads: voters [1] are below their floors") {
+		t.Errorf("status does not begin with the floor: %q", out)
+	}
 	out, warnings := c.ends(0, "lift-floor")
 	if _, below := restored.Floor(); !below || !strings.Contains(out, "may be lost") || !strings.Contains(warnings, "node 3") {
 		t.Fatalf("without --accept-loss: below the floor %v, output %q, warnings %q", below, out, warnings)

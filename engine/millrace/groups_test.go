@@ -94,6 +94,10 @@ func TestGroups(t *testing.T) {
 		t.Errorf("host 3 has %q, want only the state of group 2", got)
 	}
 
+	floors, _ := run(0, "lift-floor", "1", "3", "--group", "all") // each is in one of the groups
+	wants(t, floors, "group 1, node 1 has no floor that blocks an election\ngroup 2, node 3 has no floor that blocks an election\n")
+	run(exitUsage, "lift-floor", "1", "9", "--group", "all")
+
 	out, _ := run(0, "replace", "1", "3="+members[2].Address, "--group", "all") // in group 2 it is done
 	at := fmt.Sprintf("members: 2 at %s, 3 at %s\n", members[1].Address, members[2].Address)
 	wants(t, out, "group 1, "+at+"group 2, "+at)

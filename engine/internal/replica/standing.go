@@ -87,8 +87,11 @@ func (s *Standing) Why() string {
 		why = fmt.Sprintf("node %d, the last leader, does not respond", s.Silent)
 	}
 	reasons := []string{why, s.noQuorum}
-	if s.BelowFloor {
+	switch {
+	case s.BelowFloor && s.Membership == nil: // most likely the group is just new
 		reasons = append(reasons, s.FloorBlocks())
+	case s.BelowFloor:
+		reasons = slices.Insert(reasons, 0, s.FloorBlocks())
 	}
 	return strings.Join(slices.DeleteFunc(reasons, func(r string) bool { return r == "" }), "; ")
 }
