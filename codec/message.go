@@ -51,6 +51,9 @@ const (
 	// MessageForwardBatch contains several proposals that a node sends to the leader. It needs [Level4]. Its reply may come in parts.
 	MessageForwardBatch
 	MessageForwardBatchReply
+	// MessageGroups asks a host for the highest ID of any group that it has had. It needs [Level5].
+	MessageGroups
+	MessageGroupsReply
 
 	// MessageKindEnd is one past the last kind.
 	MessageKindEnd
@@ -61,7 +64,7 @@ func (k MessageKind) String() string {
 	names := [...]string{"", "vote", "vote-reply", "append", "append-reply", "heartbeat", "heartbeat-reply",
 		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply",
 		"lease", "lease-reply", "committed", "clock", "clock-reply", "withdraw", "member-data",
-		"forward-batch", "forward-batch-reply"}
+		"forward-batch", "forward-batch-reply", "groups", "groups-reply"}
 	if k == 0 || k >= MessageKindEnd {
 		return fmt.Sprintf("MessageKind(%d)", uint8(k))
 	}
@@ -152,6 +155,8 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	member-data -               -                            -           -       -
 //	batch       sender's        -                            -           token   sent
 //	   reply    receiver's      last applied entry's ID      position    echoed  echoed
+//	groups      -               -                            -           token   -
+//	   reply    -               -                            highest ID  echoed  -
 //
 //	-           unused
 //	position    number of entries whose outcomes were in earlier parts of the reply
@@ -265,9 +270,9 @@ func (m *Message) valid() bool {
 	}
 	switch m.Kind {
 	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward,
-		MessageLease, MessageCommitted, MessageClock, MessageWithdraw, MessageMemberData, MessageForwardBatch:
+		MessageLease, MessageCommitted, MessageClock, MessageWithdraw, MessageMemberData, MessageForwardBatch, MessageGroups:
 		return m.Status == StatusNone
-	case MessageClockReply:
+	case MessageClockReply, MessageGroupsReply:
 		return m.Status == StatusOK
 	case MessageVoteReply, MessageSnapshotReply, MessageReadReply, MessageForwardReply, MessageLeaseReply, MessageForwardBatchReply:
 		return m.Status == StatusOK || m.Status == StatusRefused

@@ -249,6 +249,8 @@ var statusesByKind = map[MessageKind]string{
 	MessageClock:             "none",
 	MessageClockReply:        "ok",
 	MessageWithdraw:          "none",
+	MessageGroups:            "none",
+	MessageGroupsReply:       "ok",
 	MessageMemberData:        "none",
 	MessageForwardBatch:      "none",
 	MessageForwardBatchReply: "ok refused",
@@ -348,6 +350,7 @@ func TestLaneByKind(t *testing.T) {
 		MessageLease: LaneControl, MessageLeaseReply: LaneControl, MessageCommitted: LaneControl,
 		MessageClock: LaneControl, MessageClockReply: LaneControl, MessageWithdraw: LaneAppend, MessageMemberData: LaneAppend,
 		MessageForwardBatch: LaneAppend, MessageForwardBatchReply: LaneAppend,
+		MessageGroups: LaneControl, MessageGroupsReply: LaneControl,
 	}
 	for kind := MessageVote; kind < MessageKindEnd; kind++ {
 		if kind.Lane() != want[kind] {
@@ -367,7 +370,8 @@ func TestMessageNames(t *testing.T) {
 		MessageSnapshotReply: "snapshot-reply", MessageRead: "read", MessageReadReply: "read-reply",
 		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageLease: "lease", MessageCommitted: "committed",
 		MessageClock: "clock", MessageWithdraw: "withdraw", MessageMemberData: "member-data",
-		MessageForwardBatch: "forward-batch", MessageForwardBatchReply: "forward-batch-reply", MessageKindEnd: "MessageKind(24)",
+		MessageForwardBatch: "forward-batch", MessageForwardBatchReply: "forward-batch-reply",
+		MessageGroups: "groups", MessageGroupsReply: "groups-reply", MessageKindEnd: "MessageKind(26)",
 	} {
 		if kind.String() != want {
 			t.Errorf("kind %d prints as %q, want %q", uint8(kind), kind, want)

@@ -133,6 +133,8 @@ func sampleMessages(t testing.TB) []named[Packet] {
 		{"committed", of(all(MessageCommitted, StatusNone))},
 		{"clock", of(all(MessageClock, StatusNone))},
 		{"clock reply", of(all(MessageClockReply, StatusOK))},
+		{"groups", of(all(MessageGroups, StatusNone))},
+		{"groups reply", of(all(MessageGroupsReply, StatusOK))},
 		{"withdraw", of(all(MessageWithdraw, StatusNone))},
 		{"member data", data(MessageMemberData, StatusNone, "http://10.0.0.1:8001")},
 		{"forward batch", data(MessageForwardBatch, StatusNone, "a batch")},

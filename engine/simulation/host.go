@@ -39,6 +39,7 @@ type host struct {
 	repaired           bool          // its disk was that of another host, which has set its data aside
 	repairAttempts     int           // that have failed
 	image              *image        // an older copy of its disk
+	restored           bool          // from such a copy, perhaps before some of its nodes were added
 
 	up, dying, stopping, poisoned bool
 	life                          int
@@ -92,7 +93,7 @@ func (c chunks) Read(p []byte) (int, error) {
 // starts those, or restarts the host.
 func (h *host) start() {
 	if h.up {
-		down := func(n *node) bool { return !n.up && !n.gone }
+		down := func(n *node) bool { return !n.up && !n.gone && !n.keptClosed }
 		if !slices.ContainsFunc(h.members, down) || h.rng.IntN(3) > 0 && h.reopen(down) {
 			return
 		}
@@ -278,12 +279,16 @@ func (h *host) connect() {
 		h.s.violate("node %d: %v", h.id, err)
 	}
 	h.registry = identity.NewRegistry(h.id, disks{h, h.log, h.life})
+	if !h.isLone() {
+		shared.RegisterGroups(h.storage.Log(), h.registry)
+	}
 }
 
-// openAll starts all nodes of a host whose storage is open. If one can't start, the process ends.
+// openAll starts the nodes of a host whose storage is open, some of them later.
+// If one can't start, the process ends.
 func (h *host) openAll() {
 	for _, n := range h.members {
-		if !n.gone && !n.beginOnHost() {
+		if !n.gone && !n.opensLate() && !n.beginOnHost() {
 			h.end(between)
 			h.ends(between)
 			h.startLater()

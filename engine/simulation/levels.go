@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have protocol level 1 to 4, so nodes also go
+// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have protocol level 1 to 5, so nodes also go
 // back. A node that is refused for its level is upgraded for good, and all are once the faults have ended. In another third,
 // each life decides for itself about lease reads.
 
@@ -22,7 +22,10 @@ func (n *node) drawLevel() codec.Level {
 		s.oldLives++
 		return codec.Level1
 	}
-	level := codec.Level4
+	level := codec.Level5
+	if mixed && n.lot(11)%3 == 0 {
+		level = codec.Level4
+	}
 	if mixed && n.lot(9)%2 == 0 {
 		level = codec.Level3
 	}

@@ -31,6 +31,11 @@ const (
 	mayHaveLost
 )
 
+// losses returns what a life that ended this way may have lost.
+func (c closing) losses() losses {
+	return [...]losses{between: unsure, opened: mayHaveLost, sealed: lostNothing}[c]
+}
+
 // errChecked ends the start of a node whose log has failed a check.
 var errChecked = errors.New("the log is not what the node had written")
 
@@ -128,6 +133,7 @@ func (n *node) checkRestart(log *wal.Log, st *codec.LogState, again bool) bool {
 	case !again && !st.Vote.IsZero():
 		n.checkClose(st.Vote, st.CleanClose)
 	}
+	n.lossesWhileClosed = lostNothing
 	if !n.incarnation.IsZero() && log.Incarnation() != n.incarnation {
 		n.s.violate("node %d: incarnation %v, was %v", n.id, log.Incarnation(), n.incarnation)
 	}
@@ -148,11 +154,9 @@ func (n *node) checkClose(vote codec.Vote, clean bool) {
 		n.losses = lostNothing // it was written in the life that just ended, reported or not
 	}
 	n.voteAtStart = vote
-	switch n.closing {
-	case opened:
-		n.losses = mayHaveLost
-	case between:
-		n.losses = max(n.losses, unsure)
+	n.losses = max(n.losses, n.lossesWhileClosed)
+	if n.lateIn != n.host.life {
+		n.losses = max(n.losses, n.closing.losses())
 	}
 	if clean && n.losses == mayHaveLost || !clean && n.losses == lostNothing {
 		n.s.violate("node %d: clean close is %v after a life that ended as %d, since the vote: %d", n.id, clean, n.closing, n.losses)

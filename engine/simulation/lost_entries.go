@@ -10,8 +10,9 @@ import (
 // A healthy cluster loses entries with restored disks, in the ways that rules 7 and 8 of package peers promise to survive. So
 // although the restored nodes have an excuse, every later leader must have the entry that was acknowledged.
 
-// loseAcknowledged runs one of three cases at the end of a run, then one with an entry that is not committed, and one
-// with a restored leader. Some runs give up a log on purpose instead.
+// loseAcknowledged runs one of three cases at the end of a run, then one with an entry that is not committed, one
+// with a restored leader, and one with a group that opens late.
+// Some runs give up a log on purpose instead.
 func (s *run) loseAcknowledged() {
 	if s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
 		return
@@ -40,6 +41,9 @@ func (s *run) loseAcknowledged() {
 	}
 	if !s.over() && s.settled() {
 		s.restoreLeaderBesideLaggards()
+	}
+	if !s.over() && s.settled() {
+		s.openAfterHostWasTold()
 	}
 }
 

@@ -53,6 +53,12 @@ type node struct {
 	informed                 bool // was told so by a peer
 	refused                  bool // a peer reported that its log diverged
 
+	// lateIn is the last life of its host that began without it. lossesWhileClosed are those of the
+	// lives before that one which it has not accounted for. keptClosed is set while it must wait.
+	lateIn            int
+	lossesWhileClosed losses
+	keptClosed        bool
+
 	restoreLeader   bool
 	switches        consensus.Switches
 	snaps           snapshotFiles

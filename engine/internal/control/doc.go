@@ -39,6 +39,11 @@
 //	MemberData     a member, the leader        while the membership has other data    writes it into the membership
 //	                                           for it than its configuration
 //
+// Only for peers that have announced level 5:
+//
+//	GroupsQuery    a restored host, each peer  until it has stored an answer          answers with its highest group
+//	GroupsReply    a host, the asker           after a GroupsQuery                    needs no report from it in higher groups
+//
 // Level 3 also adds the caller's timeout to a forwarded proposal, and snapshots that are sent while
 // they are written. Level 4 adds only [codec.MessageForwardBatch] and its reply. A node that is
 // restricted to level 1 announces nothing, and sends one newer message: ClockQuery, to peers that

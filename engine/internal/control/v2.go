@@ -26,6 +26,10 @@ func decodeV2(p *codec.Packet) Message {
 		return Withdraw{Proposal: m.Stream}
 	case codec.MessageMemberData:
 		return MemberData{Data: string(p.Data.Payload())}
+	case codec.MessageGroups:
+		return GroupsQuery{Token: m.Stream}
+	case codec.MessageGroupsReply:
+		return GroupsReply{Token: m.Stream, Highest: codec.GroupID(m.Commit)}
 	}
 	return nil
 }
@@ -63,4 +67,13 @@ func (w Withdraw) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 func (d MemberData) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
 	m := codec.Message{Kind: codec.MessageMemberData, Group: group}
 	return codec.LaneAppend, codec.Packet{Message: m, Data: codec.SealData(append(dataHeader(), d.Data...))}
+}
+
+func (q GroupsQuery) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	return codec.LaneControl, codec.Packet{Message: codec.Message{Kind: codec.MessageGroups, Group: group, Stream: q.Token}}
+}
+
+func (r GroupsReply) encode(group codec.GroupID) (codec.Lane, codec.Packet) {
+	m := codec.Message{Kind: codec.MessageGroupsReply, Status: codec.StatusOK, Group: group, Stream: r.Token, Commit: codec.Index(r.Highest)}
+	return codec.LaneControl, codec.Packet{Message: m}
 }

@@ -18,6 +18,13 @@ func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
 	return nil, nil
 }
 
+// RegisterGroups tells the registry the groups in a log, if that knows them.
+func RegisterGroups(log pipeline.Log, registry *identity.Registry) {
+	if l, ok := log.(optional.GroupLister); ok {
+		registry.SetGroups(l.Groups())
+	}
+}
+
 // Has is [Groups] for one group. With the engine's own logs, it does not visit the others.
 func Has(log pipeline.Log, group codec.GroupID) (has, removed bool) {
 	if l, ok := log.(optional.GroupFinder); ok {

@@ -19,14 +19,19 @@ type Book struct {
 	members  map[codec.NodeID]codec.Incarnation // with the incarnation that the membership names, or zero; nil while none is known
 
 	durableEpoch atomic.Uint32
+	// handled is the count of rollbacks that this group has handled.
+	handled atomic.Uint64
 }
 
 // Book opens the book of a group, in place of an earlier one. changed is called when the answer of [Book.Trusts] for a node may
-// have changed. It runs on any goroutine and must not block.
+// have changed, or that of [Book.Rollbacks] or [Book.IsNewTo].
+// It runs on any goroutine and must not block.
 func (r *Registry) Book(group codec.GroupID, changed func(codec.NodeID)) *Book {
 	b := &Book{registry: r, group: group, changed: changed}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	b.handled.Store(b.savedRollbacks())
+	r.highestGroup = max(r.highestGroup, group)
 	i, found := r.find(group)
 	if found {
 		r.books[i] = b

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
 )
@@ -27,6 +28,10 @@ type Registry struct {
 	log    Log
 	locate Locator // nil if unknown
 
+	// rollbacks counts the processes that were told that this disk went back. Every round reads it.
+	rollbacks atomic.Uint64
+	countOnce sync.Once
+
 	// mu guards the fields below, and those of the books. There is no single owner because transports ask from their own
 	// goroutines and need the answer at once.
 	mu        sync.Mutex
@@ -35,6 +40,9 @@ type Registry struct {
 	lastSeen  map[codec.NodeID]codec.Incarnation // the incarnation with which each member last tried to connect
 	locations map[codec.NodeID]place             // where to look for members; see locations.go
 	records   map[codec.NodeID]codec.Incarnation // see v1.go
+	// highestGroup is the highest group that was opened, or is in the log if knowsGroups is set.
+	highestGroup codec.GroupID
+	knowsGroups  bool
 }
 
 // node is another node that has connected.
@@ -61,6 +69,7 @@ func NewRegistry(self codec.NodeID, log Log) *Registry {
 	for id, disk := range saved {
 		r.nodes[id] = &node{disk: disk, saved: true, durable: true}
 	}
+	r.rollbacks.Store(r.ownBook().savedRollbacks())
 	return r
 }
 

@@ -1,0 +1,104 @@
+package identity
+
+import "github.com/millrace/millrace/codec"
+
+// A disk goes back with all its groups, but a peer proves that in only one of them. So the registry
+// counts the rollbacks of the disk, and each group stores the count that it has handled. A group
+// that is closed, or that the older copy lacks, finds the difference whenever it is opened.
+
+// ownBook returns the book of the records that belong to no group.
+func (r *Registry) ownBook() *Book { return &Book{registry: r, group: noGroup} }
+
+// savedRollbacks returns the count in this book. mu must be held.
+func (b *Book) savedRollbacks() uint64 {
+	var stored rollbacksRecord
+	b.read(b.registry.self, &stored)
+	return stored.count
+}
+
+// CountRollback stores that this disk is an older copy, and wakes all groups. Only the first call
+// in a process counts, since a disk can't go back while it is in use.
+func (b *Book) CountRollback() {
+	r := b.registry
+	r.countOnce.Do(func() {
+		// The record is submitted before any group sees the count. If a crash left a group's count
+		// ahead of the disk's, that group would miss the next rollback.
+		count := r.rollbacks.Load() + 1
+		r.ownBook().write(r.self, &rollbacksRecord{count}, ignored)
+		r.rollbacks.Store(count)
+		r.notify(r.self)
+	})
+}
+
+// Rollbacks returns the count of this disk's rollbacks, and whether this group has yet to handle
+// the last one.
+func (b *Book) Rollbacks() (count uint64, pending bool) {
+	count = b.registry.rollbacks.Load()
+	return count, count != b.handled.Load()
+}
+
+// SaveHandled stores that this group has handled so many rollbacks. Save its floor first.
+func (b *Book) SaveHandled(count uint64) {
+	b.handled.Store(count)
+	b.write(b.registry.self, &rollbacksRecord{count}, ignored)
+}
+
+// SetGroups tells the registry of a host all groups in its log, including removed ones. Without
+// this call, the process neither reports its highest group nor asks for those of its peers.
+func (r *Registry) SetGroups(groups []codec.GroupID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.knowsGroups = true
+	for _, group := range groups {
+		r.highestGroup = max(r.highestGroup, group)
+	}
+}
+
+// HighestGroup returns the highest ID of any group that this disk may have had, if that is known.
+func (b *Book) HighestGroup() (highest codec.GroupID, known bool) {
+	r := b.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.highestGroup, r.knowsGroups
+}
+
+// highestGroupOf returns the group that a peer has reported since the last rollback. mu must be held.
+func (r *Registry) highestGroupOf(id codec.NodeID) (highest codec.GroupID, known bool) {
+	var stored highestGroupRecord
+	found := r.ownBook().read(id, &stored)
+	return codec.GroupID(stored.group), found && stored.rollbacks == r.rollbacks.Load()
+}
+
+// NeedsHighestGroup reports whether this host went back, and a peer has not reported its highest
+// group since. Unknown peers are left out, so that they can't fill the log.
+func (b *Book) NeedsHighestGroup(id codec.NodeID) bool {
+	r := b.registry
+	if r.rollbacks.Load() == 0 {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, known := r.highestGroupOf(id)
+	return r.knowsGroups && !known && !r.disk(id).IsZero()
+}
+
+// SaveHighestGroup stores the highest group that a peer has reported to this process, and wakes all
+// groups. It keeps an earlier report, which proves more groups to be new.
+func (b *Book) SaveHighestGroup(id codec.NodeID, highest codec.GroupID) {
+	if r := b.registry; b.NeedsHighestGroup(id) {
+		r.ownBook().write(id, &highestGroupRecord{rollbacks: r.rollbacks.Load(), group: uint64(highest)}, ignored)
+		r.notify(id)
+	}
+}
+
+// IsNewTo reports whether a peer is known not to have had this group before the last rollback.
+func (b *Book) IsNewTo(id codec.NodeID) bool {
+	r := b.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if named := b.members[id]; !named.IsZero() && named != r.disk(id) {
+		return false // the report came from another disk than the member's
+	}
+	highest, known := r.highestGroupOf(id)
+	return known && b.group > highest
+}
