@@ -40,6 +40,7 @@ type host struct {
 	repairAttempts     int           // that have failed
 	image              *image        // an older copy of its disk
 	restored           bool          // from such a copy, perhaps before some of its nodes were added
+	toldInAnyGroup     bool          // of the last restore, by a peer
 
 	up, dying, stopping, poisoned bool
 	life                          int

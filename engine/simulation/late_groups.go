@@ -1,7 +1,5 @@
 package simulation
 
-import "slices"
-
 // Programs open the groups of a host one by one, and may take long for each. A group that is still
 // closed misses all that the host's other groups are told.
 
@@ -39,19 +37,18 @@ func (s *run) openAfterHostWasTold() {
 	restored.takeImage()
 	older := restored.image
 
-	// The other groups are idle, so only a later epoch lets their peers notice the restore.
+	// The other groups are idle, so only a later epoch lets their peers notice the restore. The
+	// laggards must miss that epoch, or they would tell the host in this group too.
+	s.cutBetween(holders, laggards, 1)
 	restored.stop()
 	restored.start()
 	s.within(2*s.shape.timeout, func() bool { return false })
-	s.await("equal logs after a host was restarted", s.settled)
-	if s.over() || s.leader() != l {
+	if s.over() || !l.leads() {
+		s.cutBetween(holders, laggards, -1)
 		return
 	}
-	s.cutBetween(holders, laggards, 1)
 	entry, ok := s.writeAfterImages(l, []*node{restored})
-	told := func() bool {
-		return !restored.disk.busy && slices.ContainsFunc(restored.members, func(n *node) bool { return n.up && n.informed })
-	}
+	told := func() bool { return restored.toldInAnyGroup && !restored.disk.busy }
 	ok = ok && older.isOf(restored.host)
 	if ok {
 		restored.crash(r, false)
