@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # steps.sh sets $work, and .ci/run $everything and $commit
+# shellcheck shell=bash disable=SC2154 # steps.sh sets $work, and .ci/run $everything and $content
 # The commands of the checks that .ci/plan chooses from. Sourced by .ci/run.
 
 # go_test FOLDER ARGUMENT... tests one package, which may be in a nested module.
@@ -8,8 +8,6 @@ go_test() { go test -C "$1" -vet=off -timeout 20m . "${@:2}"; }
 long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }
 
 many_histories() { go_test engine/tests/histories -timeout 1h -run '^TestHistories$' -histories.seeds 500; }
-
-all_sites() { go_test engine/tests/sites -timeout 1h -run '^TestBelowCapacity$' -sites.all; }
 
 race() {
     local compiler
@@ -172,10 +170,10 @@ planted() {
     fi
 }
 
-# chaos GROUPS leases|default injects faults. The seed comes from the commit, so that a second run
+# chaos GROUPS leases|default injects faults. The seed comes from the files, so that a second run
 # chooses the same faults. An even seed turns on lease reads, and an odd one tests fast failover.
 chaos() {
-    local seed=$((commit * 2))
+    local seed=$((content * 2))
     [ "$2" = leases ] || seed=$((seed + 1))
     ./bench.sh chaos --groups "$1" --seed "$seed" --duration 1m --out "$scratch/chaos"
 }

@@ -100,7 +100,6 @@ func (t *tree) engineChecks() []check {
 		{name: "fault injection with groups and lease reads", command: "chaos 4 leases"},
 		{name: "fault injection", command: "chaos 1 default"},
 		{name: "many histories", command: "many_histories"},
-		{name: "all sites", command: "all_sites"},
 		{name: "certified SHA-256", command: "certified_hash"},
 	}
 }

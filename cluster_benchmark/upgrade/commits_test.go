@@ -23,7 +23,7 @@ func commits(t *testing.T, checkout, value string) []string {
 	case "released":
 		return release.List(t, checkout)
 	case "sample":
-		turn, err := strconv.ParseUint(release.Command(t, checkout, nil, "git", "rev-parse", "HEAD")[:7], 16, 32)
+		turn, err := strconv.ParseUint(release.Command(t, checkout, nil, "git", "rev-parse", "HEAD^{tree}")[:7], 16, 32)
 		must(t, err)
 		return sample(release.List(t, checkout), int(turn))
 	}

@@ -140,6 +140,8 @@ var sleepFiles = map[string]string{
 	"engine/tests/hosts/scale_test.go":                    "a benchmark of groups at rest",
 	"engine/tests/writes/distance_bench_test.go":          "a benchmark whose proposals take their time",
 	"engine/tests/writes/close_slow_test.go":              "a state machine that takes its time, in virtual time",
+	"engine/tests/sites/capacity_test.go":                 "changes a site under load, in virtual time",
+	"engine/tests/writes/handover_test.go":                "lets a leadership age, in virtual time",
 	"engine/tests/writes/overload_test.go":                "clients that arrive at a fixed rate, in virtual time",
 	"engine/tests/writes/window_test.go":                  "syncs that take their time, in virtual time",
 	"engine/tests/snapshots/ondisk_background_test.go":    "syncs that take their time, in virtual time",
