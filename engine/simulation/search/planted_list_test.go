@@ -41,7 +41,7 @@ var foundIn = []bugList{
 	{"lease-late-transfer", "transfer_late"},
 	{"import", "import_follows_any_leader unused_import_stays"},
 	{"import-ages", "import_awaited_for_ever"},
-	{"import-late", "import_saved_as_committed"},
+	{"import-replaced", "import_saved_as_committed"},
 	{"restore-pair", "lives_not_compared"},
 	{"restore-restart", `
 		committed_floor_forgotten committed_not_told elected_without_committed

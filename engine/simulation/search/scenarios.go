@@ -126,6 +126,7 @@ var ofSeconds = []Scenario{
 	// Different imports.
 	{Name: "import", cluster: sameIndex, start: "settle", heals: true, bounds: bounds{elections: 1}},
 	{Name: "import-behind", cluster: twoAges, start: "elect1 talk12", heals: true, bounds: bounds{writes: 1}},
+	{Name: "import-replaced", cluster: twoAges, start: "elect1 talk12 settle beat1 settle write1 split13.1", bounds: bounds{crashes: 1}},
 
 	// Restored disks.
 	{Name: "restore-pair", cluster: two, start: "copy1 copy2", heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
