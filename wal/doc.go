@@ -43,8 +43,9 @@
 //     completely, not at all, or as a prefix of its parts: vote, jump, truncation, frame, purge,
 //     removal.
 //   - Errors: after a failed write or sync the log acknowledges nothing more, tells each group once, and never retries,
-//     because the state of the disk is unknown. Opening the log again repairs it: Open drops the newest
-//     segment from the cache, and writes its end again (see "Failed syncs" in package [vfs]).
+//     because the state of the disk is unknown. Opening the log again repairs it: Open replaces the newest
+//     segment by a copy, or on a full disk writes its end again, past the cache (see "Failed syncs" in
+//     package [vfs]).
 //   - Housekeeping: if the system refuses to rename or delete a dead segment, a spare or an unfinished file, or to replace
 //     RECLAIMED, the log warns once, goes on, and tries again every second. Open never takes such a file for data.
 //   - Full disks: while there is still room, the log asks groups to purge ([Log.AskSnapshots]). If
@@ -99,7 +100,7 @@
 // # Reading the code
 //
 // Start with record.go and payload.go, the format. catalog.go, index.go, segments.go and pending.go track the state and the
-// live records, without I/O. Opening: identity.go, mark.go, scan.go, durable.go, repair.go, reserve.go. Writing: queue.go,
+// live records, without I/O. Opening: identity.go, mark.go, scan.go, durable.go, repair.go, tail.go, reserve.go. Writing: queue.go,
 // writer.go, appender.go, buffer.go, syncer.go, folder.go, stagger.go, direct.go with pages.go and spares.go,
 // tidwall.go with padding.go. Reading and reclaiming:
 // group.go, recent.go, trim.go, reader.go,

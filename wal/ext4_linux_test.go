@@ -214,6 +214,17 @@ func TestPowerCutAfterAnOverwrite(t *testing.T) {
 // free space, and is opened again with the failed pages still in the cache. All that it acknowledges
 // survives a reboot. Newer kernels than Linux 6.12 forgive more here; see .ci/on-kernel.
 func TestFailedSyncOnAThinVolume(t *testing.T) {
+	t.Run("copied", func(t *testing.T) { failSyncOnAThinVolume(t, Open) })
+	t.Run("in place", func(t *testing.T) {
+		failSyncOnAThinVolume(t, func(cfg Config) (*Log, error) {
+			disk := vfs.NewFault(vfs.OS{})
+			disk.InjectIf(vfs.OpWrite, func() bool { return within("(*scan).replaceTail") }, vfs.Fail, syscall.ENOSPC)
+			return OpenSimulation(cfg, Simulation{FS: disk, Random: rand.NewChaCha8([32]byte{})})
+		})
+	})
+}
+
+func failSyncOnAThinVolume(t *testing.T, open func(Config) (*Log, error)) {
 	for _, way := range ways {
 		t.Run(way.String(), func(t *testing.T) {
 			disk, pool := disktest.NewThin(t, t.TempDir(), 32<<20)
@@ -222,7 +233,7 @@ func TestFailedSyncOnAThinVolume(t *testing.T) {
 			way.set(&cfg)
 			// run opens the log and lets work write to it. It returns the number of entries that the log had.
 			run := func(work func(*Log, *noiseWriter)) codec.Index {
-				l, err := Open(cfg)
+				l, err := open(cfg)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -2,6 +2,7 @@ package wal
 
 import (
 	"errors"
+	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"strings"
@@ -148,35 +149,71 @@ func TestFullDiskAtTheDirectorySyncStopsTheLog(t *testing.T) {
 	}
 }
 
-// rereading is a file system whose Reread only returns an error.
-type rereading struct {
-	vfs.FS
-	err error
+// wrapped hides the optional methods of a file system, as a program's wrapper may.
+type wrapped struct{ vfs.FS }
+
+// afterFailedSync returns a world whose process has ended with records that are only in the cache.
+func afterFailedSync(t *testing.T, way way) *world {
+	t.Helper()
+	w, _ := roomyWorld(t, way)
+	w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+	w.groups[0].append(1, 3*pageBytes)
+	w.pump()
+	w.mem.Kill()
+	w.fault = vfs.NewFault(wrapped{w.mem})
+	return w
 }
 
-func (r rereading) Reread(string) error { return r.err }
-
-// A write that fails in the background after its process has ended is reported to the sync in Reread, and to no later one.
-func TestFailedRereadFailsOpen(t *testing.T) {
+// The start after a failed sync is interrupted at each step, by a power cut or by a kill and another start.
+func TestRecoveryFromAFailedSyncIsInterrupted(t *testing.T) {
 	t.Parallel()
-	w, _ := roomyWorld(t, ways[0])
-	w.mem.Kill()
-	if _, err := w.openLog(rereading{w.mem, syscall.EIO}); !errors.Is(err, syscall.EIO) {
-		t.Errorf("Open: %v, want EIO", err)
+	copying := func() bool { return within("(*scan).replaceTail") }
+	for name, prepare := range map[string]func(*vfs.Fault){
+		"room":      func(*vfs.Fault) {},
+		"full disk": func(f *vfs.Fault) { f.SetFree(1) },
+		"quota":     func(f *vfs.Fault) { f.InjectIf(vfs.OpWrite, copying, vfs.Short, syscall.EDQUOT) },
+		"full pool": func(f *vfs.Fault) { f.InjectIf(vfs.OpSync, copying, vfs.Drop, syscall.ENOSPC) },
+		"held file": func(f *vfs.Fault) { f.InjectIf(vfs.OpRename, copying, vfs.Fail, fs.ErrPermission) },
+	} {
+		for _, way := range ways[:testenv.Pick(1, len(ways))] {
+			for n, killed := 1, true; killed; n++ {
+				w := afterFailedSync(t, way)
+				prepare(w.fault)
+				var err error
+				killed, err = w.until(n, w.short)
+				for _, crash := range []vfs.Crash{vfs.LoseAll(), {KeepName: 1}, vfs.RandomCrash(uint64(n))} {
+					err = errors.Join(err, w.survives(w.mem.Crash(crash)))
+				}
+				if err = errors.Join(err, w.restartsWhole()); err != nil {
+					t.Fatalf("%s, %v, step %d: %v", name, way, n, err)
+				}
+			}
+		}
 	}
 }
 
-// Where the cache can't be dropped, Open makes what it reads durable by writing it again.
-func TestOpenRewritesWithoutReread(t *testing.T) {
+func TestFailedSyncOfTheCopyFailsOpen(t *testing.T) {
+	t.Parallel()
+	w := afterFailedSync(t, ways[0])
+	w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+	if err := w.open(); !errors.Is(err, syscall.EIO) {
+		t.Errorf("Open: %v, want EIO", err)
+	}
+	if err := w.restartsWhole(); err != nil {
+		t.Error(err)
+	}
+}
+
+// With neither room for a copy nor direct I/O, Open writes the last batch again through the cache.
+func TestFullDiskOpensWithoutDirectIO(t *testing.T) {
 	t.Parallel()
 	w, _ := roomyWorld(t, ways[0])
-	tail := place{fs: w.mem, cfg: w.cfg}.tail(t)
 	w.mem.Kill()
-	w.fault = vfs.NewFault(rereading{w.mem, errors.ErrUnsupported})
 	w.fault.SetFree(1)
+	w.fault.InjectIf(vfs.OpOpen, func() bool { return within("(*scan).rewritePastCache") }, vfs.Fail, syscall.EINVAL)
 	rewritten := false
-	w.fault.Before(func(o vfs.Op, name string) {
-		rewritten = rewritten || (o == vfs.OpWrite && name == tail && within("(*scan).settle"))
+	w.fault.Before(func(o vfs.Op, _ string) {
+		rewritten = rewritten || (o == vfs.OpWrite && within("(*scan).rewriteTail"))
 	})
 	if err := w.open(); err != nil || !rewritten {
 		t.Errorf("Open: %v; the last batch was rewritten: %v", err, rewritten)

@@ -276,7 +276,7 @@ func TestDataLostByFailedSync(t *testing.T) {
 	if err := p.receive(p.offer.info.Size)(); !errors.Is(err, syscall.EIO) || fault.Injected() != 2 {
 		t.Fatalf("%v, %d faults", err, fault.Injected())
 	}
-	next := newPlay(t, mem)
+	next := newPlay(t, struct{ vfs.FS }{mem}) // without the optional methods
 	for _, step := range []func() error{next.open, next.receive(p.offer.info.Size), next.whole} {
 		if err := step(); err != nil {
 			t.Fatal(err)

@@ -52,5 +52,5 @@
 // # Reading the code
 //
 // format.go has the layout, walk.go verifies a file element by element. Then names.go, store.go, unfinished.go, writer.go, reader.go,
-// receiver.go, draft.go, free.go, closed.go, export.go, past.go.
+// receiver.go with resume.go, draft.go, free.go, closed.go, export.go, past.go.
 package snapshot

@@ -96,8 +96,10 @@ func (s *Store) writePasts() error {
 			n++
 		}
 	}
-	if err := s.preparePasts(); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
+	if vfs.Linked(s.fs, s.pastName()) { // a backup shares it
+		if err := s.fs.Remove(s.pastName()); err != nil {
+			return err
+		}
 	}
 	f, err := s.fs.OpenFile(s.pastName(), os.O_CREATE|os.O_WRONLY, filePerm)
 	if err != nil {
@@ -108,16 +110,10 @@ func (s *Store) writePasts() error {
 		err = f.Truncate(int64(len(b)))
 	}
 	if err == nil {
-		err = f.Sync()
+		if err = f.Sync(); err != nil {
+			// The next write must not reuse these pages; see "Failed syncs" in package vfs.
+			err = errors.Join(err, f.Truncate(0))
+		}
 	}
 	return errors.Join(err, f.Close())
-}
-
-// preparePasts makes it safe to overwrite the .past file. A backup may share it, or its last sync may have failed.
-func (s *Store) preparePasts() error {
-	if vfs.Linked(s.fs, s.pastName()) {
-		return s.fs.Remove(s.pastName())
-	}
-	_, err := vfs.Reread(s.fs, s.pastName())
-	return err
 }

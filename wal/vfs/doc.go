@@ -22,11 +22,13 @@
 // and read as zeros after a reboot. Only pages that have left the cache can be written again. Until they
 // are, reading them returns old data, zeros or an error.
 //
-// So a sync that failed is never repeated. Its file is deleted, truncated to nothing, or left alone
-// until [Reread] has dropped it from the cache. Since a process can't know how the previous one ended,
-// it calls Reread for each file that it continues. The effect [Drop] makes Mem behave in the same way.
+// So a sync that failed is never repeated. Its file is deleted, truncated to nothing, or left alone.
+// Since a process can't know how the previous one ended, it copies each file that it continues to a
+// new one. If there is no room for that, the log writes the doubtful pages again with [Direct]. Only
+// where direct I/O is missing too does it have to trust a write through the cache. The effect [Drop]
+// makes Mem behave like such a kernel.
 //
-// A directory can't be read again like that. A new process syncs it and trusts the result, which is
+// A directory can't be copied like that. A new process syncs it and trusts the result, which is
 // right for file systems that accept no more changes once their journal has failed.
 //
 // # Windows

@@ -51,8 +51,8 @@ const (
 	// Ignore does nothing and reports success.
 	Ignore
 	// Drop makes a file's sync fail and loses the unsynced blocks. They can still be read, but no later
-	// sync writes them, even if they are written again, until [Reread] or a truncation drops them from
-	// the cache. Without [Mem] below, or for other operations, it is Fail.
+	// sync writes them, even if they are written again, until [Reread], [Direct] I/O or a truncation
+	// drops them from the cache. Without [Mem] below, or for other operations, it is Fail.
 	Drop
 	// Stray writes the data to half the intended offset and reports success. At offset 0, and for other operations, it is
 	// Ignore.

@@ -127,11 +127,24 @@ func (m *Mem) Reread(name string) error {
 		return pathError("reread", name, fs.ErrNotExist)
 	}
 	m.sync(n)
-	if len(n.failed) > 0 && !m.volatile {
-		copy(n.data, n.disk)
-	}
-	n.failed = nil
+	m.evict(n, 0, len(n.data))
 	return nil
+}
+
+// evict drops the blocks of a failed sync that begin in a range from the cache.
+func (m *Mem) evict(n *memNode, offset int64, bytes int) {
+	for b := range n.failed {
+		from := b * BlockBytes
+		if from < offset || from >= offset+int64(bytes) {
+			continue
+		}
+		delete(n.failed, b)
+		if !m.volatile {
+			block := n.data[from:min(from+BlockBytes, int64(len(n.data)))]
+			clear(block)
+			copy(block, n.disk[min(from, int64(len(n.disk))):])
+		}
+	}
 }
 
 // ReadDir implements [FS].
@@ -291,6 +304,9 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if off >= int64(len(f.node.data)) {
 		return 0, io.EOF
 	}
+	if f.direct {
+		f.mem.evict(f.node, off, len(p))
+	}
 	n := copy(p, f.node.data[off:])
 	if n < len(p) {
 		return n, io.EOF
@@ -307,6 +323,9 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	}
 	if f.direct && !aligned(p, off) {
 		return 0, pathError("write", f.name, fs.ErrInvalid)
+	}
+	if f.direct {
+		f.mem.evict(f.node, off, len(p))
 	}
 	n, end := f.node, off+int64(len(p))
 	if end > int64(len(n.data)) {
