@@ -303,3 +303,20 @@ func TestUselessListenerIsNotAlive(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheDefaultPeerTimeoutRises(t *testing.T) {
+	const pause = 20 * time.Second
+	for given, want := range map[time.Duration]time.Duration{0: pause + time.Second, peerTimeoutDefault: peerTimeoutDefault} {
+		cfg := pipeConfig(1, newPipeListener(), noRoute)
+		cfg.PeerTimeout = given
+		a, err := NewTCP(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		link := newSink().link()
+		link.PauseMax, link.Incarnation = pause, cfg.Incarnation
+		if err := errors.Join(a.Start(link), a.Close()); err != nil || a.cfg.PeerTimeout != want {
+			t.Errorf("a PeerTimeout of %v becomes %v (%v), want %v", given, a.cfg.PeerTimeout, err, want)
+		}
+	}
+}
