@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/leaks"
@@ -227,4 +228,17 @@ func TestSkipMovesApplied(t *testing.T) {
 		t.Errorf("applied %d after 17 was skipped to", got)
 	}
 	a.Close()
+}
+
+func TestManualApplierWithoutAClockGetsWholeFrames(t *testing.T) {
+	sm, calls := &counting{}, 0
+	a, err := NewApplier(sm, ApplierStart{Manual: true}, ApplierEvents{Took: func(time.Duration) { calls++ }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const entries = applyEntriesMax + 1
+	a.Push(testFrame(t, 1, 1, make([]string, entries)...), nil)
+	if err := a.Close(); err != nil || calls != 1 || sm.entries != entries {
+		t.Errorf("%d entries in %d calls (%v), want %d in one", sm.entries, calls, err, entries)
+	}
 }

@@ -9,6 +9,8 @@ import (
 // pace limits the entries in one call of Apply by time. Between two calls of a slow state machine callers get their
 // answers, and the node can close.
 type pace struct {
+	// off is set if there is no clock to judge calls by. Frames are then never split.
+	off  bool
 	most int // entries for the next call; 0 before the first one
 	// single and before are how long the last two calls with one entry took, or a faster call since.
 	// perEntry says that two entries took much longer, so that the cost is not one of the call, such as a sync.
@@ -26,7 +28,12 @@ const (
 	entriesAtFirst = 64
 )
 
-func (p *pace) next() int { return cmp.Or(p.most, entriesAtFirst) }
+func (p *pace) next() int {
+	if p.off {
+		return applyEntriesMax
+	}
+	return cmp.Or(p.most, entriesAtFirst)
+}
 
 func (p *pace) took(entries int, d time.Duration) {
 	switch {
@@ -67,7 +74,10 @@ func (a *Applier) give(entries []Entry, results []Result) error {
 		if a.pace.cut.Load() {
 			return errCut
 		}
-		n := min(len(entries), a.pace.next())
+		n := len(entries)
+		if !a.pace.off {
+			n = min(n, a.pace.next())
+		}
 		began := a.clock()
 		err := Guard("Apply", entries[0].ID.Index, entries[n-1].ID.Index, func() error { return a.sm.Apply(entries[:n:n], results[:n:n]) })
 		if err != nil {
