@@ -93,5 +93,6 @@
 // # Reading order
 //
 // store.go has the store, batch.go the access to keys, snapshot.go snapshots and restores,
-// format.go their bytes, and pace.go the pauses of pebble's background work.
+// format.go their bytes, memtables.go the limit of memory, and pace.go the
+// pauses of pebble's background work.
 package pebblestate

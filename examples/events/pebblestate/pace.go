@@ -36,6 +36,7 @@ const (
 // Owner: none; the jobs share it through its atomic fields.
 type pacer struct {
 	options *pebble.Options
+	limit   *memTableLimit
 	work    time.Duration // workMin, except in tests
 	sleep   func(time.Duration)
 	db      atomic.Pointer[pebble.DB] // nil while it is being opened
@@ -50,8 +51,8 @@ type backlog struct {
 }
 
 // newPacer returns a pacer, and makes the options use it.
-func newPacer(options *pebble.Options) *pacer {
-	p := &pacer{options: options, work: workMin, sleep: time.Sleep}
+func newPacer(options *pebble.Options, limit *memTableLimit) *pacer {
+	p := &pacer{options: options, limit: limit, work: workMin, sleep: time.Sleep}
 	options.FS = pacedFS{options.FS, p}
 	return p
 }
@@ -81,7 +82,7 @@ func (p *pacer) mayPause() bool {
 // halfway to stopping them for too many tables in level 0.
 func (p *pacer) isBehind(m *pebble.Metrics) bool {
 	o := p.options
-	return m.MemTable.Size >= uint64(o.MemTableStopWritesThreshold)*o.MemTableSize ||
+	return m.MemTable.Size >= p.limit.bytes() ||
 		2*int(m.Levels[0].Sublevels) >= o.L0StopWritesThreshold
 }
 

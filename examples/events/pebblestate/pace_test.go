@@ -18,7 +18,7 @@ func TestJobKeepsItsShare(t *testing.T) {
 	for _, pause := range []time.Duration{pauseMin, time.Millisecond, 20 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			options := withDefaults(small(vfs.NewMem()))
-			p := newPacer(options)
+			p := newPacer(options, newMemTableLimit(nil, options))
 			p.db.Store(&pebble.DB{})
 			p.backlog.Store(&backlog{at: time.Now().Add(time.Hour)}) // so that it never asks the database
 			p.sleep = func(time.Duration) { time.Sleep(pause) }
