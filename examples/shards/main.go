@@ -81,6 +81,10 @@ func number(key string) engine.GroupID {
 			return engine.GroupID(n)
 		}
 	}
+	return hashed(key)
+}
+
+func hashed(key string) engine.GroupID {
 	h := fnv.New32a()
 	h.Write([]byte(key))
 	return engine.GroupID(h.Sum32()%shards) + 1
@@ -100,9 +104,21 @@ func (s *store) member(group engine.GroupID) *shard {
 	return in
 }
 
-func (s *store) of(key string) (*shard, error) {
+// of returns the shard of a key. Before keys could name a shard, all were stored by their hash. Such a
+// key stays there, unless the shard that it names has it too.
+func (s *store) of(ctx context.Context, key string) (*shard, error) {
 	n := number(key)
 	in := s.member(n)
+	if n > shards {
+		for _, candidate := range []*shard{in, s.member(hashed(key))} {
+			if candidate == nil {
+				continue
+			}
+			if _, found, err := candidate.read(ctx, key); found || err != nil {
+				return candidate, err
+			}
+		}
+	}
 	if in == nil {
 		return nil, fmt.Errorf("%s is in shard %d, which this host does not have", key, n)
 	}
@@ -111,7 +127,7 @@ func (s *store) of(key string) (*shard, error) {
 
 // set writes a value. If a move or a failure hides the outcome, the session finds it out.
 func (s *store) set(ctx context.Context, key, value string) error {
-	in, err := s.of(key)
+	in, err := s.of(ctx, key)
 	if err != nil {
 		return err
 	}
@@ -123,16 +139,22 @@ func (s *store) set(ctx context.Context, key, value string) error {
 }
 
 func (s *store) get(ctx context.Context, key string) (string, error) {
-	in, err := s.of(key)
+	in, err := s.of(ctx, key)
 	if err != nil {
 		return "", err
 	}
-	if _, err := in.raft.EnsureLinearizable(ctx); err != nil {
-		return "", err
+	value, _, err := in.read(ctx, key)
+	return value, err
+}
+
+func (s *shard) read(ctx context.Context, key string) (value string, found bool, err error) {
+	if _, err := s.raft.EnsureLinearizable(ctx); err != nil {
+		return "", false, err
 	}
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return in.values[key], nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	value, found = s.values[key]
+	return value, found, nil
 }
 
 func main() {

@@ -170,3 +170,43 @@ func TestMove(t *testing.T) {
 		t.Errorf("%v, no group 2 in\n%s", err, page)
 	}
 }
+
+// A key that names a shard was stored by its hash. It is found before and after that shard is created.
+func TestKeyStoredBeforeItNamedAShard(t *testing.T) {
+	t.Parallel()
+	const key = "@5/name"
+	ctx, self := t.Context(), engine.Node{ID: 1, Address: loopback.Address(t)}
+	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "shards", Dir: t.TempDir(), Listen: self.Address}})
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(err)
+	defer host.Close()
+	s := &store{host: host}
+	create := func(group engine.GroupID, write string) {
+		check(s.join(ctx, group))
+		raft, _ := host.Group(group)
+		check(raft.Initialize(ctx, engine.NewMembership(self)))
+		_, err := raft.WaitLeader(ctx)
+		check(err)
+		_, err = raft.Propose(ctx, []byte(write))
+		check(err)
+	}
+	expect := func(want string) {
+		t.Helper()
+		if got, err := s.get(ctx, key); got != want {
+			t.Errorf("%q (%v), want %q", got, err, want)
+		}
+	}
+	create(hashed(key), key+"=old")
+	expect("old")
+	check(s.set(ctx, key, "changed"))
+	create(5, "@5/other=1")
+	expect("changed")
+	_, err = s.member(5).raft.Propose(ctx, []byte(key+"=newer"))
+	check(err)
+	expect("newer")
+}

@@ -165,7 +165,7 @@ const loadWindow = 256
 // load writes higher and higher numbers to a key, and returns the last one. It does not wait for one
 // write before it sends the next: they keep their order, also if another host leads the shard.
 func (s *store) load(ctx context.Context, key string) string {
-	in, err := s.of(key)
+	in, err := s.of(ctx, key)
 	if err != nil {
 		return err.Error()
 	}
