@@ -67,7 +67,8 @@ func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 // Errors: an [ArgumentError] if the host has no such group, or the newest membership still has this
 // host and other nodes; the context's error, if the context ended before that was known; the error
 // from [Raft.Close]; an I/O error. After an error the group can be opened again. If [Host.Groups]
-// says that it is removed, only snapshots are left, and the next [OpenHost] deletes them.
+// says that it is removed, only snapshots are left. The host goes on trying to delete them, also
+// after a restart.
 func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remove(ctx, group, false) }
 
 // Abandon closes this host's member of a group and deletes its data, as [Host.Remove] does, even if

@@ -26,5 +26,6 @@
 //   - claim.go: whether snapshots belong to the log.
 //   - repair.go: whether a node may give up its data. Package repair moves the files.
 //   - space.go: who is asked for space. Package space has the order in which files give way.
+//   - removed.go: when the files of a removed group are deleted.
 //   - damage.go: who purges an entry that the open log can't read.
 package storage

@@ -33,6 +33,7 @@ type Member struct {
 
 // Group begins a member's use of its files, which [Group.Close] ends. The group must not be open.
 func (s *Storage) Group(id codec.GroupID) *Group {
+	s.stopDeleting(id) // a later attempt would delete the new member's snapshots
 	s.setMember(id, nil)
 	g := &Group{storage: s, id: id, log: s.log}
 	if s.cfg.OnlyGroup == 0 {

@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/repair"
-	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/pipeline"
@@ -36,6 +35,9 @@ type Storage struct {
 	// members has the groups whose files are in use. A value is nil until the member can be asked
 	// for space.
 	members map[codec.GroupID]*Member
+
+	// deleting maps each removed group whose files were refused to a func() that ends the retries.
+	deleting sync.Map
 }
 
 // LogError is an error of [Open] that came before the log was open.
@@ -193,37 +195,11 @@ func (s *Storage) LastRepair() time.Time { return s.lastRepair }
 // Places returns the directories of the log's segments and of the snapshots.
 func (s *Storage) Places() (log, snapshots space.Place) { return s.logPlace, s.snapshotPlace }
 
-// Removed deletes the other files of a group that was removed from the log, and is not open.
-func (s *Storage) Removed(group codec.GroupID) error {
-	// The group counts as in use, so that a full disk doesn't take the same files meanwhile.
-	s.setMember(group, nil)
-	defer s.forgetMember(group)
-	s.list.Removed(group)
-	return s.deleteRemoved(group)
-}
-
-// deleteRemoved deletes the snapshots of a removed group. Files that stay are harmless: the log says
-// that the group is removed until it is opened again, which fails unless they can be deleted then.
-func (s *Storage) deleteRemoved(group codec.GroupID) error {
-	err := s.deleteSnapshots(group)
-	if errors.Is(err, snapshots.ErrKept) {
-		s.cfg.SnapshotLogger.Warn("the snapshots of a removed group could not be deleted; the next start tries again",
-			"group", group, "error", err)
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("remove the snapshots of group %d: %w", group, err)
-	}
-	return nil
-}
-
-func (s *Storage) deleteSnapshots(group codec.GroupID) error {
-	files := snapshots.Config{Group: group, FS: s.snapshotPlace.FS, Dir: s.snapshotPlace.Dir}
-	return files.Remove()
-}
-
 // Close seals the log and unlocks the directories. All groups must be closed.
 func (s *Storage) Close() error {
+	for group := range s.deleting.Range {
+		s.stopDeleting(group.(codec.GroupID))
+	}
 	// The list is written under the log's lock.
 	s.list.Wait()
 	err := s.log.Close()
