@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -196,6 +197,10 @@ func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.
 // occur while fn runs are coalesced into one call with the newest state. When the node ends, the
 // last call reports no leader. To follow the leader's Address or Data, use [Raft.OnLeaderUpdate].
 //
+// The first leader of a cluster publishes its Data just after its election. On a node with
+// [Config].MemberData, the call waits for that, for at most a second and two heartbeat intervals.
+// The end of the previous leadership is reported without delay.
+//
 // The returned function ends the registration and waits for a running call;
 // fn must call neither it nor [Raft.Close]. Errors: an [ArgumentError]; one that wraps
 // [ErrStopped].
@@ -203,7 +208,7 @@ func (r *Raft) OnLeaderChange(fn func(leader Node, vote Vote)) (end func(), err 
 	if fn == nil {
 		return nil, fault.Argument("OnLeaderChange", "a nil function", "a function")
 	}
-	return r.followLeader(fn, func(a, b Node) bool { return a.ID == b.ID })
+	return r.followLeader(fn, r.lacksData, func(a, b Node) bool { return a.ID == b.ID })
 }
 
 // OnLeaderUpdate is like [Raft.OnLeaderChange], but also calls fn, with the same vote, when the
@@ -213,28 +218,70 @@ func (r *Raft) OnLeaderUpdate(fn func(leader Node, vote Vote)) (end func(), err 
 	if fn == nil {
 		return nil, fault.Argument("OnLeaderUpdate", "a nil function", "a function")
 	}
-	return r.followLeader(fn, func(a, b Node) bool {
+	never := func(Node) bool { return false }
+	return r.followLeader(fn, never, func(a, b Node) bool {
 		return a.ID == b.ID && a.Address == b.Address && a.Data == b.Data
 	})
 }
 
 // followLeader calls fn for each leadership, and for a leader that is not the same as in the last call.
-func (r *Raft) followLeader(fn func(Node, Vote), same func(a, b Node) bool) (end func(), err error) {
+// It waits a little before it names a leader that is incomplete.
+func (r *Raft) followLeader(fn func(Node, Vote), incomplete func(Node) bool, same func(a, b Node) bool) (end func(), err error) {
 	return r.callBack(func(quit context.Context) {
 		var told Node
 		var vote Vote
 		for first := true; ; first = false {
 			now := r.standing.Load()
-			leader := now.Reachable()
-			if first || !same(leader, told) || (leader.ID != 0 && now.Vote != vote) {
-				told, vote = leader, now.Vote
-				fn(leader, vote)
+			isNews := func() bool {
+				leader := now.Reachable()
+				return first || !same(leader, told) || (leader.ID != 0 && now.Vote != vote)
+			}
+			if isNews() && incomplete(now.Reachable()) {
+				// A job that runs under the previous leadership must not outlast it by the wait.
+				if told.ID != 0 {
+					told = Node{}
+					fn(told, now.Vote)
+				}
+				now = r.awaitComplete(quit, incomplete)
+			}
+			if isNews() {
+				told, vote = now.Reachable(), now.Vote
+				fn(told, vote)
 			}
 			if !r.awaitNewer(quit, now) {
 				return
 			}
 		}
 	})
+}
+
+// lacksData reports whether a leader is expected to publish its Data soon. A node can't know the
+// setting of another, so it assumes that all members have MemberData if it has.
+func (r *Raft) lacksData(leader Node) bool {
+	heldBack := r.cfg.ProtocolLevel != 0 && r.cfg.ProtocolLevel < codec.Level3
+	switch {
+	case leader.ID == 0 || r.cfg.MemberData == "" || heldBack:
+		return false
+	case leader.ID == r.cfg.NodeID:
+		return leader.Data != r.cfg.MemberData
+	}
+	return leader.Data == ""
+}
+
+// awaitComplete returns the first standing without an incomplete leader, or the newest one when the
+// time is up. A leader looks at its data once in a heartbeat interval, and needs a commit before.
+func (r *Raft) awaitComplete(quit context.Context, incomplete func(Node) bool) *standing {
+	ctx, cancel := context.WithTimeout(quit, 2*r.cfg.HeartbeatInterval+min(r.cfg.ElectionTimeoutMax, time.Second))
+	defer cancel()
+	for {
+		now := r.standing.Load()
+		if !incomplete(now.Reachable()) {
+			return now
+		}
+		if !r.awaitNewer(ctx, now) {
+			return r.standing.Load()
+		}
+	}
 }
 
 // callBack runs a registration on a goroutine of its own, until the node ends or end is called,

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -198,6 +199,63 @@ func TestOnlyOnLeaderUpdateReportsNewData(t *testing.T) {
 		}
 		if _, err := follower.OnLeaderUpdate(nil); !errors.As(err, new(*engine.ArgumentError)) {
 			t.Errorf("OnLeaderUpdate without a function: %v, want an ArgumentError", err)
+		}
+	})
+}
+
+// TestOnLeaderChangeWaitsForData: each node names the first leader once, with its data.
+func TestOnLeaderChangeWaitsForData(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.New(t, testbed.Options{Nodes: 3, Memory: true, Adjust: withData})
+		named := make(chan engine.Node, 100)
+		for id := codec.NodeID(1); id <= 3; id++ {
+			c.Add(id)
+			if _, err := c.Nodes[id].OnLeaderChange(func(n engine.Node, _ engine.Vote) {
+				if n.ID != 0 {
+					named <- n
+				}
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := c.Nodes[1].Initialize(t.Context(), engine.NewMembership(c.Node(1), c.Node(2), c.Node(3))); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		if len(named) != 3 {
+			t.Fatalf("three nodes name a leader %d times", len(named))
+		}
+		for range 3 {
+			if n := <-named; n.Data != fmt.Sprint("name ", n.ID) {
+				t.Errorf("leader %d is named with the data %q", n.ID, n.Data)
+			}
+		}
+	})
+}
+
+// TestOnLeaderChangeNamesALeaderWithoutData: the wait is bounded, and the old leader's job ends before it.
+func TestOnLeaderChangeNamesALeaderWithoutData(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) {
+			if cfg.NodeID == 1 {
+				withData(cfg)
+			}
+		}})
+		awaitData(c, 1, "name 1")
+		var named atomic.Uint64
+		if _, err := c.Nodes[1].OnLeaderChange(func(n engine.Node, _ engine.Vote) { named.Store(uint64(n.ID)) }); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Nodes[1].TransferLeadership(t.Context(), 2); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		atOnce := named.Load()
+		time.Sleep(2 * time.Second)
+		if atOnce != 0 || named.Load() != 2 {
+			t.Errorf("the old leader names node %d and then %d, want none and then 2", atOnce, named.Load())
 		}
 	})
 }
