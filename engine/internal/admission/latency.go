@@ -70,7 +70,12 @@ func (w *Window) Target() time.Duration {
 // groupCommitTime returns how much longer than its own sync a frame takes on a busy disk. That moves no
 // bytes while it completes a sync. To reach two thirds of its bandwidth, it needs group commits of
 // three sync times, and a frame may take two of those.
-func (w *Window) groupCommitTime() time.Duration { return 5 * min(w.path.commit.time, probedMax) }
+func (w *Window) groupCommitTime() time.Duration {
+	if w.meter.applyLimits {
+		return 0 // larger group commits would only lengthen its backlog
+	}
+	return 5 * min(w.path.commit.time, probedMax)
+}
 
 // noise returns the delay that proves no backlog.
 func (w *Window) noise() time.Duration { return w.Target() / 8 }

@@ -12,6 +12,10 @@ type meter struct {
 	since, pausedAt consensus.Instant
 	bytes           int
 	backlogged      bool
+	// starved is how long the state machine has waited for commits in this interval. applyLimits says
+	// that it hardly did in the last one, which had a backlog.
+	starved     time.Duration
+	applyLimits bool
 	// rates are those of the last two intervals; 0 for one without a backlog, which shows only the demand.
 	rates [2]float64
 	// capacity is the newest rate that two such intervals have shown, 0 for none. It outlasts the backlog.
@@ -32,6 +36,9 @@ func (m *meter) resume(now consensus.Instant) {
 	m.since += now - m.pausedAt
 	m.pausedAt = now
 }
+
+// noteStarved is called when a commit finds all earlier frames applied.
+func (m *meter) noteStarved(now consensus.Instant) { m.starved += time.Duration(now - m.pausedAt) }
 
 // add counts an applied frame. backlogged says that it, or other proposals, had to wait.
 func (m *meter) add(bytes int, backlogged bool) {
@@ -57,5 +64,6 @@ func (m *meter) measure(now consensus.Instant, interval, path time.Duration) {
 	if m.rates[0] > 0 && m.rates[1] > 0 {
 		m.capacity = max(m.rates[0], m.rates[1]) // one interval may contain a stall
 	}
+	m.applyLimits, m.starved = m.backlogged && m.starved < took/8, 0
 	m.since, m.bytes, m.backlogged = now, 0, false
 }

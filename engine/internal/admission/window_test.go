@@ -20,7 +20,9 @@ type model struct {
 	groups bool
 	// bloated makes heartbeats wait behind the frames. entry, if not 0, is the size of every call.
 	bloated bool
-	entry   int
+	// others is the backlog of other groups on the host, which drain at the same times.
+	others time.Duration
+	entry  int
 
 	now, free consensus.Instant
 	sent      []sent
@@ -61,12 +63,19 @@ func (p *model) begin() {
 	}
 }
 
+func (p *model) distance() time.Duration {
+	if p.probe.active {
+		return p.delay
+	}
+	return p.delay + p.others
+}
+
 // measure reports a heartbeat's round trip every 50 ms.
 func (p *model) measure() {
 	if p.now%consensus.Instant(50*time.Millisecond) != 0 {
 		return
 	}
-	trip := p.delay
+	trip := p.distance()
 	if p.bloated && len(p.sent) > 0 {
 		trip = max(trip, time.Duration(p.now-p.sent[0].at))
 	}
@@ -74,7 +83,7 @@ func (p *model) measure() {
 }
 
 func (p *model) append(bytes int) {
-	ready := p.now.Add(p.delay)
+	ready := p.now.Add(p.distance())
 	if len(p.sent) == 0 { // an idle disk begins its sync at once
 		ready = ready.Add(p.fixed)
 	} else if p.fixed > 0 { // a busy one at the next multiple
@@ -259,10 +268,21 @@ func TestSharedWindowDoesNotTakeOthersForDistance(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 10e6}
 	p.run(time.Second)
-	p.Shared, p.delay = true, 400*time.Millisecond
+	p.Shared, p.others = true, 400*time.Millisecond
 	p.run(time.Minute)
 	if _, slowest := p.run(time.Minute); slowest > 450*time.Millisecond {
 		t.Errorf("frames take up to %v, want hardly more than the others cause", slowest)
+	}
+}
+
+func TestSharedWindowLearnsALongerPath(t *testing.T) {
+	t.Parallel()
+	p := model{bytesPerSecond: 10e6}
+	p.run(time.Second)
+	p.Shared, p.delay = true, 300*time.Millisecond
+	p.run(10 * time.Second)
+	if rate, _ := p.run(time.Minute); rate < 0.9*p.bytesPerSecond {
+		t.Errorf("%.2f of the capacity, want 0.9", rate/p.bytesPerSecond)
 	}
 }
 

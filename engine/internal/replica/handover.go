@@ -19,11 +19,9 @@ type lastWrites struct {
 	mark pipeline.Mark
 	// end is when the caller needs the rest of its time for the change of leader.
 	end consensus.Instant
-	// graceEnd is when the leader stops waiting for bulk proposals, or for all if unasked is set.
+	// graceEnd is when the leader stops waiting for bulk proposals.
 	graceEnd consensus.Instant
-	// unasked says that the core has begun the transfer by itself.
-	unasked bool
-	// applied is the last applied entry, as first seen at movedAt.
+	// applied is the [Replica.progress], as first seen at movedAt.
 	applied codec.Index
 	movedAt consensus.Instant
 }
@@ -32,9 +30,17 @@ type lastWrites struct {
 // is enough for a few windows, so the end of a small import is not refused.
 func (r *Replica) graceTime() time.Duration { return 2 * r.admitting.window.Target() }
 
+// progress returns a number that grows whenever this member or the target of its transfer applies entries.
+func (r *Replica) progress() codec.Index {
+	return r.applier.Applied() + r.admitting.transfer.targetApplied
+}
+
 // lastWrites marks the writes that wait now, for a caller with that deadline.
 func (r *Replica) lastWrites(deadline consensus.Instant) lastWrites {
-	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.applier.Applied(), movedAt: r.now.Add(-r.applyWatch.waited())}
+	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.progress(), movedAt: r.now}
+	if !r.admitting.transfer.outpaces(r) {
+		w.movedAt = r.now.Add(-r.applyWatch.waited())
+	}
 	w.graceEnd = r.now.Add(r.graceTime())
 	if deadline != consensus.Never {
 		change := r.admitting.window.Target() + r.cfg.ElectionTimeoutMin
@@ -49,7 +55,7 @@ func (w *lastWrites) wait(r *Replica) bool {
 	if w.mark == 0 {
 		return false
 	}
-	if applied := r.admitting.applied(); applied != w.applied {
+	if applied := r.progress(); applied != w.applied {
 		w.applied, w.movedAt = applied, r.now
 	}
 	stalled := r.status.Apply == consensus.ApplyStalled || r.now >= w.movedAt.Add(2*r.cfg.ElectionTimeoutMax)
@@ -59,7 +65,7 @@ func (w *lastWrites) wait(r *Replica) bool {
 	case r.now < w.graceEnd:
 		return !r.intake.Passed(w.mark)
 	}
-	return !w.unasked && !r.intake.PassedExceptBulk(w.mark)
+	return !r.intake.PassedExceptBulk(w.mark)
 }
 
 // deadlineAfter returns the end of a caller's timeout, or [consensus.Never] if that is 0.
@@ -78,8 +84,6 @@ type transferHold struct {
 	writes lastWrites
 	// postponed is set while a transfer without a caller's deadline has no limit. Its own begins after the writes.
 	postponed bool
-	// begun is set once the writes of the present transfer are marked.
-	begun bool
 	// targetApplied is an entry that the target has applied. asked is the one that it was last asked
 	// about, and askAgain is when to repeat that, since a busy target drops the question.
 	targetApplied, asked codec.Index
@@ -89,7 +93,8 @@ type transferHold struct {
 // begin is called when a transfer has begun, with the time that its caller has, 0 if unknown.
 func (h *transferHold) begin(r *Replica, timeout time.Duration) {
 	if r.status.Transferee != 0 && !r.status.Blocked {
-		*h = transferHold{writes: r.lastWrites(r.deadlineAfter(timeout)), begun: true}
+		// If this replaces a transfer, the backlog that its target has allowed is still no stall.
+		*h = transferHold{writes: r.lastWrites(r.deadlineAfter(timeout)), targetApplied: h.targetApplied}
 		r.requestRound()
 	}
 }
@@ -110,10 +115,6 @@ func (h *transferHold) round(r *Replica, backlog bool) {
 		r.core.HoldTransfer(backlog)
 		return
 	}
-	if !h.begun {
-		h.begin(r, 0)
-		h.writes.unasked = true
-	}
 	hold := h.writes.wait(r)
 	released := r.core.HoldTransfer(hold)
 	restart := consensus.Input{Kind: consensus.InputTransfer, Peer: target, Ready: true}
@@ -123,7 +124,7 @@ func (h *transferHold) round(r *Replica, backlog bool) {
 		restart.Timeout = postponedMax
 		r.Step(restart)
 	case !hold && h.postponed:
-		*h = transferHold{begun: true}
+		*h = transferHold{}
 		r.Step(restart)
 	case released:
 		h.writes = lastWrites{}
