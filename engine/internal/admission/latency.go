@@ -64,7 +64,13 @@ func (w *Window) Target() time.Duration {
 		// Other writes that fill the whole window make these frames take its target, too.
 		target *= 2
 	}
-	return max(target, w.latency()+w.groupCommitTime())
+	target = max(target, w.latency()+w.groupCommitTime())
+	if o := &w.overload; w.relays && o.waited > 0 && w.now < o.until.Add(forgetAfter) {
+		// The path of a follower may be the line of an overloaded leader. That can't refuse late
+		// batches, so they would crowd out the writes that still have a caller.
+		target = min(target, max(queueTime, o.waited/2))
+	}
+	return target
 }
 
 // groupCommitTime returns how much longer than its own sync a frame takes on a busy disk. That moves no

@@ -27,6 +27,8 @@ type overload struct {
 	countsAll bool
 	patience  pipeline.Patience
 	waste     waste
+	// waited is the mean time after which the callers of the newest evidence left.
+	waited time.Duration
 }
 
 // waste sums up the callers that left after their admission, from the first of them on.
@@ -82,8 +84,8 @@ func (w *Window) judgeDepartures() {
 		return
 	}
 	// A trial shows its waste only once the callers that it let in have run out of time.
-	patience := waste.left.waited / time.Duration(waste.left.calls)
-	if o.until == 0 || w.now > o.until.Add(shedTimeMin+patience) {
+	o.waited = waste.left.waited / time.Duration(waste.left.calls)
+	if o.until == 0 || w.now > o.until.Add(shedTimeMin+o.waited) {
 		o.since = w.now
 	}
 	if w.now > o.until {

@@ -37,10 +37,7 @@ func (r *Replica) progress() codec.Index {
 
 // lastWrites marks the writes that wait now, for a caller with that deadline.
 func (r *Replica) lastWrites(deadline consensus.Instant) lastWrites {
-	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.progress(), movedAt: r.now}
-	if !r.admitting.transfer.outpaces(r) {
-		w.movedAt = r.now.Add(-r.applyWatch.waited())
-	}
+	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.progress(), movedAt: r.now.Add(-r.applyWatch.waited())}
 	w.graceEnd = r.now.Add(r.graceTime())
 	if deadline != consensus.Never {
 		change := r.admitting.window.Target() + r.cfg.ElectionTimeoutMin

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"slices"
@@ -83,12 +84,12 @@ var alwaysSampled = []string{
 // while admission adapts, but none after that.
 func TestBelowCapacity(t *testing.T) {
 	// The stride has no factor in common with the inner loops, so the sample has all of their values.
-	const stride = 19
+	const stride = 37
 	cells := 0
 	for _, o := range origins {
 		for _, c := range changesOf(o.Spec) {
 			for _, size := range []int{200, 4 << 10, 64 << 10} {
-				for at, role := range []string{"leader", "follower"} {
+				for _, role := range []string{"leader", "follower", "async"} {
 					cells++
 					name := fmt.Sprintf("%s,%s,%dB,%s", o.name, c.name, size, role)
 					isSampled := cells%stride == 8 || slices.Contains(alwaysSampled, name)
@@ -96,7 +97,7 @@ func TestBelowCapacity(t *testing.T) {
 						continue
 					}
 					t.Run(name, func(t *testing.T) {
-						synctest.Test(t, func(t *testing.T) { offerHalf(t, c, size, at) })
+						synctest.Test(t, func(t *testing.T) { offerHalf(t, c, size, role) })
 					})
 				}
 			}
@@ -104,7 +105,7 @@ func TestBelowCapacity(t *testing.T) {
 	}
 }
 
-func offerHalf(t *testing.T, c change, size, at int) {
+func offerHalf(t *testing.T, c change, size int, role string) {
 	const changed, adapted, end = time.Second, 11 * time.Second, 16 * time.Second
 	s := site.New(t, c.before)
 	nodes := s.Start(3)
@@ -113,7 +114,8 @@ func offerHalf(t *testing.T, c change, size, at int) {
 	}
 	rate := min(capacity(c.before, size), capacity(c.after, size)) / 2
 	deadline := max(2*time.Second, 10*c.after.Latency())
-	write := site.Submit(nodes[at], engine.Proposal{Data: make([]byte, size), Forward: true})
+	p := engine.Proposal{Data: make([]byte, size), Forward: true}
+	write := map[string]site.Call{"leader": site.Submit(nodes[0], p), "follower": site.Submit(nodes[1], p), "async": submitAsync(nodes[1], p)}[role]
 	load := site.Arrive(rate, end, write.Timeout(deadline))
 
 	<-time.After(changed)
@@ -128,4 +130,37 @@ func offerHalf(t *testing.T, c change, size, at int) {
 	if failed := writes.Failed(); len(failed) > 0 {
 		t.Errorf("%d of %d writes fail, the first with: %v", len(failed), len(writes), failed[0].Err)
 	}
+}
+
+// submitAsync returns a call that waits for its callback until its context ends.
+func submitAsync(r *engine.Raft, p engine.Proposal) site.Call {
+	return func(ctx context.Context) error {
+		answer := make(chan error, 1)
+		if err := r.SubmitAsync(ctx, p, func(_ engine.Result, err error) { answer <- err }); err != nil {
+			return err
+		}
+		select {
+		case err := <-answer:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// TestAboveCapacityWithAsyncFollower: the follower's batches carry no deadline, and must not fill the
+// leader with work for callers that have left.
+func TestAboveCapacityWithAsyncFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perSecond, settled, end = 200, 20 * time.Second, time.Minute
+		nodes := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond}).Start(3)
+		p := engine.Proposal{Data: make([]byte, 1000), Forward: true}
+		direct := site.Arrive(1.25*perSecond, end, site.Submit(nodes[0], p).Timeout(time.Second))
+		forwarded := site.Arrive(1.6*perSecond, end, submitAsync(nodes[1], p).Timeout(time.Second))
+		writes := append(direct.Wait().From(settled), forwarded.Wait().From(settled)...)
+		used := float64(len(writes)-len(writes.Failed())) / (perSecond * (end - settled).Seconds())
+		if t.Logf("%.2f of the capacity is answered in time", used); used < 0.55 {
+			t.Error("want more than half")
+		}
+	})
 }

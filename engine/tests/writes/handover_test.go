@@ -276,3 +276,20 @@ func TestTransferGoesAtThePaceOfAFasterTarget(t *testing.T) {
 		})
 	}
 }
+
+// TestSecondTransferKeepsAcceptedWrites: the first target has let the leader fall far behind.
+func TestSecondTransferKeepsAcceptedWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, machines := startCostly(t, testbed.Options{})
+		machines[2].Cost(time.Second / capacity / 10)
+		r := importRows(t, c.Nodes[1], 20*capacity, false)
+		first := make(chan error)
+		go func() { first <- c.Nodes[1].TransferLeadership(t.Context(), 2) }()
+		time.Sleep(time.Second)
+		err, replaced := c.Nodes[1].TransferLeadership(t.Context(), 3), <-first
+		if r.checkNextLeader(t, c); err != nil || replaced == nil || r.refused > 0 {
+			t.Errorf("the transfers returned %v and %v, with %d rows refused", replaced, err, r.refused)
+		}
+	})
+}
