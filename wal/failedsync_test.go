@@ -277,3 +277,45 @@ func TestOpenKeepsWhatItHasReadFromTheCache(t *testing.T) {
 		}
 	}
 }
+
+// buffering writes from memory of its own, which is not aligned, as a wrapper that encrypts would.
+type buffering struct{ vfs.FS }
+
+type bufferingFile struct{ vfs.File }
+
+func (b buffering) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	f, err := b.FS.OpenFile(name, flag, perm)
+	if err != nil {
+		return nil, err
+	}
+	return bufferingFile{f}, nil
+}
+
+func (f bufferingFile) WriteAt(b []byte, at int64) (int, error) {
+	return f.File.WriteAt(append([]byte{0}, b...)[1:], at)
+}
+
+func TestFullDiskOpensBelowAWrapperWithItsOwnMemory(t *testing.T) {
+	t.Parallel()
+	w, _ := roomyWorld(t, way{BackendDirect, WritesBuffered})
+	w.fault = vfs.NewFault(buffering{w.mem})
+	w.fault.InjectIf(vfs.OpWrite, func() bool { return within("(*scan).replaceTail") }, vfs.Fail, syscall.ENOSPC)
+	if err := w.restartsWhole(); err != nil || w.fault.Injected() == 0 {
+		t.Errorf("%v, after %d refused copies", err, w.fault.Injected())
+	}
+}
+
+// The file system doesn't report its free space, and lets no file grow to the end of its last page.
+func TestFullDiskOpensWithoutAFreeByte(t *testing.T) {
+	t.Parallel()
+	w, disk := filled(t, BackendDirect, 5*reserveBytes, 700)
+	for life := range 4 {
+		if life == 2 { // from now on, opening needs no record
+			disk.bytes = 0
+		}
+		if err := w.open(); err != nil {
+			t.Fatalf("run %d: %v", life, err)
+		}
+		w.mem.Kill()
+	}
+}
