@@ -240,7 +240,7 @@ func (r *Raft) followLeader(fn func(Node, Vote), incomplete func(Node) bool, sam
 				// A job that runs under the previous leadership must not outlast it by the wait.
 				if told.ID != 0 {
 					told = Node{}
-					fn(told, now.Vote)
+					fn(told, vote)
 				}
 				now = r.awaitComplete(quit, incomplete)
 			}
