@@ -201,7 +201,7 @@ func (k *snapshotFiles) Install(base *codec.LogBase) {
 	if n.member.Status().Commit >= base.ID.Index && !n.member.Status().WantsSnapshot {
 		n.s.skips++
 	}
-beginsAnew := n.s.check.isImport(n.member.Status().LastLog) // the status is from before this step
+	beginsAnew := n.s.check.isImport(n.member.Status().LastLog) // the status is from before this step
 	if base.ID.Index <= n.fed && !beginsAnew && !n.fromEarlierCluster {
 		n.s.violate("node %d installs a snapshot up to %v, having applied %d", n.id, base.ID, n.fed)
 		return
