@@ -17,6 +17,13 @@ func (l *raftLog) onlyImported() bool {
 	return l.last == l.base && !l.base.IsZero() && origin.IsLeaderless(l.base)
 }
 
+// isImport reports whether this log begins with an imported state at that index. A peer's
+// acknowledgement of it promises nothing: no commit depends on it, and the peer may lose it to a
+// damaged file or to another leader's import, without an older disk.
+func (c *Core) isImport(index codec.Index) bool {
+	return index != 0 && index == c.log.base.Index && origin.IsLeaderless(c.log.base)
+}
+
 // beganDifferently reports whether the leader's cluster began with another state than this log, and
 // marks the log as obsolete if so.
 func (c *Core) beganDifferently(in *Input) bool {

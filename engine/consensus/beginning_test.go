@@ -69,3 +69,18 @@ func answerTo(t *testing.T, l *testCore, last codec.LogID) codec.Status {
 	out := l.voteRequest(asked(1, 2), last)
 	return l.only(append(out.Now, out.AfterFlush...)).Status
 }
+
+// A peer that has acknowledged only the import may come back empty, since that was just a snapshot
+// file. It is not taken for an older disk, which would make all groups of its host recover.
+func TestPeerMayLoseItsImport(t *testing.T) {
+	l := prepared(t, 1, 5)
+	l.lead(2)
+	l.flush()
+	l.ack(3, codec.StatusOK, imported(5))
+	want(t, "match", l.peer(3).Match, 1)
+	want(t, "held", l.c.Held()[1], Held{Node: 3, Term: l.c.vote.Leader.Term})
+	l.step(Input{Kind: InputPeerDown, Peer: 3})
+	l.ack(3, codec.StatusConflict, codec.LogID{})
+	want(t, "lost", l.peer(3).Lost, false)
+	want(t, "match", l.peer(3).Match, 0)
+}

@@ -84,7 +84,7 @@ func (c *Core) searchOn(p *progress) (next codec.Index, more bool) {
 // A new leader does not know the old match and would refill the peer. The handshake detects a wiped disk by the node's
 // incarnation.
 func (c *Core) acceptReversion(p *progress) bool {
-	if !c.cfg.AllowLogReversion && !p.mayRevert {
+	if !c.cfg.AllowLogReversion && !p.mayRevert && !c.isImport(p.match) {
 		if !p.lost {
 			c.tell(Event{Kind: PeerLost, Peer: p.node})
 		}
