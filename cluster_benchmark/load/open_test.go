@@ -428,3 +428,20 @@ func TestOpenLoopOnTheRealClock(t *testing.T) {
 		t.Errorf("%+v, %d measured, fastest %v", *g, m.Latency.TotalCount(), time.Duration(m.Latency.Min()))
 	}
 }
+
+// TestOutageBeyondTheEnd: all clients leave after an error. The writes behind them have waited all the same.
+func TestOutageBeyondTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begun := time.Now()
+		s := newServer(4, 16, func(int) (time.Duration, error) {
+			if time.Since(begun) > 500*ms {
+				return ms, &pipeline.BusyError{}
+			}
+			return ms, nil
+		})
+		m := s.check(t, startOpen(Config{Clients: 4, Rate: 400, Duration: time.Second}, s))
+		if n := uint64(m.Latency.TotalCount()) + m.Errors; m.Generator.Unissued == 0 || n != m.Generator.Offered {
+			t.Errorf("%d puts measured or failed, want all of %+v", n, *m.Generator)
+		}
+	})
+}
