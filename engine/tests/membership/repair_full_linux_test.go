@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/loopdisk"
+	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -52,6 +53,7 @@ func TestStartOnAFullDisk(t *testing.T) {
 			j := newJoining(t, 3, 3)
 			j.adjust = func(i int, cfg *engine.Config) {
 				cfg.SegmentBytes = 256 << 10
+				cfg.WALWrites = wal.WritesAuto // selects the real disk; a modeled one always reports room
 				if i == 2 {
 					cfg.Dir = filepath.Join(dir, "2")
 				}
