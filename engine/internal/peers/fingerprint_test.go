@@ -123,3 +123,32 @@ func TestVotesBetweenImports(t *testing.T) {
 		}
 	}
 }
+
+// allMembers is a store in which every node is a member.
+type allMembers struct{ Store }
+
+func (allMembers) IsMember(codec.NodeID) bool { return true }
+
+// TestOtherImportIsNoLoss: the advice to lift a floor is only for nodes that may need it.
+func TestOtherImportIsNoLoss(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		adjust func(*Table, *peer)
+		want   codec.NodeID
+	}{
+		"another import":       {func(*Table, *peer) {}, 2},
+		"the same import":      {func(t *Table, p *peer) { p.cluster.fingerprint = t.fingerprint }, 0},
+		"the peer is gone":     {func(_ *Table, p *peer) { p.hello.disconnected = true }, 0},
+		"the disk went back":   {func(t *Table, _ *peer) { t.disk.wentBack = true }, 0},
+		"the node has entries": {func(t *Table, _ *peer) { t.member.Status().LastLog.Leader = t.core.Vote().Leader }, 0},
+	} {
+		table := importedTable(t, 9)
+		table.store = allMembers{}
+		p := table.add(2)
+		p.cluster.fingerprint = table.fingerprint ^ 1
+		c.adjust(table, p)
+		if got := table.OtherImport(); got != c.want {
+			t.Errorf("%s: node %d, want %d", name, got, c.want)
+		}
+	}
+}

@@ -113,6 +113,20 @@ func (t *Table) GivesWayTo(leader codec.NodeID) bool {
 	return t.differs(theirs.fingerprint) && (!t.baseStored || theirs.lastLog.Index > own.Index)
 }
 
+// OtherImport returns a reachable member that began with another state, while this node holds
+// only its import; 0 for none. The node then lacks that peer's entries without having lost any.
+func (t *Table) OtherImport() codec.NodeID {
+	if t.disk.wentBack || t.holding() == entries {
+		return 0
+	}
+	for _, p := range t.peers {
+		if t.differs(p.cluster.fingerprint) && t.store.IsMember(p.id) && t.Reaches(p.id) {
+			return p.id
+		}
+	}
+	return 0
+}
+
 // needsStateFirst reports whether a peer must get no appends, because it holds another import that
 // reaches into this log. Older versions would compare them with that import by log ID.
 func (t *Table) needsStateFirst(p *peer) bool {

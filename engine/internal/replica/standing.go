@@ -25,6 +25,9 @@ type Standing struct {
 	noQuorum   string  // names the voters that prevent a quorum; "" if a leader is heard
 	wrongNode  string  // names a node that answers at another one's address; "" if there is a leader
 	cfg        *Config // of the member
+
+	// otherImport is a member that began with another state than the one that this node holds.
+	otherImport codec.NodeID
 }
 
 // facts are all that can change while a leader is heard. They are compared after each step.
@@ -98,6 +101,10 @@ func (s *Standing) Why() string {
 
 // FloorBlocks is the reason of a node that withholds its vote.
 func (s *Standing) FloorBlocks() string {
+	if s.otherImport != 0 {
+		return fmt.Sprintf("its import differs from that of node %d, so it waits for a leader's state; "+
+			"if the leader runs version 0.10 or older, upgrade it", s.otherImport)
+	}
 	f := s.Floor
 	rule := fmt.Sprintf("it votes only for a node that has reached its floor, entry %v", f.Entry)
 	if f.Entry.IsZero() {
@@ -203,6 +210,7 @@ func (r *Replica) standingWith(known facts) Standing {
 	now := Standing{facts: known, Membership: r.core.Membership(), cfg: &r.cfg}
 	if known.leader == 0 || known.awaitsReports {
 		now.Floor, now.BelowFloor = r.table.Floor()
+		now.otherImport = r.table.OtherImport()
 		if ids := r.table.Unreported(); ids != nil {
 			now.unreported = fmt.Sprintf(" (voters %v have not)", ids)
 		}
