@@ -76,3 +76,70 @@ func TestRestoredHost(t *testing.T) {
 	h.open(0, 2, 3, 4)
 	awaitReady(2, 3, 4)
 }
+
+// TestRestoredOnlyVoter is told in group 1. In its copy, the other hosts are learners of groups 2
+// and 3. In group 2 they have become voters since, and host 3 must not be elected without a write
+// that only host 2 still has. Groups 3 and 4 have kept their one voter, and need no other host.
+func TestRestoredOnlyVoter(t *testing.T) { testbed.Virtually(t, testRestoredOnlyVoter) }
+
+func testRestoredOnlyVoter(t *testing.T) {
+	h := startHosts(t, 1, 2, 3, 4)
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	change := func(group engine.GroupID, changes ...engine.Change) {
+		t.Helper()
+		h.write(0, group, "before a change")
+		_, err := h.rafts[0][group].ChangeMembership(h.context(), changes...)
+		must(err)
+		for i := range h.hosts {
+			testbed.Until(t, "the change to spread", func() bool { return h.rafts[i][group].Ready(h.context()) == nil })
+		}
+	}
+	nodes := h.members.Nodes
+	h.initialize(1)
+	for group := engine.GroupID(2); group <= 4; group++ {
+		must(h.rafts[0][group].Initialize(h.context(), engine.NewMembership(nodes[0])))
+	}
+	change(2, engine.AddLearner(nodes[1]), engine.AddLearner(nodes[2]))
+	change(3, engine.AddLearner(nodes[1]), engine.AddLearner(nodes[2]))
+	dir, older := filepath.Join(h.dir, "1"), filepath.Join(h.dir, "older")
+	must(h.hosts[0].Close(), os.CopyFS(older, os.DirFS(dir)))
+	h.open(0, 1, 2, 3)
+	change(2, engine.Promote(2), engine.Promote(3))
+	must(h.rafts[2][2].Close())
+	h.write(0, 2, "acknowledged")
+	want := h.sms[1][2].Await(t, 3)
+	must(h.hosts[1].Close(), h.hosts[0].Close(), os.RemoveAll(dir), os.Rename(older, dir))
+
+	// With these timeouts, host 3 campaigns before host 1 does.
+	h.adjust = func(c *engine.Config) { c.ElectionTimeoutMin, c.ElectionTimeoutMax = 5*time.Second, 6*time.Second }
+	h.open(0, 1)
+	testbed.Until(t, "the host to be told", func() bool {
+		_, below := h.rafts[0][1].Floor()
+		return below
+	})
+	h.openGroup(2, 2)
+	for range 2 { // the recovery must outlast a restart
+		for group := engine.GroupID(2); group <= 4; group++ {
+			h.openGroup(0, group)
+		}
+		h.write(0, 3, "beside a learner that is down")
+		h.write(0, 4, "alone")
+		if leader, err := h.rafts[0][2].WaitLeader(h.context()); err == nil {
+			t.Fatalf("host %d leads without the acknowledged write", leader.ID)
+		}
+		must(h.hosts[0].Close())
+		h.open(0, 1)
+	}
+	h.openGroup(0, 2)
+	h.open(1, 1, 2)
+	for i := range h.hosts {
+		if h.sms[i][2].Await(t, 3) != want {
+			t.Errorf("host %d lacks the acknowledged write", i+1)
+		}
+	}
+}
