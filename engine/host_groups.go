@@ -68,7 +68,7 @@ func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 // host and other nodes; the context's error, if the context ended before that was known; the error
 // from [Raft.Close]; an I/O error. After an error the group can be opened again. If [Host.Groups]
 // says that it is removed, only snapshots are left. The host goes on trying to delete them, also
-// after a restart.
+// after a restart; [Host.FinishRemoval] tells whether they are gone.
 func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remove(ctx, group, false) }
 
 // Abandon closes this host's member of a group and deletes its data, as [Host.Remove] does, even if
@@ -146,6 +146,23 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 		return fmt.Errorf("remove group %d: %w", group, err)
 	}
 	h.registry.Forget(group)
+	return h.storage.Removed(group)
+}
+
+// FinishRemoval deletes any snapshots that [Host.Remove] or [Host.Abandon] had to leave, and returns
+// nil if none is left. The host also tries that by itself.
+//
+// Errors: an [ArgumentError] unless [Host.Groups] says that the group is removed; one that wraps
+// [ErrStopped]; an I/O error.
+func (h *Host) FinishRemoval(group GroupID) error {
+	// The group must not return meanwhile, or it could lose its new snapshots.
+	if err := h.reserve(group); err != nil {
+		return err
+	}
+	defer h.release(group, nil)
+	if _, removed := host.Has(h.log, group); !removed {
+		return fault.Argument("Host.FinishRemoval", fmt.Sprintf("group %d", group), "one of Host.Groups that is removed")
+	}
 	return h.storage.Removed(group)
 }
 

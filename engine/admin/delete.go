@@ -30,6 +30,8 @@ type GroupDeleted struct {
 	Node    engine.NodeID  `json:"node"`
 	Has     bool           `json:"has"`     // the group is open on this host, or has data there
 	Deleted bool           `json:"deleted"` // by this request or earlier
+	// Unfinished says why snapshots of a deleted group are left; it is empty if none is.
+	Unfinished string `json:"unfinished,omitempty"`
 }
 
 // deleteGroup differs from other requests in that the group need not be open.
@@ -75,7 +77,16 @@ func (g *groups) takeDeleteStep(r *http.Request) (answer GroupDeleted, err error
 	default:
 		err = refusedf("the step is %s, want %q, %q or none", brief.Quote(request.Step), StepDissolve, StepDelete)
 	}
-	return g.holding(group), err
+	answer = g.holding(group)
+	if err != nil || !answer.Deleted {
+		return answer, err
+	}
+	// An earlier request may have left snapshots. Only the step that must delete them fails for that.
+	if err = g.host.FinishRemoval(group); err != nil && request.Step != StepDelete {
+		answer.Unfinished = err.Error()
+		return answer, nil
+	}
+	return answer, err
 }
 
 // holding says what the host has of a group.

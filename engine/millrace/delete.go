@@ -72,12 +72,15 @@ func (d *deletion) run(ctx context.Context, to *cobra.Command, _ []string) error
 	var failed error
 	for i := range d.hosts {
 		h := &d.hosts[i]
-		if err := d.ask(ctx, http.MethodPost, h.address, "delete-group", admin.DeleteGroup{Step: admin.StepDelete}, &h.GroupDeleted); err != nil {
+		var answer admin.GroupDeleted
+		if err := d.ask(ctx, http.MethodPost, h.address, "delete-group", admin.DeleteGroup{Step: admin.StepDelete}, &answer); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("node %d: %w; repeat the command to continue", h.Node, err))
 			if i == 0 && dissolved { // the last member still serves the group, so keep the other copies
 				break
 			}
+			continue
 		}
+		h.GroupDeleted = answer
 	}
 	if silent := d.silentMembers(); !dissolved && len(silent) > 0 {
 		failed = errors.Join(failed, fmt.Errorf("members %v don't answer, and may still run group %d: repeat the command when they are back", silent, d.group))
@@ -199,6 +202,8 @@ func (d *deletion) print(to *cobra.Command) (err error) {
 			err = printJSON(to.OutOrStdout(), h.GroupDeleted)
 		case h.Has:
 			_, err = fmt.Fprintf(to.OutOrStdout(), "node %d has group %d; --accept-loss deletes it\n", h.Node, h.Group)
+		case h.Unfinished != "":
+			_, err = fmt.Fprintf(to.OutOrStdout(), "node %d still has snapshots of group %d: %s\n", h.Node, h.Group, h.Unfinished)
 		case h.Deleted:
 			_, err = fmt.Fprintf(to.OutOrStdout(), "node %d has deleted group %d\n", h.Node, h.Group)
 		}

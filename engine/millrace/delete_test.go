@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -168,6 +169,43 @@ func TestDeleteGroupContinues(t *testing.T) {
 	d.works.Store(1)
 	d.says(0, "", "--group", "2", "--accept-loss")
 	d.wantDeleted(2, 3)
+}
+
+// TestDeleteGroupReportsSnapshotsThatAreLeft, however often it is repeated.
+func TestDeleteGroupReportsSnapshotsThatAreLeft(t *testing.T) {
+	t.Parallel()
+	d := startDeleters(t)
+	// Not even root can delete a file if it is a folder with something in it. Like a missing permission,
+	// that counts as a refusal.
+	obstacle := filepath.Join(d.dir, "3", "snapshot", "2", "restore.TEMP", "obstacle")
+	if err := os.MkdirAll(obstacle, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	d.says(exitUsage, "restore.TEMP", "--group", "2", "--accept-loss")
+	repeated, _ := d.run(exitUsage, "delete-group", "--group", "2", "--accept-loss")
+	shown, _ := d.run(0, "delete-group", "--group", "2")
+	for _, out := range []string{repeated, shown} {
+		if strings.Count(out, "has deleted group") != 2 || !strings.Contains(out, "node 3 still has snapshots") {
+			t.Errorf("it prints %q, want snapshots on node 3 only", out)
+		}
+	}
+	if err := os.Remove(obstacle); err != nil {
+		t.Fatal(err)
+	}
+	out, _ := d.run(0, "delete-group", "--group", "2", "--accept-loss")
+	if strings.Count(out, "has deleted group") != 3 || exists(filepath.Dir(obstacle)) {
+		t.Errorf("it prints %q, want three hosts and no snapshot", out)
+	}
+
+	closed, _ := d.hosts[3].Group(3)
+	if err := closed.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, group := range []engine.GroupID{1, 3, 9} {
+		if err := d.hosts[3].FinishRemoval(group); !errors.As(err, new(*engine.ArgumentError)) {
+			t.Errorf("FinishRemoval of group %d, which is not removed, returns %v", group, err)
+		}
+	}
 }
 
 // TestDeleteGroupOnAnOlderHost: the command stops before it has changed anything.
