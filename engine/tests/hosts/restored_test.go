@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -129,7 +130,10 @@ func testRestoredOnlyVoter(t *testing.T) {
 		}
 		h.write(0, 3, "beside a learner that is down")
 		h.write(0, 4, "alone")
-		if leader, err := h.rafts[0][2].WaitLeader(h.context()); err == nil {
+		ctx, cancel := context.WithTimeout(t.Context(), 7*time.Second)
+		leader, err := h.rafts[0][2].WaitLeader(ctx)
+		cancel()
+		if err == nil {
 			t.Fatalf("host %d leads without the acknowledged write", leader.ID)
 		}
 		must(h.hosts[0].Close())
