@@ -46,7 +46,9 @@ type clients struct {
 	served [member.ReadStale + 1]atomic.Bool // kinds of calls that were answered
 	work   sync.WaitGroup
 	over   chan struct{}
-	number uint64 // of clients; only begin changes it
+	// extraPatience is added to the timeout of each call; see [clients.catchUp].
+	extraPatience atomic.Int64
+	number        uint64 // of clients; only begin changes it
 
 	// mu guards the fields below, since all clients write them.
 	mu            sync.Mutex
@@ -160,7 +162,11 @@ func (c *clients) quiet() (longest time.Duration) {
 // catchUp gives clients time after a fault that left many calls without an answer, since a run with too many proves nothing. It keeps as many again in
 // reserve for the next fault.
 func (c *clients) catchUp(ctx context.Context) {
+	began := time.Now()
+	defer c.extraPatience.Store(0)
 	await(ctx, catchUpMax, func() bool {
+		// On a slow machine calls time out without a fault, so they get more time the longer this takes.
+		c.extraPatience.Store(int64(time.Since(began)))
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return float64(c.unknown) <= safety.UnknownShareMax/2*float64(c.unknown+c.done)
@@ -177,9 +183,11 @@ func (c *clients) unserved() (why []string) {
 	return why
 }
 
+func (c *client) timeout() time.Duration { return c.patience + time.Duration(c.extraPatience.Load()) }
+
 // ask makes a call through some node, the leader if it must be, and returns whether it was sent.
 func (c *client) ask(ctx context.Context, way member.Way, call func(context.Context, *member.Client) error) (sent bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.patience)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	leads := &c.group.leader
 	n := int(leads.Load())
@@ -269,7 +277,7 @@ func (c *client) read(ctx context.Context, s *host, way member.Way) {
 	}
 	c.notes = c.notes[1:]
 	r := safety.Read{Least: known.least, Stale: way == member.ReadStale, Fate: engine.FateNotDone}
-	ctx, cancel := context.WithTimeout(ctx, c.patience)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	through, err := s.connect(ctx, c.group)
 	if err == nil {
