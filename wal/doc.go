@@ -101,7 +101,7 @@
 //
 // Start with record.go and payload.go, the format. catalog.go, index.go, segments.go and pending.go track the state and the
 // live records, without I/O. Opening: identity.go, mark.go, scan.go, durable.go, repair.go, tail.go, reserve.go. Writing: queue.go,
-// writer.go, appender.go, buffer.go, syncer.go, folder.go, stagger.go, direct.go with pages.go and spares.go,
+// writer.go, gather.go, appender.go, buffer.go, syncer.go, folder.go, stagger.go, direct.go with pages.go and spares.go,
 // tidwall.go with padding.go. Reading and reclaiming:
 // group.go, recent.go, trim.go, reader.go,
 // ahead.go, move.go, reclaim.go, salvage.go, relief.go, leftovers.go. log.go ties them together,
