@@ -62,19 +62,56 @@ func TestReadIndex(t *testing.T) {
 	want(t, "once", len(l.beatAt(4, l.now).Reads), 0)
 }
 
-// Answers to appends count too, so a busy leader sends no heartbeats for reads.
+// A read gets heartbeats even beside an append, whose answer waits for a disk. That answer counts too.
 func TestReadsOnABusyLeader(t *testing.T) {
 	l := leadQuietly(t, testMembership(one, 3))
 	l.now++
 	l.c.reads.push(waitingRead{token: 1, index: l.c.commit, after: l.now - 1}) // one that arrives with the batch
 	out := l.propose(1, 100)
 	want(t, "appends", len(to(out.Now, 2, codec.MessageAppend)), 1)
-	want(t, "heartbeats", len(to(out.Now, 2, codec.MessageHeartbeat)), 0)
+	want(t, "heartbeats", len(to(out.Now, 2, codec.MessageHeartbeat)), 1)
 	l.flush()
 	want(t, "answered", l.answered(l.ack(2, codec.StatusOK, l.last())).Token, 1)
 }
 
-// Reads that arrive during a round share the next one, which starts when that ends.
+// Reads don't wait for the round before them. Without answers, the rounds become ever rarer.
+func TestReadRoundsOverlap(t *testing.T) {
+	l := leadQuietly(t, testMembership(one, 3))
+	var stamps []Instant
+	for token := uint64(1); token <= 200; token++ {
+		if len(to(l.read(token).Now, 2, codec.MessageHeartbeat)) > 0 {
+			stamps = append(stamps, l.now)
+		}
+		l.now = l.now.Add(readGapMin)
+	}
+	if n := len(stamps); n < 10 || n > 25 {
+		t.Fatalf("%d rounds for 200 reads, want 10 to 25", n)
+	}
+	want(t, "answered by the first round", l.answered(l.beatAt(2, stamps[0])).Token, 1)
+	want(t, "answered by the second", l.answered(l.beatAt(2, stamps[1])).Token, 2)
+}
+
+// A heartbeat may overtake the entries whose commit it tells. The peer then needs another one.
+func TestCommitIsNews(t *testing.T) {
+	l := leadQuietly(t, testMembership(one, 3))
+	before := l.last()
+	l.propose(1, 100)
+	l.flush()
+	want(t, "before the commit", l.c.CommitIsNews(), false)
+	l.ack(2, codec.StatusOK, l.last())
+	want(t, "after it", l.c.CommitIsNews(), true)
+	l.step(Input{Kind: InputHeartbeat})
+	l.hear(3, codec.Message{
+		Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Vote: l.c.vote, Stream: l.c.lead.base, Stamp: int64(l.now), Log: before,
+	})
+	want(t, "while the entry is on its way", l.c.CommitIsNews(), false)
+	l.ack(3, codec.StatusOK, l.last())
+	want(t, "once it has arrived", l.c.CommitIsNews(), true)
+	l.step(Input{Kind: InputHeartbeat})
+	want(t, "in the end", l.c.CommitIsNews(), false)
+}
+
+// Reads that arrive just after a round has begun share the next one.
 func TestReadsShareRounds(t *testing.T) {
 	l := leadQuietly(t, testMembership(one, 3))
 	rounds := 0

@@ -64,6 +64,27 @@ func (c *Core) Replicated() codec.Index {
 	return index
 }
 
+// FrameGap returns how far apart a leader should propose its frames, so that no peer reaches
+// [Config].WindowFramesMax. Such a peer would fall behind, however fast its link and disk are.
+func (c *Core) FrameGap() (gap time.Duration) {
+	for i := range c.lead.peers {
+		gap = max(gap, c.lead.peers[i].frameGap(&c.cfg))
+	}
+	return gap
+}
+
+// CommitIsNews reports whether an [InputHeartbeat] would let a peer of this leader apply more.
+func (c *Core) CommitIsNews() bool {
+	for i := range c.lead.peers {
+		p := &c.lead.peers[i]
+		isNews := p.sentCommit < c.commit || (p.missedCommit && p.match >= p.sentCommit)
+		if isNews && i != c.members.self && p.state == stateStream && !p.witness {
+			return true
+		}
+	}
+	return false
+}
+
 // Verified returns the index up to which this log is known to match that of the followed leader.
 func (c *Core) Verified() codec.Index { return c.verified }
 

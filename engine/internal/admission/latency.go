@@ -39,6 +39,7 @@ func (w *Window) NoteTrip(d time.Duration) {
 	// While a probe drains the window, heartbeats have waited behind more than it still holds.
 	draining := w.drains() && (!w.frames[w.uncommitted].probes || w.held > startBytesMin/2)
 	w.path.trip.note(d, draining || w.hasBacklog())
+	w.usual.noteTrip(d, w.now)
 }
 
 // NoteCall records what a call of the state machine takes whatever its size.

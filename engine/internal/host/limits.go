@@ -1,6 +1,8 @@
 package host
 
 import (
+	"sync/atomic"
+
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/internal/share"
 )
@@ -11,12 +13,15 @@ import (
 const unflushedBytesMax = 512 << 10
 
 // Limits are the limits in bytes that the groups of a host share. A group may hold as much of each as is still free.
-type Limits struct{ intake, receive, unapplied, forwarded, taken *share.Limit }
+type Limits struct {
+	intake, receive, unapplied, forwarded, taken *share.Limit
+	writes                                       atomic.Uint64
+}
 
 // NewLimits returns limits in bytes. That for forwarded proposals applies to those that this host forwarded, and, separately, to those that
 // it received.
 func NewLimits(intake, receive, unapplied, forward int) *Limits {
-	return &Limits{share.NewLimit(intake), share.NewLimit(receive), share.NewLimit(unapplied), share.NewLimit(forward), share.NewLimit(forward)}
+	return &Limits{share.NewLimit(intake), share.NewLimit(receive), share.NewLimit(unapplied), share.NewLimit(forward), share.NewLimit(forward), atomic.Uint64{}}
 }
 
 // Parts are one group's parts of [Limits]. The zero Parts belong to a group that has its limits for itself.
@@ -30,6 +35,7 @@ type Parts struct {
 func (l *Limits) Group() Parts {
 	return Parts{l.intake.Part(), l.receive.Part(), replica.Shared{
 		Unapplied: l.unapplied.Part(), Forwarded: l.forwarded.Part(), Taken: l.taken.Part(), UnflushedBytesMax: unflushedBytesMax,
+		Writes: &l.writes,
 	}}
 }
 

@@ -1,10 +1,13 @@
 package replica
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -23,36 +26,127 @@ func propose(t *testing.T, m *member, proposals ...string) {
 	m.round()
 }
 
-// TestProposalsWaitForThoseInFlight: they wait until the others are answered, or for a moment. A full frame does not wait.
-func TestProposalsWaitForThoseInFlight(t *testing.T) {
+// delayed is a leader that has measured a round trip and a sync time.
+type delayed struct {
+	*member
+	t *testing.T
+	g *group
+}
+
+func ledAt(t *testing.T, trip, sync time.Duration) delayed {
 	g, leader, _ := led(t, 3)
+	d := delayed{leader, t, g}
 	leader.syncing = true
-	frames := func() uint64 { return leader.Gauges(g.now).Frames }
-	propose(t, leader, "a")
-	before := frames()
-	propose(t, leader, "b")
-	propose(t, leader, "c", "d")
-	if frames() != before || leader.work.Deadline > g.now.Add(batchDelayMax) {
-		t.Fatalf("%d frames beside the first, the next round at %v of %v, want none that waits a moment", frames()-before, leader.work.Deadline, g.now)
-	}
-	g.now = g.now.Add(batchDelayMax)
-	if leader.round(); frames() != before+1 {
-		t.Fatal("they wait on")
-	}
+	leader.admitting.window = admission.Window{}
+	leader.admitting.window.NoteTrip(trip)
+	leader.admitting.answered = consensus.Never // heartbeats of this group take no time
+	d.propose(1)
+	d.pass(trip + sync)
+	d.commit()
+	return d
+}
 
-	propose(t, leader, "e")
-	g.answer(leader)
-	leader.told = false
-	leader.round()
-	if frames() != before+1 || len(leader.applied) != 4 || !leader.told {
-		t.Fatalf("%d frames, %d applied, told %v, want one that waits until the others are answered", frames()-before, len(leader.applied), leader.told)
-	}
-	if propose(t, leader, "f", "g"); frames() != before+2 {
-		t.Fatal("they wait behind the answers")
-	}
+func (d delayed) propose(n int) { propose(d.t, d.member, slices.Repeat([]string{"x"}, n)...) }
 
-	if propose(t, leader, strings.Repeat("h", leader.cfg.FrameBytesMax)); frames() != before+3 {
-		t.Fatal("a full frame waits")
+func (d delayed) pass(elapsed time.Duration) {
+	d.g.now = d.g.now.Add(elapsed)
+	d.round()
+}
+
+func (d delayed) commit() {
+	d.flushed = d.written
+	d.g.answer(d.member)
+	d.round()
+	d.round()
+}
+
+func (d delayed) wantWaiting(n int, when string) {
+	d.t.Helper()
+	if got := d.intake.Bytes() / (1 + pipeline.EntryOverhead); got != n {
+		d.t.Fatalf("%s: %d proposals wait, want %d", when, got, n)
+	}
+}
+
+func TestProposalsDoNotWaitForTheNetwork(t *testing.T) {
+	const sync = 100 * time.Microsecond
+	d := ledAt(t, 5*time.Millisecond, sync)
+	for range fewEntries {
+		d.propose(1)
+		d.wantWaiting(0, "behind a few")
+	}
+	d.propose(1)
+	d.wantWaiting(1, "during the sync of many")
+	d.pass(sync)
+	d.wantWaiting(0, "after that sync")
+}
+
+func TestProposalsJoinTheCallersInFlight(t *testing.T) {
+	const sync = 4 * time.Millisecond
+	for name, end := range map[string]func(delayed){
+		"the callers return": func(d delayed) {
+			d.commit()
+			d.propose(9)
+			d.wantWaiting(12, "before the last is back")
+			d.propose(1)
+		},
+		"the callers stay away": func(d delayed) {
+			d.commit()
+			d.wantWaiting(3, "at the answer")
+			d.pass(sync / 4)
+		},
+		"the answer is late":  func(d delayed) { d.pass(2 * sync) },
+		"more proposals come": func(d delayed) { d.propose(3) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := ledAt(t, sync/10, sync)
+			d.propose(10)
+			d.propose(3)
+			d.pass(sync)
+			d.wantWaiting(3, "behind a larger batch")
+			end(d)
+			d.wantWaiting(0, "in the end")
+		})
+	}
+}
+
+func TestManyProposalsDoNotWaitForFew(t *testing.T) {
+	d := ledAt(t, time.Millisecond, 4*time.Millisecond)
+	d.propose(2)
+	d.propose(10)
+	d.pass(batchGapMax)
+	d.wantWaiting(0, "after the gap")
+	propose(t, d.member, strings.Repeat("x", d.cfg.FrameBytesMax))
+	d.wantWaiting(0, "with a full frame")
+}
+
+// Followers hear of a commit at once after a pause. A busy leader leaves that to its appends.
+func TestCommitsAreAnnounced(t *testing.T) {
+	d := ledAt(t, 100*time.Microsecond, 100*time.Microsecond)
+	wantBehind := func(entries int, when string) {
+		t.Helper()
+		d.g.answer(d.member)
+		for _, m := range d.g.members {
+			if behind := len(d.applied) - len(m.applied); m != d.member && behind != entries {
+				t.Fatalf("%s: a follower is %d entries behind, want %d", when, behind, entries)
+			}
+		}
+	}
+	d.pass(2 * pauseMin)
+	d.propose(1)
+	d.commit()
+	wantBehind(0, "after a pause")
+	for range busyAfter {
+		d.propose(1)
+		d.commit()
+	}
+	wantBehind(1, "while writes follow each other")
+	if d.work.Deadline > d.g.now.Add(announceAfter) {
+		t.Fatal("no round is planned for the commit")
+	}
+	d.pass(announceAfter)
+	wantBehind(0, "after the last write")
+	if d.announcing.due.set {
+		t.Fatal("an idle leader has a timer")
 	}
 }
 
@@ -84,57 +178,10 @@ func TestNoDelayWithoutSyncs(t *testing.T) {
 	}
 }
 
-// TestAnsweredCallersShareTheNextFrame: if the log syncs, answered callers share the next frame with those
-// that came meanwhile, unless they are late.
-func TestAnsweredCallersShareTheNextFrame(t *testing.T) {
-	g, leader, _ := led(t, 3)
-	frames := func() uint64 { return leader.Gauges(g.now).Frames }
-	leader.syncing = true
-	propose(t, leader, large("a", "b", "c", "d")...)
-	before := frames()
-	commit := func(applied int) {
-		t.Helper()
-		g.now = g.now.Add(400 * time.Microsecond)
-		leader.flushed = leader.written
-		g.answer(leader)
-		leader.round()
-		if len(leader.applied) != applied {
-			t.Fatalf("%d are applied, want %d", len(leader.applied), applied)
-		}
-	}
-
-	g.now = g.now.Add(10 * batchDelayMax)
-	if propose(t, leader, large("e", "f", "g", "h", "i")...); frames() != before {
-		t.Fatal("a frame goes that the log can't sync yet")
-	}
-	commit(4)
-	leader.round()
-	if frames() != before+1 {
-		t.Fatalf("%d frames, want one with the proposals that came meanwhile, which are more than before", frames()-before)
-	}
-
-	propose(t, leader, large("j")...)
-	commit(9)
-	if leader.round(); frames() != before+1 || leader.work.Deadline > g.now.Add(100*time.Microsecond) {
-		t.Fatalf("%d frames, the next round at %v of %v, want one that waits for a quarter of 400us", frames()-before, leader.work.Deadline, g.now)
-	}
-	if propose(t, leader, large("k", "l", "m", "n")...); frames() != before+2 {
-		t.Fatal("all are back and wait")
-	}
-
-	propose(t, leader, large("o")...)
-	commit(14)
-	leader.round()
-	g.now = g.now.Add(100 * time.Microsecond)
-	if leader.round(); frames() != before+3 {
-		t.Fatal("a proposal still waits for callers that do not return")
-	}
-}
-
 // TestBarrierAfterDelayedProposals: a barrier's entry comes after all earlier proposals, even delayed ones.
 func TestBarrierAfterDelayedProposals(t *testing.T) {
-	g, leader, _ := led(t, 3)
-	leader.syncing = true
+	d := ledAt(t, 100*time.Microsecond, 300*time.Microsecond)
+	g, leader := d.g, d.member
 	propose(t, leader, "a", "b", "c", "d", "e", "f", "g")
 	last, barrier := &answers{}, &answers{}
 	if err := leader.proposed.ProposeAsync([]byte("h"), last.Answer); err != nil {
@@ -150,8 +197,9 @@ func TestBarrierAfterDelayedProposals(t *testing.T) {
 
 // TestCloseFinishesDelayedProposals: a closing member finishes earlier proposals, even delayed ones.
 func TestCloseFinishesDelayedProposals(t *testing.T) {
-	g, leader, _ := led(t, 1)
-	leader.syncing = true
+	d := ledAt(t, 100*time.Microsecond, 300*time.Microsecond)
+	g, leader := d.g, d.member
+	leader.cfg.NoTransferOnClose = true
 	leader.slow = true
 	propose(t, leader, "a", "b", "c", "d")
 	before := leader.Gauges(g.now).Frames
@@ -185,24 +233,24 @@ func TestCloseWaitsForRoom(t *testing.T) {
 
 // TestNoDelayWhileTheDiskHangs: the other members' disks are a quorum.
 func TestNoDelayWhileTheDiskHangs(t *testing.T) {
-	g, leader, _ := led(t, 3)
-	leader.syncing = true
+	d := ledAt(t, 100*time.Microsecond, 300*time.Microsecond)
+	g, leader := d.g, d.member
 	propose(t, leader, large("a", "b")...)
 	for n := range 5 {
 		propose(t, leader, large("c", "d")...)
 		g.now = g.now.Add(400 * time.Microsecond)
 		g.answer(leader)
 		leader.round()
-		if leader.round(); len(leader.applied) != 2+2*n {
-			t.Fatalf("%d are applied, want %d", len(leader.applied), 2+2*n)
+		if leader.round(); len(leader.applied) < 3+2*n {
+			t.Fatalf("%d are applied, want at least the %d from before this commit", len(leader.applied), 3+2*n)
 		}
 	}
 }
 
 // TestNoDelayWithAHalfFullIntake: other callers might find no room.
 func TestNoDelayWithAHalfFullIntake(t *testing.T) {
-	g, leader, _ := led(t, 3)
-	leader.syncing = true
+	d := ledAt(t, 100*time.Microsecond, 300*time.Microsecond)
+	g, leader := d.g, d.member
 	small, err := pipeline.NewIntake(pipeline.IntakeConfig{BytesMax: 4 * pipeline.EntryOverhead})
 	if err != nil {
 		t.Fatal(err)

@@ -16,7 +16,8 @@
 //   - replica.go, step.go: a round and a step; idle.go: what needs no round
 //   - mail.go, work.go: input and output
 //   - standing.go: what the member knows about its leader, its membership and its removal, and why it can't serve
-//   - admitting.go, handover.go, proposals.go, batchdelay.go, entrytime.go, apply.go: the path of a write; reads.go: the path of a read
+//   - admitting.go, handover.go, proposals.go, batchdelay.go, entrytime.go, announcing.go, apply.go: the path of a write
+//   - reads.go: the path of a read
 //   - requests.go: requests that take several steps, in change.go, caughtup.go, transfer.go, barrier.go and closing.go
 //   - forwarding.go, relay.go, serving.go, refusal.go: proposals sent to the leader, singly and in ordered batches
 //   - members.go, moves.go, memberdata.go, removal.go, bootstrap.go: membership and addresses; package peers decides which nodes belong to it

@@ -3,5 +3,6 @@
 //
 //	go test ./engine/tests/sites -sites.all -timeout 0
 //
-// capacity_test.go checks that no write fails below the capacity of a site.
+// capacity_test.go checks that no write fails below the capacity of a site. latency_test.go checks
+// that the loads in loads_test.go take little more time than the network and the disk need.
 package sites

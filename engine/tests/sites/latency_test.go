@@ -1,0 +1,143 @@
+package sites
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
+)
+
+// load is a workload, and the highest median that it may have at a site.
+type load struct {
+	name  string
+	run   func(trial) latency
+	limit func(site.Spec) float64
+}
+
+// behindASync is the limit for calls that find the disks busy, and wait for a part of that sync.
+func behindASync(s site.Spec) float64 { return 1.05 + 0.8*float64(s.SyncTime)/float64(s.Latency()) }
+
+// atOnce is the limit for calls that need not wait for others.
+func atOnce(site.Spec) float64 { return 1.15 }
+
+// turnaround is the time that a waiting client takes between two calls.
+const turnaround = 5 * us
+
+// published are the loads in the manual's table.
+var published = []load{
+	{"2,000 independent writes a second", independent(2000, atLeader), behindASync},
+	{"20,000 independent writes a second", independent(20_000, atLeader), behindASync},
+	{"64 waiting clients", waiting(64, turnaround, atLeader), atOnce},
+	{"linearizable reads beside writes", readsAt(1, 5000), atOnce},
+	{"applied on a follower, 10 writes a second", appliedOnFollower(10), atOnce},
+}
+
+var variants = []load{
+	{"clients that pause", waiting(64, 500*us, atLeader), behindASync},
+	{"at a follower", waiting(64, turnaround, atFollower), behindASync},
+	{"reads at a follower", readsAt(2, 5000), atOnce},
+	{"five nodes", waiting(64, turnaround, fiveNodes), atOnce},
+	{"witness", waiting(64, turnaround, withWitness), atOnce},
+	{"dead follower", waiting(64, turnaround, deadFollower), atOnce},
+	{"slow follower", waiting(64, turnaround, slowFollower), atOnce},
+	{"small segments", waiting(64, turnaround, smallSegments), atOnce},
+	{"session", waiting(64, turnaround, inSession), atOnce},
+	{"state on disk", waiting(64, turnaround, stateOnDisk), atOnce},
+	{"barriers", independent(2000, barriers), behindASync},
+	{"groups led by one host", independent(2000, anyGroup(1)), behindASync},
+	{"groups led by three hosts", independent(2000, anyGroup(3)), behindASync},
+}
+
+func specOf(trip, sync time.Duration) site.Spec {
+	return site.Spec{RoundTrip: trip, SyncTime: sync, LinkRate: 1250 * site.MB, DiskRate: 1500 * site.MB}
+}
+
+func (l load) check(t *testing.T, spec site.Spec) (got latency) {
+	synctest.Test(t, func(t *testing.T) { got = l.run(trial{site.New(t, spec), t, spec}) })
+	if limit := l.limit(spec); got.p50 > limit || got.p50 < 0.9 {
+		t.Errorf("%s, round trip %v, sync %v: the median is %.2f times the least, want 0.9 to %.2f",
+			l.name, spec.RoundTrip, spec.SyncTime, got.p50, limit)
+	}
+	return got
+}
+
+// TestLatency sweeps round trips and sync times. The sample has each load on about one site.
+func TestLatency(t *testing.T) {
+	const stride = 23
+	cell := 0
+	for _, l := range append(variants, published...) {
+		for _, trip := range []time.Duration{300 * us, ms, 3 * ms, 8 * ms, 30 * ms} {
+			for _, sync := range []time.Duration{50 * us, 400 * us, 2 * ms, 5 * ms, 12 * ms} {
+				if cell++; *allFlag || cell%stride == 0 {
+					t.Run(fmt.Sprintf("%s,%v,%v", l.name, trip, sync), func(t *testing.T) { l.check(t, specOf(trip, sync)) })
+				}
+			}
+		}
+	}
+}
+
+// TestPublishedLatency holds the model's table in the manual. With -v it prints the rows.
+func TestPublishedLatency(t *testing.T) {
+	columns := []site.Spec{specOf(200*us, 50*us), specOf(ms, 50*us), specOf(500*us, ms), specOf(200*us, 5*ms), specOf(30*ms, ms)}
+	page, err := os.ReadFile("../../../docs/performance.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), "## In a model")
+	for _, l := range published {
+		row := "| " + l.name + " |"
+		_, cells, _ := strings.Cut(table, row)
+		stated := strings.NewReader(cells)
+		for _, spec := range columns {
+			got := l.check(t, spec)
+			row += fmt.Sprintf(" %.2f; %.1f |", got.p50, got.p99)
+			var want latency
+			if _, err := fmt.Fscanf(stated, " %f; %f |", &want.p50, &want.p99); err != nil {
+				t.Errorf("the manual lacks a figure in the row %q: %v", l.name, err)
+			} else if got.p50 > 1.07*want.p50 || got.p50 < want.p50/1.07 || got.p99 > 1.2*want.p99 {
+				t.Errorf("%s at %+v: got %+v, and the manual says %+v", l.name, spec, got, want)
+			}
+		}
+		t.Log(row)
+	}
+}
+
+// Each group has its own waiting clients. If the groups took turns at the disks, a write would take two syncs.
+func TestGroupsShareSyncs(t *testing.T) {
+	for _, hosts := range []int{1, 3} {
+		run := func(x trial) latency {
+			d := 80 * x.spec.Latency()
+			var loads []*site.Load
+			for _, leader := range x.groupLeaders(hosts) {
+				loads = append(loads, site.Repeat(2, turnaround, d, site.Submit(leader, engine.Proposal{})))
+			}
+			var results site.Results
+			for _, l := range loads {
+				results = append(results, l.Wait().From(d/4)...)
+			}
+			return latencyOf(results, x.spec.Latency())
+		}
+		load{fmt.Sprint("groups led by ", hosts), run, atOnce}.check(t, specOf(500*us, 2*ms))
+	}
+}
+
+// The quorum is near, so the leader could make more frames than fit on the way to the third node.
+func TestDistantFollowerKeepsUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const trip = 40 * ms
+		s := site.New(t, specOf(ms, 50*us))
+		s.Adjust = func(cfg *engine.Config) { cfg.WindowFramesMax = 128 }
+		s.Machine(3).Link.Set(trip, 0)
+		nodes := s.Start(3)
+		site.Arrive(10_000, 15*trip, write(nodes[0])).Wait()
+		began := time.Now()
+		if _, err := nodes[2].EnsureLinearizable(t.Context()); err != nil || time.Since(began) > 2*trip {
+			t.Errorf("it was %v behind, want two round trips at most: %v", time.Since(began), err)
+		}
+	})
+}
