@@ -18,6 +18,7 @@
 //	relay      the delay between nodes                child      helper processes that end with the run
 //	profile    CPU profiles and traces                pause      precise timers
 //	compute    goroutines beside the nodes            awake      keeps the cores from halting
+//	simdisk    disks with a given sync time
 //	chaos      fault injection        cleanup    signals, and the leftovers of killed runs
 //
 // # Promises

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/awake"
@@ -77,7 +78,9 @@ func serve(args []string, in io.Reader, stdout, stderr io.Writer) (code int, is 
 	var err error
 	switch {
 	case len(args) == 1 && args[0] == measureName:
-		return ownTargets().Execute(in, stdout, stderr), true
+		return ownTargets("").Execute(in, stdout, stderr), true
+	case len(args) == 2 && args[0] == measureName: // with the program that runs the nodes
+		return ownTargets(args[1]).Execute(in, stdout, stderr), true
 	case len(args) == 1 && args[0] == nodeName:
 		debug.SetGCPercent(measure.GCPercent)
 		err = node.Child(in, stdout, result.ThisBuild())
@@ -100,14 +103,19 @@ func serve(args []string, in io.Reader, stdout, stderr io.Writer) (code int, is 
 	return exitOK, true
 }
 
-// ownTargets is what this binary itself can measure.
-func ownTargets() measure.Peer {
+// ownTargets is what this binary itself can measure. Given a program that runs nodes, that includes
+// other libraries with remote clients.
+func ownTargets(program string) measure.Peer {
+	targets := setting.Choices("target")
+	if program != "" {
+		targets = slices.Concat(targets, setting.Choices("peer"))
+	}
 	var p measure.Peer
-	for _, t := range setting.Choices("target") {
+	for _, t := range targets {
 		p.Targets = append(p.Targets, measure.Target{
 			Name: t.Name,
 			Open: func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
-				return target.Open(ctx, t.Name, s, site)
+				return startTarget(ctx, s, site, program)
 			},
 		})
 	}

@@ -57,9 +57,6 @@ without rates gets 16,384 clients, so that writes don't wait for one. Flags over
 a sweep has its own search. Use a longer --duration to include rare pauses, such as snapshots, and for a bound above
 1 % of it: writes that are outstanding when a probe ends count as unanswered.
 
-raft-rs is measured only with remote clients, since its own have a closed loop: add --connections 1 to a profile with
-embedded clients, such as three-zones.
-
 The probes are ordinary results: "report" finds the same answers in their file.
 
 Exit codes: 0 if every search ended, whatever its answer; 1 if a safety check or a measurement failed, the time limit
@@ -173,6 +170,8 @@ func (f *maxRateFlags) search(plan *setting.Plan) (rateSearch, error) {
 		return s, usagef("--rate 0: want the lowest rate to try, above 0")
 	case plan.Deadline > 0:
 		return s, usagef("--deadline %v: want 0s, since a deadline hides the slow writes from the percentile", plan.Deadline)
+	case slices.Max(plan.ReadRatio) > 0:
+		return s, usagef("--read-ratio %g: want 0, since the goal is only for writes", slices.Max(plan.ReadRatio))
 	case len(plan.Parts()) > 1:
 		return s, usagef("profile %s: adds scenarios with \"also\", want a profile with one load", plan.Profile)
 	}

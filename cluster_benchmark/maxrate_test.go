@@ -143,7 +143,7 @@ func TestMaxRateArguments(t *testing.T) {
 		"--p99 5ms --p50 1ms": "--p50: a second goal beside p99 below 5 ms, want one",
 		"--rate 0,1000":       "--rate 0: want the lowest rate to try, above 0",
 		"--deadline 1s":       "--deadline 1s: want 0s",
-		"read-mix":            "--rate 1000: want 0 beside read-ratio 0.9",
+		"read-mix":            "--read-ratio 0.9: want 0, since the goal is only for writes",
 		"two.yaml":            `profile two: adds scenarios with "also"`,
 		"--callbacks":         "--rate 1000: want 0 beside callbacks",
 	} {

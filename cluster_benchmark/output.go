@@ -75,9 +75,9 @@ func (o *output) results() string {
 	return o.file.Name()
 }
 
-// sweep removes the leftovers of killed runs in the output directory.
-func (o *output) sweep() {
-	removed, err := cleanup.Sweep(o.dir)
+// sweep removes the leftovers of killed runs in a directory.
+func (o *output) sweep(dir string) {
+	removed, err := cleanup.Sweep(dir)
 	if len(removed) > 0 && !o.quiet {
 		fmt.Fprintf(o.stderr, "Removed the files of a killed run: %s\n", strings.Join(removed, ", "))
 	}

@@ -280,7 +280,7 @@ func TestRefusedRunLeavesNothing(t *testing.T) {
 	tested := map[string]bool{"quiet": true, "help": true, "stages": true} // flags without a value
 	for _, args := range [][]string{
 		{"--target", long}, {"--nodes", "0"}, {"--clients", "-1"}, {"--inflight", "x"}, {"--batch", "0"}, {"--payload", long}, {"--rate", "-1"},
-		{"--arrivals", "never"}, {"--read-ratio", "2"}, {"--read", "x"}, {"--event", "rain"}, {"--duration", "1ns"}, {"--warmup", "-1s"},
+		{"--sync-time", "1s"}, {"--arrivals", "never"}, {"--read-ratio", "2"}, {"--read", "x"}, {"--event", "rain"}, {"--duration", "1ns"}, {"--warmup", "-1s"},
 		{"--store", "x"}, {"--wal-backend", "x"}, {"--net", "x"}, {"--processes", "--net", "inproc"}, {"--gomaxprocs", "-1"}, {"--groups", "0"}, {"--rounds", "0"}, {"--connect", "x"}, {"--identity", long},
 		{"--out", "a/b/" + long}, {"--json", "none/x"}, {"--hgrm", "none/" + long}, {"--hlog", "none/x", "--out", "a/b/c"}, {"--benchfmt", "."}, {"--csv", "none/x"}, {"--limit", "p99"},
 		{"--save-baseline", "../x"}, {"--save-baseline", "x", "--csv", "none/x"}, {"--capacity", "-1"}, {"--deadline", "x"}, {"--attempts", "0"},

@@ -47,3 +47,25 @@ func TestNothingMeasured(t *testing.T) {
 		t.Errorf("exit code %d, %q, want %q", code, stderr, want)
 	}
 }
+
+// TestEmbeddedReadsAtARate: a read index takes a round trip, and a library without reads is left out.
+func TestEmbeddedReadsAtARate(t *testing.T) {
+	t.Parallel()
+	binary := withPeers(t, "hashicorp")
+	for _, flags := range []string{"--read linearizable --groups 2", "--read lease", "--read follower --write-at follower"} {
+		out := ""
+		_, stdout, stderr := measured(func() (int, string, string) {
+			out = t.TempDir()
+			return runBinary(t, binary, strings.Fields("peers three-zones --peer hashicorp --nodes 2 --store memory --delay 5ms --clients 8 "+
+				"--rate 100 --arrivals constant --read-ratio 0.75 --rounds 1 --duration 300ms --warmup 0s --out "+out+" "+flags)...)
+		})
+		results := saved(t, out)
+		if len(results) != 1 || !strings.Contains(stdout, "not supported") {
+			t.Fatalf("%s: %d results, %q\n%s", flags, len(results), stderr, stdout)
+		}
+		r := results[0]
+		if !r.Safety.OK || r.Reads.Ops == 0 || r.Reads.Generator.Offered < 2*r.Generator.Offered || (r.Read != "lease" && r.Reads.Latency.P50 < 4500) {
+			t.Errorf("%s: %+v, %+v", flags, r.Reads, r.Safety)
+		}
+	}
+}

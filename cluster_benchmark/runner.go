@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/cluster_benchmark/simdisk"
 	"github.com/millrace/millrace/internal/brief"
 )
 
@@ -38,14 +39,17 @@ type runner struct {
 	absent   []error
 	failures map[setting.Scenario]int // so many that it is given up if it is not supported
 	// relayHolds has for each delay how long the relay holds bytes.
-	relayHolds  map[relayUse]time.Duration
+	relayHolds map[simulated]time.Duration
+	// disks has the simulated disks of each sync time, whose files are below diskFolder.
+	disks       map[simulated]*simdisk.Disks
+	diskFolder  string
 	interrupted bool // ended early
 }
 
 // newRunner returns a runner that measures in this process.
 func newRunner(plan setting.Plan, out *output) *runner {
 	r := &runner{plan: plan, out: out, name: result.NewRun(), failures: map[setting.Scenario]int{}}
-	r.relayHolds = map[relayUse]time.Duration{}
+	r.relayHolds = map[simulated]time.Duration{}
 	r.make, r.schedule, r.notice = r.here, r.rounds, r.longRunNotice
 	return r
 }
@@ -167,7 +171,10 @@ func (r *runner) open() (err error) {
 	if r.out.baseline != "" {
 		*r.out.files[baselineFlag] = baselineFile(result.ThisMachine("").Kind(), r.out.baseline)
 	}
-	r.out.sweep()
+	if err := r.prepareDisks(); err != nil {
+		return err
+	}
+	r.out.sweep(r.out.dir)
 	if err := r.out.open(newPlannedResults(&r.plan, r.scenarios)); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@
 //	                one setting varied: puts in flight, puts in a call, clients, payload
 //	one-rack.yaml, three-zones.yaml, three-regions.yaml
 //	                a process per node, and the round trip between them
+//	cloud-disk.yaml the same with a simulated disk for each node
 //	open-loop.yaml  puts that become due at a rate, up to saturation
 //	overload.yaml   puts with a deadline, up to ten times the capacity; the recovery after a stall
 //	read-mix.yaml   reads beside puts, made in each of the ways there are

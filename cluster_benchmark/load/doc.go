@@ -17,6 +17,7 @@
 //
 // In an open loop, writes become due at a given rate, whether or not earlier ones are answered. A free client takes a call that is due; of
 // those that have nothing to do, one watches the clock. All the time since a write was due is its latency.
+// Reads become due in the same way, independently of the writes.
 //
 // With a deadline, each write of an open loop has its own goroutine, so that nothing in the generator limits the load:
 //

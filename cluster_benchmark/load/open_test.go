@@ -241,7 +241,7 @@ func TestQueueOfPoissonArrivals(t *testing.T) {
 func TestArrivals(t *testing.T) {
 	const n, rate = 200_000, 1000
 	for _, kind := range []string{setting.ArrivalsPoisson, setting.ArrivalsConstant} {
-		a, again := newArrivals(kind, rate), newArrivals(kind, rate)
+		a, again := newArrivals(kind, rate, writeSeed), newArrivals(kind, rate, writeSeed)
 		var sum, squares, long float64
 		last := int64(0)
 		for i := range n {

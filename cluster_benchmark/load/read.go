@@ -27,7 +27,7 @@ type ReadSource interface {
 
 // reading has a client's data for reads.
 //
-// Owner: the client's goroutine, until it has ended.
+// Owner: the client's goroutine, or in an open loop its second one, until that has ended.
 type reading struct {
 	source  ReadSource
 	reader  Reader
@@ -60,17 +60,38 @@ func (g *group) acknowledge(index codec.Index) {
 	}
 }
 
-// read makes one read and returns the time of its answer, or false when the load ends. It must see every write that was acknowledged to
+// openReads makes reads as they become due. One that fails is made again while its clock goes on.
+func (c *client) openReads() {
+	if !c.findReader() {
+		return
+	}
+	defer c.reads.deliver()
+	for {
+		due, ok := c.run.readSchedule.take()
+		if !ok {
+			return
+		}
+		for _, answered := c.read(due); !answered; _, answered = c.read(due) {
+			if !c.readAgain() {
+				c.reads.seen.Errors++
+				return
+			}
+		}
+	}
+}
+
+// readAgain is again for reads.
+func (c *client) readAgain() bool { return c.pause() && c.findReader() }
+
+// read makes one read and returns the time of its answer, or false if it failed. It must see every write that was acknowledged to
 // any client of the group before.
 func (c *client) read(issued int64) (int64, bool) {
 	r := c.reads
 	least := c.group.acknowledged.Load()
 	index, err := r.reader.Read(context.Background())
 	if err != nil {
-		r.seen.Errors++
 		note(&r.failure, err)
-		ok := c.pause() && c.findReader()
-		return c.run.now(), ok
+		return 0, false
 	}
 	if uint64(index) < least {
 		if r.seen.Stale++; r.seen.Stale == 1 {
@@ -109,7 +130,11 @@ func (r *Run) sumReads(duration time.Duration) *result.Reads {
 	if r.cfg.ReadRatio == 0 {
 		return nil
 	}
-	sum := &result.Reads{Latency: result.NewLatency(r.reads.total), Histogram: result.Encode(r.reads.total)}
+	sum := &result.Reads{}
+	if r.readSchedule != nil {
+		sum.Generator = r.readSchedule.finish(r.reads.total)
+	}
+	sum.Latency, sum.Histogram = result.NewLatency(r.reads.total), result.Encode(r.reads.total)
 	for _, c := range r.clients {
 		seen := &c.reads.seen
 		sum.Ops += seen.Ops

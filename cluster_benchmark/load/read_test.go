@@ -3,6 +3,7 @@ package load
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -62,6 +63,40 @@ func TestReadsBesidePuts(t *testing.T) {
 			t.Errorf("puts from %d to %d ns", p.Min(), p.Max())
 		}
 	})
+}
+
+// TestReadsAtARate: reads come on top of the writes, and their latency counts from when they were due.
+func TestReadsAtARate(t *testing.T) {
+	for name, c := range map[string]struct {
+		rate          float64
+		fails         int32
+		least, most   float64 // of the longest read, in milliseconds
+		leavesBacklog bool
+	}{
+		"beside a slow write": {rate: 10, least: 2, most: 2.2},
+		"repeated":            {rate: 10, fails: 2, least: 16, most: 16.2},
+		"saturated":           {rate: 500, least: 1300, most: 1400, leavesBacklog: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &library{server: newServer(1, 16, always(80*time.Millisecond))}
+			l.fails.Store(c.fails)
+			cfg := readLoad(1)
+			cfg.Rate = c.rate
+			cfg.Warmup, cfg.Duration = 0, time.Second
+			cfg.Coarse = true
+			r := Start(cfg, l)
+			<-r.Over()
+			m := l.check(t, r)
+			writes, reads := m.Generator, m.Reads.Generator
+			if math.Abs(float64(writes.Offered)-c.rate) > 1 || math.Abs(float64(reads.Offered)-3*c.rate) > 1 || (reads.Unissued > 0) != c.leavesBacklog {
+				t.Errorf("%s: writes %+v, reads %+v", name, writes, reads)
+			}
+			recorded := uint64(result.Decode(m.Reads.Histogram).TotalCount())
+			if longest := m.Reads.Latency.Max / 1e3; longest < c.least || longest > c.most || recorded != reads.Offered {
+				t.Errorf("%s: %d of %d reads are recorded, the longest with %g ms", name, recorded, reads.Offered, longest)
+			}
+		})
+	}
 }
 
 // TestStaleReads: a read that misses what any client was answered before it began is counted, and the first one told.

@@ -107,7 +107,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	}
 	opening, cancel := context.WithTimeout(ctx, openTimeout+time.Duration(s.Groups)*groupTimeout)
 	defer cancel()
-	t, err := j.Open(opening, s, target.Site{Dir: j.Dir, Links: j.Links})
+	t, err := j.Open(opening, s, target.Site{Dir: j.Dir, Links: j.Links, Profiles: j.Profiles})
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil, nil
@@ -327,12 +327,19 @@ func useless(one *result.Result) string {
 	case one.Ops == 0:
 		return "no put was answered in the measured time"
 	case g != nil && g.Behind:
-		return fmt.Sprintf("%s: %d of %d puts that were due were not issued in the measured time although a client was free, want at most %g %%",
-			result.GeneratorBehind, g.Short, g.Offered, load.ShortMax*100)
+		return fellBehind(g, "puts")
 	case one.Reads != nil && one.Reads.Ops == 0:
 		return "no read was answered in the measured time"
+	case one.Reads != nil && one.Reads.Generator != nil && one.Reads.Generator.Behind:
+		return fellBehind(one.Reads.Generator, "reads")
 	}
 	return ""
+}
+
+// fellBehind describes a generator of puts or reads that could not keep up.
+func fellBehind(g *result.Generator, operations string) string {
+	return fmt.Sprintf("%s: %d of %d %s that were due were not issued in the measured time although a client was free, want at most %g %%",
+		result.GeneratorBehind, g.Short, g.Offered, operations, load.ShortMax*100)
 }
 
 // judge adds the safety verdict. A ceiling has none; its failure is returned.

@@ -45,10 +45,10 @@
 //     all counts as unknown.
 //   - A node's log is never purged between runs. After many long runs, start over with an empty directory.
 //   - A process is asked for its counters just before it is killed; its work after that is not counted.
-//   - Reads are not part of this protocol yet.
+//   - Reads are not part of this protocol, so only embedded clients make them.
 //
 // # Reading order
 //
 // protocol.go, the requests and answers. The node's end: node.go, replica.go, millrace.go, requests.go and puts.go; config.go; secure.go,
-// certificates. The clients' end: stream.go, pool.go, remote.go and leader.go. Nodes that a run starts: processes.go and event.go.
+// certificates. The clients' end: stream.go, pool.go, remote.go, leader.go and reads.go. Nodes that a run starts: processes.go and event.go.
 package node

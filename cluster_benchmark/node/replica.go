@@ -33,6 +33,8 @@ type Replica interface {
 type Library struct {
 	// Name is the target's name. Version, Configuration and WALBackend are for results.
 	Name, Version, Configuration, WALBackend string
+	// Reads lists the kinds of reads that it is measured with. With any, its replica is a [load.Reader].
+	Reads []string
 	// Open starts a replica that applies to machine, with an empty log. It listens at cfg.Peers and dials cfg.Members, which
 	// may start later.
 	Open func(cfg Config, machine *safety.Machine) (Replica, error)

@@ -20,6 +20,8 @@ type Library struct {
 	measure.Target
 	// OpenNode starts a single node, whose peers may start later.
 	OpenNode func(NodeConfig) (Standalone, error)
+	// Reads lists the kinds of reads that clients in the process of such a node can make.
+	Reads []string
 }
 
 // Main is the main function of a program around a library. The program makes one measurement or, with the argument
@@ -66,9 +68,9 @@ func (l Library) Start(ctx context.Context, s setting.Scenario, site target.Site
 
 func (l Library) forNodes() node.Library {
 	return node.Library{
-		Name: l.Name, Version: l.Library, Configuration: l.Configuration, WALBackend: l.WALBackend,
+		Name: l.Name, Version: l.Library, Configuration: l.Configuration, WALBackend: l.WALBackend, Reads: l.Reads,
 		Open: func(cfg node.Config, machine *safety.Machine) (node.Replica, error) {
-			n, err := l.OpenNode(NodeConfig{ID: cfg.Node, Listen: cfg.Peers, Members: cfg.Members, Dir: cfg.Dir, Machine: &Machine{Machine: machine}})
+			n, err := l.OpenNode(NodeConfig{ID: cfg.Node, Listen: cfg.Peers, Members: cfg.Members, Dir: cfg.Dir, Read: cfg.Read, Machine: &Machine{Machine: machine}})
 			if err != nil {
 				return nil, err
 			}

@@ -181,12 +181,37 @@ func (p program) forms(t *testing.T) {
 			p.measure(t, p.request(t, change))
 		})
 	}
+	t.Run("at a rate", p.atRates)
 	t.Run("interval by interval", func(t *testing.T) {
 		t.Parallel()
 		q := p.request(t, func(*setting.Scenario) {})
 		q.Duration, q.Intervals = 0.95, true
 		p.measure(t, q)
 	})
+}
+
+// atRates: every due write is counted and has a latency, also if the clients are too few to issue it.
+func (p program) atRates(t *testing.T) {
+	for _, inflight := range []int{1, 200} {
+		q := p.request(t, func(s *setting.Scenario) {
+			if delayed(s); p.processes {
+				embedded(s)
+			}
+			s.Rate, s.Arrivals = 200, setting.ArrivalsConstant
+			s.Clients, s.Inflight = 1, inflight
+		})
+		one, err := p.Measure(t.Context(), q, func(string) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := one.Generator
+		if !one.Safety.OK || g.Offered != 120 || result.Decode(one.Histogram).TotalCount() < 120 || one.Latency.P50 < 60e3 {
+			t.Errorf("%d in flight: %+v, %+v, %+v", inflight, g, one.Latency, one.Safety)
+		}
+		if inflight == 1 && (g.Unissued == 0 || one.Latency.P50 < 600e3) {
+			t.Errorf("a single client hides its backlog: %+v, %+v", g, one.Latency)
+		}
+	}
 }
 
 func (p program) measure(t *testing.T, q measure.Request) {
@@ -265,7 +290,6 @@ func (p program) check(t *testing.T, q measure.Request, one *result.Result) {
 // refusesForms asks for what there is not: the target is left out and the line says why.
 func (p program) refusesForms(t *testing.T) {
 	all := map[string]func(s *setting.Scenario){
-		"rate 1000: ":        func(s *setting.Scenario) { s.Rate, s.Arrivals = 1000, "poisson" },
 		"50 % lease reads: ": func(s *setting.Scenario) { s.ReadRatio, s.Read = 0.5, setting.ReadLease },
 		"event snapshot: ":   func(s *setting.Scenario) { s.Event = setting.EventSnapshot },
 		"net gnet: ":         func(s *setting.Scenario) { s.Net = setting.NetGnet },

@@ -18,7 +18,9 @@ type NodeConfig struct {
 	Listen  string
 	Members map[codec.NodeID]string
 	// Dir is the directory of its log, which may not exist yet; "" for a log in memory.
-	Dir     string
+	Dir string
+	// Read is the kind of reads that clients make, "" for none.
+	Read    string
 	Machine *Machine
 }
 
@@ -28,7 +30,7 @@ func NodeConfigs(s setting.Scenario, site target.Site) (all []NodeConfig, err er
 		return nil, err
 	}
 	for i := range s.Nodes {
-		cfg := NodeConfig{ID: codec.NodeID(i + 1), Members: site.Members(s.Nodes), Machine: NewMachine(s, 0)}
+		cfg := NodeConfig{ID: codec.NodeID(i + 1), Members: site.Members(s.Nodes), Read: s.Read, Machine: NewMachine(s, 0)}
 		if s.Net != setting.NetInproc {
 			cfg.Listen = site.Links[i].Listen
 		}

@@ -59,9 +59,9 @@ func remarks(w io.Writer, sources ...Source) {
 	}
 }
 
-// A remark is made from these parts on: of the writes that found no client, of the generator's delay in the p99, and of the relay's error.
+// A remark is made from these parts on: of the writes that found no client, of the generator's delay in the p99, and of a simulation's error.
 const (
-	relayNoted  = 0.25
+	errorNoted  = 0.25
 	waitedNoted = 0.01
 	lateNoted   = 0.25
 )
@@ -117,8 +117,17 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 		if r.HasSteal() && !r.Awake && !r.Connect && r.Machine.OS == "linux" {
 			say("Much CPU steal can be the time that the host takes to wake a halted core", "--awake keeps the cores from halting; --awake=false,true shows whether that helps here")
 		}
-		if asked := float64(time.Duration(r.Delay).Microseconds()); r.RelayRoundTrip > 0 && math.Abs(r.RelayRoundTrip-asked) > relayNoted*asked {
-			say("The round trip that the relay added differs from the requested delay", round+latency(r.RelayRoundTrip)+" instead of "+latency(asked))
+		for _, c := range []struct {
+			asked    setting.Seconds
+			measured float64
+			text     string
+		}{
+			{r.Delay, r.RelayRoundTrip, "The round trip that the relay added differs from the requested delay"},
+			{r.SyncTime, r.SimulatedSync, "The time of a simulated sync differs from the requested one"},
+		} {
+			if Misses(c.measured, c.asked) {
+				say(c.text, round+latency(c.measured)+" instead of "+latency(float64(time.Duration(c.asked).Microseconds())))
+			}
 		}
 		for _, line := range r.AboveCeiling {
 			say("A target exceeded a ceiling, so that ceiling was disturbed or is too low; all other figures are valid", round+line)
@@ -136,6 +145,10 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 					fmt.Sprintf("%s%s failed, first error: %s", round, setting.Plural(f.errors, f.noun), f.first))
 			}
 		}
+		if g := reads.Generator; g != nil && float64(g.Waited+g.Unissued) > waitedNoted*float64(g.Offered) {
+			say("Reads that had to wait for a free client: the target was saturated, or there were too few clients",
+				fmt.Sprintf("%s: %.0f %%", run, 100*float64(g.Waited+g.Unissued)/float64(g.Offered)))
+		}
 		if r.Interrupted {
 			say("Interrupted before the whole duration was measured", fmt.Sprintf("%sinterrupted after %.1f s", round, r.Duration))
 		}
@@ -148,6 +161,12 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 			say("Not measured", line)
 		}
 	}
+}
+
+// Misses reports whether a simulated time, measured in microseconds, is far from the requested one.
+func Misses(measured float64, requested setting.Seconds) bool {
+	want := float64(time.Duration(requested).Microseconds())
+	return measured > 0 && math.Abs(measured-want) > errorNoted*want
 }
 
 // invalidProbe reports whether a result is a safe probe without usable figures. A search expects some: it raises the

@@ -156,7 +156,7 @@ func (r *Result) known(names string) (list []Condition) {
 // Names of the fields that describe a scenario, and a build.
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
-		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at`
+		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at sync_time_s`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -194,6 +194,9 @@ var processorColumns = strings.Fields(`compute_s leader_cpu_us_per_put follower_
 // forwardColumns follow these if a result has writes at a follower.
 var forwardColumns = []string{"write_at"}
 
+// diskColumns follow these if a result has simulated disks.
+var diskColumns = strings.Fields(`sync_time_s simulated_sync_us simulated_disk_cores`)
+
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
 	all := columns
@@ -210,6 +213,9 @@ func WriteCSV(w io.Writer, results []Result) error {
 	}
 	if slices.ContainsFunc(results, func(r Result) bool { return r.Forwards() }) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns)
+	}
+	if slices.ContainsFunc(results, func(r Result) bool { return r.SyncTime > 0 }) {
+		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns)
 	}
 	lines := make([][]string, len(results)+1)
 	for _, column := range all {

@@ -29,13 +29,20 @@ func (n *Node) Place() string {
 	return line
 }
 
-// SetRelay records the processor time that the relay took under load. The relay is part of the set-up, so it does not count
-// as a disturbance.
-func (r *Result) SetRelay(used time.Duration) {
-	if loaded := r.Warmup + r.Duration; loaded > 0 {
-		r.RelayCores = used.Seconds() / loaded
-	}
+// SetRelay records the processor time that the relay took under load.
+func (r *Result) SetRelay(used time.Duration) { r.RelayCores = r.discount(used) }
+
+// SetSimulatedDisks records the time of a sync, and the processor time that the simulation took.
+func (r *Result) SetSimulatedDisks(sync, used time.Duration) {
+	r.SimulatedSync = float64(sync.Microseconds())
+	r.SimulatedDiskCores = r.discount(used)
+}
+
+// discount takes processor time of the set-up out of the disturbance, and returns it in cores.
+func (r *Result) discount(used time.Duration) float64 {
+	cores := ratio(used.Seconds(), r.Warmup+r.Duration)
 	if d := r.Disturbance; d != nil && d.Others != nil {
-		*d.Others = max(0, *d.Others-r.RelayCores)
+		*d.Others = max(0, *d.Others-cores)
 	}
+	return cores
 }

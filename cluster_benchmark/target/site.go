@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/millrace/millrace/cluster_benchmark/profile"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/loopback"
 )
@@ -21,6 +22,8 @@ type Site struct {
 	Dir string
 	// Links has one for each node, and one more for a node that joins. It is empty if the target may choose.
 	Links []Link
+	// Profiles are the files of the measurement. Nodes in other processes name theirs after them.
+	Profiles profile.Files
 }
 
 // NodeDir returns the directory of a node, which does not exist yet.

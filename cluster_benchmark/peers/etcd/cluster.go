@@ -44,7 +44,7 @@ func (c *cluster) start(s setting.Scenario, site target.Site) error {
 		return err
 	}
 	for _, cfg := range configs {
-		n, err := openNode(cfg, readings[s.Read], c.everyone)
+		n, err := openNode(cfg, c.everyone)
 		if err != nil {
 			return fmt.Errorf("open node %d: %w", cfg.ID, err)
 		}

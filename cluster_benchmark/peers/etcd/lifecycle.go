@@ -12,12 +12,12 @@ import (
 )
 
 // openNode opens a node's log and, unless it has no address, its network. everyone is as for [openStorage].
-func openNode(cfg peers.NodeConfig, reading raft.ReadOnlyOption, everyone func() uint64) (*node, error) {
+func openNode(cfg peers.NodeConfig, everyone func() uint64) (*node, error) {
 	log, err := openStorage(len(cfg.Members), keepEntriesMax, cfg.Dir, everyone)
 	if err != nil {
 		return nil, err
 	}
-	n, err := newNode(uint64(cfg.ID), log, cfg.Machine, reading)
+	n, err := newNode(uint64(cfg.ID), log, cfg.Machine, readings[cfg.Read])
 	if err == nil && cfg.Listen != "" {
 		n.network, err = openNetwork(cfg, &n.queue)
 	}
@@ -33,7 +33,7 @@ func openNode(cfg peers.NodeConfig, reading raft.ReadOnlyOption, everyone func()
 // openAlone starts a node whose peers are in other processes.
 func openAlone(cfg peers.NodeConfig) (peers.Standalone, error) {
 	var n *node
-	n, err := openNode(cfg, raft.ReadOnlySafe, func() uint64 { return n.replicated() })
+	n, err := openNode(cfg, func() uint64 { return n.replicated() })
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ use crate::load::{Client, Run};
 use crate::recorder::{self, encode};
 use crate::request::Request;
 use crate::safety::{self, Verdict};
+use crate::schedule::Generator;
 use crate::system::{self, Machine, cores, cpu_seconds};
 use crate::wait::{block_on, race, runtime};
 use crate::{Applied, Cluster, Counters, Threads};
@@ -64,7 +65,7 @@ pub fn measure<C: Cluster>(q: &Request) -> Result<Outcome, String> {
 }
 
 async fn run<C: Cluster>(q: &Request, nodes: &Handle, clients: &Handle) -> Result<Outcome, String> {
-    let (s, links, dir) = (q.scenario.clone(), q.links.clone(), PathBuf::from(&q.dir));
+    let (s, links, dir) = (q.scenario.as_run(), q.links.clone(), PathBuf::from(&q.dir));
     let label = label(C::OFFER.target, q);
     eprintln!("> {label}  starting");
     let interrupt = interrupted()?;
@@ -72,12 +73,13 @@ async fn run<C: Cluster>(q: &Request, nodes: &Handle, clients: &Handle) -> Resul
     let cluster = Arc::new(opening.await.map_err(|e| e.to_string())??);
 
     let run = Arc::new(Run::new(q));
-    let s = &q.scenario;
+    let s = q.scenario.as_run();
     let mut tasks = Vec::new();
     for number in 0..s.clients {
         let client = Client::new(run.clone(), cluster.clone(), number, s.payload_bytes);
         tasks.push(clients.spawn(client.drive(s.inflight, s.batch)));
     }
+    let generating = clients.spawn(run.clone().generate());
     let progress = tokio::spawn(tell(q.warmup(), label.clone(), run.clone()));
     let watched = run.clone();
     let stop = tokio::spawn(async move {
@@ -93,6 +95,7 @@ async fn run<C: Cluster>(q: &Request, nodes: &Handle, clients: &Handle) -> Resul
     stop.abort();
     eprintln!("> {label}  checking");
     let ending = finish(tasks, cluster, nodes).await?;
+    generating.await.map_err(|e| e.to_string())??;
     Ok(report(q, &run, ending, [before, after], interrupted))
 }
 
@@ -192,12 +195,14 @@ fn report<C: Cluster>(
     if interrupted && ops == 0 && verdict.reasons.is_empty() {
         return Outcome { line: None, problem: None, interrupted };
     }
-    let invalid = if ops == 0 { "no put was answered in the measured time" } else { "" };
     let (measured, ends) = run.measured();
     let seconds = measured as f64 / 1e9;
     let (frames, entries) = (to.frames - from.frames, to.entries - from.entries);
     let s = &q.scenario;
     let mut recorder = run.recorder.lock().expect("BUG: a panic in the recorder");
+    let generator = run.schedule.as_ref().map(|schedule| schedule.finish(run, &mut recorder));
+    let behind = generator.as_ref().and_then(Generator::problem).unwrap_or_default();
+    let invalid = if ops == 0 { "no put was answered in the measured time" } else { &behind };
     let points = recorder.finish(ends.len());
     let us = |nanoseconds: u64| nanoseconds as f64 / 1e3;
     let at = |quantile: f64| us(recorder::at(&recorder.total, quantile));
@@ -218,7 +223,8 @@ fn report<C: Cluster>(
         "version": build["version"], "commit": build["commit"], "dirty": build["dirty"], "go": build["go"],
         "machine": machine, "started": chrono::Utc::now().to_rfc3339(),
         "nodes": s.nodes, "groups": 1, "clients": s.clients, "inflight": s.inflight, "batch": s.batch,
-        "payload_bytes": s.payload_bytes, "rate": 0, "store": s.store, "wal_backend": wal_backend, "net": s.net,
+        "payload_bytes": s.payload_bytes, "rate": s.rate, "arrivals": s.arrivals, "generator": generator,
+        "sync_time_s": s.sync_time_s, "store": s.store, "wal_backend": wal_backend, "net": s.net,
         "processes": s.processes, "embedded": s.embedded, "delay_s": s.delay_s, "callbacks": s.callbacks,
         "read_ratio": 0, "gogc": 0, "gomaxprocs": cores, "gomaxprocs_set": s.gomaxprocs_set, "awake": s.awake,
         "library": system::library(C::CRATES), "configuration": C::configuration(s),

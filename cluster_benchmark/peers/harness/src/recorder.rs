@@ -41,7 +41,7 @@ pub struct Recorder {
     keep: bool,
 }
 
-fn new_histogram() -> Histogram<u64> {
+pub fn new_histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, LATENCY_MAX, 3).expect("BUG: the bounds of a histogram are wrong")
 }
 

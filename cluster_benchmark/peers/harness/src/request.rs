@@ -61,9 +61,9 @@ pub struct Scenario {
     pub batch: usize,
     pub payload_bytes: usize,
     #[serde(default)]
-    rate: u64,
+    pub rate: u64,
     #[serde(default)]
-    arrivals: String,
+    pub arrivals: String,
     #[serde(default)]
     read_ratio: f64,
     #[serde(default)]
@@ -78,6 +78,9 @@ pub struct Scenario {
     /// The round trip that the links add between nodes, in seconds.
     #[serde(default)]
     pub delay_s: f64,
+    /// Only repeated in the result: the suite simulates the disks.
+    #[serde(default)]
+    pub sync_time_s: f64,
     /// Each node has its own process.
     #[serde(default)]
     pub processes: bool,
@@ -137,12 +140,16 @@ impl Request {
             ("inflight", s.inflight, 1, 4096),
             ("batch", s.batch, 1, 4096),
             ("payload_bytes", s.payload_bytes, 0, 16 << 20),
+            ("rate", s.rate as usize, 0, 10_000_000),
             ("round", self.round as usize, 1, u32::MAX as usize),
             ("gogc", self.gogc as usize, 1, u32::MAX as usize),
         ] {
             if !(least..=most).contains(&value) {
                 return Err(format!("{name} {value}, want {least} to {most}"));
             }
+        }
+        if s.rate > 0 && !matches!(s.arrivals.as_str(), "poisson" | "constant") {
+            return Err(format!("arrivals {:?}, want poisson or constant", s.arrivals));
         }
         if s.inflight > 1 && s.batch > 1 {
             return Err(format!("batch {}, want 1 beside inflight {}", s.batch, s.inflight));
@@ -167,6 +174,14 @@ impl Request {
 }
 
 impl Scenario {
+    /// The scenario as it is run: in an open loop, each call in flight has a client of its own.
+    pub(crate) fn as_run(&self) -> Self {
+        if self.rate == 0 {
+            return self.clone();
+        }
+        Self { clients: self.clients * self.inflight, inflight: 1, ..self.clone() }
+    }
+
     /// Rejects unsupported scenarios.
     fn offered(&self, offer: &Offer) -> Result<(), String> {
         let refused = |what: String| Err(format!("{}: not supported: {what}", offer.target));
@@ -183,9 +198,6 @@ impl Scenario {
         }
         if self.net == "inproc" && (self.processes || self.delay_s > 0.0) {
             return refused("net inproc: processes and a delay need connections between the nodes".into());
-        }
-        if self.rate > 0 || !self.arrivals.is_empty() {
-            return refused(format!("rate {}: this program has a closed loop only", self.rate));
         }
         if self.read_ratio > 0.0 || !self.read.is_empty() {
             return refused(format!("{} % {} reads: this program puts alone", 100.0 * self.read_ratio, self.read));
@@ -248,7 +260,7 @@ mod tests {
             ("\"inflight\":1,\"batch\":1", "\"inflight\":2,\"batch\":2", "batch 2, want 1 beside inflight 2"),
             ("\"dir\":\"", "\"dir\":\"/nowhere", "want an empty directory"),
             ("\"memory\"", "\"wal\",\"wal_backend\":\"direct\"", "mine: not supported: store wal"),
-            ("\"store\"", "\"rate\":1000,\"arrivals\":\"poisson\",\"store\"", "mine: not supported: rate 1000"),
+            ("\"store\"", "\"rate\":1000,\"arrivals\":\"never\",\"store\"", "want poisson or constant"),
             ("\"store\"", "\"read_ratio\":0.5,\"read\":\"lease\",\"store\"", "mine: not supported: 50 % lease reads"),
             ("\"store\"", "\"event\":\"leader-kill\",\"store\"", "mine: not supported: event leader-kill"),
         ] {
