@@ -31,6 +31,9 @@ type method struct {
 	Commands []string `json:"commands"`
 	// Turns is how often the commands ran in turn, or 0 if each has its own rounds.
 	Turns int `json:"turns,omitempty"`
+	// Remark is added by hand when a library's driver changes. The set's tables show it until the
+	// set is measured again.
+	Remark string `json:"remark,omitempty"`
 }
 
 func (m method) equal(other method) bool {
@@ -67,7 +70,7 @@ const (
 	leaderCPU   = "leader_cpu"
 	followerCPU = "follower_cpu"
 	stolen      = "stolen"    // CPU steal, as a part of all processor time
-	disturbed   = "disturbed" // 1 for a round that the suite calls so
+	disturbed   = "disturbed" // 1 for a round that the suite calls so, or whose simulation missed its time
 )
 
 // put records a value of a round, counted from 1.

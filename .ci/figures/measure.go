@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
@@ -101,7 +102,7 @@ func record(all map[string]series, label string, round int, r *result.Result) {
 		all[label] = series{}
 	}
 	put := func(figure string, value float64) { all[label].put(figure, round, value) }
-	if r.Disturbed != "" {
+	if r.Disturbed != "" || report.Misses(r.RelayRoundTrip, r.Delay) || report.Misses(r.SimulatedSync, r.SyncTime) {
 		put(disturbed, 1)
 	}
 	if r.Invalid != "" {

@@ -64,6 +64,11 @@ func (d *data) render(name string) string {
 	if len(d.due) > 0 {
 		return "Not measured yet: `go run ./.ci/figures " + strings.Join(d.due, " ") + "` adds this table.\n"
 	}
+	for _, set := range d.used {
+		if remark := d.Methods[set].Remark; remark != "" {
+			text += "\n" + remark + "\n"
+		}
+	}
 	if slices.Contains(inREADME, name) {
 		return text
 	}

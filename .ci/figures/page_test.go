@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
 func TestRatiosAreThoseWithinRounds(t *testing.T) {
@@ -24,13 +26,10 @@ func TestRatiosAreThoseWithinRounds(t *testing.T) {
 }
 
 func TestFillKeepsTheText(t *testing.T) {
-	d := &data{Sets: map[string]map[string]series{"processes": {}}}
-	for _, n := range clients {
-		d.Sets["processes"][label(true, n)], d.Sets["processes"][label(false, n)] = series{rate: {1}}, series{rate: {4}}
-	}
-	got, err := fill("before\n<!-- figures: processes -->\nold\n<!-- end -->\nafter\n", d)
+	d := &data{Sets: map[string]map[string]series{"follower": {label(true): {rate: {1}}, label(false): {rate: {4}}}}}
+	got, err := fill("before\n<!-- figures: follower -->\nold\n<!-- end -->\nafter\n", d)
 	if err != nil || !strings.HasPrefix(got, "before\n") || !strings.HasSuffix(got, "<!-- end -->\nafter\n") ||
-		strings.Contains(got, "old") || !strings.Contains(got, "| write/s | 0.25 (") {
+		strings.Contains(got, "old") || !strings.Contains(got, "the leader | 0.25 (") {
 		t.Errorf("%v:\n%s", err, got)
 	}
 	awake := setNamed("group-peers").keptAwake()
@@ -60,9 +59,19 @@ func TestDisturbedRoundsAreRepeatedOrMarked(t *testing.T) {
 	}
 }
 
+func TestRoundsWhoseSimulationMissedAreDisturbed(t *testing.T) {
+	for times, quiet := range map[[2]float64]bool{{510, 990}: true, {100, 990}: false, {510, 1300}: false} {
+		all := map[string]series{}
+		record(all, "a", 1, &result.Result{Key: result.Key{Delay: 500e3, SyncTime: 1e6}, RelayRoundTrip: times[0], SimulatedSync: times[1]})
+		if all["a"].isQuiet(0) != quiet {
+			t.Errorf("round trip and sync of %v µs: want quiet %v", times, quiet)
+		}
+	}
+}
+
 func TestSetsKeepTheirMethodUntilTheyAreMeasuredAgain(t *testing.T) {
 	d := newData()
-	d.Methods["on-disk"] = method{origin: origin{"c0ffee", platform{"old machine", "go1"}}, Commands: []string{"old command"}}
+	d.Methods["on-disk"] = method{origin: origin{"c0ffee", platform{"old machine", "go1"}}, Commands: []string{"old command"}, Remark: "An old driver."}
 	d.Methods["cpu"] = setNamed("cpu").method(origin{"decade", platform{"new machine", "go2"}})
 	d.Sets["on-disk"] = map[string]series{}
 	for _, load := range onDiskLoads {
@@ -70,7 +79,7 @@ func TestSetsKeepTheirMethodUntilTheyAreMeasuredAgain(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{"method", "| `old command` | c0ffee | 2 |"}, {"method", "Machine 2 is virtual: old machine"}, {"method", "--rounds 12` | decade | 1 |"},
-		{"on-disk", "| 0.25 ("}, {"on-disk", "Measured on old machine."}, {"legend", "measured on new machine."},
+		{"on-disk", "| 0.25 ("}, {"on-disk", "An old driver."}, {"on-disk", "Measured on old machine."}, {"legend", "measured on new machine."},
 		{"on-disk-peers", "Not measured yet: `go run ./.ci/figures on-disk`"}, {"fast-disk", "Not measured yet"},
 	} {
 		if text := d.render(c[0]); !strings.Contains(text, c[1]) || d.missing != nil {

@@ -34,13 +34,14 @@ const (
 )
 
 const (
-	inGo      = "etcd,hashicorp,dragonboat-tan"
-	libraries = " --target millrace --peer " + inGo + ",raft-rs"
-	andRust   = " --target millrace --peer raft-rs"
-	embedded  = "peers one-in-flight --processes --connections 0"
-	onPebble  = " --target millrace --peer " + pebble + "," + dragonboatState + "," + hashicorpState
-	inTmpfs   = " --out /dev/shm/millrace"
-	few, many = "run one-in-flight --clients 64" + brief, "run durable" + briefAndFull
+	inGo        = "etcd,hashicorp,dragonboat-tan"
+	libraries   = " --target millrace --peer " + inGo + ",raft-rs"
+	andRust     = " --target millrace --peer raft-rs"
+	embedded    = "peers one-in-flight --processes --connections 0"
+	onPebble    = " --target millrace --peer " + pebble + "," + dragonboatState + "," + hashicorpState
+	inTmpfs     = " --out /dev/shm/millrace"
+	independent = "peers three-zones --clients 1024" + libraries + inTmpfs
+	few, many   = "run one-in-flight --clients 64" + brief, "run durable" + briefAndFull
 )
 
 // The set of idle groups is a test of the engine, not a command of the suite.
@@ -72,6 +73,15 @@ func byClients(r *result.Result) string { return label(r.Target, r.Clients) }
 
 func byDriver(r *result.Result) string { return label(r.Target, r.Clients, r.Callbacks) }
 
+// withRelease returns the target, and for openraft also its version, from which its title is made.
+func withRelease(r *result.Result) string {
+	if r.Target != openraft {
+		return r.Target
+	}
+	release, _, _ := strings.Cut(r.Library, ",")
+	return release
+}
+
 func byLoad(r *result.Result) string {
 	return label(r.Target, r.Rate/float64(r.Capacity), r.Event != "")
 }
@@ -81,8 +91,6 @@ var sets = []set{
 	{"in-flight", 8, each("peers durable --payload 128,4KiB" + libraries + briefAndFull),
 		func(r *result.Result) string { return label(r.Target, r.Payload) }},
 	{"callbacks", 8, byWarmup("peers one-in-flight --callbacks"+andRust, "256"), byClients},
-	{"processes", 8, byWarmup("run one-in-flight --processes=false,true", "256"),
-		func(r *result.Result) string { return label(r.Processes, r.Clients) }},
 	{"deployed", 6, byWarmup(embedded+" --gomaxprocs 0,share"+libraries, "256"),
 		func(r *result.Result) string { return label(r.Target, r.Clients, r.Procs > 0) }},
 	{"cpu", 12, each(embedded + " --clients 256 --callbacks=false,true" + andRust + brief), byDriver},
@@ -92,7 +100,7 @@ var sets = []set{
 	), byDriver},
 	{"computing", 12, each("peers one-in-flight --clients 16,256 --compute 50ms --target millrace --peer etcd --duration 1s --warmup 500ms"), byClients},
 	{"memory", 8, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 400ms --warmup 150ms"),
-		func(r *result.Result) string { return label(r.Target, r.Callbacks, r.Clients) }},
+		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
 	{"deep", 8, each(many + " --inflight 64 --target millrace,ceiling-disk"), byTarget},
 	{"large", 8, each("peers one-in-flight --clients 64 --payload 64KiB --target millrace,ceiling-disk --peer raft-rs" + briefAndFull), byTarget},
 	// The measured time is long enough to have a snapshot in it.
@@ -110,7 +118,16 @@ var sets = []set{
 	{"reads", 6, each("run read-mix --read linearizable,lease" + brief), func(r *result.Result) string { return r.Read }},
 	{"connections", 6, each("run one-in-flight --processes --clients 256,1024,4096 --connections 4096 --front-end goroutines,gnet" + brief),
 		func(r *result.Result) string { return label(r.FrontEnd != "", r.Clients) }},
-	{"zones", 6, byWarmup("peers three-zones"+libraries, "256"), byClients},
+	// At the lower rate, 2 s leave 40 writes above the p99 of a round.
+	{"fixed-rates", 12, each(
+		independent+" --rate 2000 --duration 2s --warmup 300ms",
+		independent+" --rate 20000 --duration 1s --warmup 1s",
+	), func(r *result.Result) string { return label(r.Target, r.Rate) }},
+	// The disk limits these loads, so they don't wait until the heap and the files are reused.
+	{"slow-syncs", 12, each(
+		"peers cloud-disk --clients 256"+libraries+" --duration 1s --warmup 1s",
+		"peers cloud-disk --clients 256 --sync-time 4ms --delay 0s"+andRust+" --duration 1s --warmup 1s",
+	), func(r *result.Result) string { return label(r.Target, r.SyncTime) }},
 	{"overload", 1, each("peers overload --warmup 3s --peer " + inGo), byLoad},
 	{"fast-overload", 1, each("peers overload --capacity 10000 --rate 12000,20000,50000 --event none --attempts 1 --warmup 4s --duration 4s --peer etcd"), byLoad},
 	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},

@@ -4,14 +4,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // tables has the function that makes each block of the pages.
 var tables = map[string]func(*data) string{
-	"headline": headline, "libraries": librariesTable, "raft-rs": raftRS, "memory": memory, "in-flight": inFlight, "processes": processes,
-	"on-disk": onDisk, "connections": connections, "zones": zones, "overload": overload, "idle-groups": idle, "settings": settings, "method": methodTable,
+	"headline": headline, "libraries": librariesTable, "raft-rs": raftRS, "memory": memory, "in-flight": inFlight, "slow-syncs": slowSyncs,
+	"on-disk": onDisk, "connections": connections, "fixed-rates": fixedRates, "overload": overload, "idle-groups": idle, "settings": settings, "method": methodTable,
 	"ceiling": ceiling, "deployed": deployed, "fast-overload": fastOverload,
 	"cpu": cpuTable, "fast-disk": fastDisk, "computing": computing, "on-disk-peers": onDiskPeers, "group-peers": groupPeers,
 	"follower": follower, "histograms": histograms, "legend": legend,
@@ -32,7 +33,7 @@ var (
 	targets = []string{millrace, "etcd", "hashicorp", "dragonboat-tan", rust}
 	titles  = map[string]string{
 		millrace: "**Millrace**", "etcd": "etcd/raft 3.6", "hashicorp": "hashicorp/raft 1.7", "dragonboat-tan": "dragonboat 4, log tan", rust: "raft-rs 0.7",
-		"dragonboat-pebble": "dragonboat 4, log in pebble", openraft: "openraft 0.10",
+		"dragonboat-pebble": "dragonboat 4, log in pebble",
 	}
 )
 
@@ -99,7 +100,13 @@ func memory(d *data) string {
 	row(titles[millrace]+", clients are callbacks", millrace, true)
 	row(titles[millrace]+", clients are goroutines", millrace, false)
 	row(titles[rust], rust, true)
-	row(titles[openraft], openraft, true)
+	release := openraft
+	for name := range d.Sets["memory"] {
+		if words := strings.Fields(name); words[0] == openraft {
+			release = label(openraft, words[1])
+		}
+	}
+	row(release, release, true)
 	return d.withNotes(t)
 }
 
@@ -208,14 +215,6 @@ func cpuTable(d *data) string {
 	return t.String()
 }
 
-func processes(d *data) string {
-	t := newTable("relative to all in one process", "1 client", "256 clients")
-	for _, figure := range [][2]string{{"write/s", rate}, {"p50", p50}} {
-		across(t, figure[0], clients, func(n int) string { return d.spread("processes", label(true, n), label(false, n), figure[1]) })
-	}
-	return t.String()
-}
-
 func connections(d *data) string {
 	t, counts := newTable("write/s", "256 connections", "1,024", "4,096"), []int{256, 1024, 4096}
 	across(t, "goroutines", counts, func(n int) string { return d.count("connections", label(false, n)) })
@@ -224,12 +223,35 @@ func connections(d *data) string {
 	return t.String()
 }
 
-func zones(d *data) string {
-	t := newTable("library", "1 client, write/s", "p99", "256 clients, write/s", "p99")
-	for _, target := range targets {
-		alone, together := label(target, 1), label(target, 256)
-		t.row(titles[target], d.count("zones", alone), d.time("zones", alone, p99), d.count("zones", together), d.time("zones", together, p99))
+func fixedRates(d *data) string {
+	const set = "fixed-rates"
+	t := newTable("library", "2,000 write/s, p50", "p99", "20,000 write/s, p50", "p99")
+	row := func(title string, cell func(due int, figure string) string) {
+		t.row(title, cell(2000, p50), cell(2000, p99), cell(20_000, p50), cell(20_000, p99))
 	}
+	for _, target := range targets {
+		row(titles[target], func(due int, figure string) string { return d.time(set, label(target, due), figure) })
+	}
+	row("Millrace relative to etcd/raft", func(due int, figure string) string {
+		return d.spread(set, label(millrace, due), label("etcd", due), figure)
+	})
+	return t.String()
+}
+
+func slowSyncs(d *data) string {
+	const set = "slow-syncs"
+	t := newTable("library", "simulated sync", "write/s", "p50", "p99")
+	rows := func(sync time.Duration, targets ...string) {
+		title := fmt.Sprint(sync.Milliseconds(), " ms")
+		for _, target := range targets {
+			own := label(target, sync)
+			t.row(titles[target], title, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
+		}
+		relative := func(figure string) string { return d.spread(set, label(millrace, sync), label(rust, sync), figure) }
+		t.row(relativeToRust, title, relative(rate), relative(p50), relative(p99))
+	}
+	rows(time.Millisecond, targets...)
+	rows(4*time.Millisecond, millrace, rust)
 	return t.String()
 }
 

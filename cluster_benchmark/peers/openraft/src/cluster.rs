@@ -166,7 +166,7 @@ impl harness::Proposer for Client {
         let size = puts.len();
         let mut answers = Vec::with_capacity(size);
         let mut problem = "no answer".to_string();
-        match self.0.client_write_many(puts.into_iter().map(Put).collect::<Vec<_>>()).await {
+        match self.0.client_write_many(puts.into_iter().map(Put).collect::<Vec<_>>(), Default::default()).await {
             Ok(mut stream) => {
                 while let Some(answer) = stream.next().await {
                     answers.push(match answer {

@@ -15,7 +15,7 @@
 //! suite's clients, histograms and safety check. Where that benchmark leaves a choice, we use the
 //! fastest option on two cores:
 //!
-//!   - Version 0.10.0-alpha.37, the newest published one: under load it is faster than the last 0.9.
+//!   - Version 0.10.2, the newest release.
 //!   - The log is in memory: a deque under a mutex, where the benchmark has a BTreeMap under an
 //!     asynchronous lock.
 //!   - With net inproc, messages are calls to the other node's Raft. Appends are streamed

@@ -13,9 +13,7 @@ use harness::wire::{self, Outbox, Reader, invalid};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest, VoteResponse};
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -73,6 +71,15 @@ fn send(outbox: &Outbox, message: &impl Serialize) {
     });
 }
 
+/// Returns the form of an answer that openraft can serialize. It lacks only the hint of a conflict.
+fn to_wire(answer: AppendResult<Types>) -> StreamAppendResult<Types> {
+    answer.map_err(Into::into)
+}
+
+fn from_wire(answer: StreamAppendResult<Types>) -> AppendResult<Types> {
+    answer.map_err(Into::into)
+}
+
 /// Answers a node's peers for ever.
 pub async fn serve(listener: TcpListener, raft: Raft) {
     loop {
@@ -107,7 +114,7 @@ async fn answer_appends(mut connection: Connection, raft: Raft, first: AppendEnt
     let answering = async {
         let mut answers = pin!(raft.stream_append(stream::poll_fn(move |cx| received.poll_recv(cx))));
         while let Some(answer) = answers.next().await {
-            send(&outbox, &answer.map_err(io::Error::other)?);
+            send(&outbox, &to_wire(answer.map_err(io::Error::other)?));
         }
         pending().await
     };
@@ -203,15 +210,15 @@ impl RaftNetworkV2<Types> for Link {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        self.call::<StreamAppendResult<Types>>(Request::Append(request)).await.map(Into::into).map_err(unreachable)
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        self.call(Request::Append(request)).await.map(from_wire).map_err(unreachable)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
@@ -228,7 +235,7 @@ impl RaftNetworkV2<Types> for Link {
                     return None;
                 };
                 let accepted = matches!(answer, Ok(Ok(_)));
-                Some((answer.map_err(unreachable), accepted.then_some(appending)))
+                Some((answer.map(from_wire).map_err(unreachable), accepted.then_some(appending)))
             });
             Ok(Box::pin(answers) as BoxStream<'s, _>)
         })

@@ -30,6 +30,8 @@ impl openraft::RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = LeaderId<u64, u64>;
     type Vote = openraft::Vote<Self::LeaderId>;
+    type Membership = openraft::impls::Membership<u64, EmptyNode>;
+    type MembershipEdit = openraft::impls::ChangeMembers<u64, EmptyNode>;
     type Payload = openraft::alias::EntryPayloadOf<Self>;
     type Entry = openraft::alias::DefaultEntryOf<Self>;
     type AsyncRuntime = openraft_rt_tokio::TokioRuntime;

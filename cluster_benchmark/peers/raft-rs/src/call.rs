@@ -58,13 +58,12 @@ impl Caller {
 pub struct Client(pub UnboundedSender<Input>);
 
 impl Client {
-    /// Returns the log ID of the first write.
-    async fn call(&mut self, rest: Vec<Bytes>, last: Bytes) -> Answer {
+    /// Issues a call at once. The future has the log ID of its first write.
+    fn call(&self, rest: Vec<Bytes>, last: Bytes) -> impl Future<Output = Answer> + use<> {
         let (answer, answered) = oneshot::channel();
-        if self.0.send(Input::Call(Call { rest, last, caller: Caller::Local(answer) })).is_err() {
-            return Err("the node has ended".into());
-        }
-        answered.await.unwrap_or_else(|_| Err("the node ended before it answered".into()))
+        // If the loop has ended, the sender of the answer is dropped.
+        let _ = self.0.send(Input::Call(Call { rest, last, caller: Caller::Local(answer) }));
+        async { answered.await.unwrap_or_else(|_| Err("the node ended before it answered".into())) }
     }
 }
 
@@ -74,7 +73,12 @@ impl harness::Proposer for Client {
     }
 
     async fn window(&mut self, puts: Vec<Bytes>) -> Vec<Answer> {
-        self.batch(puts).await
+        let calls: Vec<_> = puts.into_iter().map(|put| self.call(Vec::new(), put)).collect();
+        let mut answers = Vec::with_capacity(calls.len());
+        for call in calls {
+            answers.push(call.await);
+        }
+        answers
     }
 
     async fn batch(&mut self, mut puts: Vec<Bytes>) -> Vec<Answer> {
@@ -82,5 +86,32 @@ impl harness::Proposer for Client {
         let Some(last) = puts.pop() else { return Vec::new() };
         let first = self.call(puts, last).await;
         (0..size).map(|i| first.clone().map(|id| LogId { index: id.index + i, ..id })).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Poll, Waker};
+
+    use harness::Proposer;
+    use tokio::sync::mpsc::unbounded_channel;
+
+    use super::*;
+
+    #[test]
+    fn each_write_of_a_window_has_its_own_call_and_answer() {
+        let (input, mut inputs) = unbounded_channel();
+        let mut client = Client(input);
+        let mut window = pin!(client.window(vec![Bytes::new(); 3]));
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(window.as_mut().poll(&mut context).is_pending());
+        let ids = || [2, 5, 9].map(|index| LogId { term: 1, node: 0, index });
+        for id in ids() {
+            let Ok(Input::Call(call)) = inputs.try_recv() else { panic!("no call for {id:?}") };
+            assert!(call.rest.is_empty());
+            call.caller.answer(Ok(id));
+        }
+        assert_eq!(window.poll(&mut context), Poll::Ready(ids().map(Ok).into()));
     }
 }

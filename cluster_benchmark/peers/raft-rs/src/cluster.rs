@@ -39,7 +39,8 @@ impl harness::Cluster for Nodes {
     const OFFER: Offer = Offer { target: "raft-rs", lacks };
     const CRATES: &'static [&'static str] = &["raft", "tokio"];
     const CONFIGURATION: &'static str = "a loop per node, connections and clients are tasks of one thread, with a worker \
-         per core for many remote connections; one MsgPropose per drain, each put an entry; appends before own sync, loops \
+         per core for many remote connections; one MsgPropose per drain, each put an entry and, except in a batch, a call with its own answer; \
+         no snapshots, no checksums on the wire; appends before own sync, loops \
          go on beside it; preallocated segments with CRC32C; PreVote, CheckQuorum, skip_bcast_commit";
     const WAL_BACKEND: &'static str = "segments";
     const THREADS: Threads = Threads::One;

@@ -53,6 +53,7 @@
 //! # Differences from the other targets
 //!
 //!   - Frames are the proposals.
+//!   - It takes no snapshots, and its messages have no checksums.
 //!
 //! # Promises
 //!
