@@ -19,13 +19,15 @@ type path struct {
 type stage struct {
 	time  time.Duration
 	known bool
+	// proven is set once a measurement had no backlog. Until then the time is only an upper bound.
+	proven bool
 }
 
 // note records a measurement. One that includes a backlog may only lower the time. Otherwise the
 // window would take its own backlog for distance, and grow by it.
 func (s *stage) note(d time.Duration, backlog bool) {
 	if !s.known || !backlog || d < s.time {
-		*s = stage{time: d, known: true}
+		*s = stage{time: d, known: true, proven: s.proven || !backlog}
 	}
 }
 
@@ -80,6 +82,9 @@ func (w *Window) Target() time.Duration {
 func (w *Window) groupCommitTime() time.Duration {
 	if w.meter.applyLimits {
 		return 0 // larger group commits would only lengthen its backlog
+	}
+	if !w.path.commit.proven {
+		return 0 // five times a first burst could keep the window from ever shrinking
 	}
 	return 5 * min(w.path.commit.time, probedMax)
 }

@@ -381,3 +381,18 @@ func TestUnappliedWritesAreNoRest(t *testing.T) {
 		t.Error("committed writes take no room, although all their callers have left")
 	}
 }
+
+// A follower's first result may have waited for a whole burst. Its window must shrink all the same.
+func TestFirstBurstIsNoSlowSync(t *testing.T) {
+	w := ForForwarding()
+	w.Update(0, 0, 0, false)
+	start := w.Size()
+	for i := range codec.Index(500) {
+		w.Append(Frame{Last: 1 + i, Entries: 1, Bytes: 300})
+	}
+	w.Update(consensus.Instant(200*time.Millisecond), 100, 100, false)
+	w.Update(consensus.Instant(900*time.Millisecond), 400, 400, false)
+	if w.Size() >= start {
+		t.Errorf("the window has kept its %d bytes", w.Size())
+	}
+}
