@@ -263,3 +263,27 @@ func TestDroppedProposalsDoNotBlockTheLine(t *testing.T) {
 		t.Errorf("answered %v", a.errs)
 	}
 }
+
+// evictedLog has no frame in memory, and counts the reads.
+type evictedLog struct {
+	Log
+	reads int
+}
+
+func (*evictedLog) Frame(codec.Index) (codec.Frame, bool)             { return codec.Frame{}, false }
+func (l *evictedLog) ReadFrame(codec.Index, func(codec.Frame, error)) { l.reads++ }
+
+func TestPartlyCommittedFrameIsNotRead(t *testing.T) {
+	_, leader, follower := led(t, 3)
+	propose(t, leader, "a", "b")
+	follower.round()
+	log := &evictedLog{Log: follower.Replica.log}
+	follower.Replica.log = log
+	last := follower.Status().LastLog
+	for reads, id := range []codec.LogID{{Leader: last.Leader, Index: last.Index - 1}, last} {
+		follower.Step(consensus.Input{Kind: consensus.InputAnswered, Peer: leader.id, Message: codec.Message{Vote: leader.Status().Vote}, Log: id})
+		if follower.round(); log.reads != reads {
+			t.Fatalf("%d reads with a commit of %v, want %d", log.reads, id, reads)
+		}
+	}
+}
