@@ -124,9 +124,11 @@ func ExampleHost_Abandon() {
 	fmt.Println(host.Abandon(2)) // Remove would wait for the others
 	_, err = shards[0].Propose(ctx, []byte("hello"))
 	fmt.Println(err, host.Groups())
+	fmt.Println(host.FinishRemoval(2)) // none of its snapshots is left
 	// Output:
 	// <nil>
 	// <nil> [{1 true false} {2 false true}]
+	// <nil>
 }
 
 func ExampleRaft_Dissolve() {

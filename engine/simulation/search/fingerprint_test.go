@@ -47,7 +47,8 @@ func TestMergesOnlyEqualStates(t *testing.T) {
 		s.start = steps
 		return s.begin(m, nil).world
 	}
-	if after("write2 talk12 talk23") != after("write2 talk23 talk12") {
+	// The last two steps deliver the heartbeats that tell of the commit.
+	if after("write2 talk12 talk23 talk12 talk23") != after("write2 talk23 talk12 talk12 talk23") {
 		t.Error("the order of two acknowledgements tells states apart")
 	}
 	if after("write2 talk12").nodes[1] == after("write2 talk23").nodes[1] {

@@ -172,9 +172,11 @@ func (x trial) groupLeaders(hosts int) (leaders []*engine.Raft) {
 				x.t.Fatal(err)
 			}
 		}
+		if err := site.Read(leader)(x.t.Context()); err != nil {
+			x.t.Fatal(err)
+		}
 		leaders = append(leaders, leader)
 	}
-	time.Sleep(time.Second)
 	return leaders
 }
 
