@@ -268,7 +268,7 @@ func (in *Intake) refuse(t *Ticket, err error) {
 	case t.isRun():
 	case w.call != nil:
 		w.call.fail(t.entries.count, err)
-	case w.ordered && in.cfg.Callbacks != nil:
+	case w.ordered && in.cfg.Callbacks != nil && t.ctx.Done() != nil: // other callers wait elsewhere
 		// The call counts until it is answered. Otherwise refusals could pile up without a bound
 		// behind a state machine that hangs.
 		in.count(EntryOverhead)

@@ -1,6 +1,9 @@
 package simulation
 
 import (
+	"context"
+	"time"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -30,7 +33,47 @@ func (w *workload) relay(n *node, number uint64, p *pipeline.Proposal, answer fu
 	w.ops[number].sent, w.ops[number].relayed = true, true
 	p.Forward = true
 	w.s.net.answerAgain(n)
-	return n.intake.SubmitAsync(p, answer)
+	lot := mix(w.s.seed, number)
+	if lot%3 == 0 {
+		return n.intake.SubmitAsync(p, answer)
+	}
+	patience := w.s.shape.timeout * time.Duration(1+lot>>8%16) / 4
+	ctx := &simulatedContext{
+		Context: context.Background(), n: n, end: n.localTime().Add(patience), hangsUp: lot%3 == 1, done: make(chan struct{}),
+	}
+	return n.intake.SubmitAsyncContext(ctx, p, answer)
+}
+
+// simulatedContext ends by a node's clock, with a deadline or a cancellation. It tells only those
+// who ask, since a notification would come on another goroutine.
+type simulatedContext struct {
+	context.Context
+	n       *node
+	end     time.Time
+	hangsUp bool
+	done    chan struct{}
+}
+
+func (c *simulatedContext) Done() <-chan struct{} { return c.done }
+
+// AfterFunc keeps package context from starting a goroutine that waits for Done.
+func (c *simulatedContext) AfterFunc(func()) (stop func() bool) { return func() bool { return true } }
+
+func (c *simulatedContext) Deadline() (time.Time, bool) {
+	if c.hangsUp {
+		return time.Time{}, false
+	}
+	return c.end, true
+}
+
+func (c *simulatedContext) Err() error {
+	switch {
+	case c.n.localTime().Before(c.end):
+		return nil
+	case c.hangsUp:
+		return context.Canceled
+	}
+	return context.DeadlineExceeded
 }
 
 // checkRelayedOrder is called when an entry outside a session is applied. Entries are numbered in

@@ -296,7 +296,8 @@ func (w *workload) answered(n *node, number uint64, r pipeline.Result, err error
 // notDone reports whether an error proves that this attempt was not applied.
 func notDone(err error) bool {
 	return errors.Is(err, errRefused) || errors.Is(err, pipeline.ErrStopped) || errors.Is(err, pipeline.ErrBusy) ||
-		errors.As(err, new(*replica.NotLeaderError)) || errors.As(err, new(*replica.ForwardError))
+		errors.As(err, new(*replica.NotLeaderError)) || errors.As(err, new(*replica.ForwardError)) ||
+		errors.As(err, new(*pipeline.ContextError))
 }
 
 // happened records that a client was told that its entry was applied, and where.

@@ -69,8 +69,8 @@ func (w *Window) Target() time.Duration {
 	}
 	target = max(target, w.latency()+w.groupCommitTime())
 	if o := &w.overload; w.relays && o.waited > 0 && w.now < o.until.Add(forgetAfter) {
-		// The path of a follower may be the line of an overloaded leader. That can't refuse late
-		// batches, so they would crowd out the writes that still have a caller.
+		// The path of a follower may be the line of an overloaded leader. Below level 5, that
+		// can't refuse late batches, which would crowd out the writes that still have a caller.
 		target = min(target, max(queueTime, o.waited/2))
 	}
 	return target

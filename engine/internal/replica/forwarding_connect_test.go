@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/consensus"
 )
 
 // disconnect cuts all connections from one node to another; packets are lost.
@@ -76,37 +75,35 @@ func TestAnswerWaitsForTheConnectionToItsAsker(t *testing.T) {
 	}
 }
 
-// TestReceiverOfAProposal: it is sent only to a leader that can take it, and waits for one as long as that may come.
-func TestReceiverOfAProposal(t *testing.T) {
+// TestRouteOfAWrite: it is sent only to a leader that can take it, and waits for one as long as that may come.
+func TestRouteOfAWrite(t *testing.T) {
 	g, leader, follower := led(t, 3)
-	w, now, under := &follower.forwarding, follower.Now(), follower.Status().Vote
-	soon := now.Add(timeout)
+	over, soon := timerAt(follower.Now()), timerAt(follower.Now().Add(timeout))
+	under := follower.Status().Vote.Leader
 	for _, c := range []struct {
-		state  string
-		leader codec.NodeID
-		f      Forward
-		until  consensus.Instant // of the wait for the next leader
-		apart  bool
-		to     codec.NodeID
-		wait   bool
+		state    string
+		u        upstream
+		patience timer
+		apart    bool
+		want     route
 	}{
-		{state: "this node leads", leader: follower.id, to: follower.id},
-		{state: "another one does", leader: leader.id, to: leader.id},
-		{state: "none for long"},
-		{state: "none since a moment", until: soon, wait: true},
-		{state: "no connection", leader: leader.id, apart: true, wait: true},
-		{state: "no connection for long", leader: leader.id, apart: true, f: Forward{until: timerAt(now)}},
-		{state: "refused a moment ago", leader: leader.id, f: Forward{retry: timerAt(soon), under: under, until: timerAt(soon)}, wait: true},
-		{state: "refused for long", leader: leader.id, f: Forward{retry: timerAt(soon), under: under, until: timerAt(now)}},
-		{state: "refused earlier", leader: leader.id, f: Forward{retry: timerAt(now), under: under, until: timerAt(soon)}, to: leader.id},
-		{state: "refused by an earlier leader", leader: leader.id, f: Forward{retry: timerAt(soon)}, to: leader.id},
+		{state: "this node leads", u: upstream{under: codec.LeaderID{Node: follower.id}}, want: routeLocal},
+		{state: "another one does", u: upstream{under: under}, want: routeSend},
+		{state: "none for long", want: routeRefuse},
+		{state: "none since a moment", u: upstream{change: soon}, want: routeWait},
+		{state: "no connection", u: upstream{under: under}, apart: true, want: routeWait},
+		{state: "no connection for long", u: upstream{under: under}, apart: true, patience: over, want: routeRefuse},
+		{state: "denied a moment ago", u: upstream{under: under, denied: true, pause: soon}, want: routeWait},
+		{state: "denied for long", u: upstream{under: under, denied: true, pause: soon}, patience: over, want: routeRefuse},
+		{state: "denied earlier", u: upstream{under: under, denied: true, pause: over}, patience: soon, want: routeSend},
+		{state: "full for long", u: upstream{under: under, full: soon, pause: soon}, patience: over, want: routeSend},
 	} {
 		if g.reconnect(); c.apart {
 			g.disconnect(follower.id, leader.id)
 		}
-		follower.status.Leader, w.until = c.leader, timerAt(c.until)
-		if to, wait := w.receiver(&c.f); to != c.to || wait != c.wait {
-			t.Errorf("%s: to node %d, waits %v; want %d, %v", c.state, to, wait, c.to, c.wait)
+		c.u.r = follower.Replica
+		if got := c.u.route(&c.patience); got != c.want {
+			t.Errorf("%s: route %d, want %d", c.state, got, c.want)
 		}
 	}
 }

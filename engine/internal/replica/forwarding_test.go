@@ -180,9 +180,10 @@ func TestRefusalsKeepTheirMeaning(t *testing.T) {
 func TestUnexpectedAnswersAreDropped(t *testing.T) {
 	r := &Replica{work: &Work{}}
 	r.removal, r.forwarding = removal{r: r}, newForwarding(r)
+	r.upstream = upstream{r: r, number: 1, bytes: 9}
 	w := &r.forwarding
-	f := &Forward{Caller: &answers{}, cost: 9, number: 1, to: 2, stamp: 5}
-	w.number, w.sent[1], w.sentBytes = 1, f, 9
+	f := &Forward{Caller: &answers{}, cost: 9, dispatch: dispatch{number: 1, under: codec.LeaderID{Node: 2}, sentAt: 5}}
+	w.sent[1] = f
 	ok := codec.Message{Kind: codec.MessageForwardReply, Status: codec.StatusOK, Stream: 1, Stamp: 5}
 	for _, change := range []func(*codec.Packet){
 		func(p *codec.Packet) { p.Node = 3 },
@@ -202,8 +203,8 @@ func TestUnexpectedAnswersAreDropped(t *testing.T) {
 	if a := r.work.Answers; len(a) != 1 || !errors.As(a[0].Err, new(*pipeline.UnknownError)) || !errors.Is(a[0].Err, codec.ErrVersion) {
 		t.Errorf("answered %v", a)
 	}
-	if r.malformed != 1 || w.sentBytes != 0 || len(w.sent) != 0 {
-		t.Errorf("%d malformed, %d bytes and %d calls left", r.malformed, w.sentBytes, len(w.sent))
+	if r.malformed != 1 || r.upstream.bytes != 0 || len(w.sent) != 0 {
+		t.Errorf("%d malformed, %d bytes and %d calls left", r.malformed, r.upstream.bytes, len(w.sent))
 	}
 }
 

@@ -12,8 +12,8 @@ func (r *Replica) checkInvariants() {
 	switch {
 	case covered < 0 || !plausible(p.bytes-covered, len(p.open)):
 		r.broken("%d open proposals and %d covered bytes count as %d bytes", len(p.open), covered, p.bytes)
-	case r.relay.bytes < 0 || !plausible(f.sentBytes-r.relay.bytes, len(f.sent)):
-		r.broken("%d forwarded proposals and %d relayed bytes count as %d bytes", len(f.sent), r.relay.bytes, f.sentBytes)
+	case r.relay.bytes < 0 || !plausible(r.upstream.bytes-r.relay.bytes, len(f.sent)):
+		r.broken("%d forwarded proposals and %d relayed bytes count as %d bytes", len(f.sent), r.relay.bytes, r.upstream.bytes)
 	case !plausible(s.bytes, len(s.byPeer)):
 		r.broken("the proposals of %d peers count as %d bytes", len(s.byPeer), s.bytes)
 	case r.reads.open < 0 || (r.reads.open > 0 && r.reads.queued() == 0):

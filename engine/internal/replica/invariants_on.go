@@ -30,8 +30,8 @@ func (w *forwarding) recount() {
 	for _, f := range w.inOrder() {
 		sent += f.cost
 	}
-	if sent != w.sentBytes {
-		w.r.broken("forwarded proposals have %d bytes, counted as %d", sent, w.sentBytes)
+	if sent != w.r.upstream.bytes {
+		w.r.broken("forwarded proposals have %d bytes, counted as %d", sent, w.r.upstream.bytes)
 	}
 }
 

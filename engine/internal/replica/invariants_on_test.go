@@ -13,7 +13,7 @@ func TestInvariantsFindCountsThatAreOffByOne(t *testing.T) {
 		r.proposals.open, r.proposals.bytes = []proposal{{meta: codec.FrameMeta{Size: 9}}}, 10
 	})
 	wantBroken(t, "forwarded proposals have 9 bytes", func(r *Replica) {
-		r.forwarding.sent[1], r.forwarding.sentBytes = &Forward{cost: 9}, 10
+		r.forwarding.sent[1], r.upstream.bytes = &Forward{cost: 9}, 10
 	})
 	wantBroken(t, "of peers have 9 bytes", func(r *Replica) { r.serving.byPeer[2], r.serving.bytes = 9, 10 })
 	wantBroken(t, "1 reads are open", func(r *Replica) {

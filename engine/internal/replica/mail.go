@@ -168,19 +168,14 @@ type Forward struct {
 	// Timeout is how long the caller will wait, 0 if unknown.
 	Timeout time.Duration
 
-	cost      int
-	after     pipeline.Mark    // the writes in this node's intake that come before it
-	deadline  timer            // of the caller
-	turn      *pipeline.Ticket // if it had to wait in line to be sent
-	ticket    *pipeline.Ticket // while it may wait in this node's own intake
-	number    uint64           // while another node's answer is pending
-	to        codec.NodeID     // that node; 0 while no leader is known
-	under     codec.Vote       // leadership that it was sent to
-	retry     timer            // when that node may be asked again, after it said that it does not lead
-	stamp     int64
-	logEnd    codec.LogID // the last entry that this node had when it sent the proposal
-	until     timer       // how long it waits for a leader that takes it
-	abandoned error       // what the caller was told when it stopped waiting; nil while it waits
+	cost     int
+	after    pipeline.Mark    // the writes in this node's intake that come before it
+	deadline timer            // of the caller
+	turn     *pipeline.Ticket // if it had to wait in line to be sent
+	ticket   *pipeline.Ticket // while it may wait in this node's own intake
+	dispatch
+	patience  timer // see [upstream.route]
+	abandoned error // what the caller was told when it stopped waiting; nil while it waits
 }
 
 // Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet, it is taken back.

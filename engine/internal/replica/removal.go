@@ -45,7 +45,7 @@ func (x *removal) round() {
 		return
 	}
 	x.next = timerAt(r.now.Add(r.cfg.ElectionTimeoutMin))
-	x.number, x.gone = r.forwarding.takeNumber(), nil
+	x.number, x.gone = r.upstream.takeNumbers(1), nil
 	committed, _ := r.core.LogIDAt(r.status.Commit)
 	query := control.RemovalQuery{
 		Query: control.Query{Number: x.number, SentAt: int64(r.now)}, Sender: r.cfg.Node, Vote: r.status.Vote, Committed: committed,

@@ -41,7 +41,7 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 			NotLeader: r.proposals.notLeader, Leadership: r.proposals.wrongLeadership,
 			ForwardFull: r.serving.full,
 		},
-		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.forwarding.sentBytes, TakenBytes: r.serving.bytes,
+		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.upstream.bytes, TakenBytes: r.serving.bytes,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
 		Questions: r.reads.queued(),

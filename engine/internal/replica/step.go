@@ -130,7 +130,7 @@ func (r *Replica) noteEvents() {
 	}
 	r.members.enforceWitness()
 	r.silence.noteHeard()
-	r.forwarding.noteLeader(r.status.Leader)
+	r.upstream.followLeader()
 }
 
 // noteEvent acts on an event of the core, and reports it.

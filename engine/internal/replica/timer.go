@@ -25,6 +25,14 @@ func (t timer) deadline() consensus.Instant {
 	return t.at
 }
 
+// upcoming is [timer.deadline] for a timer that stays set after it has expired.
+func (t timer) upcoming(now consensus.Instant) consensus.Instant {
+	if !t.pending(now) {
+		return consensus.Never
+	}
+	return t.at
+}
+
 // pending reports whether the timer is set and has time left.
 func (t timer) pending(now consensus.Instant) bool { return t.set && now < t.at }
 

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"context"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
@@ -9,33 +11,55 @@ import (
 // TraceParent identifies a span. Package engine exports it, and its released API declares it here.
 type TraceParent control.TraceParent
 
-// sendTrace tells the leader that the proposal which is sent next belongs to a trace. A node that doesn't know the tracestate ignores
-// a message with one, so the parent is sent alone first.
-func (w *forwarding) sendTrace(f *Forward) {
-	if f.Parent == (TraceParent{}) {
+// TracedContext is the context of an asynchronous write whose trace the leader should continue.
+type TracedContext struct {
+	context.Context
+	Parent TraceParent
+	State  string
+}
+
+// sendTrace tells the leader that a write in the next message belongs to a trace. An old node
+// ignores a message with a tracestate, so it is sent the parent alone first.
+func (u *upstream) sendTrace(number uint64, parent TraceParent, state string) {
+	if parent == (TraceParent{}) {
 		return
 	}
-	trace := control.TraceContext{Proposal: f.number, Parent: control.TraceParent(f.Parent)}
-	w.r.SendControl(f.to, trace)
-	if f.TraceState != "" && len(f.TraceState) <= control.TraceStateMax {
-		trace.State = f.TraceState
-		w.r.SendControl(f.to, trace)
+	trace := control.TraceContext{Proposal: number, Parent: control.TraceParent(parent)}
+	if state != "" && len(state) <= control.TraceStateMax {
+		if !u.understands(codec.Level5) {
+			u.r.SendControl(u.under.Node, trace)
+		}
+		trace.State = state
 	}
+	u.r.SendControl(u.under.Node, trace)
+}
+
+// traceBytesMax bounds the traces of one message.
+const traceBytesMax = 4 << 20
+
+// traces are those that a peer has announced for its next message, by the numbers of its writes.
+type traces struct {
+	byNumber map[uint64]control.TraceContext
+	bytes    int
 }
 
 func (w *serving) handleTraceContext(from codec.NodeID, m control.TraceContext) {
-	if w.r.book.IsMember(from) {
-		w.traced[from] = m
+	t := w.traced[from]
+	if !w.r.book.IsMember(from) || t.bytes > traceBytesMax {
+		return
 	}
+	if t.byNumber == nil {
+		t.byNumber = map[uint64]control.TraceContext{}
+	}
+	t.byNumber[m.Proposal] = m
+	t.bytes += pipeline.EntryOverhead + len(m.State)
+	w.traced[from] = t
 }
 
 // follow lets the observer follow a peer's proposal if its call is traced there. It returns what to call at the end.
-func (w *serving) follow(p *codec.Packet, proposal *pipeline.Proposal) (end func(codec.LogID, error)) {
-	if t, known := w.traced[p.Node]; known {
-		delete(w.traced, p.Node)
-		if t.Proposal == p.Message.Stream && w.r.observer != nil {
-			proposal.Observe, end = w.r.observer.Forwarded(TraceParent(t.Parent), t.State, len(proposal.Data))
-		}
+func (w *serving) follow(id servedID, proposal *pipeline.Proposal) (end func(codec.LogID, error)) {
+	if t, known := w.traced[id.peer].byNumber[id.number]; known && w.r.observer != nil {
+		proposal.Observe, end = w.r.observer.Forwarded(TraceParent(t.Parent), t.State, len(proposal.Data))
 	}
 	if end == nil {
 		return func(codec.LogID, error) {}

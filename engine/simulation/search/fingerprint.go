@@ -30,7 +30,7 @@ var treatments = map[treatment]map[string]string{
 		// fields or the disk, and parts that decide nothing about votes and entries.
 		"Replica": "cfg book log intake applier streams snapshots observer now expected deadline " +
 			"tickNotBefore status standing work admitting proposals times apply applyWatch forwarding " +
-			"relay announcing serving compare disk silence malformed in out logWrite lost peers",
+			"relay upstream announcing serving compare disk silence malformed in out logWrite lost peers",
 		"removal":      "number",
 		"members":      "connected moves",
 		"Core":         "cfg rng now due out events told malformed waitingSince resumeAt resumeWait ended members before",

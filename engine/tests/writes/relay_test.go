@@ -374,3 +374,94 @@ func TestCloseWaitsForThePipeline(t *testing.T) {
 		s.succeeds()
 	})
 }
+
+// TestFullLeaderMakesNoHoles, although it has less room than the follower may use.
+func TestFullLeaderMakesNoHoles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startSlowCluster(t, func(cfg *engine.Config) { cfg.ForwardBytesMax = 1 << (10 * cfg.NodeID) })
+		if err := c.leader.TransferLeadership(t.Context(), 1); err != nil && c.leader.NodeID() != 1 {
+			t.Fatal(err)
+		}
+		c.leader = c.Nodes[1]
+		s := &stream{t: t, node: c.Nodes[2]}
+		for i := range 3000 {
+			if i == 2900 {
+				c.fill() // it stays full for longer than a write waits for a leader
+			}
+			s.write(1)
+			time.Sleep(time.Duration(i%7) * 1500 * time.Microsecond)
+		}
+		s.waiting.Wait()
+		if err := errors.Join(s.errs...); err != nil {
+			t.Errorf("%.300v", err)
+		}
+		s.wasApplied(c.applied())
+	})
+}
+
+// wasApplied checks that the entries are the writes that have succeeded, in the order of their calls.
+func (s *stream) wasApplied(entries []string) {
+	s.t.Helper()
+	var want []string
+	for n := range s.sent {
+		if s.errs[slices.Index(s.numbers, n)] == nil {
+			want = append(want, strconv.Itoa(n))
+		}
+	}
+	if !slices.Equal(entries, want) {
+		s.t.Errorf("applied %v, want %v", entries, want)
+	}
+}
+
+// TestWritesOfABatchLeaveAlone while the others wait on, also for the next leader.
+func TestWritesOfABatchLeaveAlone(t *testing.T) {
+	for after := 2400 * time.Millisecond; after < 4*time.Second; after += 300 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			c := startSlowCluster(t, func(*engine.Config) {})
+			c.costs[c.third.NodeID()].Cost(2 * time.Millisecond)
+			c.fill()
+			s := &stream{t: t, node: c.follower}
+			hasty, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			for i := range 900 {
+				if err := s.submit([]context.Context{hasty, t.Context(), context.Background()}[i%3], 0); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(after)
+			c.costs[c.leader.NodeID()].Cost(2 * time.Millisecond)
+			// With little time, the leader can't serve all that waits before it leaves.
+			soon, stop := context.WithTimeout(t.Context(), 600*time.Millisecond)
+			defer stop()
+			if err := c.leader.TransferLeadership(soon, c.third.NodeID()); err != nil {
+				t.Fatal(err)
+			}
+			s.waiting.Wait()
+			for i, err := range s.errs {
+				if isHasty := s.numbers[i]%3 == 0; isHasty != errors.Is(err, context.DeadlineExceeded) || (!isHasty && err != nil) {
+					t.Fatalf("transfer after %v, write %d: %v", after, s.numbers[i], err)
+				}
+			}
+			s.wasApplied(c.applied())
+		})
+	}
+}
+
+// TestReconnectWaitsForTheLevel: later batches could overtake a write in the message for old leaders.
+func TestReconnectWaitsForTheLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := relayCluster(t, nil)
+		leader, follower := c.Follower()
+		s := &stream{t: t, node: follower}
+		c.Cables.Part([]codec.NodeID{leader.NodeID()}, []codec.NodeID{follower.NodeID()})
+		s.write(1)
+		s.waiting.Wait()
+		c.Cables.Heal()
+		before, _ := c.Cables.Count(follower.NodeID(), codec.MessageForwardBatch)
+		s.write(1)
+		s.waiting.Wait()
+		if after, _ := c.Cables.Count(follower.NodeID(), codec.MessageForwardBatch); after == before || s.errs[1] != nil {
+			t.Errorf("%d batches, %v; want the write in a batch", after-before, s.errs[1])
+		}
+	})
+}
