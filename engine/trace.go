@@ -143,6 +143,16 @@ func (t *CallTrace) end(at LogID, err error) {
 	}
 }
 
+// tracedContext takes a span along with an asynchronous write.
+type tracedContext struct {
+	context.Context
+	parent TraceParent
+	state  string
+}
+
+// Span implements [replica.TracedContext].
+func (c *tracedContext) Span() (TraceParent, string) { return c.parent, c.state }
+
 // proposeTraced is [Raft.Propose] for a traced call. It copies the data: if it passed on the
 // caller's, the compiler would move the data of all calls of Propose to the heap.
 func (r *Raft) proposeTraced(ctx context.Context, data []byte, t *CallTrace) (result Result, err error) {

@@ -31,7 +31,7 @@ var formats = map[string][]string{
 	"message":                   {"codec/message.go: MessageVersion"},
 	"snapshot chunk":            {"codec/chunk.go: SnapshotChunkVersion", "codec/chunk.go: SnapshotChunkVersion2"},
 	"forwarded proposal":        {"codec/forward.go: ForwardVersion", "codec/forward.go: forwardVersion2"},
-	"forwarded batch":           {"codec/forwardbatch.go: ForwardBatchVersion"},
+	"forwarded batch":           {"codec/forwardbatch.go: ForwardBatchVersion", "codec/forwardterms.go: ForwardTermsVersion"},
 	"state of `pebblestate`":    {pebbleStateMagic},
 	"result":                    {"cluster_benchmark/result/result.go: Schema"},
 }
@@ -40,7 +40,7 @@ var formats = map[string][]string{
 const pebbleStateMagic = "examples/events/pebblestate/format.go: magic"
 
 // severalWritten lists the formats of which each version is still written, the newest one only if its content needs it.
-var severalWritten = []string{"snapshot chunk", "membership", "low-water mark of the log", "join request", "forwarded proposal"}
+var severalWritten = []string{"snapshot chunk", "membership", "low-water mark of the log", "join request", "forwarded proposal", "forwarded batch"}
 
 // passing lists the versions of formats that exist only during a run of the suite, whose processes are all of the
 // same build.

@@ -139,6 +139,7 @@ var sleepFiles = map[string]string{
 	"engine/tests/hosts/cost_test.go":                     "measures groups at rest, only with a flag",
 	"engine/tests/hosts/scale_test.go":                    "a benchmark of groups at rest",
 	"engine/tests/writes/distance_bench_test.go":          "a benchmark whose proposals take their time",
+	"engine/tests/writes/alike_test.go":                   "the situations of a table, in virtual time",
 	"engine/tests/writes/close_slow_test.go":              "a state machine that takes its time, in virtual time",
 	"engine/tests/sites/capacity_test.go":                 "changes a site under load, in virtual time",
 	"engine/tests/writes/handover_test.go":                "lets a leadership age, in virtual time",

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"context"
-
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
@@ -12,10 +10,8 @@ import (
 type TraceParent control.TraceParent
 
 // TracedContext is the context of an asynchronous write whose trace the leader should continue.
-type TracedContext struct {
-	context.Context
-	Parent TraceParent
-	State  string
+type TracedContext interface {
+	Span() (parent TraceParent, state string)
 }
 
 // sendTrace tells the leader that a write in the next message belongs to a trace. An old node

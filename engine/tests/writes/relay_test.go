@@ -402,14 +402,18 @@ func TestFullLeaderMakesNoHoles(t *testing.T) {
 // wasApplied checks that the entries are the writes that have succeeded, in the order of their calls.
 func (s *stream) wasApplied(entries []string) {
 	s.t.Helper()
-	var want []string
+	var got, want []int
+	for _, entry := range entries {
+		n, _ := strconv.Atoi(entry)
+		got = append(got, n)
+	}
 	for n := range s.sent {
 		if s.errs[slices.Index(s.numbers, n)] == nil {
-			want = append(want, strconv.Itoa(n))
+			want = append(want, n)
 		}
 	}
-	if !slices.Equal(entries, want) {
-		s.t.Errorf("applied %v, want %v", entries, want)
+	if !slices.Equal(got, want) {
+		s.t.Errorf("applied %v, want %v", got, want)
 	}
 }
 
@@ -424,7 +428,7 @@ func TestWritesOfABatchLeaveAlone(t *testing.T) {
 			hasty, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			for i := range 900 {
-				if err := s.submit([]context.Context{hasty, t.Context(), context.Background()}[i%3], 0); err != nil {
+				if err := s.submit([]context.Context{hasty, t.Context(), context.Background()}[i%3], 1000); err != nil {
 					t.Fatal(err)
 				}
 			}
