@@ -1,0 +1,41 @@
+package replica
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// TestWithdrawBehindABatchOfLevel4: version 0.10 takes one number for a whole batch. So the next
+// numbers belong to other proposals, which can still leave the line once the batch is answered.
+func TestWithdrawBehindABatchOfLevel4(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	receive := func(kind codec.MessageKind, number uint64, payload []byte) {
+		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{
+			Node: follower.id, Message: codec.Message{Kind: kind, Group: 1, Vote: leader.Status().Vote, Stream: number},
+			Data: codec.SealData(append(make([]byte, codec.DataHeaderSize), payload...)),
+		})
+		leader.round()
+	}
+	leader.slow = true
+	entries := codec.AppendEntry(codec.AppendEntry(nil, []byte("a")), []byte("b"))
+	receive(codec.MessageForwardBatch, 7, codec.AppendForwardBatch(nil, codec.ForwardBatch{Kind: codec.EntryNormal}, entries))
+	g.pass(timeout / 10)
+	for range 100 {
+		if err := leader.proposed.ProposeAsync(make([]byte, 64<<10), func(pipeline.Result, error) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	leader.slow = false
+	receive(codec.MessageForward, 8, codec.AppendForward(nil, &codec.Forward{Kind: codec.EntryNormal, Data: []byte("left")}))
+	leader.round() // answers the batch
+
+	leader.receiveFrom(follower.id, control.Withdraw{Proposal: 8})
+	g.until("all to be answered", func() bool { return leader.serving.bytes == 0 })
+	if batch, left := slices.Contains(leader.applied, "b"), slices.Contains(leader.applied, "left"); !batch || left {
+		t.Errorf("the batch was applied: %v, the withdrawn proposal: %v", batch, left)
+	}
+}
