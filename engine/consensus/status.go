@@ -73,6 +73,16 @@ func (c *Core) FrameGap() (gap time.Duration) {
 	return gap
 }
 
+// RoundTrip returns how long a peer took to answer this leader's newest heartbeat, 0 if unknown.
+func (c *Core) RoundTrip(peer codec.NodeID) time.Duration {
+	for i := range c.lead.peers {
+		if p := &c.lead.peers[i]; p.node == peer {
+			return p.roundTrip
+		}
+	}
+	return 0
+}
+
 // CommitIsNews reports whether an [InputHeartbeat] would let a peer of this leader apply more.
 func (c *Core) CommitIsNews() bool {
 	for i := range c.lead.peers {

@@ -164,3 +164,19 @@ func TestAboveCapacityWithAsyncFollower(t *testing.T) {
 		}
 	})
 }
+
+// TestAboveCapacityWithDistantFollower: the leader must leave time for the way to that follower,
+// which is longer than the way to its quorum.
+func TestAboveCapacityWithDistantFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perSecond, settled, end = 100, 15 * time.Second, 40 * time.Second
+		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond})
+		s.Machine(2).Link.Set(300*ms, 0)
+		write := site.Submit(s.Start(3)[1], engine.Proposal{Data: make([]byte, 1000), Forward: true})
+		writes := site.Arrive(2*perSecond, end, write.Timeout(time.Second)).Wait().From(settled)
+		used := float64(len(writes)-len(writes.Failed())) / (perSecond * (end - settled).Seconds())
+		if t.Logf("%.2f of the capacity is answered in time", used); used < 0.8 {
+			t.Error("want at least 0.8")
+		}
+	})
+}
