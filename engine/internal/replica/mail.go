@@ -22,9 +22,11 @@ type Mail struct {
 	Apply   *ColdFrame           // a frame read back for the state machine
 	Results []Submitted          // of proposals that forwarding submitted here
 	Relayed int                  // bytes of relayed batches whose callbacks have run
-	Sums    []Summed             // checksums of the state machine
-	Reads   []Read
-	Asks    []Ask
+	// RelayedAt is when the newest of those batches was answered.
+	RelayedAt consensus.Instant
+	Sums      []Summed // checksums of the state machine
+	Reads     []Read
+	Asks      []Ask
 }
 
 // Reset empties the mail but keeps its memory.
@@ -38,7 +40,7 @@ func (m *Mail) Reset() {
 	m.Packets, m.Downs, m.Broken, m.Trusted, m.Refused = m.Packets[:0], m.Downs[:0], m.Broken[:0], m.Trusted[:0], m.Refused[:0]
 	m.Cold, m.Results, m.Sums, m.Reads, m.Asks = m.Cold[:0], m.Results[:0], m.Sums[:0], m.Reads[:0], m.Asks[:0]
 	m.Ended, m.Apply, m.Failure = m.Ended[:0], nil, nil
-	m.Relayed = 0
+	m.Relayed, m.RelayedAt = 0, 0
 }
 
 // Deliver adds packets until the mail holds bytesMax bytes of them, and returns how many it dropped. The last one may

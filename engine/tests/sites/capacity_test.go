@@ -180,3 +180,18 @@ func TestAboveCapacityWithDistantFollower(t *testing.T) {
 		}
 	})
 }
+
+// TestAboveCapacityWithLateCallbacks: they wait for the follower's state machine, which is as slow
+// as the leader's and so never catches up.
+func TestAboveCapacityWithLateCallbacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perSecond, settled, end = 100, 15 * time.Second, time.Minute
+		nodes := site.New(t, site.Spec{RoundTrip: 170 * ms, SyncTime: ms, ApplyTime: time.Second / perSecond}).Start(3)
+		write := submitAsync(nodes[1], engine.Proposal{Data: make([]byte, 1000), Forward: true})
+		writes := site.Arrive(2*perSecond, end, write.Timeout(time.Second)).Wait().From(settled)
+		used := float64(len(writes)-len(writes.Failed())) / (perSecond * (end - settled).Seconds())
+		if t.Logf("%.2f of the capacity is answered in time", used); used < 0.8 {
+			t.Error("want at least 0.8")
+		}
+	})
+}
