@@ -173,7 +173,7 @@ invariants() {
     go_test engine/internal/replica -tags invariants
 }
 
-# planted checks that the simulator finds its planted bugs. All of them take over half an hour.
+# planted checks that the simulator finds its planted bugs.
 planted() {
     if [ "$everything" ]; then
         go_test engine/simulation -timeout 3h -run Planted -planted all -plantedseeds 4000

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,36 +22,15 @@ var (
 // root is the module's root directory.
 const root = "../.."
 
-// TestPlantedApplyAndBuild checks that the old text of every planted bug exists, and any test that it
-// names. With -planted it also compiles the simulator's bugs, combining those that don't overlap.
-func TestPlantedApplyAndBuild(t *testing.T) {
-	rest := planted.Load(t, root, "testdata/planted")
-	for i := range rest {
-		p := &rest[i]
-		if p.What == "" || len(p.Edits) == 0 {
+// TestPlantedApply checks that the old text of every planted bug exists, and any test that it names.
+func TestPlantedApply(t *testing.T) {
+	for _, p := range planted.Load(t, root, "testdata/planted") {
+		if len(p.ChangedFiles(t)) == 0 || p.What == "" {
 			t.Errorf("planted bug %s says %q and changes %d places", p.Name, p.What, len(p.Edits))
 		}
-		if !p.Plant(t, map[string]string{}) {
-			t.Errorf("planted bug %s: an old text does not occur exactly once", p.Name)
-		}
-		if hasTest(*p) && !testExists(t, p) {
+		if hasTest(p) && !testExists(t, &p) {
 			t.Errorf("planted bug %s: there is no %s in %s", p.Name, p.Test, p.Package)
 		}
-	}
-	rest = slices.DeleteFunc(rest, hasTest)
-	for !t.Failed() && len(rest) > 0 && *plantedFlag != "" {
-		texts, later := map[string]string{}, []planted.Bug(nil)
-		for i := range rest {
-			if !rest[i].Plant(t, texts) {
-				later = append(later, rest[i])
-			}
-		}
-		out, err := planted.Go(t, "vet", "-overlay", planted.Overlay(t, root, texts), root+"/codec", root+"/wal/...", root+"/pipeline/...", root+"/engine/consensus/...",
-			root+"/engine/internal/...", root+"/engine/simulation")
-		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		rest = later
 	}
 }
 
@@ -70,23 +50,30 @@ func TestPlantedAreFound(t *testing.T) {
 	if *plantedFlag == "few" {
 		seeds, names = 60, plantedDefault
 	}
-	all, tried := slices.DeleteFunc(planted.Load(t, root, "testdata/planted"), hasTest), 0
-	defer func() { t.Logf("%d of %d planted bugs, each looked for in %d seeds", tried, len(all), seeds) }()
-	for _, p := range all {
-		if *plantedFlag != "all" && !slices.Contains(names, p.Name) {
-			continue
-		}
-		tried++
+	all := slices.DeleteFunc(planted.Load(t, root, "testdata/planted"), hasTest)
+	bugs := slices.DeleteFunc(slices.Clone(all), func(p planted.Bug) bool {
+		return *plantedFlag != "all" && !slices.Contains(names, p.Name)
+	})
+	if len(bugs) == 0 {
+		t.Skipf("-planted %s names no bug of the simulator", *plantedFlag)
+	}
+	t.Logf("%d of %d planted bugs, each looked for in %d seeds", len(bugs), len(all), seeds)
+	built := bugs
+	if *plantedFlag == "few" {
+		built = all // the others must at least compile
+	}
+	tests := planted.Build(t, ".", built, "-test.run", "^TestSeeds$", "-find", "-seeds", "60")
+	for _, p := range bugs {
 		t.Run(p.Name, func(t *testing.T) {
 			groups := 0
 			if strings.HasPrefix(p.Name, "groups_") {
 				groups = -1
 			}
-			out, _ := planted.Go(t, "test", "-overlay", p.Overlay(t), "-vet=off", "-count=1", "-timeout", "20m", "-run", "^TestSeeds$", "-failfast", ".", "-find",
+			out, err := tests.Run(p.Name, "-test.timeout", "20m", "-test.run", "^TestSeeds$", "-test.failfast", "-find",
 				"-seeds", fmt.Sprint(seeds), "-groups", fmt.Sprint(groups), fmt.Sprint("-ondisk=", strings.HasPrefix(p.Name, "ondisk_")))
 			_, found, ok := bytes.Cut(out, []byte("FAILS "))
 			if !ok {
-				t.Fatalf("%s\nnot found in %d seeds:\n%.2000s", p.What, seeds, out)
+				t.Fatalf("%s\nnot found in %d seeds (error: %v):\n%.2000s", p.What, seeds, err, out)
 			}
 			found, _, _ = bytes.Cut(found, []byte("\n"))
 			t.Logf("%s in %s: found by seed %s", p.Name, p.Edits[0].File, found)
@@ -113,27 +100,28 @@ func TestPlantedFailTheirTests(t *testing.T) {
 	if *plantedFlag == "" {
 		t.Skip("builds take long: -planted all, or some names")
 	}
-	var bugs []planted.Bug
-	tests, total := map[string][]string{}, 0
+	byPackage, total := map[string][]planted.Bug{}, 0
 	for _, p := range planted.Load(t, root, "testdata/planted") {
 		if !hasTest(p) {
 			continue
 		}
 		total++
 		if *plantedFlag == "all" || slices.Contains(strings.Split(*plantedFlag, ","), p.Name) {
-			bugs = append(bugs, p)
-			tests[p.Package] = append(tests[p.Package], p.Test)
+			byPackage[p.Package] = append(byPackage[p.Package], p)
 		}
 	}
 	t.Logf("%d planted bugs name a test", total)
-	for folder, names := range tests {
-		if out, err := runTests(t, folder, names); err != nil {
-			t.Fatalf("without a planted bug: %v\n%s", err, out)
-		}
+	for _, folder := range slices.Sorted(maps.Keys(byPackage)) {
+		checkTestsFail(t, folder, byPackage[folder])
 	}
+}
+
+// checkTestsFail takes the bugs whose tests are in one folder, which may belong to a nested module.
+func checkTestsFail(t *testing.T, folder string, bugs []planted.Bug) {
+	tests := planted.Build(t, filepath.Join(root, folder), bugs, flagsToFind(bugs...)...)
 	for _, p := range bugs {
 		t.Run(p.Name, func(t *testing.T) {
-			out, _ := runTests(t, p.Package, []string{p.Test}, "-overlay", p.Overlay(t))
+			out, _ := tests.Run(p.Name, flagsToFind(p)...)
 			switch {
 			case bytes.Contains(out, []byte("--- FAIL: "+p.Test+" ")):
 				t.Logf("%s in %s: found by %s of %s", p.Name, p.Edits[0].File, p.Test, p.Package)
@@ -146,10 +134,11 @@ func TestPlantedFailTheirTests(t *testing.T) {
 	}
 }
 
-// runTests runs tests in a folder, which may belong to a nested module.
-func runTests(t *testing.T, folder string, names []string, flags ...string) ([]byte, error) {
-	return planted.Go(t, append([]string{
-		"test", "-C", filepath.Join(root, folder), "-vet=off", "-count=1", "-timeout", "3m", "-v", "-failfast",
-		"-run", "^(" + strings.Join(names, "|") + ")$",
-	}, flags...)...)
+// flagsToFind returns the flags that run the tests named by these bugs.
+func flagsToFind(bugs ...planted.Bug) []string {
+	var names []string
+	for _, p := range bugs {
+		names = append(names, p.Test)
+	}
+	return []string{"-test.timeout", "3m", "-test.v", "-test.failfast", "-test.run", "^(" + strings.Join(names, "|") + ")$"}
 }

@@ -45,8 +45,8 @@ func listsWith(lists []bugList, name string) (titles []string) {
 func TestPlantedAreListed(t *testing.T) {
 	bugs, lists := judgedBugs(t), slices.Concat(foundIn, outOfReach)
 	for _, b := range bugs {
-		if !b.Plant(t, map[string]string{}) {
-			t.Errorf("planted bug %s: an old text does not occur exactly once", b.Name)
+		if len(b.ChangedFiles(t)) == 0 {
+			t.Errorf("planted bug %s changes nothing", b.Name)
 		}
 		if titles := listsWith(lists, b.Name); len(titles) != 1 {
 			t.Errorf("planted bug %s is listed under %q, want once in foundIn or outOfReach", b.Name, titles)
@@ -83,6 +83,7 @@ func TestPlantedAreFound(t *testing.T) {
 			t.Fatalf("only %d of %q are planted bugs of consensus or peers", len(bugs), wanted)
 		}
 	}
+	tests := planted.Build(t, ".", bugs, "-test.run", "^TestSearch$", "-scenario", "elect,restore-deposed")
 	for _, b := range bugs {
 		t.Run(b.Name, func(t *testing.T) {
 			t.Parallel()
@@ -93,8 +94,7 @@ func TestPlantedAreFound(t *testing.T) {
 			if reasons := listsWith(outOfReach, b.Name); scenarios == "" && len(reasons) > 0 {
 				t.Skipf("planted %s is out of reach: %s", b.Name, reasons[0])
 			}
-			out, _ := planted.Go(t, "test", "-overlay", b.Overlay(t), "-vet=off", "-count=1", "-timeout", "20m",
-				"-run", "^TestSearch$", ".", "-scenario", scenarios)
+			out, _ := tests.Run(b.Name, "-test.timeout", "20m", "-test.run", "^TestSearch$", "-scenario", scenarios)
 			found := faultLine.FindAllSubmatch(out, -1)
 			if found == nil {
 				t.Fatalf("%s\nnot found in %q:\n%.2000s", b.What, scenarios, out)

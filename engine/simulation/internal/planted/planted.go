@@ -1,10 +1,7 @@
 package planted
 
 import (
-	"encoding/json"
-	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -59,70 +56,28 @@ func Load(t *testing.T, root, folder string) []Bug {
 	return bugs
 }
 
-// Plant applies the bug to the texts of files, which it reads if necessary. If an old text does not
-// occur exactly once, it returns false and changes nothing.
-func (b *Bug) Plant(t *testing.T, texts map[string]string) bool {
-	t.Helper()
-	changed := maps.Clone(texts)
-	for _, e := range b.Edits {
-		if changed[e.File] == "" {
-			text, err := os.ReadFile(filepath.Join(b.root, e.File))
-			if err != nil {
-				t.Fatal(err)
-			}
-			changed[e.File] = string(text)
-		}
-		if strings.Count(changed[e.File], e.Old) != 1 {
-			return false
-		}
-		changed[e.File] = strings.Replace(changed[e.File], e.Old, e.New, 1)
-	}
-	maps.Copy(texts, changed)
-	return true
-}
-
-// Overlay returns the file for go's -overlay flag that plants this bug alone.
-func (b *Bug) Overlay(t *testing.T) string {
+// ChangedFiles returns the texts of the files that the bug changes. It fails the test unless each
+// old text occurs exactly once.
+func (b *Bug) ChangedFiles(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
-	if !b.Plant(t, texts) {
-		t.Fatal("an old text does not occur exactly once")
+	for _, e := range b.Edits {
+		if texts[e.File] == "" {
+			texts[e.File] = read(t, b.root, e.File)
+		}
+		if count := strings.Count(texts[e.File], e.Old); count != 1 {
+			t.Errorf("planted bug %s: an old text occurs %d times in %s, want once", b.Name, count, e.File)
+		}
+		texts[e.File] = strings.Replace(texts[e.File], e.Old, e.New, 1)
 	}
-	return Overlay(t, b.root, texts)
+	return texts
 }
 
-// Overlay writes changed files and returns the file for go's -overlay flag.
-func Overlay(t *testing.T, root string, texts map[string]string) string {
+func read(t *testing.T, root, file string) string {
 	t.Helper()
-	dir := t.TempDir()
-	list := struct{ Replace map[string]string }{map[string]string{}}
-	for file, text := range texts {
-		from, err := filepath.Abs(filepath.Join(root, file))
-		if err != nil {
-			t.Fatal(err)
-		}
-		to := filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
-		if err := os.WriteFile(to, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		list.Replace[from] = to
-	}
-	b, err := json.Marshal(list)
+	text, err := os.ReadFile(filepath.Join(root, file))
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(name, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return name
-}
-
-// Go runs the go command and returns its output. It skips the test if there is no such command.
-func Go(t *testing.T, args ...string) ([]byte, error) {
-	t.Helper()
-	if _, err := exec.LookPath("go"); err != nil {
-		t.Skipf("no go command to build with: %v", err)
-	}
-	return exec.Command("go", args...).CombinedOutput()
+	return string(text)
 }
