@@ -18,6 +18,6 @@
 // these files alone. Without a step, the program lists the commands, and fails if the page has other figures than the files.
 // It then rewrites the page, so outputs from several clones can be copied together. The step log-disks needs root.
 //
-// The step search takes about an hour of processor time, and -parallel is the number of scenarios that run at once. With -scenario
+// The step search takes three to five hours of processor time, and -parallel is the number of scenarios that run at once. With -scenario
 // and a list of names it runs only those, and adds its output to that of other parts from the same commit.
 package main

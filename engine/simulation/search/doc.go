@@ -21,7 +21,7 @@
 //	go test ./engine/simulation/search -run Replay -v -scenario restore -steps 'elect1 talk13 restore1' -packets
 //	go test ./engine/simulation/search -timeout 0 -run PlantedAreFound -v -planted all
 //
-// The third command takes about an hour of processor time; -scenario also takes a list of names. A
+// The third command takes three to five hours of processor time; -scenario also takes a list of names. A
 // fault prints its trace and the command that replays it. A replay takes any steps, whatever the
 // bounds. steps.go lists them.
 //

@@ -64,20 +64,18 @@ func TestPlantedAreListed(t *testing.T) {
 	}
 }
 
-// plantedFew are tried in the long form. They need the checks of commits, of reads, and of healing.
-var plantedFew = []string{"restored_acknowledges", "read_context_reused", "abandoned_log_sets_floor"}
-
 var faultLine = regexp.MustCompile(`FAULT (in \S+ after \d+ steps: .*)`)
 
 // TestPlantedAreFound builds the search with each planted bug, and expects a fault in the bug's
 // scenario, or in those of -scenario. .ci/evidence reads its output.
+//
+// The long form tries all bugs, since a change of the protocol can lead the first steps of a
+// scenario away from the state that it is meant to test.
 func TestPlantedAreFound(t *testing.T) {
 	bugs, wanted := judgedBugs(t), strings.Split(*plantedFlag, ",")
 	if *plantedFlag == "" {
 		testenv.OnlyLong(t, "builds take long")
-		wanted = plantedFew
-	}
-	if *plantedFlag != "all" {
+	} else if *plantedFlag != "all" {
 		bugs = slices.DeleteFunc(bugs, func(b planted.Bug) bool { return !slices.Contains(wanted, b.Name) })
 		if len(bugs) != len(wanted) {
 			t.Fatalf("only %d of %q are planted bugs of consensus or peers", len(bugs), wanted)

@@ -112,12 +112,12 @@ var ofSeconds = []Scenario{
 	{Name: "snapshot", cluster: three, start: lagging, heals: true, bounds: bounds{purges: 1, writes: 1, ticks: 1}},
 	{Name: "late-snapshot", cluster: three, start: lagging + "snapshot2 talk23 cut23 beat2 write2", bounds: bounds{ticks: 2}},
 
-	// Reads.
+	// Reads. In the early ones, node 1 is elected before it learns that its last entry is committed.
 	{Name: "read", cluster: three, bounds: bounds{writes: 1, elections: 1, reads: 1}},
-	{Name: "read-early", cluster: three, start: "write2 talk12 elect1 split13.4", bounds: bounds{reads: 1}},
+	{Name: "read-early", cluster: three, start: "write2 split21.2 elect1 split13.4", bounds: bounds{reads: 1}},
 	{Name: "read-learner", cluster: withLearner, start: "elect1 talk13", bounds: bounds{reads: 1}},
 	{Name: "lease", cluster: withLeases, bounds: bounds{elections: 1, reads: 1, ticks: 1}},
-	{Name: "lease-early", cluster: withLeases, start: "write2 talk12 timeout campaign1 split13.2 split13.2 stall3 talk13 beat1", bounds: bounds{reads: 1}},
+	{Name: "lease-early", cluster: withLeases, start: "write2 split21.2 timeout campaign1 split13.2 split13.2 stall3 talk13 beat1", bounds: bounds{reads: 1}},
 	{Name: "lease-forget", cluster: withLeases, start: "forget1 forget3", bounds: bounds{elections: 1, reads: 1}},
 	{Name: "lease-transfer", cluster: withLeases, bounds: bounds{transfers: 1, reads: 1, splits: 1}},
 	{Name: "lease-late-answer", cluster: withLeases, start: "beat2 split21.1 timeout", bounds: bounds{elections: 1, reads: 1, splits: 1}},

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	scenarioFlag = flag.String("scenario", "", "scenarios to search, separated by commas, in place of the usual ones; all for the set of an hour")
+	scenarioFlag = flag.String("scenario", "", "scenarios to search, separated by commas, in place of the usual ones; all takes hours")
 	stepsFlag    = flag.String("steps", "", "steps for TestReplay to take in -scenario")
 	packetsFlag  = flag.Bool("packets", false, "show the packets in TestReplay")
 )
