@@ -45,19 +45,11 @@ func adaptToHosts(p *setting.Plan, given func(flag string) bool) error {
 	if p.Net == setting.NetInproc {
 		decided["net"] = setting.NetTCP
 	}
-	for _, rule := range setting.Rules() {
-		value, ok := decided[rule.Name]
-		if !ok {
-			continue
-		}
-		if said := rule.Text(p); given(rule.Name) && said != value {
-			return usagef("--%s %s: want %s beside --hosts, each of which runs a node with its own disk and network", rule.Name, brief.Value(said), value)
-		}
-		if rule.SetText(p, value) != nil {
-			return usagef("--hosts: %s, want as many as --nodes allows: %s", setting.Plural(len(p.Hosts), "host"), rule.Wants)
-		}
+	err := impose(p, given, decided, "--hosts, each of which runs a node with its own disk and network")
+	if value := (*setting.ValueError)(nil); errors.As(err, &value) {
+		return usagef("--hosts: %s, want as many as --nodes allows: %s", setting.Plural(len(p.Hosts), "host"), value.Want)
 	}
-	return nil
+	return err
 }
 
 // openHosts prepares the plan's hosts. Builds take minutes, so each check precedes those that it does not need.

@@ -213,23 +213,12 @@ func connect(ctx context.Context, plan *setting.Plan, given func(name string) bo
 		}
 		plan.Targets, d.WALBackend = []string{d.Target}, ""
 	}
-	nodes := fmt.Sprint(d.Nodes)
-	for _, rule := range setting.Rules() {
-		is, ok := map[string]string{
-			"nodes": nodes, "store": d.Store, "net": d.Net, setting.ProcessesName: "false", "wal-writes": cmp.Or(d.WALWrites, string(wal.WritesAuto)),
-		}[rule.Name]
-		if rule.Name == "wal-backend" && d.WALBackend != "" {
-			is, ok = d.WALBackend, true
-		}
-		if !ok {
-			continue
-		}
-		if said := rule.Text(plan); given(rule.Name) && said != is {
-			return usagef("--%s %s: want %s beside --connect, which is what the nodes are", rule.Name, brief.Value(said), is)
-		}
-		if err := rule.SetText(plan, is); err != nil {
-			return err
-		}
+	decided := map[string]string{
+		"nodes": fmt.Sprint(d.Nodes), "store": d.Store, "net": d.Net, setting.ProcessesName: "false",
+		"wal-writes": cmp.Or(d.WALWrites, string(wal.WritesAuto)),
 	}
-	return nil
+	if d.WALBackend != "" {
+		decided["wal-backend"] = d.WALBackend
+	}
+	return impose(plan, given, decided, "--connect, which is what the nodes are")
 }
