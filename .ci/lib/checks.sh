@@ -9,11 +9,12 @@ long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }
 
 many_histories() { go_test engine/tests/histories -timeout 1h -run '^TestHistories$' -histories.seeds 500; }
 
+# race FOLDER [FLAG...]
 race() {
     local compiler
     compiler=$(go env CC)
     if ensure "${compiler%% *}" build-essential && [ "$(go env CGO_ENABLED)" = 1 ]; then
-        go_test "$1" -race -short
+        go_test "$1" -race -short "${@:2}"
     else
         left_out "race $1 (no cgo or C compiler)"
     fi

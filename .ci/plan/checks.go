@@ -129,6 +129,10 @@ func platformChecks() []check {
 // withoutGoroutines lists the packages in which the race detector has nothing to find.
 var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensus", "engine/simulation", searchFolder, "cluster_benchmark/report"}
 
+// inVirtualTime lists the packages whose tests only compute. Under the race detector they need up to
+// ten minutes of a core, so a slow machine would exceed the usual timeout.
+var inVirtualTime = []string{"engine/storagetest", "engine/tests/sites"}
+
 // withPowerCuts lists the packages whose root tests cut the power of real file systems, or fail
 // their syncs. Any change in diskSources starts them.
 var (
@@ -173,7 +177,11 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		return checks // other libraries, which take long to build
 	}
 	if p.hasTests && !slices.Contains(withoutGoroutines, folder) && !slices.Contains(alwaysRaced, folder) {
-		checks = append(checks, check{name: "race " + folder, command: "race " + folder})
+		command := "race " + folder
+		if slices.Contains(inVirtualTime, folder) {
+			command += " -timeout 1h"
+		}
+		checks = append(checks, check{name: "race " + folder, command: command})
 	}
 	if len(p.fuzzers) > 0 {
 		checks = append(checks, check{name: "fuzz " + folder, command: "fuzz " + folder + " " + strings.Join(p.fuzzers, " ")})
