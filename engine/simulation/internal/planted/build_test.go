@@ -15,9 +15,9 @@ type list[T any] struct{ items []T }
 
 func (l *list[T]) add(_ bool, items ...T) { l.items = append(l.items, items...) }
 
-func total(items []int) (sum int) {
+func total(list list[int]) (sum int) {
 	sum, factor := 0, 1
-	for _, item := range items {
+	for _, item := range list.items {
 		sum += factor * item
 	}
 	return
@@ -31,7 +31,7 @@ import "testing"
 func TestTotal(t *testing.T) {
 	var l list[int]
 	l.add(true, first, 2, 4)
-	if sum := total(l.items); sum != 7 {
+	if sum := total(l); sum != 7 {
 		t.Fatalf("the sum is %d.", sum)
 	}
 }

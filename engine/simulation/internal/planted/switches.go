@@ -85,22 +85,17 @@ func (b *Bug) switches(t *testing.T) []bugSwitch {
 // callAndReturn returns statements that run a function's body as a function literal. A plain block
 // would not do: there, := would shadow the parameters and results that it assigns in the body.
 func (s source) callAndReturn(f *ast.FuncDecl) string {
-	var parameters, arguments []string
+	// The parameters are copied and not passed, since the name of one may hide the type of another.
+	var copies strings.Builder
 	for _, field := range f.Type.Params.List {
 		for _, name := range field.Names {
-			if name.Name == "_" {
-				continue
+			if name.Name != "_" {
+				fmt.Fprintf(&copies, "%[1]s := %[1]s; _ = %[1]s;", name.Name)
 			}
-			argument := name.Name
-			if _, variadic := field.Type.(*ast.Ellipsis); variadic {
-				argument += "..."
-			}
-			parameters = append(parameters, name.Name+" "+s.textOf(field.Type))
-			arguments = append(arguments, argument)
 		}
 	}
-	resultsAndBody := s.between(f.Type.Params.End(), f.End())
-	call := fmt.Sprintf("func(%s)%s(%s)", strings.Join(parameters, ", "), resultsAndBody, strings.Join(arguments, ", "))
+	results, statements := s.between(f.Type.Params.End(), f.Body.Lbrace), s.between(f.Body.Lbrace+1, f.Body.Rbrace)
+	call := fmt.Sprintf("func()%s{ %s%s }()", results, &copies, statements)
 	if f.Type.Results == nil {
 		return call + "; return"
 	}
