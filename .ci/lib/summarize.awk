@@ -6,9 +6,9 @@ function flush_lines() { for (i = 0; i < n; i++) print lines[i]; n = 0 }
 /^=== (RUN|CONT|NAME) / { test = $3 }
 /^ *--- PASS: / { passed++; delete said[$3] }
 /^ *--- FAIL: / { failures[++failed] = $3; test = $3 }
-/^ *--- SKIP: / { skipped++; skips[skipped] = $3 ": " reason; delete said[$3] }
+/^ *--- SKIP: / { skipped++; skips[skipped] = $3 ": " last[$3]; delete said[$3] }
 /^ +[A-Za-z0-9_]+\.go:[0-9]+: / {
-    reason = $0; sub(/^ +[^ ]+ /, "", reason)
+    last[test] = $0; sub(/^ +[^ ]+ /, "", last[test])
     said[test] = substr(said[test] "\n" $0, 1, 2000)
 }
 /^panic: / { panics = panics "\n" $0 }

@@ -32,6 +32,11 @@ func TestSteps(t *testing.T) {
 			`f() { step lint; (exit 7); step next; }; start_background f; join_background`, 7,
 			"FAILED after Ns in step 'lint' (exit code 7): no tests run",
 		},
+		"a skipped test has its own reason": {
+			`go() { printf '%s\n' "=== CONT  TestA/b" "    a_test.go:1: no disk" "=== NAME  TestC" "    c_test.go:2: a remark" ` +
+				`"    --- SKIP: TestA/b (0s)" $'ok  \ta'; }; summarized ./...`, 0,
+			"skipped TestA/b: no disk\n0 passed, 0 failed, 1 skipped\n==> passed after Ns: no tests run",
+		},
 		"failure of tests": {
 			`go() { echo "--- PASS: TestA (0s)"; echo "--- FAIL: TestB (0s)"; return 1; }; step tests; summarized ./...`, 1,
 			"1 passed, 1 failed, 0 skipped\n==> FAILED after Ns in step 'tests' (exit code 1): no tests run",
