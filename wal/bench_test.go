@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/internal/testenv"
 )
 
 // BenchmarkSubmitFlush writes frames of three sizes, with 1 and with 16 in flight. It also reports the number of frames per
@@ -29,7 +28,7 @@ func BenchmarkSubmitFlush(b *testing.B) {
 }
 
 func benchmarkSubmitFlush(b *testing.B, form string, size, queued int) {
-	cfg := Config{Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1 << 20}
+	cfg := Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1 << 20}
 	var l nodeLog
 	var err error
 	if form == "memory" {
@@ -68,7 +67,7 @@ func benchmarkSubmitFlush(b *testing.B, form string, size, queued int) {
 }
 
 func BenchmarkColdRead(b *testing.B) {
-	l, err := Open(Config{Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1})
+	l, err := Open(Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -101,7 +100,7 @@ func BenchmarkCommitLatency(b *testing.B) {
 }
 
 func benchmarkCommitLatency(b *testing.B, reclaim string, size int) {
-	l, err := Open(Config{Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1 << 20})
+	l, err := Open(Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1 << 20})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -169,7 +168,7 @@ func BenchmarkRecord(b *testing.B) {
 
 // BenchmarkOpen opens a log of 16 MiB that needs no repair.
 func BenchmarkOpen(b *testing.B) {
-	cfg := Config{Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1}
+	cfg := Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1}
 	l, err := Open(cfg)
 	if err != nil {
 		b.Fatal(err)
@@ -206,7 +205,7 @@ func BenchmarkNewSegment(b *testing.B) {
 func benchmarkNewSegment(b *testing.B, mode WriteMode, size int) {
 	const segmentBytes = 1 << 20
 	l, err := Open(Config{
-		Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, Writes: mode,
+		Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, Writes: mode,
 		SegmentBytes: segmentBytes, PreparedBytes: 16 * segmentBytes,
 	})
 	if err != nil {
@@ -261,7 +260,7 @@ func BenchmarkReadBack(b *testing.B) {
 				b.SetBytes(frames * size)
 				for b.Loop() {
 					b.StopTimer()
-					cfg := Config{Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1, Writes: mode}
+					cfg := Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1, Writes: mode}
 					l, err := Open(cfg)
 					if err != nil {
 						b.Fatal(err)
@@ -301,7 +300,7 @@ func BenchmarkBesideBusyProcessors(b *testing.B) {
 	for _, slice := range []time.Duration{50 * time.Microsecond, time.Millisecond, 0} {
 		for _, mode := range []WriteMode{WritesDirect, WritesBuffered, WritesNoIOUring} {
 			b.Run(fmt.Sprintf("slice=%v/writes=%s", slice, mode), func(b *testing.B) {
-				l, err := Open(Config{Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, Writes: mode})
+				l, err := Open(Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, Writes: mode})
 				if err != nil {
 					b.Fatal(err)
 				}

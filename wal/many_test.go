@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -133,7 +132,7 @@ func TestManySmallFrames(t *testing.T) {
 
 func BenchmarkManyFrames(b *testing.B) {
 	const frames = 1_000_000
-	cfg := Config{Dir: filepath.Join(testenv.DiskDir(b), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1}
+	cfg := Config{Dir: filepath.Join(b.TempDir(), "node"), ClusterID: "bench", Node: 1, RecentBytesMax: 1}
 	l, err := Open(cfg)
 	if err != nil {
 		b.Fatal(err)

@@ -8,10 +8,11 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/millrace/millrace/internal/leaks"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var (
-	mibFlag      = flag.Int64("moving.mib", 0, "size in MiB of the state that moves; 0: a small one, without a check of the speed")
+	mibFlag      = testenv.MeasuringFlag("moving.mib", "size in MiB of the state that moves; 0: a small one, without a check of the speed")
 	secondsFlag  = flag.Int("moving.seconds", 150, "how long the load runs alone before and after the move of a state of -moving.mib; use the duration of the move, so that the nodes take as many snapshots")
 	clientsFlag  = flag.Int("moving.clients", 256, "clients of the load")
 	inflightFlag = flag.Int("moving.inflight", 16, "puts that each client keeps in flight")

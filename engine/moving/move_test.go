@@ -15,7 +15,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/internal/testenv"
 )
 
 // process is a node in a process of its own.
@@ -145,16 +144,12 @@ func TestMoveToALearner(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the resident set is read from /proc")
 	}
-	size, alone, dir := *mibFlag<<20, time.Duration(*secondsFlag)*time.Second, *directoryArg
+	size, alone, dir := int64(*mibFlag)<<20, time.Duration(*secondsFlag)*time.Second, *directoryArg
 	judged := size > 0
 	if !judged {
 		size, alone = 16<<20, 100*time.Millisecond
 	}
-	switch {
-	case dir != "":
-	case judged: // the disk is part of what is measured
-		dir = testenv.DiskDir(t)
-	default:
+	if dir == "" {
 		dir = t.TempDir()
 	}
 	var nodes []*process

@@ -8,6 +8,8 @@
 //	MILLRACE_LONG=1 go test -timeout 0 ./...
 //
 // On Linux, temporary files are in memory if there is room. Set TMPDIR to put them somewhere else.
+// The garbage collector also runs less often. Neither applies to a run with -bench or a [MeasuringFlag].
 //
-// form.go selects the form, main.go prepares a test process, and files.go places temporary files.
+// form.go selects the form, main.go prepares a test process, files.go places temporary files, and
+// measuring.go recognizes measurements.
 package testenv

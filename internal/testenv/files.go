@@ -19,8 +19,7 @@ func keepFilesInMemory() error {
 	return os.Setenv("TMPDIR", memoryDir)
 }
 
-// DiskDir is like t.TempDir, but is not moved to memory. It is for tests of what disks and their file systems do, and for
-// benchmarks.
+// DiskDir is like t.TempDir, but is not moved to memory. It is for tests of what disks and their file systems do.
 func DiskDir(t testing.TB) string {
 	t.Helper()
 	if os.TempDir() != memoryDir {

@@ -26,6 +26,9 @@ func prepare() error {
 	if form := os.Getenv(longVariable); form != "" && form != "0" && form != "1" {
 		return fmt.Errorf("%s=%s: want 1 for the long form of the tests, or 0 for the default", longVariable, form)
 	}
+	if Measuring() {
+		return nil // what speeds up tests would distort the figures
+	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}

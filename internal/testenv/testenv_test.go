@@ -1,7 +1,9 @@
 package testenv
 
 import (
+	"flag"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -38,4 +40,49 @@ func TestOnlyFilesOfDiskTestsStayOutOfMemory(t *testing.T) {
 	if dir := DiskDir(t); strings.HasPrefix(dir, memoryDir) {
 		t.Errorf("DiskDir is %s", dir)
 	}
+}
+
+var _ = MeasuringFlag("testenv.rounds", "set by TestMeasurementsKeepDiskAndCollector")
+
+func TestMeasurementsKeepDiskAndCollector(t *testing.T) {
+	const usualPercent = 100
+	for _, c := range []struct {
+		name, bench, rounds string
+		percent             int
+		inMemory            bool
+	}{
+		{"tests", "", "0", gcPercent, isUsable(memoryDir)},
+		{"benchmarks", ".", "0", usualPercent, false},
+		{"a test that measures", "", "6", usualPercent, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Setenv("TMPDIR", "")
+			t.Setenv("GOGC", "")
+			setFlag(t, "test.bench", c.bench)
+			setFlag(t, "testenv.rounds", c.rounds)
+			before := debug.SetGCPercent(usualPercent)
+			if err := prepare(); err != nil {
+				t.Error(err)
+			}
+			if got := debug.SetGCPercent(before); got != c.percent {
+				t.Errorf("GOGC is %d, want %d", got, c.percent)
+			}
+			if got := os.TempDir() == memoryDir; got != c.inMemory {
+				t.Errorf("temporary files are in memory: %t, want %t", got, c.inMemory)
+			}
+		})
+	}
+}
+
+// setFlag changes a flag until the test ends.
+func setFlag(t *testing.T, name, value string) {
+	t.Helper()
+	set := func(to string) {
+		if err := flag.Set(name, to); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := flag.Lookup(name).Value.String()
+	set(value)
+	t.Cleanup(func() { set(before) })
 }

@@ -123,7 +123,7 @@ func New(t testing.TB, o Options) *Cluster {
 	o.TCP = o.TCP || o.Away > 0
 	spec := site.Spec{RoundTrip: cmp.Or(o.Away, Nearby.RoundTrip), SyncTime: o.SyncTime, DiskRate: o.DiskRate}
 	c := &Cluster{
-		T: t, Dir: TempDir(t), Kind: o, Site: site.New(t, spec), Logs: map[codec.NodeID]*wal.Log{},
+		T: t, Dir: t.TempDir(), Kind: o, Site: site.New(t, spec), Logs: map[codec.NodeID]*wal.Log{},
 		Nodes: map[codec.NodeID]*engine.Raft{}, Machines: map[codec.NodeID]*Register{}, Configs: map[codec.NodeID]engine.Config{},
 	}
 	if !o.TCP {
@@ -141,14 +141,6 @@ func New(t testing.TB, o Options) *Cluster {
 		}
 	})
 	return c
-}
-
-// TempDir returns a directory for the files of nodes. That of a benchmark is on disk, since syncs are part of what it measures.
-func TempDir(t testing.TB) string {
-	if _, measures := t.(*testing.B); measures {
-		return testenv.DiskDir(t)
-	}
-	return t.TempDir()
 }
 
 // Add opens a new node, which is no member yet, and returns its description for a membership.

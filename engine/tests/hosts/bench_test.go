@@ -9,7 +9,6 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
-	"github.com/millrace/millrace/internal/testenv"
 )
 
 // BenchmarkOpenGroups opens a host and its 1,000 groups, from 16 goroutines, after it was closed or killed. Each group has five
@@ -44,7 +43,7 @@ func BenchmarkOpenGroups(b *testing.B) {
 		return h, rafts
 	}
 	for _, snapshots := range []bool{false, true} {
-		dir := testenv.DiskDir(b)
+		dir := b.TempDir()
 		h, rafts := open(filepath.Join(dir, "closed"))
 		each(func(group engine.GroupID) error {
 			r := rafts[group]
@@ -75,7 +74,7 @@ func BenchmarkOpenGroups(b *testing.B) {
 			b.Run(fmt.Sprintf("snapshots=%v/%s", snapshots, how), func(b *testing.B) {
 				for b.Loop() {
 					b.StopTimer()
-					to := filepath.Join(testenv.DiskDir(b), "copy")
+					to := filepath.Join(b.TempDir(), "copy")
 					if err := os.CopyFS(to, os.DirFS(filepath.Join(dir, how))); err != nil {
 						b.Fatal(err)
 					}

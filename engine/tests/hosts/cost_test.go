@@ -3,7 +3,6 @@
 package hosts
 
 import (
-	"flag"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -13,10 +12,11 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal"
 )
 
-var costGroups = flag.Int("cost.groups", 0, "number of groups with which TestIdleGroups measures what they cost; 0: it only checks them, with a few")
+var costGroups = testenv.MeasuringFlag("cost.groups", "number of groups with which TestIdleGroups measures what they cost; 0: it only checks them, with a few")
 
 // TestIdleGroups has three hosts with many groups, of which one is busy. With -cost.groups 1000 it logs what they cost.
 func TestIdleGroups(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/loopback"
-	"github.com/millrace/millrace/internal/testenv"
 )
 
 // BenchmarkManyGroups follows three hosts through their life, with 1,000 and with 10,000 groups. It
@@ -59,7 +58,7 @@ func newFleet(b *testing.B, groups int) *fleet {
 	f := &fleet{b: b, groups: engine.GroupID(groups)}
 	for i := range f.configs {
 		f.configs[i] = engine.Config{
-			NodeID: engine.NodeID(i + 1), ClusterID: "test", Dir: testenv.DiskDir(b), Listen: loopback.Address(b),
+			NodeID: engine.NodeID(i + 1), ClusterID: "test", Dir: b.TempDir(), Listen: loopback.Address(b),
 			ElectionTimeoutMin: 10 * time.Second, NoTransferOnClose: true,
 		}
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	costRounds = flag.Int("cost.rounds", 0, "rounds in which TestPeerCost measures what a bad peer costs the others; 0: it is skipped")
+	costRounds = testenv.MeasuringFlag("cost.rounds", "rounds in which TestPeerCost measures what a bad peer costs the others; 0: it is skipped")
 	costTime   = flag.Duration("cost.time", time.Second, "how long TestPeerCost measures each of the two clusters in a round")
 )
 
@@ -78,7 +78,7 @@ func withRemoved(t *testing.T) *testbed.Cluster {
 		steady(cfg)
 		if cfg.NodeID == 3 { // its log must outlive it
 			if dir == "" {
-				dir = testenv.DiskDir(t)
+				dir = t.TempDir()
 			}
 			cfg.Dir = filepath.Join(dir, "3")
 			cfg.Switches.NoElections = true // at first

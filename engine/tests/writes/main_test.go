@@ -1,11 +1,13 @@
 package writes
 
 import (
+	"flag"
 	"os"
 	"runtime/debug"
 	"testing"
 
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // memoryLimit is twice the largest heap of these tests. Test processes let the heap grow fivefold
@@ -13,7 +15,8 @@ import (
 const memoryLimit = 1500 << 20
 
 func TestMain(m *testing.M) {
-	if os.Getenv("GOMEMLIMIT") == "" {
+	flag.Parse()
+	if os.Getenv("GOMEMLIMIT") == "" && !testenv.Measuring() {
 		debug.SetMemoryLimit(memoryLimit)
 	}
 	testbed.Main(m)

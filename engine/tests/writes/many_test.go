@@ -36,7 +36,7 @@ func (g countedGroup) ReadFrame(index codec.Index, done func(codec.Frame, error)
 // writeMany writes a log for node 1: frames with one small entry each, after a membership of these nodes.
 func writeMany(tb testing.TB, frames int, nodes ...codec.Node) wal.Config {
 	tb.Helper()
-	cfg := wal.Config{Dir: testbed.TempDir(tb), ClusterID: "test", Node: 1, RecentBytesMax: 1 << 20}
+	cfg := wal.Config{Dir: tb.TempDir(), ClusterID: "test", Node: 1, RecentBytesMax: 1 << 20}
 	l := openWAL(tb, cfg)
 	flushed := make(chan uint64, frames)
 	g, _, err := l.Group(1, func(seq uint64, err error) { flushed <- seq })
