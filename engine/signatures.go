@@ -3,14 +3,22 @@ package engine
 import (
 	"reflect"
 	"slices"
+	"sync"
 )
 
+// signatureCache maps a reflect.Type to its [signatures]. A host checks the same few types for
+// each group that it opens.
+var signatureCache sync.Map
+
 // signatures returns those methods of a type whose names occur in a [feature]: for each name, the
-// method's type without its receiver.
+// method's type without its receiver. The map is shared, so callers must not change it.
 //
 // Each name must be a constant in its own call. If any code looks up a method by index or by a
 // variable name, the linker keeps all exported methods in the user's whole program.
 func signatures(t reflect.Type) map[string]reflect.Type {
+	if cached, has := signatureCache.Load(t); has {
+		return cached.(map[string]reflect.Type)
+	}
 	found := map[string]reflect.Type{}
 	add := func(m reflect.Method, has bool) {
 		if !has {
@@ -49,5 +57,6 @@ func signatures(t reflect.Type) map[string]reflect.Type {
 	add(t.MethodByName("Tick"))
 	add(t.MethodByName("Trim"))
 	add(t.MethodByName("Where"))
+	signatureCache.Store(t, found)
 	return found
 }
