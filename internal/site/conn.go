@@ -171,6 +171,7 @@ func (c *conn) Read(p []byte) (int, error) {
 
 func (c *conn) Write(p []byte) (n int, _ error) {
 	s := c.out
+	s.from.sends.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n < len(p) {

@@ -32,5 +32,5 @@
 //
 // site.go has the site, and machine.go starts and stops nodes. link.go and conn.go are the network,
 // disk.go is the disk, and bandwidth.go what both share. cost.go has the state machine's time, and
-// load.go the clients.
+// load.go the clients. usage.go counts the work of disks and links.
 package site

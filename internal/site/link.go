@@ -17,6 +17,7 @@ type Link struct {
 	network   *network
 	roundTrip atomic.Int64
 	out, in   bandwidth
+	sends     atomic.Int64
 	// pausedUntil is the time, in Unix nanoseconds, before which the link sends and receives nothing.
 	pausedUntil atomic.Int64
 
