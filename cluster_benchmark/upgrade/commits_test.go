@@ -14,6 +14,7 @@ var firstOfLevels = []string{
 	"f2e63b2a4451afb0a6fd2cc14950f7c8b883da1c",
 	"7310e123d97510630e1d26e0a68160be68d9cbff",
 	"5f002f6d26b2cc7a42540b0fca87419175b7248c",
+	"9efe6f7fcae303e8e3e1bd0e10b103e0e8f52ad6",
 }
 
 // commits returns the commits that a value of -upgrade.from stands for.

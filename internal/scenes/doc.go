@@ -1,5 +1,5 @@
-// Package scenes checks that programs of 0.6, 0.9 and 0.10 behave as well with the present code.
-// The API check only shows that they compile.
+// Package scenes checks that programs of 0.6, 0.9, 0.10 and 0.11 behave as well with the present
+// code. The API check only shows that they compile.
 //
 //	go test ./internal/scenes -scenes.base released -v
 //	go test ./internal/scenes -scenes.base COMMIT [-scenes.subject COMMIT] -run TestScenes/NAME
