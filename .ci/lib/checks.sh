@@ -9,6 +9,8 @@ long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }
 
 many_histories() { go_test engine/tests/histories -timeout 1h -run '^TestHistories$' -histories.seeds 500; }
 
+many_sites() { go_test engine/tests/sites -timeout 1h -sites.dense; }
+
 # race FOLDER [FLAG...]
 race() {
     local compiler

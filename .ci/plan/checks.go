@@ -90,12 +90,22 @@ var (
 	upgradeSources = []string{"{cluster_benchmark/upgrade,internal/release}/", releasedList}
 )
 
+// flowSources has the code of flow control, and the modeled sites that test it.
+var flowSources = []string{
+	"{engine/internal/admission,engine/tests/sites,internal/site}/",
+	"engine/internal/replica/{admitting,batchdelay,forwarding,proposals,relay,serving,upstream}.go",
+	"engine/consensus/{progress,replication_leader,window}.go",
+	"pipeline/{admit,enter,filling,forward,intake,line,memory,pace}.go",
+	"wal/gather.go",
+}
+
 // engineChecks returns the checks that run the engine in other ways than its tests do.
 func (t *tree) engineChecks() []check {
 	engine := t.importsOf("cluster_benchmark/upgrade/member")
 	return []check{
 		{name: "upgrades", command: "upgrades", watched: anyOf(engine, below(upgradeSources...))},
 		{name: "scenes", command: "scenes", watched: anyOf(t.importsOf("internal/scenes"), below(sceneSources...))},
+		{name: "many sites", command: "many_sites", watched: below(flowSources...)},
 		{name: "invariants", command: "invariants", watched: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica"))},
 		{name: "planted bugs", command: "planted", watched: filesOf("engine/simulation")},
 		{name: "fault injection with groups", command: "chaos 4 default", watched: anyOf(engine, below("cluster_benchmark/chaos/"))},
@@ -143,7 +153,7 @@ var (
 // searchFolder is the package of the search. Its long form tests the packages in searched.
 const searchFolder = "engine/simulation/search"
 
-var searched = []string{"engine/consensus", "engine/internal/identity", "engine/internal/peers", "engine/internal/replica"}
+var searched = []string{"engine/consensus", "engine/internal/identity", "engine/internal/peers", "engine/internal/replica", "internal/origin"}
 
 func isSearched(file string) bool {
 	return path.Ext(file) == ".go" && !isTest(file) && slices.Contains(searched, path.Dir(file))

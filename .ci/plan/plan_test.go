@@ -54,10 +54,12 @@ func TestWatchesOfThisRepository(t *testing.T) {
 	for name, c := range map[string]struct{ started, notStarted string }{
 		"scenes": {"{engine,engine/internal/replica,pipeline,netio,wal,codec,internal/share,internal/scenes,internal/release}/a.go",
 			"{netio/README.md,examples/kv/a.go}"},
+		"many sites": {"{engine/internal/admission/a,engine/internal/replica/relay,engine/consensus/window,pipeline/admit,wal/gather,internal/site/a,engine/tests/sites/a_test}.go",
+			"{engine/internal/replica/reads,engine/consensus/election,pipeline/intake_test,wal/a}.go"},
 		"upgrades":             {"{engine/a.go,.ci/released}", "engine/a_test.go"},
 		"root wal":             {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
 		"root engine/crash":    {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
-		"long " + searchFolder: {"engine/{consensus,internal/peers,simulation/search}/a.go", "engine/internal/{host/a,peers/a_test}.go"},
+		"long " + searchFolder: {"{engine/consensus,engine/internal/peers,engine/simulation/search,internal/origin}/a.go", "engine/internal/{host/a,peers/a_test}.go"},
 	} {
 		for _, file := range expand(c.started, c.notStarted) {
 			want := slices.Contains(expand(c.started), file)
@@ -182,7 +184,7 @@ func TestReleasesOnlyGrow(t *testing.T) {
 // TestWatchedPathsExist fails when a folder is renamed, which would leave its check blind.
 func TestWatchedPathsExist(t *testing.T) {
 	paths := slices.Concat(rustSources, reportSources, buildSources, sceneSources, upgradeSources, wineSources,
-		diskSources, withPowerCuts, searched, withoutGoroutines)
+		flowSources, diskSources, withPowerCuts, searched, withoutGoroutines)
 	for _, prefix := range expand(paths...) {
 		found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
 		if len(found) == 0 {
