@@ -51,12 +51,16 @@
 //
 // # Memory
 //
-// Pebble counts its memtables as part of its block cache. By default, each store has a cache of six
-// times MemTableSize, and at least 8 MiB. That is 96 MiB in all, of which memtables usually take 32.
-// Memory is allocated as writes, reads and snapshots need it. Without cgo it is on Go's heap, where
-// the garbage collector may double it.
+// Pebble counts its memtables as part of its block cache. By default, a single store has a cache of
+// six times MemTableSize, and at least 8 MiB. That is 96 MiB in all, of which memtables usually take
+// 32. Memory is allocated as writes, reads and snapshots need it. Without cgo it is on Go's heap,
+// where the garbage collector may double it.
 //
-// On a host with many stores, lower MemTableSize: with 1 MiB, a hundred stores take up to 800 MiB.
+// The stores of a process share that cache, which is freed when the last one closes. Together they
+// keep up to 96 MiB of blocks, or more if one of them would alone. Each store adds its memtables,
+// usually two and up to five. On a host with many stores, lower MemTableSize: with 1 MiB, a hundred
+// stores usually take about 300 MiB.
+//
 // A CacheSize or a shared Cache in the options is used as it is. Allow five memtables for each store
 // that uses it, and add the room for blocks.
 //
@@ -104,6 +108,6 @@
 // # Reading order
 //
 // store.go has the store, batch.go the access to keys, snapshot.go snapshots and restores,
-// format.go their bytes, memtables.go the limit of memory, and pace.go the
-// pauses of pebble's background work.
+// format.go their bytes, memtables.go the limit of memory, cache.go the shared block cache, and
+// pace.go the pauses of pebble's background work.
 package pebblestate

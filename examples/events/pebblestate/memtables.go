@@ -24,8 +24,8 @@ const (
 	keyOverheadBytes = 48
 )
 
-// cacheBytes returns the default size of the block cache. Pebble subtracts its memtables from that
-// size, and caches nothing if they take it all.
+// cacheBytes returns the size of the block cache of a single store. Pebble subtracts its memtables
+// from that size, and caches nothing if they take it all.
 func cacheBytes(o *pebble.Options) int64 {
 	// A higher threshold is for rare bursts, and blocks would fill its room for the rest of the time.
 	full := min(o.MemTableStopWritesThreshold, memTablesInBackground)

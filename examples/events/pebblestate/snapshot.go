@@ -20,7 +20,7 @@ func (s *Store) Snapshot() (engine.SnapshotSource, error) {
 	if err := s.enter(); err != nil {
 		return nil, err
 	}
-	defer s.calls.Done()
+	defer s.leave()
 	return &source{store: s, snapshot: s.openView(), applied: s.applied}, nil
 }
 
@@ -36,7 +36,7 @@ func (c *source) WriteTo(w io.Writer) (int64, error) {
 	if err := c.store.enter(); err != nil {
 		return 0, err
 	}
-	defer c.store.calls.Done()
+	defer c.store.leave()
 	out := newWriter(w, c.applied)
 	v := &View{source: func() pebble.Reader { return c.snapshot }}
 	for key, value := range v.Ascend(nil, nil) {
@@ -73,7 +73,7 @@ func (s *Store) replace(r io.Reader, at *engine.LogID) (err error) {
 	if err := s.enter(); err != nil {
 		return err
 	}
-	defer s.calls.Done()
+	defer s.leave()
 	if err := s.options.FS.MkdirAll(s.incoming, 0o755); err != nil {
 		return err
 	}
