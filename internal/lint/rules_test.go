@@ -30,7 +30,7 @@ var mayImport = map[string][]string{
 	"netio/...":    {"codec", "internal/...", "netio/..."},
 	"pipeline/...": {"codec", "internal/...", "pipeline/..."},
 	"wal/...":      {"codec", "internal/...", "wal/..."},
-	"wal/vfs/...":  {"internal/errno"},
+	"wal/vfs/...":  {"internal/datadir", "internal/errno"},
 
 	// The parts of the engine.
 	"engine/internal/...": withLowerLayers("engine/consensus", "engine/internal/...", "engine/shipment"),
@@ -44,7 +44,7 @@ var mayImport = map[string][]string{
 		"engine/internal/identity", "internal/blocks", "internal/origin"},
 	"engine/internal/admission/...": {"codec", "engine/consensus", "pipeline"},
 	"engine/internal/replica/...": {"codec", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
-		"engine/internal/identity", "engine/internal/peers", "internal/blocks", "internal/origin", "internal/share", "pipeline/...", "wal"},
+		"engine/internal/identity", "engine/internal/peers", "internal/blocks", "internal/futile", "internal/origin", "internal/share", "pipeline/...", "wal"},
 	"engine/internal/snapshots/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment",
 		"internal/datadir", "internal/origin", "pipeline/...", "wal/..."},
