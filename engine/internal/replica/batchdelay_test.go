@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/admission"
+	"github.com/millrace/millrace/internal/futile"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -117,6 +118,70 @@ func TestManyProposalsDoNotWaitForFew(t *testing.T) {
 	d.wantWaiting(0, "after the gap")
 	propose(t, d.member, strings.Repeat("x", d.cfg.FrameBytesMax))
 	d.wantWaiting(0, "with a full frame")
+}
+
+// sleepUntilTaken runs the rounds of an idle process, whose timers fire after a multiple of tick.
+// It returns how long the proposals waited.
+func (d delayed) sleepUntilTaken(tick time.Duration) (waited time.Duration) {
+	for d.intake.Bytes() > 0 {
+		sleep := (max(0, time.Duration(d.work.Deadline-d.g.now)) + tick - 1).Truncate(tick)
+		d.pass(sleep)
+		waited += sleep
+	}
+	return waited
+}
+
+// One write follows each burst, and nothing but a timer ends its wait.
+func TestWaitsWithLateTimers(t *testing.T) {
+	const us, bursts = time.Microsecond, 100
+	afterAnswer := func(d delayed, latency, tick time.Duration) time.Duration {
+		d.propose(16)
+		d.sleepUntilTaken(tick)
+		d.pass(latency)
+		d.commit()
+		d.propose(1)
+		waited := d.sleepUntilTaken(tick)
+		d.pass(latency)
+		d.commit()
+		return waited
+	}
+	duringSync := func(d delayed, latency, tick time.Duration) time.Duration {
+		d.propose(16)
+		d.propose(1)
+		waited := d.sleepUntilTaken(tick)
+		d.pass(latency - waited)
+		d.commit()
+		return waited
+	}
+	for _, c := range []struct {
+		trip, sync time.Duration
+		burst      func(d delayed, latency, tick time.Duration) time.Duration
+	}{
+		{50 * us, 100 * us, afterAnswer},
+		{200 * us, 400 * us, afterAnswer},
+		{2000 * us, 700 * us, afterAnswer},
+		{500 * us, 1500 * us, afterAnswer},
+		{200 * us, 4000 * us, afterAnswer},
+		{1000 * us, 50 * us, duringSync},
+		{5000 * us, 200 * us, duringSync},
+	} {
+		d := ledAt(t, c.trip, c.sync)
+		long := 0
+		for range bursts {
+			if c.burst(d, c.trip+c.sync, time.Millisecond) > c.sync {
+				long++
+			}
+		}
+		if long > bursts/10 {
+			t.Errorf("round trip %v, sync %v: %d of %d writes waited for more than a sync", c.trip, c.sync, long, bursts)
+		}
+		for range futile.SkipsMax {
+			c.burst(d, c.trip+c.sync, 1)
+		}
+		if c.burst(d, c.trip+c.sync, 1) == 0 {
+			t.Errorf("round trip %v, sync %v: no wait, although timers are punctual again", c.trip, c.sync)
+		}
+	}
 }
 
 // Followers hear of a commit at once after a pause. A busy leader leaves that to its appends.
