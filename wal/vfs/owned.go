@@ -19,12 +19,20 @@ import (
 //
 // Lock and Mkdir reject a directory that belongs to another user. Lock also logs a warning if other users can read or change
 // the files.
+//
+// Files and directories that root creates here go to the owner of the node's files. A file
+// NAME.TEMP gets the owner, group and mode of NAME, which it will replace. Under a seccomp filter
+// the umask limits that mode, and only [Owned.Inherit] changes owners.
 type Owned struct {
 	OS
 	dir    string
 	logger *slog.Logger
 	warned sync.Once   // the log takes two locks in the directory
 	heir   fs.FileInfo // a directory whose owner gets all that is made here; nil for the user of this process
+
+	// like is a file whose owner gets root's new files while the directory has no user of its own.
+	like         fs.FileInfo
+	warnedOfRoot sync.Once
 }
 
 // NewOwned returns the file system for dir, which need not exist yet. logger receives the warnings and may be nil.
@@ -52,12 +60,8 @@ func (o *Owned) Inherit(like string) {
 			return
 		}
 	}
-}
-
-// give gives something that was made to the heir. Where root can't do that, as on some network file systems, the owner of files is fixed.
-func (o *Owned) give(name string) {
-	if o.heir != nil {
-		_ = giveTo(name, o.heir)
+	if like != "" {
+		o.like = fileOfUser(like)
 	}
 }
 
@@ -109,11 +113,10 @@ func (o *Owned) OpenFile(name string, flag int, perm fs.FileMode) (File, error) 
 			return nil, err
 		}
 	}
-	f, err := o.OS.OpenFile(name, flag|noFollow, perm)
-	if err == nil && flag&os.O_CREATE != 0 {
-		o.give(name)
+	if flag&os.O_CREATE != 0 {
+		return o.create(name, flag|noFollow, perm)
 	}
-	return f, err
+	return o.OS.OpenFile(name, flag|noFollow, perm)
 }
 
 // ReadDir implements [FS].
@@ -196,7 +199,9 @@ func (o *Owned) Lock(name string, perm fs.FileMode) (io.Closer, error) {
 	}
 	if err == nil && filepath.Dir(name) == o.dir {
 		o.give(name)
-		o.give(o.dir)
+		if o.heir != nil {
+			o.give(o.dir)
+		}
 		o.warned.Do(o.warn)
 	}
 	return lock, err

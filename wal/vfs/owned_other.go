@@ -10,4 +10,6 @@ func ownerOf(fs.FileInfo) (int, bool) { return 0, false }
 
 func outsideContainer(int) bool { return false }
 
-func giveTo(string, fs.FileInfo) error { return nil }
+func sameGroup(_, _ fs.FileInfo) bool { return false }
+
+func giveTo(func(string, int, int) error, string, fs.FileInfo) error { return nil }

@@ -20,9 +20,14 @@ func ownerOf(info fs.FileInfo) (int, bool) {
 }
 
 // giveTo gives a file the owner and group of another one.
-func giveTo(name string, like fs.FileInfo) error {
+func giveTo(chown func(name string, user, group int) error, name string, like fs.FileInfo) error {
 	s := like.Sys().(*syscall.Stat_t)
-	return os.Lchown(name, int(s.Uid), int(s.Gid))
+	return chown(name, int(s.Uid), int(s.Gid))
+}
+
+// sameGroup reports whether two files are known to have the same group.
+func sameGroup(a, b fs.FileInfo) bool {
+	return a.Sys().(*syscall.Stat_t).Gid == b.Sys().(*syscall.Stat_t).Gid
 }
 
 // nobody is the owner that Linux reports for files of users that do not exist in this user namespace.
