@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/blocks"
 )
 
 // CommitStage passes writes to the log and holds back every packet that promises durability until the log has synced
@@ -60,7 +61,7 @@ func (s *CommitStage) Flushed(seq uint64) {
 		s.bytes -= s.unflushed[n].size
 		n++
 	}
-	s.unflushed = slices.Delete(s.unflushed, 0, n)
+	s.unflushed = blocks.Trim(slices.Delete(s.unflushed, 0, n))
 }
 
 // UnflushedBytes returns the size of the submitted frames that are not yet durable.
@@ -83,7 +84,7 @@ func (s *CommitStage) Release(send func(codec.Lane, codec.Packet)) {
 	}
 	rest := copy(s.held, s.held[n:])
 	clear(s.held[rest:])
-	s.held = s.held[:rest]
+	s.held = blocks.Trim(s.held[:rest])
 }
 
 // supersededBy reports whether the next reply to the same peer covers p. Stopping at that one keeps the search linear

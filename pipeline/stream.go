@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/blocks"
 )
 
 // ColdFrame is the result of reading a frame from the log for a [StreamStage].
@@ -209,6 +210,6 @@ func (s *StreamStage) Flush() {
 		}
 		s.transport.Send(lane, s.out[lane])
 		clear(s.out[lane])
-		s.out[lane] = s.out[lane][:0]
+		s.out[lane] = blocks.Trim(s.out[lane][:0])
 	}
 }

@@ -237,3 +237,16 @@ func TestNewestFrameIsNotLookedFor(t *testing.T) {
 		t.Fatalf("after the next Flush: sent %s, %d frames are being read", got, len(h.log.reads))
 	}
 }
+
+func TestStagesFreeTheBuffersOfABurst(t *testing.T) {
+	const burst = 10_000
+	streams, commits := newStreamHarness(t).stage, NewCommitStage(&fakeLog{})
+	for range burst {
+		commits.Hold(codec.LaneAppend, codec.Packet{Node: 2})
+	}
+	commits.Release(func(lane codec.Lane, p codec.Packet) { streams.Send(lane, p, codec.FrameMeta{}) })
+	streams.Flush()
+	if kept := cap(commits.held) + cap(streams.out[codec.LaneAppend]); kept >= burst {
+		t.Errorf("the stages keep room for %d packets", kept)
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/internal/blocks"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -37,7 +38,8 @@ func (m *Mail) Reset() {
 	clear(m.Results)
 	clear(m.Reads)
 	clear(m.Asks)
-	m.Packets, m.Downs, m.Broken, m.Trusted, m.Refused = m.Packets[:0], m.Downs[:0], m.Broken[:0], m.Trusted[:0], m.Refused[:0]
+	m.Packets = blocks.Trim(m.Packets[:0])
+	m.Downs, m.Broken, m.Trusted, m.Refused = m.Downs[:0], m.Broken[:0], m.Trusted[:0], m.Refused[:0]
 	m.Cold, m.Results, m.Sums, m.Reads, m.Asks = m.Cold[:0], m.Results[:0], m.Sums[:0], m.Reads[:0], m.Asks[:0]
 	m.Ended, m.Apply, m.Failure = m.Ended[:0], nil, nil
 	m.Relayed, m.RelayedAt = 0, 0

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -18,5 +19,17 @@ func TestMailTakesALargePacketBehindSmallOnes(t *testing.T) {
 	}
 	if dropped := m.Deliver([]codec.Packet{heartbeat}, &bytes, bytesMax); dropped != 1 {
 		t.Error("full mail took another packet")
+	}
+}
+
+func TestMemberFreesTheBuffersOfABurst(t *testing.T) {
+	const burst = 10_000
+	m := Mail{Packets: make([]codec.Packet, burst)}
+	m.Reset()
+	g, leader, _ := led(t, 3)
+	leader.out.Now = slices.Grow(leader.out.Now, burst)
+	g.pass(leader.cfg.ElectionTimeoutMin)
+	if kept := cap(m.Packets) + cap(leader.out.Now); kept >= burst {
+		t.Errorf("the member keeps room for %d packets", kept)
 	}
 }

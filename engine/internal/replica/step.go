@@ -6,6 +6,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/internal/blocks"
 )
 
 // Step runs the core with an input that has no frame, and carries out the result.
@@ -19,6 +20,7 @@ func (r *Replica) stepWith(in consensus.Input, inputFrame codec.Frame) {
 // step runs the core with r.in.
 func (r *Replica) step(inputFrame codec.Frame) {
 	if r.failure == nil {
+		r.out.Now = blocks.Trim(r.out.Now[:0])
 		r.core.Step(r.now, &r.in, &r.out)
 		r.handleOutput(inputFrame)
 	}
