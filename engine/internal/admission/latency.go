@@ -63,15 +63,10 @@ func (w *Window) latency() time.Duration { return w.path.toCommit() + w.path.cal
 // slow sync, a frame waits for the one before it however small both are.
 func (w *Window) Target() time.Duration {
 	target := w.latency() + max(queueTime, 2*w.latency())
-	if w.bulk {
-		// Other writes that fill the whole window make these frames take its target, too.
-		target *= 2
-	}
+	target *= w.parameters().targets
 	grouped := w.latency() + w.groupCommitTime()
 	target = max(target, grouped)
-	if o := &w.overload; w.relays && o.waited > 0 && w.now < o.until.Add(forgetAfter) {
-		// The path of a follower may be the line of an overloaded leader. Below level 5, that
-		// can't refuse late batches, which would crowd out the writes that still have a caller.
+	if o := &w.overload; w.parameters().heedsPatience && o.waited > 0 && w.now < o.until.Add(forgetAfter) {
 		target = min(target, max(queueTime, o.waited/2))
 		// If the path is a slow disk, that would lower its capacity and so prolong the overload.
 		if grouped <= o.waited*3/4 {

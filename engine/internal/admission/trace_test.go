@@ -47,9 +47,9 @@ func (p *model) trace(t *testing.T, d *datadriven.TestData) string {
 	case "start":
 		var role string
 		d.ScanArgs(t, "role", &role)
-		followers := map[string]Window{"bulk": ForBulk(), "forwarding": ForForwarding(), "relay": ForRelay()}
-		if w, found := followers[role]; found {
-			*p = model{Window: w, last: 1, applied: 1}
+		others := map[string]Role{"bulk": Bulk, "forwarding": Forwarding, "relay": Relay}
+		if r, found := others[role]; found {
+			*p = model{Window: New(r), last: 1, applied: 1}
 		}
 		return ""
 	case "path":

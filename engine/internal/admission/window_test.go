@@ -56,7 +56,8 @@ func (p *model) run(d time.Duration) (rate float64, slowest time.Duration) {
 // begin lets the first entry of the leadership show the time of a commit.
 func (p *model) begin() {
 	if p.last == 0 {
-		p.Window, p.last = ForLeader(p.now, 1), 1
+		p.last = 1
+		p.Lead(p.now, 1)
 		p.now = p.now.Add(p.delay + p.fixed)
 		p.Update(p.now, 1, 1, false)
 		p.applied = 1
@@ -108,7 +109,8 @@ func (p *model) append(bytes int) {
 func TestWindowDoesNotGrowByABacklogThatWasNearlyDone(t *testing.T) {
 	t.Parallel()
 	at := func(ms int) consensus.Instant { return consensus.Instant(time.Duration(ms) * time.Millisecond) }
-	w := ForLeader(at(0), 0)
+	w := New(Leader)
+	w.Lead(at(0), 0)
 	w.Update(at(0), 0, 0, true)
 	w.Append(Frame{Last: 1, Entries: 1, Bytes: 1 << 20})
 	w.Update(at(400), 0, 0, true)
@@ -384,7 +386,7 @@ func TestUnappliedWritesAreNoRest(t *testing.T) {
 
 // A follower's first result may have waited for a whole burst. Its window must shrink all the same.
 func TestFirstBurstIsNoSlowSync(t *testing.T) {
-	w := ForForwarding()
+	w := New(Forwarding)
 	w.Update(0, 0, 0, false)
 	start := w.Size()
 	for i := range codec.Index(500) {

@@ -71,10 +71,18 @@ func onDisk(disk *site.Disk, cfg engine.Config) engine.Config {
 	if cfg.Dir == "" && cfg.SnapshotDir != "" && cfg.SnapshotFS == nil {
 		cfg.SnapshotFS = files
 	}
-	// The engine has this field for tests. An exported setter would become part of its API for good.
-	field := reflect.ValueOf(&cfg).Elem().FieldByName("fs")
-	reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(reflect.ValueOf(files))
+	setHidden(&cfg, "fs", files)
 	return cfg
+}
+
+// AdmitAll lifts a node's admission windows.
+func AdmitAll(cfg *engine.Config) { setHidden(cfg, "admitAll", true) }
+
+// setHidden sets a field that the engine has for tests. An exported setter would become part of its
+// API for good.
+func setHidden(cfg *engine.Config, name string, value any) {
+	field := reflect.ValueOf(cfg).Elem().FieldByName(name)
+	reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(reflect.ValueOf(value))
 }
 
 // datedFiles adds the times of the real files to a modeled disk, for policies on a snapshot's age.

@@ -1,0 +1,53 @@
+package admission
+
+import "time"
+
+// Role says which writes a [Window] limits. All roles follow the same rules, with the parameters below.
+type Role uint8
+
+const (
+	// Leader limits all entries between their append and their application.
+	Leader Role = iota
+	// Bulk limits the bulk proposals within a leader's window.
+	Bulk
+	// Forwarding limits the blocking calls that a follower has sent to its leader.
+	Forwarding
+	// Relay limits the batches that a follower has sent to its leader.
+	Relay
+	// Unlimited holds back and refuses nothing. Tests compare the other roles with it.
+	Unlimited
+)
+
+// parameters are all that differs between roles.
+type parameters struct {
+	// sizeMin is the smallest size in bytes, and startSize that of a window which knows nothing yet.
+	sizeMin, startSize int
+	// forgetAfter is the time without work after which the window forgets its size and the capacity.
+	forgetAfter time.Duration
+	// targets is how many target times a frame may take.
+	targets time.Duration
+	// probes lets a full window drain itself now and then, to measure its path.
+	probes bool
+	// heedsPatience lowers the target under overload, to what callers wait for.
+	heedsPatience bool
+}
+
+var roles = [...]parameters{
+	Leader: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true},
+
+	// Earlier writes say nothing of what bulk writes cost, so these start small each time. Other writes
+	// that fill the leader's window add its target to their latency. That window measures the path.
+	Bulk: {sizeMin: bytesMin, startSize: bytesMin, forgetAfter: time.Second, targets: 2},
+
+	// A follower does not know how far away its leader is, so it starts with room for a distant one.
+	Forwarding: {sizeMin: bytesMin, startSize: 4 << 20, forgetAfter: forgetAfter, targets: 1, probes: true},
+
+	// The path of a follower may be the queue of an overloaded leader. Below level 5, that can't refuse
+	// late batches, which would crowd out the writes that still have a caller.
+	Relay: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true, heedsPatience: true},
+
+	// No call waits for a window that is never full, so none leaves evidence of overload either.
+	Unlimited: {sizeMin: bytesMax, startSize: bytesMax, forgetAfter: forgetAfter, targets: 1},
+}
+
+func (w *Window) parameters() *parameters { return &roles[w.role] }
