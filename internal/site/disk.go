@@ -3,6 +3,7 @@ package site
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,8 @@ const (
 	// syncSpread is the fraction by which a sync may be shorter or longer than the mean. Without it,
 	// the disks of a site would run in lockstep, which real ones never do.
 	syncSpread = 0.1
+	// tailSigmasMax cuts off the tail of sync times. A longer sync would be a stall.
+	tailSigmasMax = 3
 	// freeBytes is the space that every disk reports, so that runs don't depend on the real one.
 	freeBytes = 1 << 40
 )
@@ -35,6 +38,7 @@ type Disk struct {
 
 	mu       sync.Mutex
 	syncTime time.Duration
+	tail     float64
 	random   *rand.Rand
 	// resumed is closed when a stall ends. It is nil while the disk works.
 	resumed chan struct{}
@@ -54,6 +58,12 @@ func (d *Disk) Set(syncTime time.Duration, rate float64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.syncTime = syncTime
+}
+
+func (d *Disk) setTail(sigma float64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.tail = sigma
 }
 
 // Stall keeps syncs from returning until [Disk.Resume].
@@ -105,6 +115,9 @@ func (d *Disk) work(bytes int) {
 	}
 	d.mu.Lock()
 	took := time.Duration(float64(d.syncTime) * (1 + syncSpread*(2*d.random.Float64()-1)))
+	if d.tail > 0 {
+		took = time.Duration(float64(d.syncTime) * math.Exp(d.tail*min(d.random.NormFloat64(), tailSigmasMax)))
+	}
 	resumed := d.resumed
 	d.mu.Unlock()
 	if resumed != nil {

@@ -2,6 +2,7 @@ package site
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 type Link struct {
 	network   *network
 	roundTrip atomic.Int64
+	jitter    jitter
 	out, in   bandwidth
 	sends     atomic.Int64
 	// pausedUntil is the time, in Unix nanoseconds, before which the link sends and receives nothing.
@@ -72,7 +74,29 @@ func (l *Link) SentBytes() int64 { return l.out.moved() }
 // arrival returns when a byte reaches another link, if it is ready to leave at the given time.
 func (l *Link) arrival(to *Link, ready time.Time) time.Time {
 	resumed := time.Unix(0, max(l.pausedUntil.Load(), to.pausedUntil.Load()))
-	return later(ready, resumed).Add(time.Duration(max(l.roundTrip.Load(), to.roundTrip.Load()) / 2))
+	oneWay := time.Duration(max(l.roundTrip.Load(), to.roundTrip.Load()) / 2)
+	return later(ready, resumed).Add(oneWay + l.jitter.draw(oneWay))
+}
+
+// jitter draws the extra delays of a link's packets.
+//
+// Owner: shared by all connections of the link; mu guards it.
+type jitter struct {
+	mu     sync.Mutex
+	mean   float64
+	random *rand.Rand
+}
+
+func (j *jitter) set(mean float64) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.mean = mean
+}
+
+func (j *jitter) draw(usual time.Duration) time.Duration {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return time.Duration(float64(usual) * j.mean * j.random.ExpFloat64())
 }
 
 // Listen returns a listener for [engine.Config]. The address is only a name, in the form ip:port.

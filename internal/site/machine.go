@@ -32,7 +32,9 @@ type Machine struct {
 // Change changes the hardware.
 func (m *Machine) Change(spec Spec) {
 	m.Link.Set(spec.RoundTrip, spec.LinkRate)
+	m.Link.jitter.set(spec.Jitter)
 	m.Disk.Set(spec.SyncTime, spec.DiskRate)
+	m.Disk.setTail(spec.SyncTail)
 	m.Cost.SetEntryTime(spec.ApplyTime)
 }
 

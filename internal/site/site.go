@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -23,6 +24,10 @@ type Spec struct {
 	LinkRate, DiskRate float64
 	// ApplyTime is the cost of each entry in the state machine.
 	ApplyTime time.Duration
+	// Jitter is the mean extra delay of a packet, as a fraction of its usual one. Packets stay in order.
+	Jitter float64
+	// SyncTail, if above 0, makes sync times log-normal with this sigma. SyncTime is then their median.
+	SyncTail float64
 }
 
 // Latency returns the least time that a small write takes: a round trip, a sync and its Apply.
@@ -66,7 +71,7 @@ func (s *Site) Machine(id engine.NodeID) *Machine {
 	}
 	m := &Machine{
 		ID: id, Address: fmt.Sprintf("127.0.0.1:%d", id), Dir: filepath.Join(s.dir, fmt.Sprint(id)),
-		Link: &Link{network: &s.network, conns: map[*conn]bool{}},
+		Link: &Link{network: &s.network, conns: map[*conn]bool{}, jitter: jitter{random: rand.New(rand.NewPCG(uint64(id), 1))}},
 		Disk: NewDisk(uint64(id)),
 		Cost: &Cost{}, site: s,
 	}
