@@ -6,6 +6,29 @@ import "time"
 // are too large for that can shrink only to fewCalls.
 const fewBytes, fewCalls = 2 * bytesMin, 4
 
+// Factors of the target. Each names a test that needs it.
+const (
+	// queuePaths is how many times its path a frame may wait, if that is more than queueTime. Where a
+	// stage has a high fixed cost, a frame waits for the one before it however small both are
+	// (TestFixedCostsDoNotShrinkTheWindow).
+	queuePaths = 2
+	// groupCommitSyncs is explained at [Window.groupCommitTime] (TestChangingSites).
+	groupCommitSyncs = 5
+	// patienceShare is the part of the callers' patience that an overloaded relay aims at
+	// (TestAboveCapacityWithLateCallbacks). It leaves time for group commits if those take no more than
+	// groupedPatienceShare (TestChangingSites).
+	patienceShare        = 0.5
+	groupedPatienceShare = 0.75
+	// noiseShare is the part of the target below which a delay proves no backlog
+	// (TestJitterDoesNotShrinkTheWindow).
+	noiseShare = 0.125
+	// lateTargets is the delay that shows too large a window. A full window of the right size exceeds
+	// one target too, since its last frame may exceed the room (TestWindowFollowsChanges).
+	lateTargets = 1.5
+)
+
+func scaled(d time.Duration, factor float64) time.Duration { return time.Duration(float64(d) * factor) }
+
 // path is the time that a write takes without a backlog. Each part is measured where it is spent.
 type path struct {
 	// trip is the round trip of a heartbeat to a quorum. commit is the rest of the time from an
@@ -59,17 +82,16 @@ func (p *path) toCommit() time.Duration { return p.trip.time + p.commit.time }
 // latency returns how long a write takes without a backlog.
 func (w *Window) latency() time.Duration { return w.path.toCommit() + w.path.call }
 
-// Target returns the latency that a full window should have. Where a stage has a high fixed cost, such as a
-// slow sync, a frame waits for the one before it however small both are.
+// Target returns the latency that a full window should have.
 func (w *Window) Target() time.Duration {
-	target := w.latency() + max(queueTime, 2*w.latency())
+	target := w.latency() + max(queueTime, queuePaths*w.latency())
 	target *= w.parameters().targets
 	grouped := w.latency() + w.groupCommitTime()
 	target = max(target, grouped)
 	if o := &w.overload; w.parameters().heedsPatience && o.waited > 0 && w.now < o.until.Add(forgetAfter) {
-		target = min(target, max(queueTime, o.waited/2))
+		target = min(target, max(queueTime, scaled(o.waited, patienceShare)))
 		// If the path is a slow disk, that would lower its capacity and so prolong the overload.
-		if grouped <= o.waited*3/4 {
+		if grouped <= scaled(o.waited, groupedPatienceShare) {
 			target = max(target, grouped)
 		}
 	}
@@ -86,12 +108,13 @@ func (w *Window) groupCommitTime() time.Duration {
 	if !w.path.commit.proven {
 		return 0 // five times a first burst could keep the window from ever shrinking
 	}
-	return 5 * min(w.path.commit.time, probedMax)
+	return groupCommitSyncs * min(w.path.commit.time, probedMax)
 }
 
 // noise returns the delay that proves no backlog.
-func (w *Window) noise() time.Duration { return w.Target() / 8 }
+func (w *Window) noise() time.Duration { return scaled(w.Target(), noiseShare) }
 
-// isLate reports whether a frame of this age shows too large a window. A full window of the right
-// size exceeds the target too, since its last frame may exceed the room.
-func (w *Window) isLate(age time.Duration) bool { return age-w.latency() > w.Target()*3/2 }
+// isLate reports whether a frame of this age shows too large a window.
+func (w *Window) isLate(age time.Duration) bool {
+	return age-w.latency() > scaled(w.Target(), lateTargets)
+}

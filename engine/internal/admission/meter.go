@@ -6,6 +6,10 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
+// starvedShare is the part of an interval for which a state machine may lack commits, and still be the
+// slowest stage (TestAboveCapacity).
+const starvedShare = 0.125
+
 // meter measures the capacity: the bytes that are applied per second of work, in intervals with a backlog.
 type meter struct {
 	// The current interval began at since, not counting the time without work. pausedAt is the newest completion.
@@ -64,6 +68,6 @@ func (m *meter) measure(now consensus.Instant, interval, path time.Duration) {
 	if m.rates[0] > 0 && m.rates[1] > 0 {
 		m.capacity = max(m.rates[0], m.rates[1]) // one interval may contain a stall
 	}
-	m.applyLimits, m.starved = m.backlogged && m.starved < took/8, 0
+	m.applyLimits, m.starved = m.backlogged && m.starved < scaled(took, starvedShare), 0
 	m.since, m.bytes, m.backlogged = now, 0, false
 }
