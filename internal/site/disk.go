@@ -1,6 +1,7 @@
 package site
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"math"
@@ -35,6 +36,8 @@ var errNoPower = errors.New("the machine has lost power")
 type Disk struct {
 	bus   bandwidth
 	syncs atomic.Int64
+	// recycles is [Spec].Recycled.
+	recycles atomic.Bool
 
 	mu       sync.Mutex
 	syncTime time.Duration
@@ -169,8 +172,24 @@ type file struct {
 }
 
 func (f *file) WriteAt(p []byte, offset int64) (int, error) {
-	f.unsynced.Add(int64(len(p)))
+	preallocates := f.preallocates(p, offset)
+	if !preallocates || !f.mount.disk.recycles.Load() {
+		f.unsynced.Add(int64(len(p)))
+	}
+	if preallocates && f.mount.memory == nil {
+		// A hole reads the same, and saves the test 16 MiB of real writes for each new segment.
+		return len(p), f.File.Truncate(offset + int64(len(p)))
+	}
 	return f.File.WriteAt(p, offset)
+}
+
+// preallocates reports whether a write only adds zeros behind the end of the file.
+func (f *file) preallocates(p []byte, offset int64) bool {
+	if len(p) == 0 || p[0] != 0 || !bytes.Equal(p[1:], p[:len(p)-1]) {
+		return false
+	}
+	size, err := f.File.Size()
+	return err == nil && offset >= size
 }
 
 func (f *file) Sync() error { return f.mount.sync(int(f.unsynced.Swap(0)), f.File.Sync) }

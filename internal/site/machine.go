@@ -35,6 +35,7 @@ func (m *Machine) Change(spec Spec) {
 	m.Link.jitter.set(spec.Jitter)
 	m.Disk.Set(spec.SyncTime, spec.DiskRate)
 	m.Disk.setTail(spec.SyncTail)
+	m.Disk.recycles.Store(spec.Recycled)
 	m.Cost.SetEntryTime(spec.ApplyTime)
 }
 

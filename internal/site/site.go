@@ -28,6 +28,8 @@ type Spec struct {
 	Jitter float64
 	// SyncTail, if above 0, makes sync times log-normal with this sigma. SyncTime is then their median.
 	SyncTail float64
+	// Recycled makes the zeros of new files free, as for a log that has run long enough to reuse its files.
+	Recycled bool
 }
 
 // Latency returns the least time that a small write takes: a round trip, a sync and its Apply.
