@@ -2,7 +2,6 @@ package sites
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,10 +10,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/site"
-	"github.com/millrace/millrace/internal/testenv"
 )
-
-var allFlag = flag.Bool("sites.all", false, "run every cell of the sweeps")
 
 const (
 	us = time.Microsecond
@@ -64,14 +60,16 @@ func changesOf(spec site.Spec) (all []change) {
 		change{name: "apply-slows", before: spec, after: with(func(s *site.Spec) { s.ApplyTime *= 10 })})
 }
 
+// headerBytes is the overhead of a frame with one write, in a packet or in the log.
+const headerBytes = 128
+
 // capacity returns how many writes of a size three nodes can carry in a second.
 func capacity(spec site.Spec, size int) float64 {
-	const headerBytes = 128 // of a frame with one write, in a packet or in the log
 	// The leader sends each byte twice, and a new log writes it twice, since it fills its files with zeros.
 	return min(1/spec.ApplyTime.Seconds(), min(spec.LinkRate, spec.DiskRate)/2/float64(size+headerBytes))
 }
 
-// alwaysSampled has a cell for each kind of change that the stride of [TestBelowCapacity] misses.
+// alwaysSampled has a cell for each kind of change that the stride of [TestChangingSites] misses.
 var alwaysSampled = []string{
 	"zones,trip-to-240ms,4096B,leader",
 	"zones,trip-from-250ms,65536B,follower",
@@ -81,11 +79,11 @@ var alwaysSampled = []string{
 	"zones,sync-to-420ms,65536B,async",
 }
 
-// TestBelowCapacity offers half of what a site can carry, and changes the site. Writes may fail
+// TestChangingSites offers half of what a site can carry, and changes the site. Writes may fail
 // while admission adapts, but none after that.
-func TestBelowCapacity(t *testing.T) {
-	// The stride has no factor in common with the inner loops, so the sample has all of their values.
-	const stride = 37
+func TestChangingSites(t *testing.T) {
+	// No stride has a factor in common with the inner loops, so a sample has all of their values.
+	stride := byForm(37, 7, 1)
 	cells := 0
 	for _, o := range origins {
 		for _, c := range changesOf(o.Spec) {
@@ -93,8 +91,7 @@ func TestBelowCapacity(t *testing.T) {
 				for _, role := range []string{"leader", "follower", "async"} {
 					cells++
 					name := fmt.Sprintf("%s,%s,%dB,%s", o.name, c.name, size, role)
-					isSampled := cells%stride == 8 || slices.Contains(alwaysSampled, name)
-					if !isSampled && !*allFlag && !testenv.Long() {
+					if (cells-8)%stride != 0 && !slices.Contains(alwaysSampled, name) {
 						continue
 					}
 					t.Run(name, func(t *testing.T) {

@@ -3,6 +3,11 @@
 //
 //	go test ./engine/tests/sites -sites.all -timeout 0
 //
-// capacity_test.go checks that no write fails below the capacity of a site. latency_test.go checks
+// CI runs -sites.dense, which lies between the two, when flow control has changed. -sites.seed draws
+// other random sites.
+//
+// random_test.go draws sites below and above their capacity, and scenario_test.go runs them.
+// capacity_test.go changes sites under load. cost_test.go holds the syncs, sends and bytes of a write,
+// and the time to catch up. latency_test.go checks
 // that the loads in loads_test.go take little more time than the network and the disk need.
 package sites

@@ -68,12 +68,12 @@ func (l load) check(t *testing.T, spec site.Spec) (got latency) {
 
 // TestLatency sweeps round trips and sync times. The sample has each load on about one site.
 func TestLatency(t *testing.T) {
-	const stride = 23
+	stride := byForm(23, 7, 1)
 	cell := 0
 	for _, l := range append(variants, published...) {
 		for _, trip := range []time.Duration{300 * us, ms, 3 * ms, 8 * ms, 30 * ms} {
 			for _, sync := range []time.Duration{50 * us, 400 * us, 2 * ms, 5 * ms, 12 * ms} {
-				if cell++; *allFlag || cell%stride == 0 {
+				if cell++; cell%stride == 0 {
 					t.Run(fmt.Sprintf("%s,%v,%v", l.name, trip, sync), func(t *testing.T) { l.check(t, specOf(trip, sync)) })
 				}
 			}

@@ -164,16 +164,21 @@ func anyGroup(hosts int) setup {
 
 const groups = 16
 
-func (x trial) groupLeaders(hosts int) (leaders []*engine.Raft) {
-	for g, members := range x.StartGroups(3, groups) {
+func (x trial) groupLeaders(hosts int) []*engine.Raft {
+	return spreadLeaders(x.t, x.StartGroups(3, groups), hosts)
+}
+
+// spreadLeaders lets the first hosts lead the groups in turn.
+func spreadLeaders(t *testing.T, groups [][]*engine.Raft, hosts int) (leaders []*engine.Raft) {
+	for g, members := range groups {
 		leader := members[g%hosts]
 		if leader != members[0] {
-			if err := members[0].TransferLeadership(x.t.Context(), leader.NodeID()); err != nil {
-				x.t.Fatal(err)
+			if err := members[0].TransferLeadership(t.Context(), leader.NodeID()); err != nil {
+				t.Fatal(err)
 			}
 		}
-		if err := site.Read(leader)(x.t.Context()); err != nil {
-			x.t.Fatal(err)
+		if err := site.Read(leader)(t.Context()); err != nil {
+			t.Fatal(err)
 		}
 		leaders = append(leaders, leader)
 	}

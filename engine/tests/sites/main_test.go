@@ -1,9 +1,28 @@
 package sites
 
 import (
+	"flag"
 	"testing"
 
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 )
+
+var (
+	allFlag   = flag.Bool("sites.all", false, "run every cell of the sweeps, and hundreds of random sites")
+	denseFlag = flag.Bool("sites.dense", false, "run a sample that takes a few minutes")
+	seedFlag  = flag.Uint64("sites.seed", 0, "the `seed` of the first random site")
+)
+
+// byForm returns the value for the chosen size of the samples.
+func byForm(usual, dense, all int) int {
+	switch {
+	case *allFlag || testenv.Long():
+		return all
+	case *denseFlag:
+		return dense
+	}
+	return usual
+}
 
 func TestMain(m *testing.M) { testbed.Main(m) }

@@ -1,0 +1,192 @@
+package sites
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/site"
+)
+
+const (
+	// recoveryTime is how long writes may fail after a pause or a change of the site.
+	recoveryTime = 10 * time.Second
+	// slackMin is by how much the guide asks a deadline to exceed the time of a single write.
+	slackMin = 100 * ms
+)
+
+// eachSeed runs a test for so many seeds. To repeat one, add -sites.seed N -run 'Test.../^N$'.
+func eachSeed(t *testing.T, seeds int, test func(*testing.T, *rand.Rand)) {
+	for seed := *seedFlag; seed < *seedFlag+uint64(seeds); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, newDice(seed)) })
+	}
+}
+
+// drawSite returns a steady site with one group and ample capacity, and a way to write to it.
+func drawSite(d *rand.Rand) scenario {
+	spec := site.Spec{
+		RoundTrip: oneOf(d, ms, 4*ms, 25*ms, 70*ms, 140*ms), Jitter: oneOf(d, 0, 0.05, 0.2, 0.5),
+		SyncTime: oneOf(d, ms/2, 3*ms, 12*ms, 35*ms), SyncTail: oneOf(d, 0, 0.3, 0.6, 1),
+		LinkRate: 400 * site.MB, DiskRate: 400 * site.MB, ApplyTime: 10 * us, Recycled: true,
+	}
+	c := scenario{
+		Before: spec, After: spec, Nodes: oneOf(d, 3, 3, 5), Groups: 1, LeaderHosts: 1,
+		LastNode: oneOf(d, "", "", "", "far", "slow", "dead"), At: oneOf(d, "leader", "follower", "any"),
+		Call: oneOf(d, "Submit", "Submit", "SubmitAsync", "SubmitAsync", "session"), PerSecond: 120, Size: oneOf(d, 200, 2000, 8000, 24000),
+	}
+	if c.At == "leader" {
+		c.Call = oneOf(d, c.Call, c.Call, "Propose", "ProposeBatch")
+	}
+	return c
+}
+
+// narrow lets a link, a disk or the state machine carry only so many writes of a size in a second.
+func (c *scenario) narrow(part string, perSecond float64, size int) {
+	bytes := perSecond * float64(size+headerBytes)
+	switch part {
+	case "link":
+		c.After.LinkRate = bytes * float64(c.Nodes-1)
+		if c.LastNode == "dead" {
+			c.After.LinkRate -= bytes
+		}
+	case "disk":
+		c.After.DiskRate = bytes
+	case "apply":
+		c.After.ApplyTime = time.Duration(float64(time.Second) / perSecond)
+	}
+}
+
+// drawLimit makes the load use a share of the capacity.
+func (c *scenario) drawLimit(d *rand.Rand, used float64) {
+	part := oneOf(d, "link", "disk", "apply")
+	if part != "apply" {
+		c.Size = max(c.Size, 8000) // or heartbeats and padding would take much of the bandwidth
+	}
+	c.narrow(part, c.PerSecond/used, c.Size)
+}
+
+// singleWrite returns about how long a write takes on the idle site.
+func (c *scenario) singleWrite() time.Duration {
+	s := c.After
+	trip := s.RoundTrip.Seconds()*(1+s.Jitter) + float64(c.Size*(c.Nodes-1))/s.LinkRate
+	if c.At != "leader" {
+		trip *= 2
+	}
+	sync := s.SyncTime.Seconds()*(1+s.SyncTail) + float64(c.Size)/s.DiskRate
+	return time.Duration((trip+sync)*float64(time.Second)).Round(ms) + s.ApplyTime
+}
+
+func drawBelowCapacity(d *rand.Rand) scenario {
+	c := drawSite(d)
+	if c.Groups = oneOf(d, 1, 1, 1, 3, 8); c.Groups > 1 {
+		c.LeaderHosts, c.Hot = oneOf(d, 1, c.Nodes-1), oneOf(d, 0, 0.5, 0.9)
+	}
+	if d.IntN(3) == 0 {
+		change := oneOf(d, changesOf(c.Before)...)
+		c.Before, c.After = change.before, change.after
+		// On the longest paths, more would exceed the election timeout.
+		c.After.Jitter, c.After.SyncTail = min(c.After.Jitter, 0.05), min(c.After.SyncTail, 0.3)
+	}
+	if d.IntN(2) == 0 {
+		c.drawLimit(d, oneOf(d, 0.2, 0.4, 0.6))
+	}
+	c.Period = oneOf(d, 0, 0, 0, 400*ms)
+	single := c.singleWrite()
+	c.Deadline = oneOf(d, single+slackMin, single*3/2+slackMin, 2*single+2*slackMin, 4*single+5*slackMin)
+
+	c.Paused, c.Pause = oneOf(d, "disk", "link", "apply"), oneOf(d, 300*ms, 550*ms, 800*ms)
+	c.Pause = min(c.Pause, 850*ms-c.After.Latency()*3/2) // a longer one would depose the leader
+	at := changeTime
+	for range d.IntN(4) {
+		at += oneOf(d, time.Second, 2*time.Second, 3*time.Second)
+		c.PausesAt = append(c.PausesAt, at)
+	}
+	c.Settled = at + c.Pause + recoveryTime
+	c.End = c.Settled + 6*time.Second
+	return c
+}
+
+// TestBelowCapacity compares random sites with their controls, which have no admission window.
+func TestBelowCapacity(t *testing.T) {
+	eachSeed(t, byForm(10, 100, 600), func(t *testing.T, d *rand.Rand) { drawBelowCapacity(d).checkAgainstControl(t) })
+}
+
+// TestRefusalsEndAfterPauses: the path takes more than half of the deadline, and is nearly idle.
+func TestRefusalsEndAfterPauses(t *testing.T) {
+	spec := site.Spec{RoundTrip: 130 * ms, SyncTime: 2 * ms}
+	for _, call := range []string{"Submit", "SubmitAsync"} {
+		scenario{
+			Before: spec, After: spec, Nodes: 3, Groups: 1, LeaderHosts: 1,
+			Paused: "disk", Pause: 800 * ms, PausesAt: []time.Duration{2 * time.Second, 4 * time.Second},
+			Call: call, At: "follower", PerSecond: 150, Size: 2000, Deadline: 450 * ms,
+			Settled: 15 * time.Second, End: 20 * time.Second,
+		}.checkAgainstControl(t)
+	}
+}
+
+// checkAgainstControl fails if admission costs more than one write in a hundred.
+func (c scenario) checkAgainstControl(t *testing.T) {
+	const excessMax, runsMax = 0.01, 6
+	t.Logf("%+v", c)
+	// Where jitter alone makes writes late, two runs differ by more than that. So a site fails only
+	// if all runs with a window are worse than all without.
+	best, worstControl := 1.0, 0.0
+	for range runsMax {
+		got := c.run(t, nil)
+		t.Log("with a window:", got)
+		if best = min(best, got.failing()); best <= worstControl+excessMax {
+			return
+		}
+		control := c.run(t, testbed.AdmitAll)
+		t.Log("control:", control)
+		if worstControl = max(worstControl, control.failing()); best <= worstControl+excessMax {
+			return
+		}
+		c.End += ms // which gives other arrivals
+	}
+	t.Errorf("%.1f %% of the writes fail, and %.1f %% without a window", 100*best, 100*worstControl)
+}
+
+// TestAboveCapacity offers random sites more than they can carry.
+func TestAboveCapacity(t *testing.T) {
+	var sum, sites float64
+	eachSeed(t, byForm(6, 40, 200), func(t *testing.T, d *rand.Rand) {
+		c, used := drawSite(d), oneOf(d, 1.5, 2, 3)
+		c.PerSecond = 200
+		c.drawLimit(d, used)
+		c.Before = c.After
+		c.Deadline = max(oneOf(d, 400*ms, time.Second, 2*time.Second), 3*c.singleWrite())
+		c.Settled, c.End = recoveryTime, 2*recoveryTime
+		got := c.run(t, nil)
+		share := used * (1 - got.failing())
+		t.Logf("%+v\n%.2f of the capacity: %v", c, share, got)
+		sum, sites = sum+share, sites+1
+	})
+	if t.Logf("%.2f of the capacity is answered in time", sum/sites); sum/sites < 0.78 {
+		t.Error("want about 0.8 on average")
+	}
+}
+
+// TestBulkInSeveralGroups: they share a link or a disk. If each took the backlog of the others for
+// distance, all would grow, and small writes would wait for seconds.
+func TestBulkInSeveralGroups(t *testing.T) {
+	eachSeed(t, byForm(3, 16, 100), func(t *testing.T, d *rand.Rand) {
+		const bytesPerSecond = 2 * site.MB
+		c := drawSite(d)
+		c.BulkGroups, c.BulkSize = oneOf(d, 2, 4, 6), oneOf(d, 8<<10, 32<<10, 64<<10)
+		c.Groups, c.LeaderHosts = c.BulkGroups+1, oneOf(d, 1, c.Nodes-1)
+		c.narrow(oneOf(d, "link", "disk"), bytesPerSecond/float64(c.BulkSize), c.BulkSize)
+		c.Before = c.After
+		c.PerSecond, c.Size = 20, 200
+		c.Deadline = 2*time.Second + 4*c.singleWrite()
+		c.Settled = time.Duration(c.BulkGroups) * bulkStagger
+		c.End = c.Settled + 2*recoveryTime
+		got := c.run(t, nil)
+		share := float64(got.bulkBytes) / bytesPerSecond / (c.End - c.Settled).Seconds()
+		if t.Logf("%+v\nbulk writes get %.2f of the capacity: %v", c, share, got); got.failing() > 0.01 || share < 0.7 {
+			t.Error("want at least 0.7, and no more than one small write in a hundred to fail")
+		}
+	})
+}

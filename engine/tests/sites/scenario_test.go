@@ -1,0 +1,231 @@
+package sites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/site"
+)
+
+// scenario is a site, a load on it, and the events during that load. Its fields are exported so that
+// fmt prints durations as such.
+type scenario struct {
+	// The site changes from Before to After at changeTime.
+	Before, After site.Spec
+	Nodes, Groups int
+	// LeaderHosts is how many machines lead groups. The last one never does.
+	LeaderHosts int
+	// LastNode is "far", "slow", "dead" or empty. No quorum needs that node.
+	LastNode string
+
+	// Paused is the part that stands still for Pause at each of PausesAt: "disk", "link" or "apply".
+	Paused   string
+	Pause    time.Duration
+	PausesAt []time.Duration
+
+	// Call is "Submit", "SubmitAsync", "session", "Propose" or "ProposeBatch". At is "leader",
+	// "follower" or "any".
+	Call, At  string
+	PerSecond float64
+	Size      int
+	Deadline  time.Duration
+	// Hot is the share of the writes that is reserved for the first group.
+	Hot float64
+	// Period, if not 0, gathers the writes into one burst in each such time.
+	Period time.Duration
+	// BulkGroups is how many groups also take bulk writes of BulkSize, as fast as they can.
+	BulkGroups, BulkSize int
+
+	// Only the writes between Settled and End count.
+	Settled, End time.Duration
+}
+
+const (
+	changeTime = time.Second
+	// bulkStagger is the time between the starts of bulk writes, so that each meets the others' backlog.
+	bulkStagger = 2 * time.Second
+)
+
+// outcome describes a run of a scenario. Only writes leaves out the time before Settled.
+type outcome struct {
+	writes    site.Results
+	calls     int
+	usage     site.Usage
+	bulkBytes int64
+	// catchUp is how long the last running node took to apply everything, once the load had ended.
+	catchUp time.Duration
+}
+
+func (o outcome) failing() float64 { return float64(len(o.writes.Failed())) / float64(len(o.writes)) }
+
+func (o outcome) String() string {
+	each := func(n int64) float64 { return float64(n) / float64(o.calls) }
+	text := fmt.Sprintf("%.1f %% fail, p50 %v, slowest %v, caught up in %v; per write %.2f syncs of %.0f B, %.2f sends of %.0f B",
+		100*o.failing(), o.writes.Quantile(0.5).Round(ms), o.writes.Quantile(1).Round(ms), o.catchUp.Round(ms),
+		each(o.usage.Syncs), each(o.usage.DiskBytes), each(o.usage.Sends), each(o.usage.SentBytes))
+	if failed := o.writes.Failed(); len(failed) > 0 {
+		text += fmt.Sprint("; ", failed[len(failed)/2].Err)
+	}
+	return text
+}
+
+// run runs the scenario in virtual time. adjust changes each node's configuration, and may be nil.
+func (c scenario) run(t *testing.T, adjust func(*engine.Config)) (o outcome) {
+	synctest.Test(t, func(t *testing.T) {
+		s := site.New(t, c.Before)
+		s.Adjust = adjust
+		groups := c.start(t, s)
+		write, before := c.writeTo(t, groups), s.Usage()
+
+		load := site.Arrive(c.PerSecond, c.End, write)
+		awaitBulk := c.startBulk(t, groups)
+		c.disturb(t, s)
+		all := load.Wait()
+		o = outcome{writes: all.From(c.Settled), calls: len(all), bulkBytes: awaitBulk(), usage: s.Usage().Since(before)}
+
+		last, ended := groups[0][c.Nodes-1], time.Now()
+		if c.LastNode == "dead" {
+			last = groups[0][c.Nodes-2]
+		}
+		if err := site.Read(last).Timeout(time.Minute)(t.Context()); err != nil {
+			t.Errorf("node %d does not catch up: %v", last.NodeID(), err)
+		}
+		o.catchUp = time.Since(ended)
+	})
+	return o
+}
+
+// start returns the members of each group.
+func (c scenario) start(t *testing.T, s *site.Site) [][]*engine.Raft {
+	if c.Groups == 1 {
+		return [][]*engine.Raft{s.Start(engine.NodeID(c.Nodes))}
+	}
+	groups := s.StartGroups(engine.NodeID(c.Nodes), c.Groups)
+	spreadLeaders(t, groups, c.LeaderHosts)
+	return groups
+}
+
+// disturb changes and pauses the site, and returns after the last pause.
+func (c scenario) disturb(t *testing.T, s *site.Site) {
+	began := time.Now()
+	<-time.After(changeTime)
+	s.Change(c.After)
+	last, spec := s.Machine(engine.NodeID(c.Nodes)), c.After
+	switch c.LastNode {
+	case "far":
+		spec.RoundTrip += 120 * ms
+	case "slow":
+		spec.SyncTime += 60 * ms
+	case "dead":
+		if err := last.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+	last.Change(spec)
+
+	for _, at := range c.PausesAt {
+		<-time.After(at - time.Since(began))
+		for _, m := range s.Machines() {
+			switch c.Paused {
+			case "disk":
+				m.Disk.Stall()
+				time.AfterFunc(c.Pause, m.Disk.Resume)
+			case "link":
+				m.Link.Pause(c.Pause)
+			case "apply":
+				m.Cost.Stall(c.Pause)
+			}
+		}
+	}
+}
+
+// writeTo returns a call that chooses a group and a node, and writes there.
+func (c scenario) writeTo(t *testing.T, groups [][]*engine.Raft) site.Call {
+	calls := make([][]site.Call, len(groups))
+	for g, members := range groups {
+		leader, near := g%c.LeaderHosts, members[:c.Nodes-1]
+		nodes := map[string][]*engine.Raft{"leader": {near[leader]}, "follower": {near[(leader+1)%len(near)]}, "any": near}
+		for _, r := range nodes[c.At] {
+			calls[g] = append(calls[g], c.callAt(t, r).Timeout(c.Deadline))
+		}
+	}
+	began := time.Now()
+	var count atomic.Uint64
+	return func(ctx context.Context) error {
+		d := newDice(count.Add(1))
+		group := oneOf(d, calls...)
+		if d.Float64() < c.Hot {
+			group = calls[0]
+		}
+		if c.Period > 0 {
+			<-time.After(c.Period - time.Since(began)%c.Period)
+		}
+		return oneOf(d, group...)(ctx)
+	}
+}
+
+func (c scenario) callAt(t *testing.T, r *engine.Raft) site.Call {
+	p := engine.Proposal{Data: make([]byte, c.Size), Forward: true}
+	switch c.Call {
+	case "SubmitAsync":
+		return submitAsync(r, p)
+	case "Propose":
+		return func(ctx context.Context) error { return testbed.Err(r.Propose(ctx, p.Data)) }
+	case "ProposeBatch":
+		return func(ctx context.Context) error { return testbed.Err(r.ProposeBatch(ctx, [][]byte{p.Data})) }
+	case "session":
+		session, err := r.OpenSession(t.Context(), engine.Forwarding())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return func(ctx context.Context) error {
+			_, err := session.Propose(ctx, p.Data)
+			if open, is := errors.AsType[*engine.OpenCommandError](err); is {
+				return errors.Join(err, session.GiveUp(open.Serial))
+			}
+			return err
+		}
+	}
+	return site.Submit(r, p)
+}
+
+// startBulk starts the bulk writes. Its result waits for their end, and returns the bytes that were
+// written between Settled and End.
+func (c scenario) startBulk(t *testing.T, groups [][]*engine.Raft) (await func() int64) {
+	const waitingBytes = 6 << 20 // several seconds of work on these sites
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(t.Context(), c.End)
+	var clients sync.WaitGroup
+	var written atomic.Int64
+	for g := range c.BulkGroups {
+		write := site.Submit(groups[g][g%c.LeaderHosts], engine.Proposal{Data: make([]byte, c.BulkSize), Bulk: true})
+		for range waitingBytes / c.BulkSize {
+			clients.Go(func() {
+				<-time.After(time.Duration(g) * bulkStagger)
+				for write(ctx) == nil {
+					if time.Since(began) > c.Settled {
+						written.Add(int64(c.BulkSize))
+					}
+				}
+			})
+		}
+	}
+	return func() int64 {
+		defer cancel()
+		clients.Wait()
+		return written.Load()
+	}
+}
+
+func newDice(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0x517e5)) }
+
+func oneOf[T any](d *rand.Rand, values ...T) T { return values[d.IntN(len(values))] }
