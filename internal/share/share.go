@@ -1,6 +1,9 @@
 package share
 
-import "sync/atomic"
+import (
+	"math"
+	"sync/atomic"
+)
 
 // stepMax is the largest step in bytes, and stepsMin the number of steps in a small limit.
 const (
@@ -20,6 +23,9 @@ type Limit struct {
 func NewLimit(max int) *Limit {
 	return &Limit{max: int64(max), step: min(stepMax, int64(max)/stepsMin+1)}
 }
+
+// NewSum returns a Limit that only adds up its parts, in steps of so many bytes.
+func NewSum(step int) *Limit { return &Limit{max: math.MaxInt, step: int64(step)} }
 
 // Held returns the bytes that the groups hold, each rounded to steps. It is 0 if they hold nothing.
 func (l *Limit) Held() int { return int(l.held.Load()) }
@@ -59,8 +65,13 @@ func (p *Part) Held() int {
 	return int(p.bytes.Load())
 }
 
-// Others reports whether other groups hold a step or more. It returns false for a nil Part.
-func (p *Part) Others() bool { return p != nil && p.limit.held.Load() > p.counted.Load() }
+// Others returns the bytes that the other groups hold, each rounded to steps, and 0 for a nil Part.
+func (p *Part) Others() int {
+	if p == nil {
+		return 0
+	}
+	return int(p.limit.held.Load() - p.counted.Load())
+}
 
 // Add changes the number of bytes that the group holds. For a nil Part it does nothing.
 func (p *Part) Add(bytes int) {

@@ -36,6 +36,9 @@ type path struct {
 	trip, commit stage
 	// call is what a call of the state machine takes whatever its size.
 	call time.Duration
+	// behindOthers is how long a frame waits for the backlog of other groups. The target includes it
+	// once, and unlike the distance, no multiple of it.
+	behindOthers time.Duration
 }
 
 // stage is the newest duration of a part of the path.
@@ -56,22 +59,39 @@ func (s *stage) note(d time.Duration, backlog bool) {
 
 // hasBacklog reports whether the window holds so much that a measurement may be the time for its bytes.
 func (w *Window) hasBacklog() bool {
-	return w.Shared || (w.held > fewBytes && (w.entries > fewCalls || w.held > startBytesMin))
+	return w.held > fewBytes && (w.entries > fewCalls || w.held > startBytesMin)
 }
 
 // NoteTrip records how long a quorum took to answer a heartbeat.
 func (w *Window) NoteTrip(d time.Duration) {
 	// While a probe drains the window, heartbeats have waited behind more than it still holds.
-	draining := w.drains() && (!w.frames[w.uncommitted].probes || w.held > startBytesMin/2)
-	w.path.trip.note(d, draining || w.hasBacklog())
+	backlog := w.drains() || w.hasBacklog()
+	if f := w.probeFrame(); f != nil {
+		backlog = f.queued || f.backlog > startBytesMin/2 || (w.hasBacklog() && w.now.Add(-d) > w.headStartEnd(f))
+	}
+	before := w.path.trip
+	w.path.trip.note(d, backlog)
+	w.limitDistance(&w.path.trip, before, d, w.held, w.others)
 	w.usual.noteTrip(d, w.now)
 }
 
 // NoteCall records what a call of the state machine takes whatever its size.
 func (w *Window) NoteCall(d time.Duration) { w.path.call = d }
 
+// NoteOthers records how many bytes the other groups of the host have on its links and its disk.
+// yields says that this group has bulk writes waiting, and so gives way to those bytes.
+func (w *Window) NoteOthers(bytes int, yields bool) {
+	if bytes <= fewBytes {
+		bytes = 0
+	}
+	w.others, w.yields = bytes, yields
+}
+
 // SharePath takes these times from a window that contains this one's frames.
-func (w *Window) SharePath(whole *Window) { w.path = whole.path }
+func (w *Window) SharePath(whole *Window) {
+	w.path = whole.path
+	w.NoteOthers(whole.others, whole.yields)
+}
 
 // Trip returns the round trip to a quorum, 0 if unknown.
 func (w *Window) Trip() time.Duration { return w.path.trip.time }
@@ -79,12 +99,20 @@ func (w *Window) Trip() time.Duration { return w.path.trip.time }
 // toCommit returns how long a frame takes until its commit.
 func (p *path) toCommit() time.Duration { return p.trip.time + p.commit.time }
 
-// latency returns how long a write takes without a backlog.
-func (w *Window) latency() time.Duration { return w.path.toCommit() + w.path.call }
+// distance returns how long a write takes without any backlog.
+func (w *Window) distance() time.Duration { return w.path.toCommit() + w.path.call }
 
-// Target returns the latency that a full window should have.
-func (w *Window) Target() time.Duration {
-	target := w.latency() + max(queueTime, queuePaths*w.latency())
+// latency returns the part of a write's time that a smaller window would not shorten.
+func (w *Window) latency() time.Duration {
+	if w.yields {
+		return w.distance()
+	}
+	return w.distance() + w.path.behindOthers
+}
+
+// wantedTarget returns [Window.Target] before its limit.
+func (w *Window) wantedTarget() time.Duration {
+	target := w.latency() + max(queueTime, queuePaths*w.distance())
 	target *= w.parameters().targets
 	grouped := w.latency() + w.groupCommitTime()
 	target = max(target, grouped)

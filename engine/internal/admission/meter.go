@@ -16,13 +16,23 @@ type meter struct {
 	since, pausedAt consensus.Instant
 	bytes           int
 	backlogged      bool
+	// hadSlack is set once a frame of this interval has met no queue. The slowest stage may then have
+	// been idle, so the interval's rate is only a lower bound.
+	hadSlack bool
+	// saturatedRate is that of the last interval, or 0 if it had slack.
+	saturatedRate float64
+	// carried is a rate that the pipeline is known to carry. It falls only after two saturated intervals,
+	// since one may contain a stall. If it fell with the admitted load, refusals would prove themselves.
+	carried float64
+	// path is the time of a commit at the end of the last interval.
+	path time.Duration
 	// starved is how long the state machine has waited for commits in this interval. applyLimits says
 	// that it hardly did in the last one, which had a backlog.
 	starved     time.Duration
 	applyLimits bool
 	// rates are those of the last two intervals; 0 for one without a backlog, which shows only the demand.
 	rates [2]float64
-	// capacity is the newest rate that two such intervals have shown, 0 for none. It outlasts the backlog.
+	// capacity is what carried was after the newest two such intervals, 0 for none. It outlasts the backlog.
 	capacity float64
 	// best is the interval with the highest rate in the last forgetAfter or so, with or without a backlog.
 	best sample
@@ -50,6 +60,17 @@ func (m *meter) add(bytes int, backlogged bool) {
 	m.backlogged = m.backlogged || backlogged
 }
 
+func (m *meter) noteRate(rate float64) {
+	before := m.saturatedRate
+	switch m.saturatedRate = rate; {
+	case m.hadSlack:
+		m.saturatedRate, m.hadSlack = 0, false
+	case before > 0:
+		m.carried = before
+	}
+	m.carried = max(m.carried, rate)
+}
+
 // measure ends the interval once it is long enough. It is called when frames were applied.
 func (m *meter) measure(now consensus.Instant, interval, path time.Duration) {
 	m.pausedAt = now
@@ -61,12 +82,14 @@ func (m *meter) measure(now consensus.Instant, interval, path time.Duration) {
 	if rate > m.best.rate || now > m.best.at.Add(forgetAfter) {
 		m.best = sample{rate: rate, at: now, path: path}
 	}
+	m.noteRate(rate)
+	m.path = path
 	m.rates = [2]float64{m.rates[1], 0}
 	if m.backlogged {
 		m.rates[1] = rate
 	}
 	if m.rates[0] > 0 && m.rates[1] > 0 {
-		m.capacity = max(m.rates[0], m.rates[1]) // one interval may contain a stall
+		m.capacity = m.carried
 	}
 	m.applyLimits, m.starved = m.backlogged && m.starved < scaled(took, starvedShare), 0
 	m.since, m.bytes, m.backlogged = now, 0, false

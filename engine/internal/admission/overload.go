@@ -112,17 +112,20 @@ func (w *Window) Overloaded() bool {
 func (w *Window) Allowance() pipeline.Allowance {
 	a := pipeline.Allowance{Room: w.Room(), Portion: w.Portion()}
 	if w.Overloaded() {
-		a.Forecast, a.Patience = w.forecast(), w.overload.patience
-		// A frame is answered as a whole, and together with the others of one call of the state machine.
-		a.Margin = w.Target()/portions + applyCallTime
+		a.Forecast, a.Patience = w.limitForecast(w.forecast()), w.overload.patience
 	}
 	return a
 }
 
+// margin returns by how much a forecast is lengthened, to at most twice. A frame is answered as a whole,
+// and together with the others of one call of the state machine.
+func (w *Window) margin() time.Duration { return w.Target()/portions + applyCallTime }
+
 // forecast returns [pipeline.Allowance].Forecast, which may be called from any goroutine.
 func (w *Window) forecast() func(ahead int) time.Duration {
-	rate, held := w.meter.capacity, w.held
+	rate, held, margin := w.meter.capacity, w.held, w.margin()
 	return func(ahead int) time.Duration {
-		return time.Duration(min(float64(held+ahead)/rate, time.Hour.Seconds()) * float64(time.Second))
+		needs := scaled(time.Second, min(float64(held+ahead)/rate, time.Hour.Seconds()))
+		return needs + min(needs, margin)
 	}
 }

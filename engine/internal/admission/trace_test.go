@@ -58,7 +58,6 @@ func (p *model) trace(t *testing.T, d *datadriven.TestData) string {
 		return ""
 	case "others":
 		p.others = duration("delay")
-		p.Shared = p.others > 0
 		return ""
 	case "stall":
 		p.free = p.free.Add(duration("for"))

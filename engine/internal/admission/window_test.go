@@ -20,9 +20,9 @@ type model struct {
 	groups bool
 	// bloated makes heartbeats wait behind the frames. entry, if not 0, is the size of every call.
 	bloated bool
-	// others is the backlog of other groups on the host, which drain at the same times.
-	others time.Duration
-	entry  int
+	// others is the backlog of other groups on the host. othersBytes is what they hold beside that.
+	others             time.Duration
+	othersBytes, entry int
 
 	now, free consensus.Instant
 	sent      []sent
@@ -44,6 +44,7 @@ func (p *model) run(d time.Duration) (rate float64, slowest time.Duration) {
 			bytes, slowest = bytes+p.sent[0].bytes, max(slowest, time.Duration(p.now-p.sent[0].at))
 			p.sent, p.applied = p.sent[1:], p.applied+1
 		}
+		p.NoteOthers(p.othersBytes+int(p.others.Seconds()*p.bytesPerSecond), true)
 		p.measure()
 		p.Update(p.now, p.applied, p.applied, true)
 		for p.Room() > 0 {
@@ -64,12 +65,7 @@ func (p *model) begin() {
 	}
 }
 
-func (p *model) distance() time.Duration {
-	if p.probe.active {
-		return p.delay
-	}
-	return p.delay + p.others
-}
+func (p *model) distance() time.Duration { return p.delay + p.others }
 
 // measure reports a heartbeat's round trip every 50 ms.
 func (p *model) measure() {
@@ -250,7 +246,7 @@ func TestOnlyWastedWorkIsOverload(t *testing.T) {
 		}
 	}
 	p.leave(50, 0)
-	if needs := p.Allowance().Forecast(1e6); needs < 1150*time.Millisecond || needs > 1300*time.Millisecond {
+	if needs := p.Allowance().Forecast(1e6) - p.margin(); needs < 1150*time.Millisecond || needs > 1300*time.Millisecond {
 		t.Errorf("a second of work behind the window needs %v, want 1.2 s", needs)
 	}
 	if p.Allowance().Patience != (pipeline.Patience{}) {
@@ -270,7 +266,7 @@ func TestSharedWindowDoesNotTakeOthersForDistance(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 10e6}
 	p.run(time.Second)
-	p.Shared, p.others = true, 400*time.Millisecond
+	p.others = 400 * time.Millisecond
 	p.run(time.Minute)
 	if _, slowest := p.run(time.Minute); slowest > 450*time.Millisecond {
 		t.Errorf("frames take up to %v, want hardly more than the others cause", slowest)
@@ -281,7 +277,7 @@ func TestSharedWindowLearnsALongerPath(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 10e6}
 	p.run(time.Second)
-	p.Shared, p.delay = true, 300*time.Millisecond
+	p.othersBytes, p.delay = 3*fewBytes, 300*time.Millisecond
 	p.run(10 * time.Second)
 	if rate, _ := p.run(time.Minute); rate < 0.9*p.bytesPerSecond {
 		t.Errorf("%.2f of the capacity, want 0.9", rate/p.bytesPerSecond)
@@ -347,7 +343,7 @@ func TestStallIsNotTakenForTheCapacity(t *testing.T) {
 	p.free = p.free.Add(time.Second)
 	for range 200 {
 		p.run(10 * time.Millisecond)
-		if needs := p.Allowance().Forecast(0); needs > 500*time.Millisecond {
+		if needs := p.Allowance().Forecast(0) - p.margin(); needs > 500*time.Millisecond {
 			t.Fatalf("a write behind the window needs %v", needs)
 		}
 	}

@@ -12,16 +12,22 @@ import (
 // busy group was 2 to 8 % slower.
 const unflushedBytesMax = 512 << 10
 
+// uncommittedStep is half of the smallest admission window, so that even many of those add up.
+const uncommittedStep = 4 << 10
+
 // Limits are the limits in bytes that the groups of a host share. A group may hold as much of each as is still free.
 type Limits struct {
-	intake, receive, unapplied, forwarded, taken *share.Limit
-	writes                                       atomic.Uint64
+	intake, receive, unapplied, forwarded, taken, uncommitted *share.Limit
+	writes                                                    atomic.Uint64
 }
 
 // NewLimits returns limits in bytes. That for forwarded proposals applies to those that this host forwarded, and, separately, to those that
 // it received.
 func NewLimits(intake, receive, unapplied, forward int) *Limits {
-	return &Limits{share.NewLimit(intake), share.NewLimit(receive), share.NewLimit(unapplied), share.NewLimit(forward), share.NewLimit(forward), atomic.Uint64{}}
+	return &Limits{
+		intake: share.NewLimit(intake), receive: share.NewLimit(receive), unapplied: share.NewLimit(unapplied),
+		forwarded: share.NewLimit(forward), taken: share.NewLimit(forward), uncommitted: share.NewSum(uncommittedStep),
+	}
 }
 
 // Parts are one group's parts of [Limits]. The zero Parts belong to a group that has its limits for itself.
@@ -35,13 +41,13 @@ type Parts struct {
 func (l *Limits) Group() Parts {
 	return Parts{l.intake.Part(), l.receive.Part(), replica.Shared{
 		Unapplied: l.unapplied.Part(), Forwarded: l.forwarded.Part(), Taken: l.taken.Part(), UnflushedBytesMax: unflushedBytesMax,
-		Writes: &l.writes,
+		Uncommitted: l.uncommitted.Part(), Writes: &l.writes,
 	}}
 }
 
 // GiveBack gives back everything that the group holds, for a member that ends without a last round.
 func (p *Parts) GiveBack() {
-	for _, part := range []*share.Part{p.Intake, p.Receive, p.Unapplied, p.Forwarded, p.Taken} {
+	for _, part := range []*share.Part{p.Intake, p.Receive, p.Unapplied, p.Forwarded, p.Taken, p.Uncommitted} {
 		part.Add(-part.Held())
 	}
 }

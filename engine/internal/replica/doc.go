@@ -17,6 +17,7 @@
 //   - mail.go, work.go: input and output
 //   - standing.go: what the member knows about its leader, its membership and its removal, and why it can't serve
 //   - admitting.go, handover.go, proposals.go, batchdelay.go, entrytime.go, announcing.go, apply.go: the path of a write
+//   - uncommitted.go: the backlog that a group shows to the others on its host
 //   - reads.go: the path of a read
 //   - requests.go: requests that take several steps, in change.go, caughtup.go, transfer.go, barrier.go and closing.go
 //   - upstream.go, forwarding.go, relay.go, serving.go, refusal.go: proposals sent to the leader, singly and in ordered batches

@@ -94,6 +94,7 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 	r.disk.submits(w.Seq)
 	r.proposals.delay.noteWrite()
 	r.levels.noteFrame(&w.Frame)
+	r.admitting.uncommitted.add(&w.Frame)
 	// The table saves the cluster's fingerprint before a purge or a jump can remove the first
 	// membership, from which it is derived. It extends the digest of the log right after the
 	// write, because the messages of this step may need it.

@@ -1,0 +1,69 @@
+package admission
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// TestLimitsHoldForAnyEvents feeds each role events that no pipeline need be able to produce.
+func TestLimitsHoldForAnyEvents(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(200) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		someTime := func() time.Duration { return time.Second >> random.IntN(12) }
+		w := New(Role(seed % uint64(len(roles))))
+		var now consensus.Instant
+		var last, committed, applied codec.Index
+		for step := range 2000 {
+			// In the second half, other groups hold more than any link could have moved.
+			crowded, before := step >= 1000, w.path.toCommit()
+			if crowded {
+				w.NoteOthers(bytesMax, random.IntN(2) == 0)
+			}
+			switch random.IntN(5) {
+			case 0:
+				last++
+				w.Append(Frame{Last: last, Entries: 1 + random.IntN(8), Bytes: 200 << random.IntN(12)})
+			case 1:
+				committed = min(last, committed+2)
+			case 2:
+				applied = committed
+			case 3:
+				w.NoteTrip(someTime())
+			case 4:
+				w.NoteDeparture(pipeline.Departure{Entries: 4, Waited: someTime(), Admitted: true})
+			}
+			now = now.Add(someTime() / 8)
+			w.Update(now, committed, applied, random.IntN(8) > 0)
+
+			switch a := w.Allowance(); {
+			case w.Target() < w.latency()*3/2:
+				t.Fatalf("seed %d, step %d: a target of %v for a path of %v", seed, step, w.Target(), w.latency())
+			case !w.probe.active && a.Room < w.pathBytes()-w.held, w.held == 0 && a.Room == 0:
+				t.Fatalf("seed %d, step %d: room for %d bytes beside %d, and the path holds %d", seed, step, a.Room, w.held, w.pathBytes())
+			case w.held < w.pathBytes() && a.Needs(0, 0) > w.latency():
+				t.Fatalf("seed %d, step %d: a forecast of %v on a free path of %v", seed, step, a.Needs(0, 0), w.latency())
+			case crowded && w.path.toCommit() > before:
+				t.Fatalf("seed %d, step %d: the path grew from %v to %v", seed, step, before, w.path.toCommit())
+			}
+		}
+	}
+}
+
+// TestRefusalsDoNotLowerTheCapacity: with less work admitted, less is done, which proves nothing.
+func TestRefusalsDoNotLowerTheCapacity(t *testing.T) {
+	t.Parallel()
+	p := model{delay: 100 * time.Millisecond, bytesPerSecond: 1e6}
+	p.run(5 * time.Second)
+	for range 50 {
+		p.burst(0, 10_000)
+	}
+	if p.meter.carried < 0.9e6 || p.pathBytes() < 100_000 {
+		t.Errorf("%.0f bytes a second, and a floor of %d, want those of the full path", p.meter.carried, p.pathBytes())
+	}
+}
