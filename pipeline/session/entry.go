@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 
 	"github.com/millrace/millrace/codec"
 )
@@ -88,13 +89,14 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 }
 
 // ReadEntry decodes src, which must be exactly one entry. Errors wrap [codec.ErrVersion] or [codec.ErrCorrupt].
-func ReadEntry(src []byte) (Entry, error) {
+func ReadEntry(src []byte) (e Entry, err error) {
 	if len(src) > 0 && src[0] != EntryVersion {
 		return Entry{}, fmt.Errorf("session entry of version %d, want %d: %w", src[0], EntryVersion, codec.ErrVersion)
 	}
-	r := reader{src: src}
-	r.byte()
-	e := Entry{Op: Op(r.byte())}
+	var r reader
+	if len(src) >= 2 {
+		e.Op, r.src = Op(src[1]), src[2:]
+	}
 	switch e.Op {
 	case OpRegister:
 		e.Session, e.Capacity, e.BytesMax = ID(r.uvarint()), r.uvarint(), r.uvarint()
@@ -137,15 +139,37 @@ func (r *reader) byte() byte {
 	return 0
 }
 
+// uvarint reads a number in its shortest form.
 func (r *reader) uvarint() uint64 {
 	if r.failed {
 		return 0
 	}
-	v, n := binary.Uvarint(r.src)
+	var v uint64
+	var n int
+	if len(r.src) > 8 {
+		// Every node reads a session ID of nine bytes for each command, so take eight at once.
+		// The first byte without its high bit is the number's last.
+		word := binary.LittleEndian.Uint64(r.src)
+		if ends := ^word & 0x8080808080808080; ends != 0 {
+			v, n = joinLowBits(word&(ends^(ends-1))), bits.TrailingZeros64(ends)/8+1
+		} else if r.src[8] < 0x80 {
+			v, n = joinLowBits(word)|uint64(r.src[8])<<56, 9
+		}
+	}
+	if n == 0 {
+		v, n = binary.Uvarint(r.src)
+	}
 	if n <= 0 || n > 1 && r.src[n-1] == 0 {
 		r.failed = true
 		return 0
 	}
 	r.src = r.src[n:]
 	return v
+}
+
+// joinLowBits returns the low seven bits of each byte of x, side by side.
+func joinLowBits(x uint64) uint64 {
+	x = x&0x007f007f007f007f | (x&0x7f007f007f007f00)>>1
+	x = x&0x00003fff00003fff | (x&0x3fff00003fff0000)>>2
+	return x&0x000000000fffffff | (x&0x0fffffff00000000)>>4
 }
