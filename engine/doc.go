@@ -50,7 +50,8 @@
 //   - [Raft.Submit] is the usual choice. It waits until the entry is applied.
 //   - [Raft.SubmitAsync] calls a function instead. Use it with hundreds of writes in flight, as in
 //     a pipelining server or an import.
-//   - [Session.Do] retries across leader changes. Use it if a write must not take effect twice.
+//   - [SessionPool.Do] retries across leader changes, and no write takes effect twice. It needs no
+//     option, and manages each [Session] for you.
 //
 // [Raft.ProposeOnce] always forwards. Use it if remote clients number and retry their own commands.
 //

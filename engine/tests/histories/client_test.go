@@ -66,7 +66,7 @@ func (c *cluster) startClients() (stop func()) {
 			}()
 		}
 	}
-	start(8, 30*time.Millisecond, func(one *client) { one.step(actions...) })
+	start(8, 30*time.Millisecond, func(one *client) { one.step(c.actions...) })
 	// These go on while all others wait for their writes, which is when a read could be stale.
 	start(6, 30*time.Millisecond, func(one *client) { one.step(readActions...) })
 	start(2, 20*time.Millisecond, func(one *client) {

@@ -38,6 +38,7 @@ type group struct {
 // member is a node from one Open to its Close.
 type member struct {
 	*engine.Raft
+	pool                           *engine.SessionPool
 	state                          *state
 	hasLeases                      bool
 	isClosing, isClosed, lostPower atomic.Bool
@@ -58,7 +59,10 @@ func newCluster(r *trial, seed uint64) *cluster {
 		ApplyTime: oneOf(random, 0, 20*time.Microsecond, 200*time.Microsecond),
 	}}
 	c.site = site.New(r.t, c.spec)
-	c.site.Adjust = func(cfg *engine.Config) { configure(cfg, seed) }
+	c.site.Adjust = func(cfg *engine.Config) {
+		configure(cfg, seed)
+		cfg.SessionsMax = r.sessionsMax
+	}
 	nodes, groups := oneOf[engine.NodeID](random, 3, 3, 3, 5), engine.GroupID(1)
 	if seed%2 == 1 {
 		c.hosts, groups = map[engine.NodeID]*engine.Host{}, 2
@@ -127,6 +131,7 @@ func (c *cluster) openMember(g *group, m *site.Machine) {
 			c.t.Fatal(err)
 		}
 	}
+	opened.pool = engine.NewSessionPool(opened.Raft)
 	g.members[m.ID-1].Store(opened)
 }
 
@@ -188,6 +193,9 @@ func (g *group) settle() {
 		m := g.members[i].Load()
 		if _, err := m.OpenSession(ctx, engine.Forwarding()); err != nil {
 			g.failf("node %d of group %d can't write after the faults: %v", m.NodeID(), g.id, err)
+		}
+		if err := m.pool.Close(ctx); err != nil {
+			g.failf("node %d of group %d can't close its pool: %v", m.NodeID(), g.id, err)
 		}
 		if !g.eventually(func() bool { return m.state.count() == g.appliedCount() }) {
 			g.failf("node %d of group %d stays at write %d of %d", m.NodeID(), g.id, m.state.count(), g.appliedCount())

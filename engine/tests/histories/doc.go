@@ -19,6 +19,6 @@
 //
 // histories_test.go runs the seeds. cluster_test.go has the nodes, state_test.go their state
 // machine, and faults_test.go the faults. client_test.go makes the calls of writes_test.go,
-// sessions_test.go and reads_test.go. history_test.go records them, and check_test.go has the checks
-// at the end of a run. close_test.go tests faults that the histories found.
+// sessions_test.go, pool_test.go and reads_test.go. history_test.go records them, and check_test.go
+// has the checks at the end of a run. close_test.go tests faults that the histories found.
 package histories

@@ -35,14 +35,27 @@ const (
 
 func TestMain(m *testing.M) { testbed.Main(m) }
 
+// workload is the part of a test that all its seeds share.
+type workload struct {
+	actions []action
+	// sessionsMax is 0 for the default.
+	sessionsMax int
+	// events must all happen, or a pass would prove too little.
+	events []string
+}
+
 func TestHistories(t *testing.T) {
+	runSeeds(t, usualSeeds(), workload{actions: actions, events: allEvents()})
+}
+
+func runSeeds(t *testing.T, usual uint64, w workload) {
 	seen := &tally{counts: map[string]int{}}
-	count := cmp.Or(*seeds, testenv.Pick(usualSeeds(), 30*usualSeeds()))
+	count := cmp.Or(*seeds, testenv.Pick(usual, 30*usual))
 	var ran uint64
 	try := func(seed uint64) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran++
-			synctest.Test(t, func(t *testing.T) { run(&trial{t: t, tally: seen, pause: time.Sleep}, seed) })
+			synctest.Test(t, func(t *testing.T) { run(&trial{t: t, tally: seen, workload: w, pause: time.Sleep}, seed) })
 		})
 	}
 	for i := range count {
@@ -53,13 +66,13 @@ func TestHistories(t *testing.T) {
 	}
 
 	// The scheduler has a say in what a seed shows, so a rare event may need more of them.
-	for i := uint64(0); i < extraSeedsMax && len(seen.missing()) > 0; i++ {
+	for i := uint64(0); i < extraSeedsMax && len(seen.missing(w.events)) > 0; i++ {
 		try(*first + count + i)
 	}
 	for _, event := range slices.Sorted(maps.Keys(seen.counts)) {
 		t.Logf("%7d %s", seen.counts[event], event)
 	}
-	if missing := seen.missing(); len(missing) > 0 {
+	if missing := seen.missing(w.events); len(missing) > 0 {
 		t.Errorf("never happened in %d seeds: %q", ran, missing)
 	}
 }
@@ -125,8 +138,12 @@ func (t *tally) saw(event string) {
 	t.counts[event]++
 }
 
-// missing returns the events without which a pass would prove too little.
-func (t *tally) missing() []string {
+// missing returns those of the events that never happened.
+func (t *tally) missing(events []string) []string {
+	return slices.DeleteFunc(slices.Clone(events), func(event string) bool { return t.counts[event] > 0 })
+}
+
+func allEvents() []string {
 	events := []string{
 		"leader changed", "leadership transferred", "snapshot installed", "start from a snapshot",
 		"callback during Close", "Committed called", "read by lease", "ReadStale was stale",
@@ -143,12 +160,13 @@ func (t *tally) missing() []string {
 	for _, f := range faults {
 		events = append(events, f.name+" during a write")
 	}
-	return slices.DeleteFunc(events, func(event string) bool { return t.counts[event] > 0 })
+	return events
 }
 
 // trial is the test of one seed. Any goroutine may use it.
 type trial struct {
 	*tally
+	workload
 	t        *testing.T
 	problems atomic.Int32
 	// pause lets the virtual time of the seed pass.

@@ -22,6 +22,7 @@ var plainWrites = []action{
 }
 
 var writeActions = append([]action{
+	poolWrite,
 	{"Session.Propose", anywhere, inSession((*client).sessionPropose)},
 	{"Session.Do", anywhere, inSession((*client).sessionDo)},
 	{"Submit in a session", anywhere, inSession((*client).sessionSubmit)},

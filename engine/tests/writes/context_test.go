@@ -58,6 +58,11 @@ func testEndedContexts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	pool := engine.NewSessionPool(leader)
+	if _, err := pool.Do(t.Context(), []byte("opens a session")); err != nil {
+		t.Fatal(err)
+	}
+	unused := engine.NewSessionPool(leader)
 	others, x := c.Others(leader.NodeID()), []byte("x")
 	c.Cables.Part([]codec.NodeID{leader.NodeID()}, others)
 	lead := leader.Metrics().Vote.Leader
@@ -65,6 +70,8 @@ func testEndedContexts(t *testing.T) {
 
 	calls := cutOffCalls(leader, session, serial, lead, x, others)
 	calls = append(calls,
+		waiting{"SessionPool.Do", func(ctx context.Context) error { return testbed.Err(unused.Do(ctx, x)) }, "waiting for a session to be opened"},
+		waiting{"SessionPool.Close", pool.Close, "waiting for a proposal to be committed and applied"},
 		waiting{"Raft.WaitLeader", func(ctx context.Context) error { return testbed.Err(c.Nodes[alone.ID].WaitLeader(ctx)) }, "not belong to a cluster yet"},
 		waiting{"EventStream.Next", func(ctx context.Context) error { return testbed.Err(stream.Next(ctx)) }, "waiting for the next event"},
 	)
