@@ -7,7 +7,7 @@
 //	      | one request for each group that has keys
 //	      v
 //	group 1    group 2    group 3    group 4         (group.go)
-//	      | writes: Session.Do        ^ reads: EnsureLinearizable, then the node's own state
+//	      | writes: SessionPool.Do    ^ reads: EnsureLinearizable, then the node's own state
 //	      v                           |
 //	engine.Host -- Apply, Snapshot --> store         (store.go, snapshot.go)
 //	      | TCP

@@ -14,7 +14,7 @@ import (
 type group struct {
 	raft  *engine.Raft
 	store *store
-	idle  chan *engine.Session // those that no command uses
+	pool  *engine.SessionPool
 
 	complete bool // all nodes can read complete requests
 }
@@ -46,21 +46,11 @@ func (g *group) do(ctx context.Context, r *request, writes bool) ([]byte, error)
 // example, the session finds out whether it took effect. This node executes it, too, so the answer is here even if it is too large for the
 // session or for a message.
 func (g *group) write(ctx context.Context, r *request) ([]byte, error) {
-	session, err := g.session(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("%w: opening a session: %w", errUnchanged, err)
-	}
 	r.complete = g.complete
 	own := make(chan []byte, 1)
 	g.store.awaited.Store(r.seed, own)
 	defer g.store.awaited.Delete(r.seed)
-	result, err := session.Do(ctx, r.encode())
-	if open := (*engine.OpenCommandError)(nil); errors.As(err, &open) {
-		_ = session.GiveUp(open.Serial) // the session's next command ends it
-	}
-	if !errors.As(err, new(*engine.SessionExpiredError)) {
-		g.idle <- session
-	}
+	result, err := g.pool.Do(ctx, r.encode())
 	if errors.As(err, new(*engine.AppliedError)) {
 		select {
 		case answers := <-own:
@@ -69,16 +59,6 @@ func (g *group) write(ctx context.Context, r *request) ([]byte, error) {
 		}
 	}
 	return result.Data, err
-}
-
-// session returns an idle session, or a new one.
-func (g *group) session(ctx context.Context) (*engine.Session, error) {
-	select {
-	case session := <-g.idle:
-		return session, nil
-	default:
-		return g.raft.OpenSession(ctx, engine.Forwarding())
-	}
 }
 
 // errorText returns the answer for a request that failed. Clients such as go-redis repeat a command after TRYAGAIN by themselves, so that is

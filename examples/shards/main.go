@@ -25,11 +25,11 @@ const shards = 4
 
 // shard is the state machine of one group: the values of its keys.
 type shard struct {
-	group   engine.GroupID
-	raft    *engine.Raft
-	session func() (*engine.Session, error) // opens it at the first call
-	mu      sync.Mutex
-	values  map[string]string
+	group  engine.GroupID
+	raft   *engine.Raft
+	pool   *engine.SessionPool
+	mu     sync.Mutex
+	values map[string]string
 }
 
 func (s *shard) Apply(entries []engine.Entry, _ []engine.Result) error {
@@ -146,16 +146,13 @@ func (s *store) of(ctx context.Context, key string) (*shard, error) {
 	return in, nil
 }
 
-// set writes a value. If a move or a failure hides the outcome, the session finds it out.
+// set writes a value. If a move or a failure hides the outcome, the pool finds it out.
 func (s *store) set(ctx context.Context, key, value string) error {
 	in, err := s.of(ctx, key)
 	if err != nil {
 		return err
 	}
-	session, err := in.session()
-	if err == nil {
-		_, err = session.Do(ctx, []byte(key+"="+value))
-	}
+	_, err = in.pool.Do(ctx, []byte(key+"="+value))
 	return err
 }
 

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -61,7 +60,7 @@ func (s *store) open(ctx context.Context) error {
 func (s *store) join(ctx context.Context, group engine.GroupID) (err error) {
 	in := &shard{group: group, values: map[string]string{}}
 	if in.raft, err = s.host.Open(group, engine.GroupConfig{}, in); err == nil {
-		in.session = sync.OnceValues(func() (*engine.Session, error) { return in.raft.OpenSession(ctx, engine.Forwarding()) })
+		in.pool = engine.NewSessionPool(in.raft)
 		s.shards.Store(group, in)
 	}
 	return err
@@ -198,7 +197,7 @@ func (s *store) load(ctx context.Context, key string) string {
 	for range loadWindow { // wait for the writes in flight
 		window <- struct{}{}
 	}
-	// Nothing replaces the last write, so it goes through the session.
+	// Nothing replaces the last write, so it goes through the pool.
 	if err := s.set(ctx, key, fmt.Sprint(n)); err != nil {
 		return err.Error()
 	}
