@@ -9,7 +9,7 @@ import (
 )
 
 // The pages in docs/ quote these functions. They need other machines, so they are compiled but not run.
-var _ = []func(){openWithTLS, openGroup, createGroup}
+var _ = []func(){openWithTLS, createGroup}
 
 // A node with certificates; netio/README.md shows how to create them.
 func openWithTLS() {
@@ -22,19 +22,6 @@ func openWithTLS() {
 		log.Fatal(err)
 	}
 	defer node.Close()
-}
-
-// Open one of several groups.
-func openGroup() {
-	var cfg engine.Config // as for engine.Open
-	group, stateMachine := engine.GroupID(2), new(total)
-	host, err := engine.OpenHost(engine.HostConfig{Config: cfg})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer host.Close()
-	shard, err := host.Open(group, engine.GroupConfig{}, stateMachine) // a *Raft, used as above
-	fmt.Println(shard, err)
 }
 
 // Create a group while the service runs.
