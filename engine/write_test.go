@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/engine/internal/node"
-	"github.com/millrace/millrace/engine/internal/replica"
 )
 
 // TestAnswerAtTheEndOfItsContext: if the answer arrives as the context ends, the answer counts.
@@ -16,9 +15,9 @@ func TestAnswerAtTheEndOfItsContext(t *testing.T) {
 	r := &Raft{done: make(chan struct{}), box: node.NewMailbox(nil, 0, nil)}
 	r.box.Close()
 	for range 100 { // select takes either
-		c := newCaller("")
+		c := r.newForwardCall()
 		c.Answer(Result{Data: []byte("x")}, nil)
-		if got, err := r.awaitForward(ctx, c, &replica.Forward{}, &sending{}); err != nil || string(got.Data) != "x" {
+		if got, err := r.awaitForward(ctx, c, nil); err != nil || string(got.Data) != "x" {
 			t.Fatalf("got %q, %v", got.Data, err)
 		}
 	}

@@ -66,6 +66,9 @@ type workload struct {
 	quiet    int64 // no client proposes until then
 	forwards int
 	relayed  int
+	// forwardedAt and forwardTimeout are those of the newest blocking call on a follower.
+	forwardedAt    int64
+	forwardTimeout time.Duration
 	// newestApplied has the highest number of an applied entry from each origin.
 	newestApplied map[nodeLife]uint64
 	// reads and leaseReads count successful reads, and those confirmed by a lease.
@@ -256,7 +259,11 @@ func (w *workload) forward(n *node, a attempt, p *pipeline.Proposal, answer func
 	if a.opener == nil {
 		w.ops[a.op].sent = true
 	}
-	w.forwardUntil(n, p, exponential(w.rng, 8*w.s.shape.timeout)+1, answer)
+	// Most calls of a burst have the same timeout, and so can share a batch.
+	if timeout := exponential(w.rng, 8*w.s.shape.timeout) + 1; w.s.now != w.forwardedAt || w.forwards%4 == 1 {
+		w.forwardedAt, w.forwardTimeout = w.s.now, timeout
+	}
+	w.forwardUntil(n, p, w.forwardTimeout, answer)
 	w.s.net.answerAgain(n)
 }
 

@@ -143,6 +143,7 @@ var sleepFiles = map[string]string{
 	"engine/tests/writes/close_slow_test.go":              "a state machine that takes its time, in virtual time",
 	"engine/tests/sites/capacity_test.go":                 "changes a site under load, in virtual time",
 	"engine/tests/sites/scenario_test.go":                 "changes a site under load, in virtual time",
+	"engine/tests/writes/forward_batch_test.go":           "lets a window shrink, in virtual time",
 	"engine/tests/sites/cost_test.go":                     "watches a peer catch up, in virtual time",
 	"engine/tests/writes/handover_test.go":                "lets a leadership age, in virtual time",
 	"engine/tests/writes/overload_test.go":                "clients that arrive at a fixed rate, in virtual time",

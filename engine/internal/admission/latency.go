@@ -102,8 +102,8 @@ func (p *path) toCommit() time.Duration { return p.trip.time + p.commit.time }
 // distance returns how long a write takes without any backlog.
 func (w *Window) distance() time.Duration { return w.path.toCommit() + w.path.call }
 
-// latency returns the part of a write's time that a smaller window would not shorten.
-func (w *Window) latency() time.Duration {
+// Latency returns the part of a write's time that a smaller window would not shorten.
+func (w *Window) Latency() time.Duration {
 	if w.yields {
 		return w.distance()
 	}
@@ -112,9 +112,9 @@ func (w *Window) latency() time.Duration {
 
 // wantedTarget returns [Window.Target] before its limit.
 func (w *Window) wantedTarget() time.Duration {
-	target := w.latency() + max(queueTime, queuePaths*w.distance())
+	target := w.Latency() + max(queueTime, queuePaths*w.distance())
 	target *= w.parameters().targets
-	grouped := w.latency() + w.groupCommitTime()
+	grouped := w.Latency() + w.groupCommitTime()
 	target = max(target, grouped)
 	if o := &w.overload; w.parameters().heedsPatience && o.waited > 0 && w.now < o.until.Add(forgetAfter) {
 		target = min(target, max(queueTime, scaled(o.waited, patienceShare)))
@@ -144,5 +144,5 @@ func (w *Window) noise() time.Duration { return scaled(w.Target(), noiseShare) }
 
 // isLate reports whether a frame of this age shows too large a window.
 func (w *Window) isLate(age time.Duration) bool {
-	return age-w.latency() > scaled(w.Target(), lateTargets)
+	return age-w.Latency() > scaled(w.Target(), lateTargets)
 }

@@ -158,7 +158,8 @@ func (c Choice) of(equal []codec.NodeID) codec.NodeID {
 // Barrier appends a blank entry, and is answered when that is applied here.
 type Barrier struct{ Caller Caller }
 
-// Forward proposes an entry through the leader, wherever that is. The replica owns it from then on.
+// Forward proposes an entry through the leader, wherever that is. The replica owns it from then on, or
+// until it has answered with a result.
 type Forward struct {
 	Caller   Caller
 	Proposal pipeline.Proposal
@@ -178,8 +179,10 @@ type Forward struct {
 	turn     *pipeline.Ticket // if it had to wait in line to be sent
 	ticket   *pipeline.Ticket // while it may wait in this node's own intake
 	dispatch
-	patience  timer // see [upstream.route]
-	abandoned error // what the caller was told when it stopped waiting; nil while it waits
+	entry      uint64 // its position in that message
+	wasRefused bool   // it then travels alone
+	patience   timer  // see [upstream.route]
+	abandoned  error  // what the caller was told when it stopped waiting; nil while it waits
 }
 
 // Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet, it is taken back.

@@ -1,0 +1,148 @@
+package engine
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/pipeline/session"
+)
+
+// forwardCall is a blocking call on its way through the leader. One that ends with a result is used
+// again, so that forwarding allocates nothing. After an error the member may still refer to it.
+type forwardCall struct {
+	*caller
+	sending
+	request replica.Forward
+	// timeout is for [Config].ForwardTimeout. It is nil until a context has had no earlier deadline.
+	timeout *time.Timer
+}
+
+// reusedBytesMax is the largest copy of a proposal that an idle [forwardCall] keeps.
+const reusedBytesMax = 16 << 10
+
+func (r *Raft) newForwardCall() *forwardCall {
+	if c, found := r.forwardCalls.Get().(*forwardCall); found {
+		return c
+	}
+	c := &forwardCall{caller: newCaller("the leader's answer to a proposal")}
+	c.request = replica.Forward{Caller: c.caller, Claim: c.claim, Release: c.release}
+	return c
+}
+
+func (r *Raft) reuseForwardCall(c *forwardCall) {
+	f, data := &c.request, c.request.Proposal.Data
+	*f = replica.Forward{Caller: f.Caller, Claim: f.Claim, Release: f.Release}
+	if cap(data) <= reusedBytesMax {
+		f.Proposal.Data = data[:0]
+	}
+	c.state.Store(notSent)
+	r.forwardCalls.Put(c)
+}
+
+func (c *forwardCall) startTimeout(d time.Duration) <-chan time.Time {
+	if c.timeout == nil {
+		c.timeout = time.NewTimer(d)
+	} else {
+		c.timeout.Reset(d)
+	}
+	return c.timeout.C
+}
+
+// forward sends a proposal to the leader that this node knows.
+func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t *CallTrace) (Result, error) {
+	limit := r.cfg.ProposalBytesMax
+	if kind == codec.EntrySession {
+		limit += session.HeaderBytesMax
+	}
+	switch {
+	case p.Committed != nil:
+		return Result{}, errCommittedForward("Submit")
+	case len(p.Data) > limit:
+		r.refused.tooLarge.Add(1)
+		return Result{}, fmt.Errorf("proposal of %d bytes, limit %d: %w", len(p.Data), limit, ErrTooLarge)
+	}
+	t.forwards(r.standing.Load().Leader.ID)
+	c := r.newForwardCall()
+	f := &c.request
+	f.Proposal = pipeline.Proposal{Data: append(f.Proposal.Data, p.Data...), Kind: kind, IfLeader: p.IfLeader, Observe: t.observe()}
+	f.Parent, f.TraceState = t.parent(), t.state()
+	var timeout <-chan time.Time
+	if f.Timeout = timeLeft(ctx); f.Timeout == 0 || f.Timeout > r.cfg.ForwardTimeout {
+		f.Timeout = r.cfg.ForwardTimeout
+		timeout = c.startTimeout(f.Timeout)
+	}
+	if !r.box.Forward(f) {
+		return Result{}, r.stoppedErr()
+	}
+	result, err := r.awaitForward(ctx, c, timeout)
+	if (timeout == nil || c.timeout.Stop()) && err == nil {
+		r.reuseForwardCall(c)
+	}
+	return result, err
+}
+
+// timeLeft returns the time until a context's deadline, at least a nanosecond, or 0 if it has none.
+func timeLeft(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return max(1, time.Until(deadline))
+	}
+	return 0
+}
+
+// sending says whether a forwarded proposal may have reached a leader. The caller and the loop both
+// decide about it.
+type sending struct{ state atomic.Int32 }
+
+const (
+	notSent   = iota // it waits for a leader, or was refused
+	maybeSent        // a leader may have it
+	withdrawn        // the caller left before that
+)
+
+func (s *sending) claim() bool    { return s.state.CompareAndSwap(notSent, maybeSent) }
+func (s *sending) release()       { s.state.CompareAndSwap(maybeSent, notSent) }
+func (s *sending) withdraw() bool { return s.state.CompareAndSwap(notSent, withdrawn) }
+
+// awaitForward waits for the answer, the end of the context, the timeout, or the end of this node.
+func (r *Raft) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan time.Time) (Result, error) {
+	var ended *ContextError
+	select {
+	case o := <-c.reply:
+		return o.result, o.err
+	case <-ctx.Done():
+		ended = &ContextError{Err: ctx.Err(), Cause: context.Cause(ctx), What: c.what}
+	case <-timeout:
+		ended = &ContextError{Err: context.DeadlineExceeded, Cause: errNoAnswer}
+	case <-r.stopped:
+	}
+	if o, ok := c.answered(); ok { // the answer came at the same moment
+		return o.result, o.err
+	}
+	if ended == nil {
+		return Result{}, r.stoppedErr()
+	}
+	return Result{}, r.abandonForward(c, ended)
+}
+
+// abandonForward tells the member that a caller has left, and returns the caller's error.
+func (r *Raft) abandonForward(c *forwardCall, ended *ContextError) error {
+	var cause error = ended
+	defer r.box.PostMember(func(m *replica.Mail) { m.Abandon(&c.request, cause) })
+	if c.withdraw() {
+		now := r.standing.Load()
+		ended.What = now.Awaits()
+		if now.Leader.ID != 0 {
+			ended.What = fmt.Sprintf("the leader, node %d, to accept a proposal", now.Leader.ID)
+		}
+		return ended
+	}
+	if ended.Cause == errNoAnswer {
+		cause = errNoAnswer
+	}
+	return &UnknownError{Cause: cause}
+}

@@ -1,0 +1,83 @@
+package writes
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/site"
+)
+
+// TestAllocationsOfTheGuidesCalls counts those of all three nodes. It must not run beside other tests.
+func TestAllocationsOfTheGuidesCalls(t *testing.T) {
+	if raceEnabled {
+		t.Skip("SKIPPED: under the race detector, sync.Pool drops values")
+	}
+	// With one processor and virtual time, the size of batches does not depend on the machine.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for name, client := range guideClients {
+		for _, at := range [][]engine.NodeID{{1}, {2}, {1, 2, 3}} {
+			synctest.Test(t, func(t *testing.T) {
+				const clients, rounds = 256, 20
+				c := testbed.Start(t, testbed.Options{Nodes: 3, Blind: true, Away: 2 * time.Millisecond, SyncTime: time.Millisecond})
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				var writes []site.Call
+				for i := range clients {
+					writes = append(writes, client(t, c.Nodes[at[i%len(at)]]))
+				}
+				run := func(rounds int) {
+					var running sync.WaitGroup
+					for _, write := range writes {
+						running.Go(func() {
+							for range rounds {
+								if err := write(ctx); err != nil {
+									t.Error(err)
+								}
+							}
+						})
+					}
+					running.Wait()
+				}
+				run(2 * rounds)
+				each := testing.AllocsPerRun(1, func() { run(rounds) }) / (clients * rounds)
+				if t.Logf("%s at %v: %.2f allocations per write", name, at, each); each > 1 {
+					t.Error("want at most one")
+				}
+			})
+		}
+	}
+}
+
+var guideClients = map[string]func(*testing.T, *engine.Raft) site.Call{
+	"Submit": func(_ *testing.T, r *engine.Raft) site.Call {
+		return site.Submit(r, engine.Proposal{Data: make([]byte, 128), Forward: true})
+	},
+	"Session.Do": func(t *testing.T, r *engine.Raft) site.Call {
+		s, data := forwardingSession(t, r), make([]byte, 128)
+		return func(ctx context.Context) error { return testbed.Err(s.Do(ctx, data)) }
+	},
+	"SubmitAsync in a session": func(t *testing.T, r *engine.Raft) site.Call {
+		p, answer := engine.Proposal{Data: make([]byte, 128), Session: forwardingSession(t, r)}, make(chan error, 1)
+		done := func(_ engine.Result, err error) { answer <- err }
+		return func(context.Context) error {
+			if err := r.SubmitAsync(context.Background(), p, done); err != nil {
+				return err
+			}
+			return <-answer
+		}
+	},
+}
+
+func forwardingSession(t *testing.T, r *engine.Raft) *engine.Session {
+	s, err := r.OpenSession(t.Context(), engine.Forwarding())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
