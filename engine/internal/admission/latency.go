@@ -6,7 +6,7 @@ import "time"
 // are too large for that can shrink only to fewCalls.
 const fewBytes, fewCalls = 2 * bytesMin, 4
 
-// Factors of the target. Each names a test that needs it.
+// Factors of the target. A test in brackets exercises the rule.
 const (
 	// queuePaths is how many times its path a frame may wait, if that is more than queueTime. Where a
 	// stage has a high fixed cost, a frame waits for the one before it however small both are
@@ -36,8 +36,8 @@ type path struct {
 	trip, commit stage
 	// call is what a call of the state machine takes whatever its size.
 	call time.Duration
-	// behindOthers is how long a frame waits for the backlog of other groups. The target includes it
-	// once, and unlike the distance, no multiple of it.
+	// behindOthers is how long a frame waits for the backlog of other groups. No rule multiplies
+	// it as they do the distance, but the floors in limits.go apply to it.
 	behindOthers time.Duration
 }
 

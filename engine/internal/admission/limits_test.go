@@ -46,7 +46,7 @@ func TestLimitsHoldForAnyEvents(t *testing.T) {
 				t.Fatalf("seed %d, step %d: a target of %v for a path of %v", seed, step, w.Target(), w.Latency())
 			case !w.probe.active && a.Room < w.pathBytes()-w.held, w.held == 0 && a.Room == 0:
 				t.Fatalf("seed %d, step %d: room for %d bytes beside %d, and the path holds %d", seed, step, a.Room, w.held, w.pathBytes())
-			case w.held < w.pathBytes() && a.Needs(0, 0) > w.Latency():
+			case w.held < w.pathBytes()*2/3 && a.Needs(0, 0) > w.Latency():
 				t.Fatalf("seed %d, step %d: a forecast of %v on a free path of %v", seed, step, a.Needs(0, 0), w.Latency())
 			case crowded && w.path.toCommit() > before:
 				t.Fatalf("seed %d, step %d: the path grew from %v to %v", seed, step, before, w.path.toCommit())

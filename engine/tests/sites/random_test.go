@@ -169,6 +169,21 @@ func TestAboveCapacity(t *testing.T) {
 	}
 }
 
+// TestAboveCapacityWithTightDeadline: a queue of half the path would make every write late.
+func TestAboveCapacityWithTightDeadline(t *testing.T) {
+	const perSecond = 125
+	c := scenario{
+		After: site.Spec{RoundTrip: 250 * ms, SyncTime: 3 * ms}, Nodes: 3, Groups: 1, LeaderHosts: 1,
+		Call: "Submit", At: "leader", PerSecond: 2 * perSecond, Size: 16000, Deadline: 380 * ms,
+		Settled: 12 * time.Second, End: 28 * time.Second,
+	}
+	c.narrow("link", perSecond, c.Size)
+	c.Before = c.After
+	if got := c.run(t, nil); 2*(1-got.failing()) < 0.3 {
+		t.Errorf("%v, want at least 0.3 of the capacity in time", got)
+	}
+}
+
 // TestBulkInSeveralGroups: they share a link or a disk. If each took the backlog of the others for
 // distance, all would grow, and small writes would wait for seconds.
 func TestBulkInSeveralGroups(t *testing.T) {
