@@ -50,6 +50,9 @@ func TestReleasedCommandsRun(t *testing.T) {
 	releasedLines(t, "commands.txt", func(words []string) {
 		t.Run(words[0], func(t *testing.T) {
 			t.Parallel()
+			if slices.Contains(words, "--hosts") {
+				t.Skip("SKIPPED: it would log in to the machines that it names; TestReleasedCommands checks its flags")
+			}
 			binary := alone
 			if words[0] == "peers" { // the stand-in for etcd can't run the single nodes that other commands ask for
 				binary = withPeer
