@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/inflight"
 )
 
 // leading returns a leader of three whose peers stream and have every entry.
@@ -69,6 +70,21 @@ func TestWindow(t *testing.T) {
 			want(t, "bytes in flight", l.peer(2).InflightBytes, 0)
 		})
 	}
+}
+
+func TestOnlyCommittedFramesExceedTheWindow(t *testing.T) {
+	l := leading(t, func(cfg *Config) { cfg.WindowFramesMax = 3 })
+	inflight.FitWindow(l.c, l.c.cfg.WindowBytesMax)
+	var sent []Send
+	for range 10 {
+		sent = append(sent, to(l.propose(5, 500).Now, 2, codec.MessageAppend)...)
+	}
+	want(t, "uncommitted frames sent", len(sent), 3)
+
+	l.flush()
+	l.ack(2, codec.StatusOK, sent[2].Frame.LastID())
+	out := l.ack(2, codec.StatusOK, at(1, 1, sent[2].Frame.Last()+10))
+	want(t, "frames sent to the other peer once two more are committed", len(to(out.Now, 3, codec.MessageAppend)), 2)
 }
 
 // One frame is always let through, however large.
