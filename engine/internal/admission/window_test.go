@@ -20,9 +20,9 @@ type model struct {
 	groups bool
 	// bloated makes heartbeats wait behind the frames. entry, if not 0, is the size of every call.
 	bloated bool
-	// others is the backlog of other groups on the host. othersBytes is what they hold beside that.
-	others             time.Duration
-	othersBytes, entry int
+	// others is the backlog of other groups on the host. Beside that, so many twins hold as much as this one.
+	others       time.Duration
+	twins, entry int
 
 	now, free consensus.Instant
 	sent      []sent
@@ -44,7 +44,7 @@ func (p *model) run(d time.Duration) (rate float64, slowest time.Duration) {
 			bytes, slowest = bytes+p.sent[0].bytes, max(slowest, time.Duration(p.now-p.sent[0].at))
 			p.sent, p.applied = p.sent[1:], p.applied+1
 		}
-		p.NoteOthers(p.othersBytes+int(p.others.Seconds()*p.bytesPerSecond), true)
+		p.NoteOthers(p.twins*p.held+int(p.others.Seconds()*p.bytesPerSecond), true)
 		p.measure()
 		p.Update(p.now, p.applied, p.applied, true)
 		for p.Room() > 0 {
@@ -277,7 +277,7 @@ func TestSharedWindowLearnsALongerPath(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 10e6}
 	p.run(time.Second)
-	p.othersBytes, p.delay = 3*fewBytes, 300*time.Millisecond
+	p.twins, p.delay = 3, 300*time.Millisecond
 	p.run(10 * time.Second)
 	if rate, _ := p.run(time.Minute); rate < 0.9*p.bytesPerSecond {
 		t.Errorf("%.2f of the capacity, want 0.9", rate/p.bytesPerSecond)

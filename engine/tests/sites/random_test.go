@@ -184,6 +184,39 @@ func TestAboveCapacityWithTightDeadline(t *testing.T) {
 	}
 }
 
+// TestBulkInSeveralGroupsOnAChangingPath: the groups must find a longer path, although each sees only
+// frames that have waited behind the others. A narrower link must not pass for one.
+func TestBulkInSeveralGroupsOnAChangingPath(t *testing.T) {
+	const bytesPerSecond = 2 * site.MB
+	for name, change := range map[string]func(before, after *site.Spec){
+		"longer round trip": func(_, after *site.Spec) { after.RoundTrip = 300 * ms },
+		"longer syncs":      func(_, after *site.Spec) { after.SyncTime = 120 * ms },
+		"narrower link":     func(before, _ *site.Spec) { before.LinkRate *= 5 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := scenario{
+				After: site.Spec{RoundTrip: 4 * ms, SyncTime: 3 * ms, Recycled: true}, ChangeAt: 10 * time.Second,
+				Nodes: 3, Groups: 5, LeaderHosts: 1, BulkGroups: 4, BulkSize: 32 << 10,
+				Call: "Submit", At: "leader", PerSecond: 20, Size: 200, Deadline: 2 * time.Second,
+			}
+			c.narrow("link", bytesPerSecond/float64(c.BulkSize), c.BulkSize)
+			c.Before = c.After
+			change(&c.Before, &c.After)
+			c.Settled = c.ChangeAt + recoveryTime
+			c.End = c.Settled + 2*recoveryTime
+			c.checkBulk(t, bytesPerSecond)
+		})
+	}
+}
+
+func (c scenario) checkBulk(t *testing.T, bytesPerSecond float64) {
+	got := c.run(t, nil)
+	share := float64(got.bulkBytes) / bytesPerSecond / (c.End - c.Settled).Seconds()
+	if t.Logf("%+v\nbulk writes get %.2f of the capacity: %v", c, share, got); got.failing() > 0.01 || share < 0.7 {
+		t.Error("want at least 0.7, and no more than one small write in a hundred to fail")
+	}
+}
+
 // TestBulkInSeveralGroups: they share a link or a disk. If each took the backlog of the others for
 // distance, all would grow, and small writes would wait for seconds.
 func TestBulkInSeveralGroups(t *testing.T) {
@@ -198,10 +231,6 @@ func TestBulkInSeveralGroups(t *testing.T) {
 		c.Deadline = 2*time.Second + 4*c.singleWrite()
 		c.Settled = time.Duration(c.BulkGroups) * bulkStagger
 		c.End = c.Settled + 2*recoveryTime
-		got := c.run(t, nil)
-		share := float64(got.bulkBytes) / bytesPerSecond / (c.End - c.Settled).Seconds()
-		if t.Logf("%+v\nbulk writes get %.2f of the capacity: %v", c, share, got); got.failing() > 0.01 || share < 0.7 {
-			t.Error("want at least 0.7, and no more than one small write in a hundred to fail")
-		}
+		c.checkBulk(t, bytesPerSecond)
 	})
 }

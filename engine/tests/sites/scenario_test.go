@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,8 +20,9 @@ import (
 // scenario is a site, a load on it, and the events during that load. Its fields are exported so that
 // fmt prints durations as such.
 type scenario struct {
-	// The site changes from Before to After at changeTime.
+	// The site changes from Before to After at ChangeAt, or at changeTime if that is 0.
 	Before, After site.Spec
+	ChangeAt      time.Duration
 	Nodes, Groups int
 	// LeaderHosts is how many machines lead groups. The last one never does.
 	LeaderHosts int
@@ -42,8 +44,10 @@ type scenario struct {
 	Hot float64
 	// Period, if not 0, gathers the writes into one burst in each such time.
 	Period time.Duration
-	// BulkGroups is how many groups also take bulk writes of BulkSize, as fast as they can.
+	// BulkGroups is how many groups, from the last one on, also take writes of BulkSize as fast as they
+	// can. These are marked as Bulk unless Unmarked is set.
 	BulkGroups, BulkSize int
+	Unmarked             bool
 
 	// Only the writes between Settled and End count.
 	Settled, End time.Duration
@@ -117,7 +121,7 @@ func (c scenario) start(t *testing.T, s *site.Site) [][]*engine.Raft {
 // disturb changes and pauses the site, and returns after the last pause.
 func (c scenario) disturb(t *testing.T, s *site.Site) {
 	began := time.Now()
-	<-time.After(changeTime)
+	<-time.After(cmp.Or(c.ChangeAt, changeTime))
 	s.Change(c.After)
 	last, spec := s.Machine(engine.NodeID(c.Nodes)), c.After
 	switch c.LastNode {
@@ -206,11 +210,12 @@ func (c scenario) startBulk(t *testing.T, groups [][]*engine.Raft) (await func()
 	ctx, cancel := context.WithTimeout(t.Context(), c.End)
 	var clients sync.WaitGroup
 	var written atomic.Int64
-	for g := range c.BulkGroups {
-		write := site.Submit(groups[g][g%c.LeaderHosts], engine.Proposal{Data: make([]byte, c.BulkSize), Bulk: true})
+	for i := range c.BulkGroups {
+		g := c.Groups - 1 - i
+		write := site.Submit(groups[g][g%c.LeaderHosts], engine.Proposal{Data: make([]byte, c.BulkSize), Bulk: !c.Unmarked})
 		for range waitingBytes / c.BulkSize {
 			clients.Go(func() {
-				<-time.After(time.Duration(g) * bulkStagger)
+				<-time.After(time.Duration(i) * bulkStagger)
 				for write(ctx) == nil {
 					if time.Since(began) > c.Settled {
 						written.Add(int64(c.BulkSize))
