@@ -15,7 +15,7 @@ const (
 	// groupCommitSyncs is explained at [Window.groupCommitTime] (TestChangingSites).
 	groupCommitSyncs = 5
 	// patienceShare is the part of the callers' patience that an overloaded relay aims at
-	// (TestAboveCapacityWithLateCallbacks). It leaves time for group commits if those take no more than
+	// (TestAboveCapacityBelowLevel5). It leaves time for group commits if those take no more than
 	// groupedPatienceShare (TestChangingSites).
 	patienceShare        = 0.5
 	groupedPatienceShare = 0.75
@@ -80,12 +80,7 @@ func (w *Window) NoteCall(d time.Duration) { w.path.call = d }
 
 // NoteOthers records how many bytes the other groups of the host have on its links and its disk.
 // yields says that this group has bulk writes waiting, and so gives way to those bytes.
-func (w *Window) NoteOthers(bytes int, yields bool) {
-	if bytes <= fewBytes {
-		bytes = 0
-	}
-	w.others, w.yields = bytes, yields
-}
+func (w *Window) NoteOthers(bytes int, yields bool) { w.others, w.yields = bytes, yields }
 
 // SharePath takes these times from a window that contains this one's frames.
 func (w *Window) SharePath(whole *Window) {
@@ -130,9 +125,6 @@ func (w *Window) wantedTarget() time.Duration {
 // bytes while it completes a sync. To reach two thirds of its bandwidth, it needs group commits of
 // three sync times, and a frame may take two of those.
 func (w *Window) groupCommitTime() time.Duration {
-	if w.meter.applyLimits {
-		return 0 // larger group commits would only lengthen its backlog
-	}
 	if !w.path.commit.proven {
 		return 0 // five times a first burst could keep the window from ever shrinking
 	}

@@ -6,10 +6,6 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// starvedShare is the part of an interval for which a state machine may lack commits, and still be the
-// slowest stage (TestAboveCapacity).
-const starvedShare = 0.125
-
 // meter measures the capacity: the bytes that are applied per second of work, in intervals with a backlog.
 type meter struct {
 	// The current interval began at since, not counting the time without work. pausedAt is the newest completion.
@@ -26,10 +22,6 @@ type meter struct {
 	carried float64
 	// path is the time of a commit at the end of the last interval.
 	path time.Duration
-	// starved is how long the state machine has waited for commits in this interval. applyLimits says
-	// that it hardly did in the last one, which had a backlog.
-	starved     time.Duration
-	applyLimits bool
 	// rates are those of the last two intervals; 0 for one without a backlog, which shows only the demand.
 	rates [2]float64
 	// capacity is what carried was after the newest two such intervals, 0 for none. It outlasts the backlog.
@@ -50,9 +42,6 @@ func (m *meter) resume(now consensus.Instant) {
 	m.since += now - m.pausedAt
 	m.pausedAt = now
 }
-
-// noteStarved is called when a commit finds all earlier frames applied.
-func (m *meter) noteStarved(now consensus.Instant) { m.starved += time.Duration(now - m.pausedAt) }
 
 // add counts an applied frame. backlogged says that it, or other proposals, had to wait.
 func (m *meter) add(bytes int, backlogged bool) {
@@ -91,6 +80,5 @@ func (m *meter) measure(now consensus.Instant, interval, path time.Duration) {
 	if m.rates[0] > 0 && m.rates[1] > 0 {
 		m.capacity = m.carried
 	}
-	m.applyLimits, m.starved = m.backlogged && m.starved < scaled(took, starvedShare), 0
 	m.since, m.bytes, m.backlogged = now, 0, false
 }

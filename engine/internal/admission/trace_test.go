@@ -19,7 +19,7 @@ import (
 //	run for=D                         callers always have more to write
 //	burst after=D kB=N                a pause, and then so much at once
 //	leave calls=N left=D              admitted callers give up after a second
-//	refuse, reset                     [Window.Forget] for all frames, and [Window.Reset]
+//	refuse                            [Window.Forget] for all frames
 func TestTraces(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, file string) {
 		var p model
@@ -73,8 +73,6 @@ func (p *model) trace(t *testing.T, d *datadriven.TestData) string {
 		for p.sent = nil; p.applied < p.last; p.applied++ {
 			p.Forget(p.applied + 1)
 		}
-	case "reset":
-		p.Reset()
 	default:
 		d.Fatalf(t, "unknown command %q", d.Cmd)
 	}

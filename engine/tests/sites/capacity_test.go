@@ -148,17 +148,26 @@ func submitAsync(r *engine.Raft, p engine.Proposal) site.Call {
 
 // TestAboveCapacityWithAsyncFollower: the follower's batches must not fill the leader with work
 // for callers that have left.
-func TestAboveCapacityWithAsyncFollower(t *testing.T) {
+func TestAboveCapacityWithAsyncFollower(t *testing.T) { overloadLeaderAndFollower(t, nil, 0.55) }
+
+// TestAboveCapacityBelowLevel5: such a leader can't refuse late batches, so the follower must hold them back.
+func TestAboveCapacityBelowLevel5(t *testing.T) {
+	overloadLeaderAndFollower(t, func(cfg *engine.Config) { cfg.ProtocolLevel = 4 }, 0.45)
+}
+
+func overloadLeaderAndFollower(t *testing.T, adjust func(*engine.Config), usedMin float64) {
 	synctest.Test(t, func(t *testing.T) {
 		const perSecond, settled, end = 200, 20 * time.Second, time.Minute
-		nodes := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond}).Start(3)
+		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond})
+		s.Adjust = adjust
+		nodes := s.Start(3)
 		p := engine.Proposal{Data: make([]byte, 1000), Forward: true}
 		direct := site.Arrive(1.25*perSecond, end, site.Submit(nodes[0], p).Timeout(time.Second))
 		forwarded := site.Arrive(1.6*perSecond, end, submitAsync(nodes[1], p).Timeout(time.Second))
 		writes := append(direct.Wait().From(settled), forwarded.Wait().From(settled)...)
 		used := float64(len(writes)-len(writes.Failed())) / (perSecond * (end - settled).Seconds())
-		if t.Logf("%.2f of the capacity is answered in time", used); used < 0.55 {
-			t.Error("want more than half")
+		if t.Logf("%.2f of the capacity is answered in time", used); used < usedMin {
+			t.Errorf("want at least %v", usedMin)
 		}
 	})
 }
