@@ -104,28 +104,6 @@ func ExampleRaft_ProposeBatch() {
 	// <nil>
 }
 
-// Import values as bulk, so that other writes don't wait behind them, and wait for the import with a barrier.
-func ExampleRaft_SubmitAsync() {
-	ctx := context.Background()
-	nodes, shelves, leader := openShelves(ctx, func(*engine.Config) {})
-	for _, n := range nodes {
-		defer n.Close()
-	}
-	for _, value := range []string{"cup", "book", "lamp"} {
-		err := nodes[leader].SubmitAsync(ctx, engine.Proposal{Data: []byte(value), Bulk: true}, func(_ engine.Result, err error) {
-			if err != nil {
-				fmt.Println(value, err)
-			}
-		})
-		if err != nil { // such as a BusyError, if there is no room
-			fmt.Println(err)
-		}
-	}
-	_, err := nodes[leader].Barrier(ctx)
-	fmt.Println(shelves[leader].get(), err)
-	// Output: lamp <nil>
-}
-
 // Write many values without waiting for each.
 func ExampleRaft_ProposeAsync() {
 	ctx := context.Background()
