@@ -55,15 +55,23 @@ func (c counters) get(ctx context.Context, node *engine.Raft, name []byte) (n ui
 	return n, err
 }
 
+// requestTimeout ends a request that would otherwise wait for as long as the cluster has no quorum.
+// It also lets an overloaded leader refuse writes that would be late.
+const requestTimeout = 5 * time.Second
+
 func handler(node *engine.Raft, state counters) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/millrace/", admin.New(node, admin.Config{})) // for command millrace
 	mux.HandleFunc("POST /{name}", func(w http.ResponseWriter, r *http.Request) {
-		result, err := node.Submit(r.Context(), engine.Proposal{Data: []byte(r.PathValue("name")), Forward: true})
+		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+		defer cancel()
+		result, err := node.Submit(ctx, engine.Proposal{Data: []byte(r.PathValue("name")), Forward: true})
 		respond(w, result.Data, err)
 	})
 	mux.HandleFunc("GET /{name}", func(w http.ResponseWriter, r *http.Request) {
-		n, err := state.get(r.Context(), node, []byte(r.PathValue("name")))
+		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+		defer cancel()
+		n, err := state.get(ctx, node, []byte(r.PathValue("name")))
 		respond(w, fmt.Appendln(nil, n), err)
 	})
 	return mux
