@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/gob"
+	"fmt"
 	"io"
 	"maps"
 
@@ -12,8 +13,8 @@ import (
 
 var _ engine.Snapshotter = (*store)(nil)
 
-// streamed marks the format. Readers that expect a single map reject it.
-const streamed = "\x80"
+// streamed is the header of the format. Readers that expect a single map reject it.
+const streamed = "\x80 %d keys;"
 
 // Snapshot only captures the state, since writes wait for it.
 func (s *store) Snapshot() (engine.SnapshotSource, error) {
@@ -24,16 +25,19 @@ func (s *store) Snapshot() (engine.SnapshotSource, error) {
 
 // Restore replaces the whole state.
 func (s *store) Restore(r io.Reader) error {
-	in := bufio.NewReader(r)
+	in, parts := bufio.NewReader(r), 1
 	first, err := in.Peek(1)
-	if string(first) == streamed {
-		_, err = in.Discard(1)
+	if string(first) == streamed[:1] {
+		_, err = fmt.Fscanf(in, streamed, &parts)
 	}
-	values := map[string]string{}
-	for decoder := gob.NewDecoder(in); err == nil; {
+	values, decoder := map[string]string{}, gob.NewDecoder(in)
+	for ; parts > 0 && err == nil; parts-- {
 		err = decoder.Decode(&values) // adds to the map
 	}
-	if err != io.EOF {
+	if err == nil {
+		_, err = in.WriteTo(io.Discard) // the reader reports damage at its end
+	}
+	if err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -46,7 +50,7 @@ type snapshot map[string]string
 
 // WriteTo runs while Apply continues. It encodes each key separately, to save memory.
 func (s snapshot) WriteTo(w io.Writer) (written int64, err error) {
-	b := bytes.NewBufferString(streamed)
+	b := bytes.NewBufferString(fmt.Sprintf(streamed, len(s)))
 	encoder := gob.NewEncoder(b)
 	for key, value := range s {
 		if err := encoder.Encode(snapshot{key: value}); err != nil {
@@ -57,7 +61,8 @@ func (s snapshot) WriteTo(w io.Writer) (written int64, err error) {
 			return written, err
 		}
 	}
-	return written, nil
+	n, err := b.WriteTo(w) // the header of an empty state
+	return written + n, err
 }
 
 func (s snapshot) Close() error { return nil }

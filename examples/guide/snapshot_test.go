@@ -44,6 +44,11 @@ func TestSnapshotStreamsAndOldOnesLoad(t *testing.T) {
 			if err := s.Restore(io.MultiReader(bytes.NewReader(data), iotest.ErrReader(damage))); !errors.Is(err, damage) || s.get("kept") == "" {
 				t.Errorf("got %v, want the damage and an unchanged state", err)
 			}
+			for n := range min(len(data), 1000) {
+				if s.Restore(bytes.NewReader(data[:n])) == nil {
+					t.Fatalf("the first %d of %d bytes pass for a whole state", n, len(data))
+				}
+			}
 			if err := s.Restore(bytes.NewReader(data)); err != nil || !maps.Equal(s.values, want) {
 				t.Errorf("restored %d of %d keys: %v", len(s.values), keys, err)
 			}
