@@ -108,7 +108,8 @@ func (s *sending) claim() bool    { return s.state.CompareAndSwap(notSent, maybe
 func (s *sending) release()       { s.state.CompareAndSwap(maybeSent, notSent) }
 func (s *sending) withdraw() bool { return s.state.CompareAndSwap(notSent, withdrawn) }
 
-// awaitForward waits for the answer, the end of the context, the timeout, or the end of this node.
+// awaitForward waits for the answer, the end of the context, or the timeout. A node that ends
+// answers all such calls, so they need not all wait on one more channel, and contend for its lock.
 func (r *Raft) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan time.Time) (Result, error) {
 	var ended *ContextError
 	select {
@@ -118,13 +119,9 @@ func (r *Raft) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan 
 		ended = &ContextError{Err: ctx.Err(), Cause: context.Cause(ctx), What: c.what}
 	case <-timeout:
 		ended = &ContextError{Err: context.DeadlineExceeded, Cause: errNoAnswer}
-	case <-r.stopped:
 	}
 	if o, ok := c.answered(); ok { // the answer came at the same moment
 		return o.result, o.err
-	}
-	if ended == nil {
-		return Result{}, r.stoppedErr()
 	}
 	return Result{}, r.abandonForward(c, ended)
 }

@@ -175,15 +175,29 @@ func TestRefusalsKeepTheirMeaning(t *testing.T) {
 	}
 }
 
+// TestForwardsBesideAFailureAreAnswered: their callers wait for nothing else.
+func TestForwardsBesideAFailureAreAnswered(t *testing.T) {
+	_, _, follower := led(t, 3)
+	var a answers
+	failure := errors.New("the disk is gone")
+	follower.mail.Failure = failure
+	follower.mail.Asks = append(follower.mail.Asks, &Forward{Caller: &a})
+	follower.mail.Results = append(follower.mail.Results, Submitted{own: &Forward{Caller: &a}})
+	follower.round()
+	if len(a.errs) != 2 || !errors.Is(a.errs[0], failure) || !errors.Is(a.errs[1], failure) {
+		t.Errorf("the two callers got %v", a.errs)
+	}
+}
+
 // TestUnexpectedAnswersAreDropped: answers from another node, to an earlier boot, or that come twice are dropped; an
 // unreadable one leaves the outcome unknown.
 func TestUnexpectedAnswersAreDropped(t *testing.T) {
 	r := &Replica{work: &Work{}}
 	r.removal, r.forwarding = removal{r: r}, newForwarding(r)
-	r.upstream = upstream{r: r, number: 1, bytes: 9}
+	r.upstream = upstream{r: r, number: 1}
 	w := &r.forwarding
-	f := &Forward{Caller: &answers{}, cost: 9, dispatch: dispatch{number: 1, under: codec.LeaderID{Node: 2}, sentAt: 5}}
-	w.sent[1] = f
+	f := &Forward{Caller: &answers{}, cost: 9}
+	w.addSent(dispatch{number: 1, under: codec.LeaderID{Node: 2}, sentAt: 5}, []*Forward{f})
 	ok := codec.Message{Kind: codec.MessageForwardReply, Status: codec.StatusOK, Stream: 1, Stamp: 5}
 	for _, change := range []func(*codec.Packet){
 		func(p *codec.Packet) { p.Node = 3 },

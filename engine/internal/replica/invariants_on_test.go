@@ -13,7 +13,8 @@ func TestInvariantsFindCountsThatAreOffByOne(t *testing.T) {
 		r.proposals.open, r.proposals.bytes = []proposal{{meta: codec.FrameMeta{Size: 9}}}, 10
 	})
 	wantBroken(t, "forwarded proposals have 9 bytes", func(r *Replica) {
-		r.forwarding.sent[1], r.upstream.bytes = &Forward{cost: 9}, 10
+		r.forwarding.addSent(dispatch{number: 1}, []*Forward{{cost: 9}})
+		r.upstream.bytes++
 	})
 	wantBroken(t, "of peers have 9 bytes", func(r *Replica) { r.serving.byPeer[2], r.serving.bytes = 9, 10 })
 	wantBroken(t, "1 reads are open", func(r *Replica) {

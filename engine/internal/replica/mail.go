@@ -179,10 +179,11 @@ type Forward struct {
 	turn     *pipeline.Ticket // if it had to wait in line to be sent
 	ticket   *pipeline.Ticket // while it may wait in this node's own intake
 	dispatch
-	entry      uint64 // its position in that message
-	wasRefused bool   // it then travels alone
-	patience   timer  // see [upstream.route]
-	abandoned  error  // what the caller was told when it stopped waiting; nil while it waits
+	message    *sentCalls // while it is among the sent ones
+	entry      uint64     // its position in that message
+	wasRefused bool       // it then travels alone
+	patience   timer      // see [upstream.route]
+	abandoned  error      // what the caller was told when it stopped waiting; nil while it waits
 }
 
 // Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet, it is taken back.
@@ -191,6 +192,21 @@ func (m *Mail) Abandon(f *Forward, cause error) {
 		m.Asks = slices.Delete(m.Asks, i, i+1)
 	} else {
 		m.Asks = append(m.Asks, abandonForward{f, cause})
+	}
+}
+
+// EachForward visits the callers of the proposals in mail that no round will read. None of those
+// proposals is in any log.
+func (m *Mail) EachForward(visit func(Caller)) {
+	for _, ask := range m.Asks {
+		if f, is := ask.(*Forward); is {
+			visit(f.Caller)
+		}
+	}
+	for i := range m.Results {
+		if f := m.Results[i].own; f != nil {
+			visit(f.Caller)
+		}
 	}
 }
 
