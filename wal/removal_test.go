@@ -472,12 +472,14 @@ func TestProgressVisitsWaitingGroups(t *testing.T) {
 	for want := range 3 {
 		w.pump()
 		visited := 0
-		for _, g := range w.log.writer.late[:cap(w.log.writer.late)] {
+		writer := &w.log.writer
+		for _, g := range writer.touched[:cap(writer.touched)] {
 			if g != nil {
 				t.Errorf("group %d is still referenced", g.id)
 			}
 		}
-		for _, g := range w.log.queue.waiting {
+		writer.number++ // or it would skip the groups that it has told after this batch
+		for _, g := range writer.stillWaiting() {
 			if visited++; g.id != 7 && g.id != 9 {
 				t.Errorf("group %d does not wait", g.id)
 			}
