@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/internal/futile"
@@ -35,7 +36,11 @@ type delayed struct {
 }
 
 func ledAt(t *testing.T, trip, sync time.Duration) delayed {
-	g, leader, _ := led(t, 3)
+	return newGroup(t, 3).leadAt(t, trip, sync)
+}
+
+func (g *group) leadAt(t *testing.T, trip, sync time.Duration) delayed {
+	_, leader, _ := g.lead()
 	d := delayed{leader, t, g}
 	leader.syncing = true
 	leader.admitting.window = admission.Window{}
@@ -186,7 +191,13 @@ func TestWaitsWithLateTimers(t *testing.T) {
 
 // Followers hear of a commit at once after a pause. A busy leader leaves that to its appends.
 func TestCommitsAreAnnounced(t *testing.T) {
-	d := ledAt(t, 100*time.Microsecond, 100*time.Microsecond)
+	// Frequent heartbeats would bring a round in time even if the commit had no timer.
+	g := newGroup(t, 3)
+	for _, m := range g.members {
+		m.adjust = func(cfg *Config) { cfg.HeartbeatInterval = 5 * announceAfter }
+		m.restart(func(*codec.LogState) {})
+	}
+	d := g.leadAt(t, 100*time.Microsecond, 100*time.Microsecond)
 	wantBehind := func(entries int, when string) {
 		t.Helper()
 		d.g.answer(d.member)

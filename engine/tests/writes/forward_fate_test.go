@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/netio"
 )
@@ -159,6 +160,28 @@ func testDeposedLeaderRefusesWhatWaitsForItsDisk(t *testing.T) {
 	if refused == 0 {
 		t.Error("none was refused: nothing waited")
 	}
+}
+
+// The followers store a write, but their leader never hears of that. The next leader commits the
+// entry, so forwarding the write there would apply it twice.
+func TestDeposedLeaderDoesNotForwardWhatItAppended(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
+		leader := c.Leader()
+		c.AwaitAcks(leader)
+		c.Cables.Silent.Store(true)
+		others := c.Others(leader.NodeID())
+		for _, id := range others {
+			oneWay(c.Cables, id, leader.NodeID())
+		}
+		fate := fateOf(t.Context(), leader, "a")
+		next := c.LeaderAmong(others)
+		c.Cables.Heal()
+		mustBeUnknown(t, <-fate, replica.ErrLostLeadership)
+		if result, err := next.Propose(t.Context(), []byte("b")); err != nil || string(result.Data) != "2" {
+			t.Errorf("the next write is number %q (%v), want 2", result.Data, err)
+		}
+	})
 }
 
 // TestEveryForwardedCallEnds: callers without deadlines propose at every node while connections break in either direction, the

@@ -311,3 +311,31 @@ func testReadsOfANodeThatEnds(t *testing.T) {
 		}
 	}
 }
+
+// A node without a quorum takes only so many rounds of reads. Its member never learns of the later
+// ones, which must end with the node all the same.
+func TestCloseEndsReadsThatWereNotTaken(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
+		leader := c.Leader()
+		c.Cables.Part([]codec.NodeID{leader.NodeID()}, c.Others(leader.NodeID()))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		const reads = 4 * replica.QuestionsMax
+		ended := make(chan error, reads)
+		for range reads {
+			go func() { ended <- testbed.Err(leader.EnsureLinearizable(ctx)) }()
+			synctest.Wait() // so that no two reads share a round while the node still takes them
+		}
+		c.Close(leader.NodeID())
+		synctest.Wait()
+		if len(ended) < reads {
+			t.Fatalf("%d of %d reads still wait after Close", reads-len(ended), reads)
+		}
+		for range reads {
+			if err := <-ended; !errors.Is(err, engine.ErrStopped) {
+				t.Fatalf("got %v, want %v", err, engine.ErrStopped)
+			}
+		}
+	})
+}

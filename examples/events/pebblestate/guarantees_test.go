@@ -67,6 +67,24 @@ func TestDurableOnReturn(t *testing.T) {
 	}
 }
 
+// Pebble flushes by itself when a memtable is full, and at once after a batch too large for one.
+// If such a flush separated an update from its log ID, a restart would apply the update again.
+func TestPowerCutKeepsDataAndLogIDTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewCrashableMem()
+		s := open(t, fs)
+		set(t, s, 1, "a=1")
+		_, err := s.Sync()
+		check(t, err)
+		set(t, s, 2, "a=2", "filler="+strings.Repeat("x", int(s.options.MemTableSize)))
+		synctest.Wait() // for the flush
+		got := describe(t, open(t, fs.CrashClone(vfs.CrashCloneCfg{})))
+		if want := describe(t, s); got != want {
+			t.Errorf("a power cut left %.50q, want %.50q", got, want)
+		}
+	})
+}
+
 // TestRestoreLeavesNoOldKey: old keys lie before, between and behind the new tables.
 func TestRestoreLeavesNoOldKey(t *testing.T) {
 	for _, from := range []*Store{newer(t), open(t, vfs.NewMem())} {
