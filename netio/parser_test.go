@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/millrace/millrace/codec"
 )
@@ -218,5 +219,29 @@ func TestDamagedSizeIsNoticedWithTheHeader(t *testing.T) {
 		if !errors.Is(err, codec.ErrCorrupt) {
 			t.Errorf("in pieces of %d bytes: %v, want an error that wraps ErrCorrupt", cut, err)
 		}
+	}
+}
+
+// A receiver counts only the bytes that it keeps, so a small body must not keep its neighbors of
+// another group or kind.
+func TestSmallBodyDoesNotKeepItsNeighbors(t *testing.T) {
+	otherGroup := forwardOf(0, 1, 20)
+	otherGroup.Message.Group++
+	for name, small := range map[string]codec.Packet{"group": otherGroup, "kind": appendOf(t, 0, 1, 20)} {
+		var raw []byte
+		for _, p := range []codec.Packet{forwardOf(0, 0, 30_000), small, forwardOf(0, 2, 30_000)} {
+			raw = append(codec.AppendMessage(raw, &p.Message, len(p.Body())), p.Body()...)
+		}
+		got, err := feedAll(newParser(codec.LaneAppend), raw, func(left int) int { return left })
+		if err != nil || len(got) != 3 {
+			t.Fatalf("got %d packets and %v", len(got), err)
+		}
+		before, kept, after := weak.Make(&got[0].Body()[0]), got[1], weak.Make(&got[2].Body()[0])
+		clear(got)
+		runtime.GC()
+		if before.Value() != nil || after.Value() != nil {
+			t.Errorf("a small body keeps large ones of another %s", name)
+		}
+		runtime.KeepAlive(kept)
 	}
 }

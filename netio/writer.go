@@ -42,7 +42,8 @@ func (w *writer) fill() (bytes, messages int) {
 	if w.join == nil {
 		w.join = make([]byte, 0, joinBytes)
 	}
-	w.join, w.slices = w.join[:0], w.slices[:0]
+	w.release() // a shorter write would leave the last bodies of the one before in the slice
+	w.join = w.join[:0]
 	most := cmp.Or(w.max, writeBytesMax)
 	joined := 0 // start of the part of join that no slice has yet
 	for bytes < most && len(w.slices) < writeSlicesMax-2 {
