@@ -283,7 +283,7 @@ type DiskRecovered struct{ Stalled time.Duration }
 type NodeFailed struct{ Cause error }
 
 // SnapshotStarted: the node started a snapshot that will include at least the entries up to this
-// index.
+// index. If a newer state replaces the node's own meanwhile, the snapshot may end without an event.
 type SnapshotStarted struct{ AtLeast Index }
 
 // SnapshotTaken: a snapshot of this node's state is durable.

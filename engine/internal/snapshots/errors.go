@@ -12,6 +12,9 @@ var (
 // errRestoring is why no snapshot was taken at an entry. The next one is taken after the restore.
 var errRestoring = errors.New("a state is being restored")
 
+// errObsolete is why a snapshot was not completed. That is no failure.
+var errObsolete = errors.New("a newer state has replaced the one that is being written")
+
 // errReconnected is why a sender was replaced by another one.
 var errReconnected = errors.New("the connection to the peer broke; sending continues once its version is known again")
 
