@@ -226,3 +226,7 @@ func (e *RemovedError) Unwrap() error { return consensus.ErrNotMember }
 
 // ErrNoAnswer is the cause of an unknown outcome if the leader did not answer a forwarded proposal in time.
 var ErrNoAnswer = errors.New("the leader did not answer in time")
+
+// ErrReadAbandoned ends a confirmed read whose [Reader] no longer waited. Users never see it: a
+// caller that gets it all the same asks again.
+var ErrReadAbandoned = errors.New("nobody waited for the read")

@@ -84,6 +84,12 @@ type Read struct {
 	Lease  bool // the leader's lease is enough
 }
 
+// Reader is a [Read].Caller that may stop waiting. Its read may then fail with [ErrReadAbandoned].
+type Reader interface {
+	// Waits reports whether anyone still waits for the index to be applied.
+	Waits() bool
+}
+
 // Ask is a request of a caller: one of the types below.
 type Ask interface{ begin(*Replica) }
 

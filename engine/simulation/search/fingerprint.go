@@ -31,6 +31,7 @@ var treatments = map[treatment]map[string]string{
 		"Replica": "cfg book log intake applier streams snapshots observer now expected deadline " +
 			"tickNotBefore status standing work admitting proposals times apply applyWatch forwarding " +
 			"relay upstream announcing serving compare disk silence malformed in out logWrite lost peers",
+		"reads":        "applying sweepAt",
 		"removal":      "number",
 		"members":      "connected moves",
 		"Core":         "cfg rng now due out events told malformed waitingSince resumeAt resumeWait ended members before",

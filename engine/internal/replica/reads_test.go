@@ -1,0 +1,93 @@
+package replica
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+)
+
+// reader is a caller that may have left.
+type reader struct{ waits bool }
+
+func (r *reader) Waits() bool { return r.waits }
+
+func (m *member) countReads(step ReadStep) (n int) {
+	for _, a := range m.reads {
+		if a.Step == step {
+			n++
+		}
+	}
+	return n
+}
+
+// Reads that wait for a stuck state machine are kept only for callers that still wait. Those get
+// their answer as soon as it goes on.
+func TestAbandonedReadsDontPileUp(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	g.pass(timeout)
+	follower.slow = true
+	leader.mail.Asks = []Ask{Barrier{Caller: &answers{}}}
+	g.pass(timeout)
+	const reads = 8 * applyingMax
+	patient := &reader{waits: true}
+	for i := range reads {
+		caller := &reader{}
+		if i == reads/2 {
+			caller = patient
+		}
+		follower.mail.Reads = append(follower.mail.Reads, Read{Caller: caller, Lease: i%2 == 0})
+		g.pass(time.Millisecond)
+	}
+	g.pass(timeout)
+	confirmed, kept := follower.countReads(ReadConfirmed), len(follower.Replica.reads.unapplied)
+	if applying := follower.countReads(ReadApplying); confirmed != reads || applying > applyingMax || kept > QuestionsMax {
+		t.Fatalf("of %d confirmed reads, %d are in the applier's queue, and %d wait for it", confirmed, applying, kept)
+	}
+
+	follower.told = false
+	follower.machine.Pump()
+	if !follower.told {
+		t.Error("the state machine's progress causes no round")
+	}
+	follower.round()
+	if !slices.Contains(follower.reads, ReadAnswer{Caller: patient, Step: ReadApplied}) {
+		t.Error("the caller that still waits gets no answer")
+	}
+}
+
+// The leader holds the reads of a peer that lacks its first entry. Only those that the peer may
+// still want are kept, and they cost the rounds nothing.
+func TestReadsOfAnUnprovenPeer(t *testing.T) {
+	g, old, leader := led(t, 3)
+	behind := g.members[6-old.id-leader.id]
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		return p.Node == behind.id && p.Message.Kind == codec.MessageAppend
+	}
+	old.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: leader.id, Timeout: timeout}}}
+	g.until("another leader", func() bool { return leader.Status().Established && leader.Core().Unproven(behind.id) })
+	g.pass(timeout)
+	const reads = 3 * QuestionsMax
+	for i := range uint64(reads) {
+		read := codec.Message{Kind: codec.MessageRead, Group: leader.cfg.Group, Vote: leader.Status().Vote, Stream: i}
+		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: behind.id, Message: read})
+	}
+	leader.round()
+	if allocations := testing.AllocsPerRun(10, leader.round); allocations > 0 {
+		t.Errorf("a round allocates %v times beside held reads", allocations)
+	}
+
+	var answered []uint64
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		if p.Message.Kind == codec.MessageReadReply && p.Message.Status == codec.StatusOK {
+			answered = append(answered, p.Message.Stream)
+		}
+		return false
+	}
+	g.until("answers", func() bool { return len(answered) > 0 })
+	if len(answered) != QuestionsMax || answered[0] != reads-QuestionsMax {
+		t.Errorf("the leader answers %d reads from number %d on, want the newest %d", len(answered), answered[0], QuestionsMax)
+	}
+}
