@@ -1,6 +1,8 @@
 package host
 
 import (
+	"slices"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -11,12 +13,14 @@ import (
 type Outbox struct {
 	transport pipeline.Transport
 	peers     []peerBox
+	flushes   uint
 }
 
 // peerBox has the packets for one peer.
 type peerBox struct {
 	node  codec.NodeID
 	lanes [codec.LaneEnd][]codec.Packet
+	used  bool // since the last sweep
 }
 
 // NewOutbox returns an empty outbox for a transport.
@@ -26,6 +30,7 @@ func NewOutbox(to pipeline.Transport) *Outbox { return &Outbox{transport: to} }
 func (o *Outbox) Send(lane codec.Lane, packets []codec.Packet) {
 	for i := range packets {
 		box := o.box(packets[i].Node)
+		box.used = true
 		box.lanes[lane] = append(box.lanes[lane], packets[i])
 	}
 }
@@ -58,5 +63,20 @@ func (o *Outbox) Flush() {
 				box.lanes[lane] = nil
 			}
 		}
+	}
+	if o.flushes++; o.flushes%sweepEvery == 0 {
+		o.sweep()
+	}
+}
+
+// sweepEvery is the number of flushes after which a peer that got nothing loses its box.
+const sweepEvery = 1024
+
+// sweep drops unused boxes. Otherwise each packet and each flush would pass those of all nodes that
+// were ever replaced.
+func (o *Outbox) sweep() {
+	o.peers = slices.DeleteFunc(o.peers, func(box peerBox) bool { return !box.used })
+	for i := range o.peers {
+		o.peers[i].used = false
 	}
 }

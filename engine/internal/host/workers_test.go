@@ -223,3 +223,16 @@ func TestBusyQueueKeepsItsSize(t *testing.T) {
 		t.Errorf("the queue has %d members and room for %d, want %d and at most %d", q.len(), cap(q.turns), len(turns), 5*len(turns))
 	}
 }
+
+func TestOutboxForgetsFormerPeers(t *testing.T) {
+	t.Parallel()
+	out := NewOutbox(&recorder{})
+	out.Send(codec.LaneControl, []codec.Packet{{Node: 2}})
+	for range 2 * sweepEvery {
+		out.Send(codec.LaneControl, []codec.Packet{{Node: 3}})
+		out.Flush()
+	}
+	if len(out.peers) != 1 || out.peers[0].node != 3 {
+		t.Errorf("the outbox has %+v, want only node 3", out.peers)
+	}
+}

@@ -241,7 +241,9 @@ func (l *GroupList) change(group codec.GroupID, to kind) (was kind) {
 	if was == to {
 		return was
 	}
-	l.kinds[group] = to
+	if l.kinds[group] = to; to == 0 {
+		delete(l.kinds, group)
+	}
 	if l.next == nil {
 		l.next = &batch{kinds: map[codec.GroupID]kind{}}
 	}
@@ -314,7 +316,9 @@ func (l *GroupList) set(names []string, wanted bool, change func(vfs.FS, string)
 		if err != nil {
 			return err
 		}
-		l.files[name], changed = wanted, true
+		if l.files[name], changed = wanted, true; !wanted {
+			delete(l.files, name)
+		}
 	}
 	if !changed {
 		return nil

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/codec"
@@ -28,6 +29,9 @@ func (m *members) changed() {
 	r.table.SetMembership()
 	if now != nil {
 		r.requests.noteFinal(now, r.status.MemberAt)
+		forgetFormer(r.serving.traced, now)
+		forgetFormer(r.silence.peers, now)
+		forgetFormer(r.compare.peers, now)
 	}
 	m.witnessErr = r.CheckWitness()
 	if err := checkLevel(&r.cfg, now); err != nil {
@@ -35,6 +39,15 @@ func (m *members) changed() {
 	}
 	m.setPeers(now)
 	m.moves.hurry()
+}
+
+// forgetFormer deletes what is known about nodes that are no members. They send nothing more that
+// would clear it.
+func forgetFormer[V any](byPeer map[codec.NodeID]V, now *codec.Membership) {
+	maps.DeleteFunc(byPeer, func(id codec.NodeID, _ V) bool {
+		_, isMember := now.Node(id)
+		return !isMember
+	})
 }
 
 // enforceWitness stops this member if it was opened as the wrong kind. An old membership that is replayed on the way to
