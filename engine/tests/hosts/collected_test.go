@@ -4,7 +4,6 @@ import (
 	"runtime"
 	"testing"
 	"testing/synctest"
-	"time"
 	"weak"
 
 	"github.com/millrace/millrace/engine"
@@ -58,7 +57,6 @@ func TestStateOfAnEndedGroupIsCollected(t *testing.T) {
 				delete(h.rafts[i], goes)
 				delete(h.sms[i], goes)
 			}
-			time.Sleep(time.Second)
 			synctest.Wait()
 			runtime.GC()
 			runtime.GC() // a sync.Pool keeps its items for one cycle
