@@ -141,7 +141,7 @@ var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensu
 
 // inVirtualTime lists the packages whose tests only compute. Under the race detector they need up to
 // ten minutes of a core, so a slow machine would exceed the usual timeout.
-var inVirtualTime = []string{"engine/storagetest", "engine/tests/sites"}
+var inVirtualTime = []string{"engine/storagetest", "engine/tests/lifetime", "engine/tests/sites"}
 
 // withPowerCuts lists the packages whose root tests cut the power of real file systems, or fail
 // their syncs. Any change in diskSources starts them.

@@ -141,6 +141,8 @@ var sleepFiles = map[string]string{
 	"engine/tests/writes/distance_bench_test.go":          "a benchmark whose proposals take their time",
 	"engine/tests/writes/alike_test.go":                   "the situations of a table, in virtual time",
 	"engine/tests/writes/close_slow_test.go":              "a state machine that takes its time, in virtual time",
+	"engine/tests/lifetime/life_test.go":                  "lets weeks pass, in virtual time",
+	"engine/tests/lifetime/lifetime_test.go":              "lets hosts come to rest, in virtual time",
 	"engine/tests/sites/capacity_test.go":                 "changes a site under load, in virtual time",
 	"engine/tests/sites/scenario_test.go":                 "changes a site under load, in virtual time",
 	"engine/tests/writes/forward_batch_test.go":           "lets a window shrink, in virtual time",
