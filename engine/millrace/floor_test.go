@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/admin"
 )
 
 // awaitReady waits until the result of a node's Ready meets a condition.
@@ -90,4 +91,17 @@ func TestLiftFloor(t *testing.T) {
 	}
 	c.awaitReady(1, "nil", func(err error) bool { return err == nil })
 	c.ends(2, "lift-floor", "9")
+}
+
+// A restored host that lacks a group has the only reason that says how the group can form.
+func TestNoLeaderNamesReasonOfEmptyCopy(t *testing.T) {
+	members := []admin.Member{{ID: 1, Role: "voter"}, {ID: 2, Role: "voter"}}
+	s := survey{views: []view{
+		{status: admin.Status{Node: 1, Members: members}},
+		{status: admin.Status{Node: 2, BelowFloor: true, NotReady: "its copy lacks the group"}},
+	}}
+	s.best = &s.views[0].status
+	if _, err := s.leader(); err == nil || !strings.Contains(err.Error(), "node 2: its copy lacks the group") {
+		t.Errorf("got %v, want the reason of node 2", err)
+	}
 }

@@ -70,7 +70,7 @@ func (r *Registry) highestGroupOf(id codec.NodeID) (highest codec.GroupID, known
 }
 
 // NeedsHighestGroup reports whether this host went back, and a peer has not reported its highest
-// group since. Unknown peers are left out, so that they can't fill the log.
+// group since. That includes members that have never connected, but no unknown peers.
 func (b *Book) NeedsHighestGroup(id codec.NodeID) bool {
 	r := b.registry
 	if r.rollbacks.Load() == 0 {
@@ -79,13 +79,15 @@ func (b *Book) NeedsHighestGroup(id codec.NodeID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, known := r.highestGroupOf(id)
-	return r.knowsGroups && !known && !r.disk(id).IsZero()
+	_, member := b.members[id]
+	return r.knowsGroups && !known && id != r.self && (member || !r.disk(id).IsZero())
 }
 
 // SaveHighestGroup stores the highest group that a peer has reported to this process, and wakes all
 // groups. It keeps an earlier report, which proves more groups to be new.
 func (b *Book) SaveHighestGroup(id codec.NodeID, highest codec.GroupID) {
-	if r := b.registry; b.NeedsHighestGroup(id) {
+	// The record belongs to the peer's disk. Unknown peers get none, so that they can't fill the log.
+	if r := b.registry; b.NeedsHighestGroup(id) && !b.Disk(id).IsZero() {
 		r.ownBook().write(id, &highestGroupRecord{rollbacks: r.rollbacks.Load(), group: uint64(highest)}, ignored)
 		r.notify(id)
 	}

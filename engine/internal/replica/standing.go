@@ -22,6 +22,7 @@ type Standing struct {
 	BelowFloor bool              // it may lack entries that it has acknowledged, and no leader alone can mend that
 
 	unreported string  // names the voters that a node which went back waits for
+	emptyCopy  string  // why a node that went back can't vote without a membership
 	noQuorum   string  // names the voters that prevent a quorum; "" if a leader is heard
 	wrongNode  string  // names a node that answers at another one's address; "" if there is a leader
 	cfg        *Config // of the member
@@ -105,6 +106,9 @@ func (s *Standing) FloorBlocks() string {
 		return fmt.Sprintf("its import differs from that of node %d, so it waits for a leader's state; "+
 			"if the leader runs version 0.10 or older, upgrade it", s.otherImport)
 	}
+	if s.emptyCopy != "" {
+		return s.emptyCopy
+	}
 	f := s.Floor
 	rule := fmt.Sprintf("it votes only for a node that has reached its floor, entry %v", f.Entry)
 	if f.Entry.IsZero() {
@@ -112,6 +116,22 @@ func (s *Standing) FloorBlocks() string {
 	}
 	return fmt.Sprintf("its log ends at %v and may lack committed entries, so %s; "+
 		"start the nodes that have them, or if those are lost, see millrace lift-floor", f.Last, rule)
+}
+
+// describeDoubt is the reason of a node that went back, and has no membership.
+func describeDoubt(d peers.Doubt) string {
+	const cause = "its host was once restored from a copy that lacks this group, so its floor lets it count in no quorum: "
+	if d.Used {
+		return cause + "the group has had an election, and only a leader can tell it who the voters are now; " +
+			"if the other voters all run and can't elect one, see millrace lift-floor"
+	}
+	doubted := "other nodes"
+	if len(d.Nodes) > 0 {
+		doubted = fmt.Sprint("nodes ", d.Nodes)
+	}
+	return cause + "it may have formed the group with " + doubted + " since; " +
+		"if the group is new, open it on all its first voters, or call Initialize on this host too; " +
+		"otherwise start its other voters, or if those are lost, see millrace lift-floor"
 }
 
 // LiftFloor asks a member to give up the entries that it has lost. It changes
@@ -213,6 +233,9 @@ func (r *Replica) standingWith(known facts) Standing {
 		now.otherImport = r.table.OtherImport()
 		if ids := r.table.Unreported(); ids != nil {
 			now.unreported = fmt.Sprintf(" (voters %v have not)", ids)
+		}
+		if doubt, has := r.table.Doubt(); has {
+			now.emptyCopy = describeDoubt(doubt)
 		}
 	}
 	if known.leader != 0 {

@@ -25,6 +25,8 @@ const (
 	closes
 	copies
 	restores
+	inits
+	asks
 	splits
 	packets
 	// unbounded steps only complete what others have begun, so each run has a limited number.
@@ -33,7 +35,7 @@ const (
 
 var boundNames = [unbounded]string{
 	"writes", "reads", "elections", "ticks", "transfers", "changes", "purges", "cuts", "stalls",
-	"crashes", "closes", "copies", "restores", "splits", "packets",
+	"crashes", "closes", "copies", "restores", "inits", "asks", "splits", "packets",
 }
 
 // bounds has the number of steps for each class.
@@ -126,6 +128,7 @@ func (c *choices) offerAt(i int) {
 	offer(r.copies[i] == 0, stepCopy)
 	offer(r.copies[i] == 0, stepBackup)
 	offer(r.copies[i] != 0 && r.copies[i] != n.disk, stepRestore)
+	offer(n.log == 0 && n.vote.IsZero() && strings.ContainsRune(r.cluster.first.voters, rune('1'+i)), stepInit)
 }
 
 func (c *choices) offerBetween(i, j int) {
@@ -134,6 +137,7 @@ func (c *choices) offerBetween(i, j int) {
 	c.offer(i < j && waiting+r.messages(j, i) > 0, stepTalk, i, j, 0)
 	c.offer(len(r.network.items[r.queues[i][j]]) > waiting, stepShip, i, j, 0)
 	c.offer(i < j, stepCut, i, j, 0)
+	c.offer(r.wasRestored(idOf(i)), stepAsk, i, j, 0)
 	c.offer(r.leads(i) && idOf(j) != r.cluster.witness, stepTransfer, i, j, 0)
 	if waiting > 0 && r.allows(stepSplit) {
 		trial := *r

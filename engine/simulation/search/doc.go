@@ -66,6 +66,7 @@
 //
 //	scenarios.go, scenario.go      what is searched
 //	imports.go                     clusters that begin with different imports
+//	hosts.go                       new groups on hosts that were restored
 //	steps.go, bounds.go            the steps, and which of them a state offers
 //	world.go, network.go           a state of the cluster, and the packets in it
 //	search.go, replay.go, trace.go the search; confirming and describing a fault

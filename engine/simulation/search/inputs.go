@@ -21,8 +21,10 @@ const (
 	inputStart inputKind = iota // arg is the disk, and peer the number of the life
 	inputClose
 	inputInitialize
-	inputPackets    // arg is the queue that arrives from peer
-	inputDisconnect // from peer
+	inputTell
+	inputHighestGroup // arg is that of peer
+	inputPackets      // arg is the queue that arrives from peer
+	inputDisconnect   // from peer
 	inputHeartbeat
 	inputWait
 	inputTimeout
@@ -54,6 +56,13 @@ func (m *memo) feed(n *node, in input) {
 	case inputInitialize:
 		first := n.cluster.membership(n.cluster.first)
 		n.mail.Asks = append(n.mail.Asks, replica.Initialize{Caller: n, Membership: first})
+		n.run()
+	case inputTell:
+		n.observer.add(fact{kind: factTold})
+		n.book.CountRollback()
+		n.run()
+	case inputHighestGroup:
+		n.book.SaveHighestGroup(peer, codec.GroupID(in.arg))
 		n.run()
 	case inputPackets:
 		for _, p := range m.network.items[in.arg] {

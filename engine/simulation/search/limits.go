@@ -16,6 +16,7 @@ const (
 	limitDiverged
 	limitDenied
 	limitImports
+	limitEmptyCopy
 	limitEnd
 )
 
@@ -26,6 +27,7 @@ var limitNames = [limitEnd]string{
 	limitDiverged:      "no quorum has logs that agree",
 	limitDenied:        "the leader waits for AllowReversion",
 	limitImports:       "the quorum needs a node that keeps another import",
+	limitEmptyCopy:     "the election needs a node whose copy lacks the group",
 }
 
 // limit returns why a cluster that has failed to heal could not.
@@ -51,6 +53,8 @@ func (r *run) limit() limit {
 		denied = denied || n.denied
 	}
 	switch {
+	case r.emptyCopyWaits():
+		return limitEmptyCopy
 	case ofAny != best:
 		return limitNoVoterHasIt
 	case floorLost:
@@ -158,6 +162,9 @@ func (r *run) canDoWithout(down codec.NodeID) bool {
 		if helps(idOf(i)) && idOf(i) != r.cluster.witness {
 			best = later(best, r.logs.last(log))
 		}
+	}
+	if best.IsZero() { // only the missing node was initialized
+		return false
 	}
 	if w := r.cluster.witness; w != 0 && w != down {
 		// A witness votes for no node with a shorter log, and has no entries to send. It must not

@@ -19,6 +19,8 @@ const (
 	startedAt = consensus.Instant(time.Second)
 	// roundsMax bounds the rounds that a member may ask for without any input.
 	roundsMax = 50
+	// searchedGroup is the group of all nodes.
+	searchedGroup codec.GroupID = 1
 )
 
 // node is one life of a real member, with the least that it needs around it.
@@ -31,6 +33,7 @@ type node struct {
 	id      codec.NodeID
 	cluster *cluster
 	member  *replica.Replica
+	book    *identity.Book
 	applier *pipeline.Applier
 	now     consensus.Instant
 	mail    replica.Mail
@@ -84,7 +87,7 @@ func (n *node) config(life uint8) replica.Config {
 	witness := n.id == n.cluster.witness
 	return replica.Config{
 		Config: consensus.Config{
-			Node: n.id, Group: 1, Witness: witness, Life: mix(uint64(life)<<8 | uint64(n.id)),
+			Node: n.id, Group: searchedGroup, Witness: witness, Life: mix(uint64(life)<<8 | uint64(n.id)),
 			ElectionTimeoutMin: electionTimeout, ElectionTimeoutMax: 2 * electionTimeout,
 			HeartbeatInterval: heartbeatInterval, WindowBytesMax: 1 << 20, WindowFramesMax: 100,
 			RestoreLeader: true, LeaseReads: n.cluster.leases, ClockDriftMax: consensus.ClockDriftDefault,
@@ -104,11 +107,14 @@ func (n *node) start(d *disk, life uint8) error {
 	if err != nil {
 		return err
 	}
-	book := identity.NewBook(n.id, &n.storage, func(peer codec.NodeID) {
+	n.book = identity.NewBook(n.id, &n.storage, func(peer codec.NodeID) {
 		n.mail.Trusted = append(n.mail.Trusted, peer)
 	})
+	if n.cluster.hosts {
+		n.book.Registry().SetGroups(nil)
+	}
 	n.member, err = replica.New(n.config(life), state, n.now, replica.Parts{
-		Log: &n.storage, Transport: n, Intake: intake, Peers: book, Snapshots: &n.snapshots,
+		Log: &n.storage, Transport: n, Intake: intake, Peers: n.book, Snapshots: &n.snapshots,
 		Observer: &n.observer,
 		Post: func(change func(*replica.Mail)) bool {
 			change(&n.mail)
@@ -129,7 +135,7 @@ func (n *node) start(d *disk, life uint8) error {
 		if peer == n.id {
 			continue
 		}
-		if err := book.Registry().Verify(peer, incarnationOf(peer)); err != nil {
+		if err := n.book.Registry().Verify(peer, incarnationOf(peer)); err != nil {
 			return err
 		}
 	}

@@ -56,6 +56,8 @@ var foundIn = []bugList{
 	{"restore-candidate", "wins_below_floor"},
 	{"restore-late", "settled_by_catching_up"},
 	{"restore-denial", "denial_not_told"},
+	{"host-formed", "silent_founder_ignored"},
+	{"host-moved", "founders_taken_for_voters"},
 	{"forked", "heartbeat_stops_node"},
 	{"reused", "ack_not_compared past_not_compared"},
 	{"abandoned-later", "abandoned_log_sets_floor"},

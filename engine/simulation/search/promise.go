@@ -76,8 +76,8 @@ func (r *run) restore(i int) {
 	if harmsFrom < math.MaxUint8 {
 		r.unaware[i].harmsFrom = uint8(harmsFrom)
 	}
-	// Such a node asks the wrong voters what it has lost.
-	if was, is := r.logs.membership(had.log), r.logs.membership(copied.log); was != is {
+	// Such a node asks the wrong voters what it has lost. One without any membership knows better.
+	if was, is := r.logs.membership(had.log), r.logs.membership(copied.log); is != nil && was != is {
 		r.excuse(r.logs.shared(had.log, copied.log)+1, "the copy is from before a change of the membership")
 	}
 	r.restart(i, r.copies[i])
@@ -87,7 +87,7 @@ func (r *run) restore(i int) {
 // excuseIfOnNoDisk excuses committed entries that all their holders have lost. A witness has only
 // their headers, and a learner speaks only for those that it knows to be committed.
 func (r *run) excuseIfOnNoDisk() {
-	if !r.anyRestored() {
+	if !r.anyRestored() || r.committed == 0 {
 		return
 	}
 	var held codec.Index

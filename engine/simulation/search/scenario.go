@@ -43,6 +43,8 @@ type cluster struct {
 	changes []members
 	// beginnings has one for each node, or none. With them, the search starts before any election.
 	beginnings []beginning
+	// hosts is set if the nodes are hosts, on which nobody has initialized the group yet; see hosts.go.
+	hosts bool
 	// witness is 0 for none.
 	witness codec.NodeID
 
@@ -121,6 +123,9 @@ func (s *Scenario) Cluster() string {
 	if c.beginnings != nil {
 		text += fmt.Sprint(", imports ", c.beginnings)
 	}
+	if c.hosts {
+		text += fmt.Sprintf(", a new group of %d hosts", c.size())
+	}
 	if c.oneLeaderPerTerm {
 		text += ", one leader per term"
 	}
@@ -152,17 +157,18 @@ func (s *Scenario) startSteps() []step {
 // begin returns a run in the scenario's first state. t may be nil.
 func (s *Scenario) begin(m *memo, t *trace) run {
 	r := run{memo: m, left: s.bounds}
-	if s.cluster.beginnings == nil {
-		r.form()
-	} else {
+	state := "is prepared"
+	switch {
+	case s.cluster.hosts:
+		r.startEmpty()
+	case s.cluster.beginnings != nil:
 		r.prepare()
+	default:
+		r.form()
+		state = "has formed"
 	}
 	if r.trace = t; t != nil {
 		t.noteChanges(&r)
-		state := "has formed"
-		if s.cluster.beginnings != nil {
-			state = "is prepared"
-		}
 		t.line("The cluster " + state + ", with " + s.Cluster() + ":")
 	}
 	for _, next := range s.startSteps() {
@@ -176,12 +182,16 @@ func (s *Scenario) begin(m *memo, t *trace) run {
 	return r
 }
 
-// form starts all nodes and elects node 2. Afterwards all members know all entries to be committed.
-func (r *run) form() {
-	const leader = 1
+func (r *run) startEmpty() {
 	for i := range r.size() {
 		r.start(i, 0)
 	}
+}
+
+// form starts all nodes and elects node 2. Afterwards all members know all entries to be committed.
+func (r *run) form() {
+	const leader = 1
+	r.startEmpty()
 	r.give(leader, input{kind: inputInitialize})
 	r.give(leader, input{kind: inputCampaign})
 	r.settle()

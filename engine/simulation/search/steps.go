@@ -45,6 +45,9 @@ const (
 	stepCopy
 	stepBackup
 	stepRestore
+	stepInit
+	stepTell
+	stepAsk
 	stepSettle
 )
 
@@ -82,6 +85,9 @@ var stepKinds = [...]struct {
 	stepCopy:     {"copy", "the disk of $i is copied while it runs", copies},
 	stepBackup:   {"backup", "$i is closed, its disk is copied, and it starts", copies},
 	stepRestore:  {"restore", "$i crashes and starts from the copy of its disk", restores},
+	stepInit:     {"init", "$i is given the first membership", inits},
+	stepTell:     {"tell", "$i is told in another group that it went back", unbounded},
+	stepAsk:      {"ask", "$i asks $j in another group for its highest group", asks},
 	stepSettle:   {"settle", "all packets arrive, until the nodes are silent", unbounded},
 }
 
@@ -122,6 +128,10 @@ func (r *run) apply(s step) {
 		r.restart(i, r.copies[i])
 	case stepRestore:
 		r.restore(i)
+	case stepInit:
+		r.initialize(i)
+	case stepAsk:
+		r.askHighestGroup(i, j)
 	default:
 		r.applyToNode(i, s)
 	}
@@ -134,7 +144,7 @@ func (r *run) apply(s step) {
 var plainInputs = [len(stepKinds)]inputKind{
 	stepCampaign: inputCampaign, stepBeat: inputHeartbeat, stepWait: inputWait, stepLapse: inputLapse,
 	stepPurge: inputPurge, stepStall: inputStall, stepSync: inputFlushOne, stepFlush: inputFlush,
-	stepForget: inputForget,
+	stepForget: inputForget, stepTell: inputTell,
 }
 
 func (r *run) applyToNode(i int, s step) {

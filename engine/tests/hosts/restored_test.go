@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/loopback"
 )
 
 // TestRestoredHost is told in group 1 only. It must withhold its vote in group 2, which is open, in
@@ -76,6 +79,81 @@ func TestRestoredHost(t *testing.T) {
 
 	h.open(0, 2, 3, 4)
 	awaitReady(2, 3, 4)
+}
+
+// TestNewGroupAfterRestoreAndReplacement creates groups on host 1 alone. Host 2 was restored, and the
+// third host was replaced, so one node that host 2 knows may never have named its highest group.
+func TestNewGroupAfterRestoreAndReplacement(t *testing.T) {
+	for _, first := range []string{"restore", "replacement"} {
+		t.Run(first+" first", func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				testNewGroupAfter(t, first, func() { time.Sleep(10 * time.Second) })
+			})
+		})
+	}
+}
+
+// testNewGroupAfter calls idle to let many election timeouts pass.
+func testNewGroupAfter(t *testing.T, first string, idle func()) {
+	const old, lower, higher = 5, 4, 6
+	h := startHosts(t, old)
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	settle := func() {
+		t.Helper()
+		idle()
+		for i := range h.hosts {
+			testbed.Until(t, "the old group", func() bool { return h.rafts[i][old].Ready(h.context()) == nil })
+		}
+	}
+	restore := func() {
+		dir, older := filepath.Join(h.dir, "2"), filepath.Join(h.dir, "older")
+		must(h.hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
+		h.open(1, old)
+		settle()
+		must(h.hosts[1].Close(), os.RemoveAll(dir), os.Rename(older, dir))
+		h.open(1, old)
+		settle()
+	}
+	replace := func() {
+		must(h.hosts[2].Close())
+		successor := engine.Node{ID: 4, Address: loopback.Address(t)}
+		h.members = engine.NewMembership(h.members.Nodes[0], h.members.Nodes[1], successor)
+		h.open(2, old)
+		_, err := h.rafts[0][old].ChangeMembership(h.context(), engine.AddVoter(successor), engine.Remove(3))
+		must(err)
+		settle()
+	}
+	h.initialize(old)
+	settle()
+	if first == "restore" {
+		restore()
+		replace()
+	} else {
+		replace()
+		restore()
+	}
+
+	must(h.hosts[2].Close())
+	for _, group := range []engine.GroupID{lower, higher} {
+		h.openGroup(0, group)
+		h.openGroup(1, group)
+	}
+	h.initialize(lower, higher)
+	h.write(0, higher, "while a voter is down")
+
+	// Host 4 may have had a group with a lower ID, so its report is needed there.
+	idle()
+	if err := h.rafts[1][lower].Ready(h.context()); err == nil || !strings.Contains(err.Error(), "may have formed the group with nodes [4]") {
+		t.Fatalf("got %v, want an error that names host 4 alone", err)
+	}
+	h.open(2, old, lower)
+	h.write(1, lower, "with all voters")
 }
 
 // TestRestoredOnlyVoter is told in group 1. In its copy, the other hosts are learners of groups 2
