@@ -21,6 +21,8 @@ const (
 
 	// keptEntries is how far a follower may lag before it needs a snapshot.
 	keptEntries = 10
+	// segmentBytes is the size of the log's files.
+	segmentBytes = 64 << 10
 )
 
 // life is three hosts, and what has happened to them.
@@ -63,7 +65,7 @@ func newLife(t *testing.T, seed uint64, electionTimeout time.Duration) *life {
 		cfg.ElectionTimeoutMin = electionTimeout
 		cfg.Snapshot.Entries, cfg.Keep.Entries = 200, keptEntries
 		cfg.SnapshotBytesPerSecond, cfg.SnapshotChunkBytes = snapshotBytes/4, snapshotBytes/8
-		cfg.SegmentBytes, cfg.SpareBytes, cfg.RecentBytesMax = 64<<10, -1, 256<<10
+		cfg.SegmentBytes, cfg.SpareBytes, cfg.RecentBytesMax = segmentBytes, -1, 256<<10
 		cfg.SessionsMax = 8
 	}
 	l.addHost()

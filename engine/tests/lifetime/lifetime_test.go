@@ -34,6 +34,8 @@ const (
 	// goneHostBytes is the same for a replaced host. Each open member has an entry for
 	// every node that its host has known, and the model keeps the machine.
 	goneHostBytes = 12 << 10
+	// goneFileBytes is the room in all logs together for the records of either.
+	goneFileBytes = 1 << 10
 	// bufferBytes allows for buffers that grow to fit the largest batch so far, or are made at their
 	// first use.
 	bufferBytes = 1 << 20
@@ -78,15 +80,17 @@ type usage struct {
 }
 
 func wantLevel(t *testing.T, first, last usage) {
-	remembered := (last.groups-first.groups)*goneGroupBytes + (last.hosts-first.hosts)*goneHostBytes
+	groups, hosts := last.groups-first.groups, last.hosts-first.hosts
+	remembered := groups*goneGroupBytes + hosts*goneHostBytes
+	segments := 8 + (groups+hosts)*goneFileBytes/segmentBytes
 	for _, c := range []struct {
 		what               string
 		first, last, slack int
 	}{
 		{"bytes on the heap", first.heapBytes, last.heapBytes, bufferBytes + remembered},
 		{"goroutines", first.goroutines, last.goroutines, 8},
-		{"files", first.files, last.files, 8},
-		{"bytes in files", first.fileBytes, last.fileBytes, 512 << 10},
+		{"files", first.files, last.files, segments},
+		{"bytes in files", first.fileBytes, last.fileBytes, segments * segmentBytes},
 		// Samples of a healthy write differ by up to 40 %, and a queue that each round copies costs many times that.
 		{"bytes allocated per write", first.writeBytes, last.writeBytes, first.writeBytes},
 		{"objects allocated per write", first.writeObjects, last.writeObjects, first.writeObjects / 2},
