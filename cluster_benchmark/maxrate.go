@@ -176,7 +176,7 @@ func (f *maxRateFlags) search(plan *setting.Plan) (rateSearch, error) {
 	case slices.Max(plan.ReadRatio) > 0:
 		return s, usagef("--read-ratio %g: want 0, since the goal is only for writes", slices.Max(plan.ReadRatio))
 	case len(plan.Parts()) > 1:
-		return s, usagef("profile %s: adds scenarios with \"also\", want a profile with one load", plan.Profile)
+		return s, usagef("profile %s: adds scenarios with \"also\" or \"rows\", want a profile with one load", plan.Profile)
 	}
 	return s, nil
 }

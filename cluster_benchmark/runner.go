@@ -93,6 +93,16 @@ func (r *runner) run(ctx context.Context) error {
 	return r.outcome(failure)
 }
 
+// runWithPage is run, and then writes the page if that is wanted, or if the profile names its rows.
+func (r *runner) runWithPage(ctx context.Context, wanted bool) error {
+	err := r.run(ctx)
+	if slices.ContainsFunc(r.results, func(one result.Result) bool { return wanted || one.Row != "" }) {
+		files := []string{r.out.results()}
+		err = errors.Join(err, writeReport(&output{stdout: r.out.told()}, files, pageName(files)))
+	}
+	return err
+}
+
 // tellAbsent says, even in a quiet run, why a library that was asked for by name was left out.
 func (r *runner) tellAbsent() {
 	if !r.out.quiet || !r.out.namedPeers || len(r.results) == 0 { // otherwise the table or the error says it
@@ -274,7 +284,7 @@ func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string,
 			failure = absence(s, round, err)
 		}
 		if one != nil {
-			one.Run = r.name
+			one.Run, one.Row = r.name, r.plan.PartOf(s).Row()
 			failure = errors.Join(failure, r.out.writeSingle(s, one))
 			for i := range one.Series {
 				one.Series[i].Histogram = "" // which only the log holds

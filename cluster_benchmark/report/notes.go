@@ -298,8 +298,12 @@ func common(groups []result.Group) (same []string, differ []setting.Dimension) {
 func settings(groups []result.Group) (all []string) {
 	_, differ := common(groups)
 	for i := range groups {
-		var words []string
-		for _, d := range differ {
+		words, told := []string(nil), differ
+		if row := rowOf(&groups[i]); row != "" { // it says all but how groups of that name differ
+			words = append(words, row)
+			_, told = common(slices.DeleteFunc(slices.Clone(groups), func(g result.Group) bool { return rowOf(&g) != row }))
+		}
+		for _, d := range told {
 			if d.Of(&groups[i].Key) != "" {
 				words = append(words, d.Say(&groups[i].Key))
 			}
@@ -354,4 +358,12 @@ func firstProblem(rounds []result.Result) string {
 		}
 	}
 	return ""
+}
+
+// rowOf returns the name that the profile gave to a group, or "".
+func rowOf(g *result.Group) string {
+	if len(g.Rounds) == 0 {
+		return ""
+	}
+	return g.Rounds[0].Row
 }

@@ -209,8 +209,8 @@ func firstBadLine(text []byte) int {
 }
 
 // ParseProfile parses a profile: a YAML mapping from settings to a value or, for a sweep, a list of values. Other settings have their
-// defaults. A mapping under the key "also" adds the scenarios that result from changing these settings. file is the name for errors,
-// profile the name of the plan. Every error is a [FileError].
+// defaults. A mapping under the key "also" adds the scenarios that result from changing these settings. One under "rows" has
+// such a mapping for each name, and only those scenarios are measured. file is the name for errors, profile the name of the plan. Every error is a [FileError].
 func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	p := Defaults()
 	p.Profile = profile
@@ -219,16 +219,22 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	for _, r := range rules {
 		known = append(known, r.Key())
 	}
-	var also map[string][]string
-	alsoLines := map[string]int{}
+	var parts []part
+	partLines := map[string]int{}
 	err := YAML(file, data, func(key string, v Value) (err error) {
-		if key == alsoKey {
-			also, err = parseAlso(v, alsoLines)
+		switch {
+		case (key == alsoKey || key == rowsKey) && parts != nil:
+			return fmt.Errorf("both %s and %s, want only one of them", alsoKey, rowsKey)
+		case key == alsoKey:
+			parts, err = parseAlso(v, partLines)
+			return err
+		case key == rowsKey:
+			parts, err = parseRows(v, partLines)
 			return err
 		}
 		i := slices.Index(known, key)
 		if i < 0 {
-			return fmt.Errorf("unknown key %s, known: %s, %s", brief.Quote(key), strings.Join(known, ", "), alsoKey)
+			return fmt.Errorf("unknown key %s, known: %s, %s, %s", brief.Quote(key), strings.Join(known, ", "), alsoKey, rowsKey)
 		}
 		lines[rules[i].Name] = v.Line
 		return rules[i].setValue(&p, v)
@@ -239,8 +245,8 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	if _, err := p.Scenarios(); err != nil {
 		return Plan{}, InFile(file, lines, err)
 	}
-	p.also = also
-	maps.Copy(lines, alsoLines)
+	p.parts = parts
+	maps.Copy(lines, partLines)
 	if _, err := p.Scenarios(); err != nil {
 		return Plan{}, InFile(file, lines, err)
 	}
