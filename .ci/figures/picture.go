@@ -54,7 +54,7 @@ func histograms(d *data) string {
 
 // picture returns the suite's picture of the saved histograms. If one is missing, its set becomes due.
 func (d *data) picture() (svg string, complete bool) {
-	picture := report.Histograms{Title: "Latency of durable writes"}
+	picture := report.Histograms{Title: "Latency of durable writes", Notes: []string{report.PooledNote}}
 	complete = true
 	for _, load := range pictured {
 		panel := report.HistogramPanel{Title: load.title}
@@ -64,14 +64,14 @@ func (d *data) picture() (svg string, complete bool) {
 				Name:        strings.Trim(titles[target], "*"),
 				Highlighted: target == millrace,
 				Bins:        d.histogram(load.set, label),
-				P99:         d.median(load.set, label, p99),
-				Label:       d.time(load.set, label, p99),
 			}
+			row.P99 = row.Bins.P99()
+			row.Label = timeText(row.P99) + d.sample(load.set, label, rate).mark
 			if row.Bins == (report.Bins{}) {
 				d.due, complete = including(d.due, load.set), false
 			}
 			if strings.HasSuffix(row.Label, disturbedMark) {
-				picture.Notes = []string{disturbedNote}
+				picture.Notes = []string{report.PooledNote, disturbedNote}
 			}
 			panel.Rows = append(panel.Rows, row)
 		}

@@ -57,7 +57,7 @@ func TestPictureIsCheckedLikeThePages(t *testing.T) {
 	d.Sets = map[string]map[string]series{"libraries": {}, "in-flight": {}}
 	for _, load := range pictured {
 		for _, target := range targets {
-			s := series{rate: {1}, p99: {1500}}
+			s := series{rate: {1}, p99: {900}} // the mark follows the bins instead
 			s.putHistogram(1, tenWrites(t, 1500))
 			d.Sets[load.set][load.series(target)] = s
 		}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/HdrHistogram/hdrhistogram-go"
+
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
@@ -58,9 +60,35 @@ func wantTexts(t *testing.T, text string, all ...string) {
 	}
 }
 
+// histogramOf encodes the numbers of writes by their latencies in microseconds.
+func histogramOf(t *testing.T, writes map[int64]int64) string {
+	t.Helper()
+	h := hdrhistogram.New(1, 1e11, 3)
+	for us, count := range writes {
+		if err := h.RecordValues(1e3*us, count); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return result.Encode(h)
+}
+
+func TestMarkIsThePercentileOfWhatIsDrawn(t *testing.T) {
+	rounds := edited(judgeable("millrace", 1, 2000, 500), func(r *result.Result) { r.Histogram = histogramOf(t, map[int64]int64{500: 2000}) })
+	rounds[0].Histogram = histogramOf(t, map[int64]int64{9000: 2000})
+	source := Source{Results: rounds}
+	wantTexts(t, pictureText(t, WriteHistograms, source), "9.00 ms", "all its rounds together")
+	wantTexts(t, written(t, source), "Latency histograms", `<path class="p99"`, ">9.00 ms<")
+}
+
+func TestP99OfBinsLeavesAHundredthBeyondIt(t *testing.T) {
+	bins := Bins{10: 980, 31: 20}
+	if got := binPosition(bins.P99()); math.Abs(got-31.5) > 1e-6 {
+		t.Errorf("p99 is at bin %v, want the middle of the last 2 %%", got)
+	}
+}
+
 func TestHistogramsOfResultsAndFiles(t *testing.T) {
-	histogram := measured("millrace", 1, 1, 2000, 1).Histogram
-	fill := func(r *result.Result) { r.Histogram = histogram }
+	fill := func(r *result.Result) { r.Histogram = histogramOf(t, map[int64]int64{int64(r.Latency.P99): 2000}) }
 	results := Source{Name: "all", Results: slices.Concat(
 		edited(judgeable("millrace", 1, 2000, 500), fill), edited(judgeable("millrace", 2, 2000, 700), fill),
 		judgeable("millrace", 3, 2000, 500),
