@@ -36,7 +36,7 @@ func resultsOnHosts(t *testing.T, binary string, args ...string) (string, []resu
 			t.Errorf("%s: floor %g, leader %d of %+v, safety %+v", r.Measurement(), r.Floor, r.Leader, r.NodeDetails, r.Safety)
 		}
 		for _, n := range r.NodeDetails {
-			if (n.CPU == nil && r.Event == "") || n.Stolen == nil || n.Sync <= 0 || n.RoundTrip <= 0 || n.Machine.Filesystem != "tmpfs" {
+			if (n.CPU == nil && r.Event == "") || n.Stolen == nil || n.Others == nil || n.Sync <= 0 || n.RoundTrip <= 0 || n.Machine.Filesystem != "tmpfs" {
 				t.Errorf("%s: node %+v", r.Measurement(), n)
 			}
 		}
@@ -61,6 +61,7 @@ func TestHostsAreMeasured(t *testing.T) {
 		{"latency --insecure --connections 0,1", 2, 0, "etcd: no program"},
 		{"run quick --net tls --cpuprofile " + t.TempDir(), 1, 4, "p99/floor"},
 		{"run cloud-disk --insecure --write-at follower --groups 1,2", 2, 0, "node 2 on host a"},
+		{"run three-zones --insecure --rounds 2", 2, 0, "delay 1ms"},
 		{"run leader-kill --insecure --rate 200 --duration 15s", 1, 0, "restarted and caught up"},
 	} {
 		t.Run(strings.Join(strings.Fields(c.args)[:2], " "), func(t *testing.T) {
@@ -68,9 +69,27 @@ func TestHostsAreMeasured(t *testing.T) {
 			if len(results) != c.results || len(results[0].ProfileFiles) != c.profiles || !strings.Contains(stdout, c.says) {
 				t.Errorf("%d results with the profiles %q, want %+v:\n%s", len(results), results[0].ProfileFiles, c, stdout)
 			}
+			if last := results[len(results)-1]; last.Round > 1 && last.Floor == results[0].Floor {
+				t.Errorf("both rounds have the floor %g, want a probe in each", last.Floor)
+			}
 			s.awaitClean(t)
 		})
 	}
+}
+
+func TestHostsOutlastAnOutage(t *testing.T) {
+	s, binary := newSSHHosts(t), theProgram(t)
+	run := start(t, t.TempDir(), binary, "run", "latency", "--hosts", "a,b,c", "--insecure", "--data-dir", s.disk, "--rate", "100", "--duration", "1h")
+	s.awaitNodes(t, run)
+	t.Run("cut off", func(t *testing.T) {
+		s.block(t, 1, 22)
+		run.says("Host b does not answer")
+	})
+	run.says("Host b answers again")
+	if code := run.end(os.Interrupt); code != exitInterrupted {
+		t.Errorf("exit code %d: %s", code, run.words())
+	}
+	s.awaitClean(t)
 }
 
 func TestHostsRunAllLibraries(t *testing.T) {
@@ -103,6 +122,9 @@ func TestHostsThatCannotBeUsedAreNamed(t *testing.T) {
 		{"password of a jump host", "a,b,behind-keyless", nil, []string{"host behind-keyless: ssh prompts for", "assword"}},
 		{"one machine twice", "a,c,behind", nil, []string{"host behind: ", "also the address of c"}},
 		{"foreign address", "a,b=" + s.addresses[2], nil, []string{"host b: ", "cannot assign"}},
+		{"loopback", "a=127.0.0.1,b,c", nil, []string{"host a: ", "127.0.0.1 is a loopback address"}},
+		{"name of loopback", "a,b=localhost,c", nil, []string{"host b: ", "resolves localhost to the loopback address"}},
+		{"port of ssh", "a,keyless:22,c", nil, []string{"want ssh://keyless:22"}},
 		{"port in use", "a,b=:22", nil, []string{"host b: ", "in use"}},
 		{"blocked port", "a,b,c", func(t *testing.T) { s.block(t, 2, 7002) }, []string{"host c: ", ":7002", "timeout"}},
 		{"full disk", "a,b,c", func(t *testing.T) { s.fill(t, 1) }, []string{"host b: the disk is full"}},
@@ -111,7 +133,7 @@ func TestHostsThatCannotBeUsedAreNamed(t *testing.T) {
 			if c.prepare != nil {
 				c.prepare(t)
 			}
-			code, _, stderr := runBinary(t, binary, append([]string{"latency", "--insecure", "--data-dir", s.disk, "--hosts"}, strings.Fields(c.args)...)...)
+			code, _, stderr := runBinary(t, binary, append([]string{"latency", "--quiet", "--insecure", "--data-dir", s.disk, "--hosts"}, strings.Fields(c.args)...)...)
 			t.Log(stderr)
 			if code == exitOK || strings.Count(stderr, "\n") != 1 || slices.ContainsFunc(c.says, func(w string) bool { return !strings.Contains(stderr, w) }) {
 				t.Errorf("exit code %d, want a failure and one line with %q", code, c.says)

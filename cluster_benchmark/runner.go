@@ -169,6 +169,9 @@ func (r *runner) estimate() (all time.Duration) {
 		part := r.plan.PartOf(s)
 		for _, t := range r.plan.Targets {
 			warmup, duration := part.Times(t)
+			if s.Target = t; r.hosts != nil {
+				duration = r.hosts.Duration(s, duration)
+			}
 			all += warmup + duration + aroundMax
 		}
 	}

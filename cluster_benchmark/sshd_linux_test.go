@@ -69,7 +69,7 @@ func newSSHHosts(t *testing.T) *sshHosts {
 
 const sshConfig = `Host a
 HostName %s
-Host b keyless
+Host b keyless keyless:22
 HostName %s
 Host c behind behind-keyless
 HostName %s
@@ -79,7 +79,7 @@ Host behind
 ProxyJump a
 Host behind-keyless
 ProxyJump keyless
-Host keyless
+Host keyless keyless:22
 PubkeyAuthentication no
 Host *
 IdentityFile %[4]s

@@ -9,9 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/shirou/gopsutil/v4/disk"
@@ -41,8 +39,8 @@ type agent struct {
 	// using is read-locked for each process that may write to the data directory. There is no single
 	// owner: each call has its own goroutine.
 	using sync.RWMutex
-	// times is the last reading for opSteal.
-	times atomic.Pointer[result.MachineTime]
+	// last is the previous reading for opLoad. It needs the write lock of using.
+	last reading
 }
 
 // Agent moves this program into a new directory in folder, and serves a [Cluster] until it is gone.
@@ -72,11 +70,18 @@ func Agent(folder string, in io.Reader, out io.WriteCloser) (err error) {
 		return err
 	}
 	defer launchers.Close()
-	fmt.Fprintln(out, marker, "ready") // the session notices a failure
+	fmt.Fprintln(out, marker, readyWord) // the session notices a failure
 	// The session ends with the process, so that heartbeats go on while the directory is removed.
-	if a.session, err = smux.Server(pipes{in, out}, sessionConfig()); err != nil {
+	watched := &watchedReader{Reader: in}
+	if a.session, err = smux.Server(pipes{watched, out}, sessionConfig()); err != nil {
 		return err
 	}
+	// Goroutine: ends a session that has fallen silent; ends with ctx.
+	go watched.watch(ctx, func(silence time.Duration) {
+		if silence >= silenceMax {
+			_ = a.session.Close() // it may be closed already
+		}
+	})
 	return a.serve(ctx, launchers)
 }
 
@@ -113,9 +118,9 @@ func (a *agent) serve(signalled context.Context, launchers net.Listener) error {
 func (a *agent) do(t *task) (r reply, err error) {
 	switch t.Op {
 	case opDescribe:
-		r.Machine = result.ThisMachine(dataDir)
+		r.Machine, r.Data = result.ThisMachine(dataDir), bootID()
 	case opPut:
-		err = writeFiles(t.Files)
+		err = writePrograms(t.Files)
 	case opGet:
 		if r.Data, err = fs.ReadFile(os.DirFS("."), t.Path); errors.Is(err, fs.ErrNotExist) {
 			err = nil
@@ -124,17 +129,16 @@ func (a *agent) do(t *task) (r reply, err error) {
 		a.using.Lock()
 		defer a.using.Unlock()
 		err = errors.Join(a.checkSpace(), a.dir.Empty())
-	case opSteal:
-		now := result.ReadMachineTime(0)
-		if d := now.Since(a.times.Swap(now), 0, runtime.NumCPU()); d != nil {
-			r.Stolen = d.Stolen
-		}
+	case opLoad:
+		r.Load = a.load()
 	case opSync:
 		r.Time, err = target.SyncTime(dataDir)
 	case opListen:
 		err = listen(t)
 	case opDial:
 		r.Time, err = dial(t)
+	case opLoopback:
+		r.Data = loopbackOf(t.Addresses[0])
 	case opMeasure:
 		r.Data, err = a.measure(t)
 	case opNode:

@@ -5,6 +5,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/xtaci/smux"
@@ -13,18 +14,13 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// A connection is lost once it has been silent for between one and two times silenceMax.
-const (
-	heartbeat  = time.Second
-	silenceMax = 5 * time.Second
-)
-
 // windowBytes bounds the data of a call that is in flight.
 const windowBytes = 1 << 20
 
 func sessionConfig() *smux.Config {
 	c := smux.DefaultConfig()
-	c.KeepAliveInterval, c.KeepAliveTimeout = heartbeat, silenceMax
+	// The session's own timeout takes up to twice as long as it says, so a [watchedReader] decides.
+	c.KeepAliveInterval, c.KeepAliveTimeout = heartbeat, 24*time.Hour
 	// Only version 2 has a window. Without one, a write goes on after its stream is closed, so
 	// an aborted call would still send a whole program.
 	c.Version, c.MaxStreamBuffer = 2, windowBytes
@@ -41,14 +37,15 @@ type pipes struct {
 type operation int
 
 const (
-	opDescribe operation = iota // -> Machine
-	opPut                       // Files
+	opDescribe operation = iota // -> Machine, Data, which identifies the running kernel or is empty
+	opPut                       // Files, compressed with gzip
 	opGet                       // Path -> Data, which is empty if there is no such file
 	opEmpty                     // empties the data directory
-	opSteal                     // -> Stolen, since the last such call
+	opLoad                      // -> Load, since the last such call
 	opSync                      // -> Time
 	opListen                    // Addresses, Data -> a note once it listens; runs until it is stopped
 	opDial                      // Addresses, Data -> Time
+	opLoopback                  // Addresses -> Data, the loopback address that the first means there, or empty
 	opMeasure                   // Command, Measure -> notes of its progress, then Data
 	opNode                      // Host, Path, Files, Data -> a note once it serves; runs until it is stopped
 )
@@ -72,7 +69,7 @@ type reply struct {
 	Note    bool
 	Err     *agentError
 	Machine result.Machine
-	Stolen  float64
+	Load    load
 	Time    time.Duration
 	Data    []byte
 }
@@ -108,6 +105,8 @@ type task struct {
 	// stopped ends when the caller asks for that, or with aborted, which ends when the caller is gone.
 	stopped, aborted context.Context
 	note             func([]byte)
+	// sent, if set, counts the bytes that [forward] has sent.
+	sent *atomic.Int64
 }
 
 // answer is the other end of [call]. The end of ctx aborts the task.
@@ -148,5 +147,8 @@ func forward(t *task, to *smux.Session) (reply, error) {
 	}
 	// Goroutine: passes an abort on; returns at once.
 	defer context.AfterFunc(t.aborted, func() { _ = stream.Close() })()
+	if t.sent != nil {
+		return call(t.stopped, countedStream{stream, t.sent}, t.request, t.note)
+	}
 	return call(t.stopped, stream, t.request, t.note)
 }

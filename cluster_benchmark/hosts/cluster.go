@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/xtaci/smux"
@@ -24,11 +24,13 @@ import (
 type host struct {
 	setting.Host
 	platform string // GOOS/GOARCH
+	login    login
 	shell    *shell
 	session  *smux.Session // nil until the agent runs
 
-	// These are set by [Cluster.Survey].
+	// These are set by [Cluster.Survey], and the times again in each round.
 	machine   result.Machine
+	bootID    string
 	ports     int           // in use, from Port on
 	roundTrip time.Duration // from the first host
 	sync      time.Duration
@@ -39,28 +41,49 @@ func (h *host) address(offset int) string {
 	return net.JoinHostPort(h.Address, strconv.Itoa(h.Port+offset))
 }
 
+// Config says how a [Cluster] works and talks to the user. Several goroutines may call its functions at once.
+type Config struct {
+	// Dir is the directory for data on each host.
+	Dir string
+	// KeepsDuration forbids lengthening the rounds that have too few writes for a p99.
+	KeepsDuration bool
+	// Show replaces the live line, which the user sees if Live is set. Tell prints a line that stays.
+	Show, Tell func(text string)
+	Live       bool
+}
+
 // Cluster is the hosts of a run.
 //
 // Owner: the goroutine that measures.
 type Cluster struct {
+	Config
 	hosts []*host
-	dir   string
+	// run ends when the user interrupts the run.
+	run context.Context
 	// alive ends with the [Error] of the first host that fails, or with Close.
 	alive   context.Context
 	fail    context.CancelCauseFunc
 	serving sync.WaitGroup
+	// silences grows while any host is silent.
+	silences atomic.Int64
+	// probed is the round for which the round trips and disks were last measured.
+	probed round
+	// lengths has the duration that each measured scenario and target needs for a p99.
+	lengths map[setting.Scenario]time.Duration
 }
 
 // Program has the files of one program by their platforms, such as linux/arm64.
 type Program map[string]string
 
-// Inquire logs in to each host, and checks that it has room for data in dir. It changes nothing there.
-func Inquire(ctx context.Context, all []setting.Host, dir string) (*Cluster, error) {
-	c := &Cluster{dir: dir}
+// Inquire logs in to each host, and checks that it has room for data. It changes nothing there.
+// ctx is that of the whole run.
+func Inquire(ctx context.Context, all []setting.Host, config Config) (*Cluster, error) {
+	c := &Cluster{Config: config, run: ctx, lengths: map[setting.Scenario]time.Duration{}}
+	c.alive, c.fail = context.WithCancelCause(context.Background())
 	for _, h := range all {
 		c.hosts = append(c.hosts, &host{Host: h})
 	}
-	if err := c.each(ctx, func(ctx context.Context, h *host) error { return h.inquire(ctx, dir) }); err != nil {
+	if err := c.each(ctx, c.inquire); err != nil {
 		return nil, err
 	}
 	for i, h := range c.hosts {
@@ -70,7 +93,6 @@ func Inquire(ctx context.Context, all []setting.Host, dir string) (*Cluster, err
 			}
 		}
 	}
-	c.alive, c.fail = context.WithCancelCause(context.Background())
 	return c, nil
 }
 
@@ -112,12 +134,8 @@ func (c *Cluster) Platforms() (all []string) {
 
 // Start copies the suite to each host and runs it as the agent. Call Close even after an error.
 func (c *Cluster) Start(ctx context.Context, suite Program) error {
-	err := c.each(ctx, func(ctx context.Context, h *host) error {
-		program, err := os.ReadFile(suite[h.platform])
-		if err != nil {
-			return err
-		}
-		if h.shell, err = h.startAgent(ctx, c.dir, program); err == nil {
+	err := c.copyToEach(ctx, "the suite", suite, func(ctx context.Context, h *host, program packed, u *upload) (err error) {
+		if h.shell, err = c.startAgent(ctx, h, program, u); err == nil {
 			h.session, err = smux.Client(pipes{h.shell.out, h.shell.in}, sessionConfig())
 		}
 		return err
@@ -188,11 +206,11 @@ func (c *Cluster) WhileAlive(parent context.Context) (context.Context, context.C
 // Install copies a program to each host, and returns its path there.
 func (c *Cluster) Install(ctx context.Context, name string, program Program) (path string, err error) {
 	path = "./" + name
-	return path, c.each(ctx, func(ctx context.Context, h *host) error {
-		data, err := os.ReadFile(program[h.platform])
-		if err == nil {
-			_, err = c.ask(ctx, h, request{Op: opPut, Files: map[string][]byte{path: data}})
-		}
+	return path, c.copyToEach(ctx, name, program, func(ctx context.Context, h *host, program packed, u *upload) error {
+		ctx, cancel := c.WhileAlive(ctx)
+		defer cancel()
+		q := request{Op: opPut, Files: map[string][]byte{path: program.compressed}}
+		_, err := c.call(&task{request: q, stopped: ctx, aborted: ctx, sent: &u.sent}, h)
 		return err
 	})
 }
@@ -206,7 +224,7 @@ func (c *Cluster) Close() error {
 			return nil
 		}
 		defer h.session.Close()
-		return h.blame(h.shell.close(loginTimeout))
+		return h.blame(h.shell.close(silenceMax))
 	})
 	c.serving.Wait()
 	if failed {

@@ -21,6 +21,9 @@ func (e *Error) Error() string {
 // errDisconnected is returned by a call whose connection has ended.
 var errDisconnected = errors.New("the connection was lost")
 
+// errSilent is why a connection is given up that is still open.
+var errSilent = errors.New("no answer")
+
 // agentError is an error that an agent has sent.
 type agentError struct {
 	Text        string

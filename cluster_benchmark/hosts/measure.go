@@ -48,16 +48,84 @@ func (c *Cluster) links(placed []*host, program string) (links []target.Link) {
 
 // Measure is [measure.Command.Measure] on the hosts. The command, and the program for its nodes,
 // are [Suite] or have been installed.
-func (c *Cluster) Measure(ctx context.Context, command measure.Command, nodes string, q measure.Request, say func(string)) (*result.Result, error) {
+func (c *Cluster) Measure(ctx context.Context, command measure.Command, nodes string, q measure.Request) (*result.Result, error) {
+	if err := c.probeFor(ctx, &q); err != nil {
+		if ctx.Err() != nil {
+			return nil, nil
+		}
+		return nil, err
+	}
+	planned := result.Seconds(q.Duration)
+	for repeats := 0; ; repeats++ {
+		q.Duration = c.Duration(q.Scenario, planned).Seconds()
+		silences := c.silences.Load()
+		c.Show(q.Label() + "  starting")
+		one, err := c.measureOnce(ctx, command, nodes, q)
+		switch {
+		case ctx.Err() != nil, c.alive.Err() != nil, repeats == repeatsMax:
+			return one, err
+		case c.silences.Load() != silences && suffersFromOutage(one, err):
+			c.Tell(fmt.Sprintf("Measuring %s again, since nodes can't be started or stopped while a host is silent.", q.Scenario.Target))
+		case err != nil || one == nil || !c.learnLength(&q, one, planned):
+			return one, err
+		}
+		if err := discard(one); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// repeatsMax bounds how often one measurement is made again.
+const repeatsMax = 3
+
+// suffersFromOutage reports whether a measurement may have depended on the user's connection: it
+// did not finish, or has an event that starts a node. A violation of safety is never put down to that.
+func suffersFromOutage(one *result.Result, err error) bool {
+	if one == nil {
+		return err != nil && !errors.Is(err, measure.ErrUnsupported)
+	}
+	if one.Safety != nil && len(one.Safety.Reasons) > 0 {
+		return false
+	}
+	return err != nil || !one.OK() || one.Event == setting.EventLeaderKill || one.Event == setting.EventSnapshot
+}
+
+// discard removes the profiles of a result, which may be nil, so that the next one can have their names.
+func discard(one *result.Result) (err error) {
+	for _, name := range cmp.Or(one, new(result.Result)).ProfileFiles {
+		err = errors.Join(err, os.Remove(name))
+	}
+	return err
+}
+
+// round is the measurements of one scenario on all targets, which follow each other directly.
+type round struct {
+	scenario setting.Scenario // without a target
+	number   int
+}
+
+// probeFor measures the floor anew when a round begins, since networks and disks drift.
+func (c *Cluster) probeFor(ctx context.Context, q *measure.Request) error {
+	next := round{q.Scenario, q.Round}
+	next.scenario.Target = ""
+	if next == c.probed {
+		return nil
+	}
+	c.probed = next
+	c.Show("measuring round trips and disks")
+	return c.probe(ctx)
+}
+
+func (c *Cluster) measureOnce(ctx context.Context, command measure.Command, nodes string, q measure.Request) (*result.Result, error) {
 	placed, wanted := c.placement(q.Scenario), q.Profiles
 	q.Dir, q.Links = dataDir, c.links(placed, nodes)
 	q.Profiles = profile.Files{CPU: inDataDir(wanted.CPU), Trace: inDataDir(wanted.Trace)}
-	if _, err := c.steal(); err != nil {
+	if _, err := c.loads(); err != nil {
 		return nil, err
 	}
 	r, failure := c.call(&task{
 		request: request{Op: opMeasure, Command: append([]string{command.Path}, command.Args...), Measure: q},
-		stopped: ctx, aborted: c.alive, note: func(text []byte) { say(string(text)) },
+		stopped: ctx, aborted: c.alive, note: func(text []byte) { c.Show(string(text)) },
 	}, placed[0])
 	one, err := c.collect(r.Data, placed, wanted)
 	if err == nil {
@@ -87,8 +155,8 @@ func (c *Cluster) askAll(q request) ([]reply, error) {
 	})
 }
 
-// steal returns each host's CPU steal since the last call.
-func (c *Cluster) steal() ([]reply, error) { return c.askAll(request{Op: opSteal}) }
+// loads returns each host's load since the last call.
+func (c *Cluster) loads() ([]reply, error) { return c.askAll(request{Op: opLoad}) }
 
 // collect decodes a result, which may be missing, and adds what is known of the hosts.
 func (c *Cluster) collect(line []byte, placed []*host, profiles profile.Files) (*result.Result, error) {
@@ -102,7 +170,7 @@ func (c *Cluster) collect(line []byte, placed []*host, profiles profile.Files) (
 	if len(one.NodeDetails) != len(placed) {
 		return nil, placed[0].blame(fmt.Errorf("a result of %d nodes, want %d", len(one.NodeDetails), len(placed)))
 	}
-	stolen, err := c.steal()
+	loads, err := c.loads()
 	one.Floor = micros(c.floor(one.Key))
 	one.Disturbance = cmp.Or(one.Disturbance, new(result.Disturbance))
 	one.Disturbance.Others = nil // it was calculated as if all nodes ran on one machine
@@ -112,8 +180,12 @@ func (c *Cluster) collect(line []byte, placed []*host, profiles profile.Files) (
 		n.Machine = h.machine
 		n.RoundTrip, n.Sync = micros(h.roundTrip), micros(h.sync)
 		if err == nil {
-			n.Stolen = &stolen[slices.Index(c.hosts, h)].Stolen
-			one.Disturbance.Stolen = max(one.Disturbance.Stolen, *n.Stolen)
+			at, worst := slices.Index(c.hosts, h), one.Disturbance
+			n.Stolen, n.Others = &loads[at].Load.Stolen, c.others(at, loads)
+			worst.Stolen = max(worst.Stolen, *n.Stolen)
+			if n.Others != nil && (worst.Others == nil || *n.Others > *worst.Others) {
+				worst.Others = n.Others
+			}
 		}
 		one.Places = append(one.Places, n.Place())
 	}

@@ -72,3 +72,11 @@ func greeted(ctx context.Context, address string, greeting []byte) (net.Conn, er
 	}
 	return conn, nil
 }
+
+// loopbackOf returns the loopback address that an address means on this host, or nothing.
+func loopbackOf(address string) []byte {
+	if resolved, err := net.ResolveTCPAddr("tcp", address); err == nil && resolved.IP.IsLoopback() {
+		return []byte(resolved.IP.String())
+	}
+	return nil
+}

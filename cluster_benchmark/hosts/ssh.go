@@ -2,7 +2,6 @@ package hosts
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,8 +10,10 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
@@ -21,6 +22,9 @@ import (
 
 // marker begins the lines that are meant for the suite. A login script may print others.
 const marker = "millrace-says"
+
+// readyWord follows the marker once the agent runs.
+const readyWord = "ready"
 
 // The scripts have no single quotes, backslashes or exclamation marks, so that any login shell
 // passes them to sh unchanged.
@@ -36,18 +40,19 @@ const (
 		echo ` + marker + ` "$SSH_CONNECTION";
 		echo ` + marker + ` "$(df -Pk "$base" | tail -n 1)"`
 
-	// agentScript receives the suite and runs it. No heartbeats arrive yet, so the loop ends a copy
-	// that has stalled.
+	// agentScript says how it will unpack the suite, receives it and runs it. No heartbeats arrive
+	// yet, so the loop reports the bytes received, and ends a copy that has stalled for silenceMax.
 	agentScript = prologue + `
-		read -r size || exit; file=$(mktemp "$base/.millrace.XXXXXX") || exit;
-		remove() { rm -f "$file"; }; trap remove EXIT; trap exit HUP PIPE TERM;
-		echo ` + marker + `; exec 3<&0;
-		head -c "$size" <&3 >"$file" & copy=$` + lastJob + `; idle=0; got=0;
+		unpack=cat; command -v gzip >/dev/null 2>&1 && unpack="gzip -dc"; echo ` + marker + ` $unpack;
+		read -r size || exit; file=; sent=;
+		remove() { rm -f "$file" "$sent"; }; trap remove EXIT; trap exit HUP PIPE TERM;
+		file=$(mktemp "$base/.millrace.XXXXXX") && sent=$(mktemp "$base/.millrace.XXXXXX") || exit;
+		exec 3<&0; head -c "$size" <&3 >"$sent" & copy=$` + lastJob + `; idle=0; got=0;
 		while kill -0 $copy 2>/dev/null; do
-			sleep 0.1; before=$got; got=$(wc -c <"$file"); idle=$((got > before ? 0 : idle + 1));
-			[ $idle -lt 80 ] || kill $copy; echo ` + marker + `;
+			sleep 0.1; before=$got; got=$(wc -c <"$sent"); idle=$((got > before ? 0 : idle + 1));
+			[ $idle -lt 600 ] || kill $copy; echo ` + marker + ` $got;
 		done;
-		wait $copy && [ $(wc -c <"$file") -eq "$size" ] && chmod u+x "$file" || exit;
+		wait $copy && [ $(wc -c <"$sent") -eq "$size" ] && $unpack <"$sent" >"$file" && rm "$sent" && chmod u+x "$file" || exit;
 		[ -x "$file" ] || { printf "%s does not allow programs to run (noexec)" "$base" >&2; exit 1; };
 		"$file" ` + AgentCommand + ` "$dir"`
 
@@ -55,12 +60,8 @@ const (
 	lastJob = "! "
 )
 
-const (
-	// loginTimeout bounds a login, including its jump hosts, and each wait of a copy.
-	loginTimeout = 10 * time.Second
-	// reasonTimeout is how long ssh may take to say why its connection has ended.
-	reasonTimeout = 2 * time.Second
-)
+// reasonTimeout is how long ssh may take to say why its connection has ended.
+const reasonTimeout = 2 * time.Second
 
 // shell is a script that runs on a host.
 type shell struct {
@@ -69,13 +70,42 @@ type shell struct {
 	in      io.WriteCloser
 	out     *bufio.Reader
 	outPipe io.Closer
+	watched *watchedReader // is behind out
+	// open ends when ssh is killed. Its cause wraps [errSilent] if that was the reason.
+	open context.Context
+	end  context.CancelCauseFunc
+}
+
+// logIn runs a script on a host, and returns the words of its first line. From then on, the
+// connection may be silent for up to silenceMax.
+func (c *Cluster) logIn(ctx context.Context, h *host, script string) (*shell, []string, error) {
+	s, err := startShell(h, script, c.Dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	late := fmt.Errorf("no answer within %v; a longer ConnectTimeout in ssh's configuration gives the login more time", h.login.whole)
+	ctx, cancel := context.WithTimeoutCause(ctx, h.login.whole, late)
+	defer cancel()
+	words, err := s.line(ctx)
+	if err != nil {
+		return nil, nil, explainPort(h.Name, err)
+	}
+	// Goroutine: watches for silence; ends with the shell, and is awaited by Close.
+	c.serving.Go(func() {
+		c.watch(s.open, h, s.watched, func(why error) {
+			s.end(why)
+			s.kill()
+		})
+	})
+	return s, words, nil
 }
 
 // startShell runs a script on a host, and sends it the data directory.
-func startShell(host, script, dir string) (*shell, error) {
-	ssh := exec.Command("ssh", "-T", "-o", "BatchMode=yes", "-o", "ConnectTimeout=7", "-o", "LogLevel=ERROR",
+func startShell(h *host, script, dir string) (*shell, error) {
+	timeout := fmt.Sprintf("ConnectTimeout=%.0f", h.login.connect.Seconds())
+	ssh := exec.Command("ssh", "-T", "-o", "BatchMode=yes", "-o", timeout, "-o", "LogLevel=ERROR",
 		"-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",
-		"--", host, "sh -c '"+strings.Join(strings.Fields(script), " ")+"'")
+		"--", h.Name, "sh -c '"+strings.Join(strings.Fields(script), " ")+"'")
 	var err error
 	if ssh.Env, err = withoutPrompts(); err != nil {
 		return nil, err
@@ -90,7 +120,9 @@ func startShell(host, script, dir string) (*shell, error) {
 	}
 	defer write.Close()
 	ssh.Stdout = write
-	s := &shell{said: new(cleanup.Output), out: bufio.NewReader(read), outPipe: read}
+	s := &shell{said: new(cleanup.Output), watched: &watchedReader{Reader: read}, outPipe: read}
+	s.out = bufio.NewReader(s.watched)
+	s.open, s.end = context.WithCancelCause(context.Background())
 	if s.in, err = ssh.StdinPipe(); err == nil {
 		s.process, err = cleanup.Watch(ssh, s.said)
 	}
@@ -112,34 +144,24 @@ func plainPath(dir string) string {
 	return "./" + dir
 }
 
-// step runs a read or a write, which fails if it takes too long or ctx ends. A failure closes the shell.
-func (s *shell) step(ctx context.Context, do func() error) error {
-	limited, cancel := context.WithTimeoutCause(ctx, loginTimeout, fmt.Errorf("no answer within %v", loginTimeout))
-	defer cancel()
-	// Goroutine: ends the wait; returns at once.
-	defer context.AfterFunc(limited, s.kill)()
-	if do() == nil {
-		return nil
-	}
-	return cmp.Or(context.Cause(limited), s.close(reasonTimeout), errDisconnected)
-}
-
-// line returns the words of the next line with the marker.
+// line returns the words of the next line with the marker. It fails if ctx ends, and a failure closes the shell.
 func (s *shell) line(ctx context.Context) (words []string, err error) {
-	err = s.step(ctx, func() error {
-		for {
-			line, err := s.out.ReadString('\n')
-			if _, rest, found := strings.Cut(line, marker); found || err != nil {
-				words = strings.Fields(rest)
-				return err
-			}
+	// Goroutine: ends the wait; returns at once.
+	defer context.AfterFunc(ctx, s.kill)()
+	for {
+		line, err := s.out.ReadString('\n')
+		if err != nil {
+			return nil, cmp.Or(context.Cause(ctx), s.close(reasonTimeout), errDisconnected)
 		}
-	})
-	return words, err
+		if _, rest, found := strings.Cut(line, marker); found {
+			return strings.Fields(rest), nil
+		}
+	}
 }
 
 // kill ends ssh. It also closes the pipes, which a ControlMaster may hold.
 func (s *shell) kill() {
+	s.end(nil)
 	_ = errors.Join(s.process.Process.Kill(), s.in.Close(), s.outPipe.Close()) // any of them may have ended
 }
 
@@ -159,6 +181,9 @@ func (s *shell) close(patience time.Duration) error {
 		s.kill()
 		<-s.process.Ended()
 		return errDisconnected
+	}
+	if why := context.Cause(s.open); errors.Is(why, errSilent) {
+		return why
 	}
 	if s.process.ProcessState.Success() {
 		return nil
@@ -181,18 +206,19 @@ var goArch = map[string]string{"x86_64": "amd64", "aarch64": "arm64", "i386": "3
 var platformWords = regexp.MustCompile(`^\w+$`)
 
 // inquire asks a host's shell what is needed before anything is built.
-func (h *host) inquire(ctx context.Context, dir string) error {
-	s, err := startShell(h.Name, inquiryScript, dir)
+func (c *Cluster) inquire(ctx context.Context, h *host) error {
+	h.login = newLogin(h.Name, func(destination string) map[string]string { return sshSettings(ctx, destination) })
+	s, system, err := c.logIn(ctx, h, inquiryScript)
 	if err != nil {
 		return err
 	}
-	var system, connection, space []string
-	for _, words := range []*[]string{&system, &connection, &space} {
+	var connection, space []string
+	for _, words := range []*[]string{&connection, &space} {
 		if *words, err = s.line(ctx); err != nil {
 			return err
 		}
 	}
-	if err := s.close(loginTimeout); err != nil {
+	if err := s.close(silenceMax); err != nil {
 		return err
 	}
 	if len(system) != 2 || !platformWords.MatchString(system[0]+system[1]) {
@@ -209,32 +235,43 @@ func (h *host) inquire(ctx context.Context, dir string) error {
 	}
 	if len(space) >= 6 { // otherwise the agent finds a full disk
 		if kib, err := strconv.ParseUint(space[3], 10, 64); err == nil {
-			return checkSpace(dir, kib<<10, startBytesMin)
+			return checkSpace(c.Dir, kib<<10, startBytesMin)
 		}
 	}
 	return nil
 }
 
-// pieceBytes of a copy must be accepted within the timeout of a step.
-const pieceBytes = 32 << 10
-
 // startAgent copies the suite to a host, and returns the shell in which it runs as the agent.
-func (h *host) startAgent(ctx context.Context, dir string, suite []byte) (*shell, error) {
-	s, err := startShell(h.Name, agentScript, dir)
+func (c *Cluster) startAgent(ctx context.Context, h *host, suite packed, u *upload) (*shell, error) {
+	s, unpack, err := c.logIn(ctx, h, agentScript)
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintln(s.in, len(suite)) // as in startShell
-	_, err = s.line(ctx)
-	for rest := bytes.NewBuffer(suite); err == nil && rest.Len() > 0; {
-		err = s.step(ctx, func() error {
-			_, err := s.in.Write(rest.Next(pieceBytes))
-			return err
-		})
+	data := suite.plain
+	if slices.Contains(unpack, "gzip") {
+		data = suite.compressed
 	}
-	// On a slow link, ssh still holds megabytes. The script reports until it has them, and then the agent does.
-	for words := []string(nil); err == nil && len(words) == 0; {
-		words, err = s.line(ctx)
+	u.size.Store(int64(len(data)))
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	// Goroutine: sends the suite; ends once the host has it or the shell is closed, and is awaited above.
+	sender.Go(func() {
+		fmt.Fprintln(s.in, len(data))
+		_, _ = s.in.Write(data) // the reader says why it has failed
+	})
+	// On a slow link, ssh holds megabytes, so only the host knows the progress.
+	for {
+		words, err := s.line(ctx)
+		if err != nil {
+			return nil, err
+		}
+		said := strings.Join(words, " ")
+		if said == readyWord {
+			u.sent.Store(int64(len(data)))
+			return s, nil
+		}
+		if got, err := strconv.ParseInt(said, 10, 64); err == nil {
+			u.sent.Store(got)
+		}
 	}
-	return s, err
 }

@@ -22,20 +22,37 @@ func (c *Cluster) Survey(ctx context.Context, scenarios []setting.Scenario) erro
 	if slices.ContainsFunc(scenarios, func(s setting.Scenario) bool { return s.Event == setting.EventSnapshot }) {
 		c.hosts[len(c.hosts)-1].ports += portsPerNode // for the node that joins
 	}
+	described, err := c.askAll(request{Op: opDescribe})
+	if err != nil {
+		return err
+	}
+	for i, h := range c.hosts {
+		h.machine, h.bootID = described[i].Machine, string(described[i].Data)
+	}
+	return c.probe(ctx)
+}
+
+// InMemory returns the names of the hosts whose data directory is on no disk. It needs [Cluster.Survey].
+func (c *Cluster) InMemory() (names []string) {
+	for _, h := range c.hosts {
+		if h.machine.IsInMemory() {
+			names = append(names, h.Name)
+		}
+	}
+	return names
+}
+
+// probe measures the round trips and the disks.
+func (c *Cluster) probe(ctx context.Context) error {
 	trips, err := c.roundTrips(ctx)
 	if err != nil {
 		return err
 	}
 	for i, h := range c.hosts { // one at a time, since virtual machines may share a disk
-		described, err := c.ask(ctx, h, request{Op: opDescribe})
-		if err != nil {
-			return h.blame(err)
-		}
 		synced, err := c.ask(ctx, h, request{Op: opSync})
 		if err != nil {
 			return h.blame(err)
 		}
-		h.machine = described.Machine
 		h.roundTrip, h.sync = trips[i], synced.Time
 	}
 	return nil
@@ -78,8 +95,7 @@ func (c *Cluster) reach(ctx context.Context, to *host) (trip time.Duration, err 
 	for i, from := range c.hosts {
 		r, err := c.ask(ctx, from, q)
 		if r.Err != nil {
-			err = fmt.Errorf("host %s can't reach it: %w; want TCP ports %d to %d open between the hosts, or others, as in %s=ADDRESS:PORT",
-				from.Name, err, to.Port, to.Port+to.ports-1, to.Name)
+			err = c.explainUnreachable(ctx, from, to, err)
 		}
 		if err != nil {
 			return 0, to.blame(err)
@@ -89,6 +105,27 @@ func (c *Cluster) reach(ctx context.Context, to *host) (trip time.Duration, err 
 		}
 	}
 	return trip, nil
+}
+
+// explainUnreachable says what to do about a failed connection between two hosts.
+func (c *Cluster) explainUnreachable(ctx context.Context, from, to *host, failure error) error {
+	// Either end may take the address for loopback, as Debian does with a machine's own name.
+	for _, h := range []*host{to, from} {
+		r, err := c.ask(ctx, h, request{Op: opLoopback, Addresses: []string{to.address(0)}})
+		if err != nil {
+			return h.blame(err)
+		}
+		if len(r.Data) == 0 || from == to {
+			continue
+		}
+		cause := fmt.Sprintf("host %s resolves %s to the loopback address %s", h.Name, to.Address, r.Data)
+		if to.Address == string(r.Data) {
+			cause = to.Address + " is a loopback address"
+		}
+		return fmt.Errorf("host %s can't reach it, since %s; want an IP address that all hosts reach, as in %s=10.0.0.1", from.Name, cause, to.Name)
+	}
+	return fmt.Errorf("host %s can't reach it: %w; want TCP ports %d to %d open between the hosts, or others, as in %s=ADDRESS:PORT",
+		from.Name, failure, to.Port, to.Port+to.ports-1, to.Name)
 }
 
 // floor returns the least latency that the round trips and disks allow: the way to the leader and

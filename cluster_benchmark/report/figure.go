@@ -80,7 +80,7 @@ var cpuByRole = []Figure{
 // overFloor has the latency relative to what the hosts allow.
 var overFloor = []Figure{
 	{Name: "floor", field: "floor_us", text: latency,
-		about: "The floor is the least latency that the hosts allow: the time until a majority has synced, by the round trips and syncs measured before the run."},
+		about: "The floor is the least latency that the hosts allow: the time until a majority has synced, by the round trips and syncs measured before each round."},
 	{Name: "p50/floor", field: "floor_ratio_p50", text: ratioText},
 	{Name: "p99/floor", field: "floor_ratio_p99", text: ratioText},
 }

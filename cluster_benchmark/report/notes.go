@@ -162,6 +162,7 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 			noteGenerator(r, func(text, of string) { say(text, run+": "+of) })
 		}
 	})
+	noteHosts(results, say)
 	for i := range results {
 		for _, line := range results[i].Absent {
 			say("Not measured", line)
@@ -230,12 +231,14 @@ func noteLibraries(results []result.Result, say func(text, of string)) {
 
 // noteNodes gives the machine and build of nodes that the clients connected to.
 func noteNodes(results []result.Result, say func(text, of string)) {
+	for _, place := range hostPlaces(results) { // which all targets share
+		say("Nodes", place)
+	}
 	for i := range results {
 		for _, place := range results[i].Places {
-			if !results[i].Hosts { // which all targets share
-				place = results[i].Target + ", " + place
+			if !results[i].Hosts {
+				say("Nodes", results[i].Target+", "+place)
 			}
-			say("Nodes", place)
 		}
 	}
 }

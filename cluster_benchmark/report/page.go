@@ -31,6 +31,7 @@ type page struct {
 	Runs   []*run
 	Data   data
 
+	Hosts    *Table
 	Compared []*Table          // one for each base
 	Measured map[string]*Table // by ID
 
@@ -87,6 +88,7 @@ func newPageWith(sources []Source, partners func(*page, *run) []*result.Group) *
 	p.countRounds()
 	p.addLadders(sources)
 	p.addTables()
+	p.Hosts = hostsTable(sources)
 	var featured []*run
 	p.Answer, featured = p.answer()
 	p.Answer = p.withDoubt(p.Answer, featured)

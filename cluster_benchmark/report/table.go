@@ -278,10 +278,12 @@ func explain(w io.Writer, groups []result.Group) {
 
 // machines returns the build and machine of the first result and, if nodes ran elsewhere, a line for each of them.
 func machines(results []result.Result) []string {
-	var places distinct
+	places := hostPlaces(results)
 	for i := range results {
 		for _, place := range results[i].Places {
-			places = places.add(place)
+			if !results[i].Hosts {
+				places = places.add(place)
+			}
 		}
 	}
 	if len(places) == 0 {

@@ -15,11 +15,13 @@ type Node struct {
 	GOMAXPROCS int     `json:"gomaxprocs,omitempty"`
 	// CPU is the processor time of its process in seconds, as in a [Result]; nil if it was restarted or did not answer.
 	CPU *float64 `json:"cpu_s,omitempty"`
-	// Host is its machine's name in --hosts. The next three fields are set only with it.
+	// Host is its machine's name in --hosts. The next four fields are set only with it.
 	Host string `json:"host,omitempty"`
 	// Stolen is the machine's CPU steal from the node's start to its end, as in a [Disturbance].
 	Stolen *float64 `json:"stolen,omitempty"`
-	// RoundTrip, from the first host, and Sync are medians in microseconds, from before the run.
+	// Others is the number of its cores that other programs kept busy in that time; nil if unknown.
+	Others *float64 `json:"others_cores,omitempty"`
+	// RoundTrip, from the first host, and Sync are medians in microseconds, from just before the round.
 	RoundTrip float64 `json:"round_trip_us,omitempty"`
 	Sync      float64 `json:"sync_us,omitempty"`
 	// Library, Configuration and WALBackend are as in a [Result].
@@ -59,3 +61,6 @@ func (r *Result) discount(used time.Duration) float64 {
 	}
 	return cores
 }
+
+// IsInMemory reports whether the data directories are on no disk, so that a sync does nothing.
+func (m *Machine) IsInMemory() bool { return m.Filesystem == "tmpfs" || m.Filesystem == "ramfs" }
