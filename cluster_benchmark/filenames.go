@@ -38,6 +38,7 @@ func fieldOf(s setting.Scenario, f reflect.StructField) any {
 		s.Connections = max(1, s.Connections)
 	}
 	s.Embedded, s.FrontEnd = false, cmp.Or(s.FrontEnd, setting.FrontEndGoroutines)
+	s.Content, s.Compression = cmp.Or(s.Content, setting.ContentRandom), cmp.Or(s.Compression, setting.CompressionNone)
 	s.WriteAt = cmp.Or(s.WriteAt, setting.WriteAtLeader)
 	return reflect.ValueOf(s).FieldByIndex(f.Index).Interface()
 }

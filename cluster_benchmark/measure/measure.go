@@ -140,7 +140,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	}
 	stopComputing := compute.Start(burstHere(s))
 	begun := load.Start(load.Config{
-		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload, Callbacks: s.Callbacks,
+		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload, Content: s.Content, Callbacks: s.Callbacks,
 		Rate: s.Rate, Arrivals: s.Arrivals, Warmup: result.Seconds(j.Warmup), Duration: result.Seconds(j.Duration),
 		ReadRatio: s.ReadRatio, Intervals: j.Intervals, Interval: j.interval(), Deadline: time.Duration(s.Deadline), Attempts: s.Attempts,
 		Coarse: s.Capacity > 0, // the state machines sleep in milliseconds too
@@ -208,7 +208,7 @@ func supports(t target.Target, s setting.Scenario) error {
 	if _, ok := t.(target.Eventful); s.Event != "" && s.Event != setting.EventStall && !ok {
 		return fmt.Errorf("event %s: %w", s.Event, target.ErrUnsupported)
 	}
-	return CheckWriteAt(s.Target, s)
+	return CheckFeatures(s.Target, s)
 }
 
 // observe reads the counters before and after the measured time. If ctx ends, it stops the load.
@@ -248,6 +248,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	one.AllocPerOp = float64(used.Alloc+counted.Alloc) / max(one.Counted, 1e-9) // by puts per second once they are counted
 	one.WALBytes, one.WALSyncs, one.Frames = counted.WALBytes, counted.WALSyncs, counted.Frames
 	one.WALDirectSyncs, one.WALRingSyncs = counted.WALDirectSyncs, counted.WALRingSyncs
+	one.WireBytes = counted.WireBytes
 	one.LoopRounds, one.LoopWakes = counted.Rounds, counted.Wakes
 	if counted.Frames > 0 {
 		one.EntriesPerFrame = float64(counted.Entries) / float64(counted.Frames)
@@ -324,6 +325,7 @@ func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (fini
 	if m.Ops > 0 {
 		one.PutPerS = float64(m.Ops) / one.Duration
 		one.AllocPerOp /= one.PutPerS
+		one.SetBytesPerPut()
 	} else {
 		one.AllocPerOp = 0
 	}

@@ -77,6 +77,18 @@ var cpuByRole = []Figure{
 	{Name: "follower cpu/put", field: "follower_cpu_us_per_put", text: latency},
 }
 
+// bytesPerPut returns the figures of what a write takes on disk and on the wire, if any of the groups is about that.
+func bytesPerPut(groups []result.Group) []Figure {
+	if !slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.AboutBytes() }) {
+		return nil
+	}
+	const about = "Bytes are those of all nodes together."
+	return []Figure{
+		{Name: "disk B/put", field: "disk_bytes_per_put", text: significant, about: about},
+		{Name: "wire B/put", field: "wire_bytes_per_put", text: significant, about: about},
+	}
+}
+
 // overFloor has the latency relative to what the hosts allow.
 var overFloor = []Figure{
 	{Name: "floor", field: "floor_us", text: latency,

@@ -19,7 +19,7 @@ func tables(groups []result.Group) []*Table {
 	reads := newTable("reads", "Reads", groups, operations("read/s", "reads.per_s", "read ", "reads."))
 	reads.About = "The same clients read between their writes. All other figures are of writes."
 	return []*Table{newTable("summary", "Summary", groups, append(operations("put/s", "put_per_s", "", ""), recovery)), reads, stagesTable(groups),
-		newTable("work", "Resource use", groups, slices.Concat(allowed(), work, cpuByRole)), floorTable(groups)}
+		newTable("work", "Resource use", groups, slices.Concat(allowed(), work, cpuByRole, bytesPerPut(groups))), floorTable(groups)}
 }
 
 // floorTable has rows for the groups that ran on hosts.
@@ -145,9 +145,11 @@ func Print(w io.Writer, results []result.Result, all bool) {
 // printed returns the tables for a terminal. compared says that the groups have several targets.
 func printed(groups []result.Group, compared, all bool) []*Table {
 	figures := append(operations("put/s", "put_per_s", "", ""), recovery)
-	if compared {
+	sizes := bytesPerPut(groups)
+	if compared || len(sizes) > 0 {
 		figures = append(figures, cpuPerPut)
 	}
+	figures = append(figures, sizes...)
 	if !all { // which has them in the table of resource use
 		figures = append(figures, cpuByRole...)
 	}

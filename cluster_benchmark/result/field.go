@@ -159,7 +159,8 @@ func (r *Result) known(names string) (list []Condition) {
 // Names of the fields that describe a scenario, and a build.
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
-		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at sync_time_s hosts`
+		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at sync_time_s hosts
+		content compression`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -203,6 +204,9 @@ var diskColumns = strings.Fields(`sync_time_s simulated_sync_us simulated_disk_c
 // hostColumns follow these if a result is from hosts.
 var hostColumns = strings.Fields(`hosts leader last_leader floor_us floor_ratio_p50 floor_ratio_p99`)
 
+// compressionColumns follow these if a result has compression or JSON payloads.
+var compressionColumns = strings.Fields(`content compression disk_bytes_per_put wire_bytes_per_put`)
+
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
 	all := columns
@@ -225,6 +229,9 @@ func WriteCSV(w io.Writer, results []Result) error {
 	}
 	if slices.ContainsFunc(results, func(r Result) bool { return r.Hosts }) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns)
+	}
+	if slices.ContainsFunc(results, func(r Result) bool { return r.AboutBytes() }) {
+		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns, compressionColumns)
 	}
 	lines := make([][]string, len(results)+1)
 	for _, column := range all {

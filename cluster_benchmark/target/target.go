@@ -34,6 +34,8 @@ type Counters struct {
 	WALSyncs uint64 // of logs
 	// WALDirectSyncs are the syncs of logs that write past the page cache, and WALRingSyncs those through io_uring.
 	WALDirectSyncs, WALRingSyncs uint64
+	// WireBytes were sent to other nodes, without the headers of TLS and TCP. Only this engine counts them.
+	WireBytes uint64
 	// Rounds and Wakes are those of the engine's loops, see [engine.LoopCounts]; 0 for other targets.
 	Rounds, Wakes uint64
 	// CPU (seconds) and Alloc (bytes of heap, including freed ones) are those of nodes in other processes; PeakRSS is the sum of their
@@ -79,6 +81,7 @@ func (c *Counters) Add(other Counters) {
 	c.WALSyncs += other.WALSyncs
 	c.WALDirectSyncs += other.WALDirectSyncs
 	c.WALRingSyncs += other.WALRingSyncs
+	c.WireBytes += other.WireBytes
 	c.Rounds += other.Rounds
 	c.Wakes += other.Wakes
 	c.CPU += other.CPU
@@ -86,9 +89,9 @@ func (c *Counters) Add(other Counters) {
 	c.PeakRSS += other.PeakRSS
 }
 
-// WithLogOf returns the counters with the counts of another's log.
+// WithLogOf returns the counters with the counts of another's log and network, which the groups of a node share.
 func (c Counters) WithLogOf(other Counters) Counters {
-	c.WALBytes, c.WALSyncs = other.WALBytes, other.WALSyncs
+	c.WALBytes, c.WALSyncs, c.WireBytes = other.WALBytes, other.WALSyncs, other.WireBytes
 	c.WALDirectSyncs, c.WALRingSyncs = other.WALDirectSyncs, other.WALRingSyncs
 	return c
 }
@@ -99,7 +102,8 @@ func (c Counters) Sub(before Counters) Counters {
 		Frames: c.Frames - before.Frames, Entries: c.Entries - before.Entries,
 		WALBytes: c.WALBytes - before.WALBytes, WALSyncs: c.WALSyncs - before.WALSyncs,
 		WALDirectSyncs: c.WALDirectSyncs - before.WALDirectSyncs, WALRingSyncs: c.WALRingSyncs - before.WALRingSyncs,
-		Rounds: c.Rounds - before.Rounds, Wakes: c.Wakes - before.Wakes,
+		WireBytes: c.WireBytes - before.WireBytes,
+		Rounds:    c.Rounds - before.Rounds, Wakes: c.Wakes - before.Wakes,
 		CPU: c.CPU - before.CPU, Alloc: c.Alloc - before.Alloc, PeakRSS: c.PeakRSS,
 	}
 }
