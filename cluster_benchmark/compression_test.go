@@ -33,7 +33,7 @@ func TestCompressionEndToEnd(t *testing.T) {
 			t.Errorf("%v: %.0f bytes on disk and %.0f on the wire for each write", r.Key, r.DiskPerPut, r.WirePerPut)
 		}
 	}
-	for _, want := range []string{"json content", "no compression", "compression zstd", "cpu/put", "disk B/put", "wire B/put"} {
+	for _, want := range []string{"json content", "compression zstd", "cpu/put", "disk B/put", "wire B/put"} {
 		if !strings.Contains(stdout, want) {
 			t.Errorf("no %q in\n%s", want, stdout)
 		}

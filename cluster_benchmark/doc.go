@@ -35,7 +35,7 @@
 //
 // # Decisions
 //
-//   - GOGC is 400 for every target, ceilings included. With the default, the small live heap and the high rate of short-lived frames cause
+//   - Unless a run sets it, GOGC is 400 for every target, ceilings included. With Go's default, the small live heap and the high rate of short-lived frames cause
 //     hundreds of collections per second, and the run would measure the collector.
 //   - A target above ceiling-handoff, ceiling-wake, or ceiling-disk with --store wal is measured again with that ceiling, since one round can't
 //     tell noise from a bad ceiling. If it stays above, that ratio alone is left out, with a note. ceiling-net has one round trip at a time,

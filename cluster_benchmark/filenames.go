@@ -39,6 +39,7 @@ func fieldOf(s setting.Scenario, f reflect.StructField) any {
 	}
 	s.Embedded, s.FrontEnd = false, cmp.Or(s.FrontEnd, setting.FrontEndGoroutines)
 	s.Content, s.Compression = cmp.Or(s.Content, setting.ContentRandom), cmp.Or(s.Compression, setting.CompressionNone)
+	s.GCPercent = s.EffectiveGOGC()
 	s.WriteAt = cmp.Or(s.WriteAt, setting.WriteAtLeader)
 	return reflect.ValueOf(s).FieldByIndex(f.Index).Interface()
 }

@@ -352,7 +352,7 @@ func (r *runner) measure(ctx context.Context, s setting.Scenario, round int) (on
 	warmup, duration := r.plan.PartOf(s).Times(s.Target)
 	one, err = r.make(ctx, measure.Request{
 		Schema: measure.RequestSchema, Profile: r.plan.Profile, Round: round, Scenario: s, Warmup: warmup.Seconds(), Duration: duration.Seconds(),
-		Dir: r.out.data.Data(), GOGC: measure.GCPercent, Intervals: r.out.path("hlog") != "", Profiles: r.out.profiles(s, round),
+		Dir: r.out.data.Data(), GOGC: s.EffectiveGOGC(), Intervals: r.out.path("hlog") != "", Profiles: r.out.profiles(s, round),
 	})
 	if one != nil {
 		r.out.keepProfiles(one)

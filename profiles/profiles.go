@@ -16,7 +16,7 @@ var files embed.FS
 var order = []string{
 	"quick", "minimized", "durable", "latency", "one-in-flight", "pipelined", "batch", "sweep-clients", "sweep-payload", "open-loop",
 	"read-mix", "snapshot-under-load", "slow-follower", "leader-kill", "many-groups", "overload", "one-rack", "three-zones", "three-regions",
-	"cloud-disk", "million",
+	"cloud-disk", "service", "million",
 }
 
 // Names returns the names of all profiles, the one to begin with first.

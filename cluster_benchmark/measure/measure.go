@@ -20,8 +20,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
-// GCPercent is GOGC for every target; the command's doc.go says why.
-const GCPercent = 400
+// GCPercent is GOGC for every target, unless its scenario sets another.
+const GCPercent = setting.GOGCDefault
 
 // Timeouts around the measured time.
 const (
@@ -139,12 +139,11 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 		j.place(one, placed.Nodes())
 	}
 	stopComputing := compute.Start(burstHere(s))
-	begun := load.Start(load.Config{
-		Clients: s.Clients, Inflight: s.Inflight, Batch: s.Batch, Payload: s.Payload, Content: s.Content, Callbacks: s.Callbacks,
-		Rate: s.Rate, Arrivals: s.Arrivals, Warmup: result.Seconds(j.Warmup), Duration: result.Seconds(j.Duration),
-		ReadRatio: s.ReadRatio, Intervals: j.Intervals, Interval: j.interval(), Deadline: time.Duration(s.Deadline), Attempts: s.Attempts,
-		Coarse: s.Capacity > 0, // the state machines sleep in milliseconds too
-	}, t)
+	begun, err := j.startClients(ctx, s, t)
+	if err != nil {
+		stopComputing()
+		return nil, errors.Join(err, t.Close())
+	}
 	readErr := j.observe(ctx, begun, t, one)
 	stopComputing()
 	release(t, s)
@@ -217,7 +216,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	unhook := context.AfterFunc(ctx, begun.Stop)
 	defer unhook()
 	warmup, duration := result.Seconds(j.Warmup), result.Seconds(j.Duration)
-	j.Progress.watch(j.Label()+"  warm-up", begun, 0, warmup, begun.Warm())
+	j.Progress.watch(j.phase("warm-up"), begun, 0, warmup, begun.Warm())
 	stopProfiles, err := j.startProfiles(t)
 	if err != nil {
 		begun.Stop()
@@ -226,8 +225,8 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	before := j.read(t)
 	applied := countApplied(t, j.Scenario)
 	endEvent := j.play(t)
-	j.Progress.watch(j.Label()+"  measure", begun, warmup, warmup+duration, begun.Over())
-	if j.Scenario.Deadline > 0 {
+	j.Progress.watch(j.phase("measure"), begun, warmup, warmup+duration, begun.Over())
+	if j.Scenario.CountsLate() {
 		one.Overload = &result.Overload{Applied: applied()}
 	}
 	after := j.read(t)
@@ -290,6 +289,11 @@ func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (fini
 	draining, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
 	drained := begun.Drain(draining)
+	others, err := j.stopOtherClients(draining, t)
+	if err != nil {
+		// Without their books, the safety check would take their writes for ones that nobody made.
+		return false, errors.Join(t.Close(), err)
+	}
 	var failures []error
 	if drained {
 		settling, cancel := context.WithTimeout(context.Background(), settleTimeout)
@@ -310,7 +314,7 @@ func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (fini
 			return false, errors.Join(append(failures, errors.New("closing the target did not answer them"))...)
 		}
 	}
-	m := begun.Measurement()
+	m := j.measurement(begun, others)
 	one.Duration = m.Duration.Seconds()
 	one.Ops, one.Errors, one.Histogram = m.Ops, m.Errors, result.Encode(m.Latency)
 	one.Latency, one.Series, one.Generator, one.Reads = result.NewLatency(m.Latency), m.Series, m.Generator, m.Reads

@@ -27,9 +27,9 @@ func release(t target.Target, s setting.Scenario) {
 }
 
 // countApplied returns a function that tells how many entries a node has applied since this call, averaged over the nodes. It tells 0 in
-// scenarios without a deadline.
+// scenarios without a deadline and a rate.
 func countApplied(t target.Target, s setting.Scenario) func() uint64 {
-	if s.Deadline == 0 {
+	if !s.CountsLate() {
 		return func() uint64 { return 0 }
 	}
 	machines := t.Replicas()

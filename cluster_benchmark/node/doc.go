@@ -17,7 +17,7 @@
 //   - All writes that wait while a connection is busy form one frame, so that a write needs no system call of its own. With several
 //     connections, the clients are divided evenly; with one for each client, every write is a request of its own.
 //   - Embedded clients call the replica of node 1, which runs in their process. Any other leader is asked to transfer its leadership to it,
-//     or to node 2 if the clients write at a follower.
+//     or to node 2 if the clients write at a follower. If they write at any node, each process runs its share of them, and node 1 leads at the start.
 //   - With remote clients, a run begins once node 1 leads or, of nodes that run already, the one with the first address.
 //   - The client follows the leader: after a refusal, or if the leader falls silent because its machine is gone, the client asks all nodes. Writes on
 //     a broken connection have an unknown outcome; those that were not sent were certainly not applied.
@@ -52,5 +52,5 @@
 // # Reading order
 //
 // protocol.go, the requests and answers. The node's end: node.go, replica.go, millrace.go, requests.go and puts.go; config.go; secure.go,
-// certificates. The clients' end: stream.go, pool.go, remote.go, leader.go and reads.go. Nodes that a run starts: processes.go and event.go.
+// certificates. The clients' end: stream.go, pool.go, remote.go, leader.go and reads.go. Nodes that a run starts: processes.go, embedded.go and event.go.
 package node

@@ -193,13 +193,13 @@ func (r *route) Proposer() (load.Proposer, error) {
 	case r.local == nil:
 		return s.pool.next().queue(r.group)
 	case r.forwards:
-		node := r.local.groups[r.group-1].Replica.(millrace).Raft
-		if leader, _ := node.Leader(); leader.ID == r.home {
-			return target.Follower{Node: node, Leader: r.home}, nil
+		f := r.local.groups[r.group-1].forwarder
+		if leader, _ := f.Node.Leader(); leader.ID == r.home {
+			return target.Follower{Forwarder: f, Leader: r.home}, nil
 		}
 		r.lose(s)
 	case r.local.groups[r.group-1].Leads():
-		return r.local.groups[r.group-1].Replica, nil
+		return r.local.groups[r.group-1].proposer(), nil
 	default:
 		r.lose(s)
 	}

@@ -10,12 +10,14 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"runtime/metrics"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
@@ -48,16 +50,18 @@ type Node struct {
 	stages target.Stages
 	web    *http.Server // for metrics and probes, nil without
 
-	// mu guards claims, the run of each connection that has claimed the node. There is no single owner: each has its own goroutine.
+	// mu guards load, and claims, the run of each connection that has claimed the node. There is no single owner: each has its own goroutine.
 	// Invariant: all claims are of one run.
 	mu     sync.Mutex
 	claims map[*member.Guest]safety.Run
+	load   *load.Run // the clients in this process that a run in another has started, nil for none
 }
 
 // group is a node's member of a Raft group.
 type group struct {
 	Replica
-	machine *safety.Machine
+	machine   *safety.Machine
+	forwarder *target.Forwarder // of embedded clients; nil if they call the replica
 }
 
 // group returns a group of the node. The error wraps [codec.ErrCorrupt].
@@ -138,7 +142,7 @@ func (n *Node) openReplica(libraries []Library) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", n.cfg.Library, err)
 	}
-	n.groups = []group{{replica, machine}}
+	n.groups = []group{{Replica: replica, machine: machine}}
 	return nil
 }
 
@@ -171,7 +175,7 @@ func (n *Node) About() About {
 	a := About{
 		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Members: len(n.cfg.Members), Peers: n.cfg.Peers, Store: n.cfg.Store,
 		Target: n.library.Name, Library: n.library.Version, Configuration: n.library.Configuration,
-		Build: n.build, Machine: result.ThisMachine(n.cfg.Dir), GOMAXPROCS: runtime.GOMAXPROCS(0),
+		Build: n.build, Machine: result.ThisMachine(n.cfg.Dir), GOMAXPROCS: runtime.GOMAXPROCS(0), GOGC: gogc(),
 	}
 	if n.raft != nil {
 		a.Peers = n.raft.Addr()
@@ -186,6 +190,13 @@ func (n *Node) About() About {
 	return a
 }
 
+// gogc returns the garbage collector's setting in this process.
+func gogc() int {
+	sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+	metrics.Read(sample)
+	return int(sample[0].Value.Uint64())
+}
+
 // Close answers all accepted writes, closes the node and all connections, and returns when nothing of it runs any more. It returns the
 // node's failure.
 func (n *Node) Close() (err error) {
@@ -195,7 +206,8 @@ func (n *Node) Close() (err error) {
 	} else if len(n.groups) > 0 {
 		err = n.groups[0].Close()
 	}
-	err = errors.Join(err, n.clients.Close())
+	_, stopped := n.stopClients(context.Background()) // the closed replica has answered their writes
+	err = errors.Join(err, stopped, n.clients.Close())
 	if n.web != nil {
 		err = errors.Join(err, n.web.Close())
 	}

@@ -195,7 +195,7 @@ func TestEmbeddedClientsKeepTheirFollower(t *testing.T) {
 	r.more()
 	await(t, "node 1 as a follower of node 2", func() bool {
 		proposer, _ := p.Proposer()
-		return proposer == target.Follower{Node: p.local.raft, Leader: 2}
+		return proposer == target.Follower{Forwarder: p.local.groups[0].forwarder, Leader: 2}
 	})
 	v, _, err := r.finish()
 	proven(t, v, err)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
@@ -27,6 +28,8 @@ const (
 	askCounters = "counters" // -> counted
 	askAct      = "act"      // Act -> [target.Standing]; of a node that the run has started for an event
 	askProfile  = "profile"  // Stop -> nothing; of a node that the run has started with Profiles
+	askLoad     = "load"     // Load -> nothing; of a node that the run has started for writes at any node
+	askShare    = "share"    // -> [load.Share], once that load has ended
 	askState    = "state"    // -> the state machine, see [safety.Machine.Encode]
 )
 
@@ -40,6 +43,7 @@ type question struct {
 	Act     *target.Act   `json:"act,omitempty"`
 	To      codec.NodeID  `json:"to,omitempty"`
 	Stop    bool          `json:"stop,omitempty"` // else start
+	Load    *load.Config  `json:"load,omitempty"`
 }
 
 // About describes a node.
@@ -59,11 +63,13 @@ type About struct {
 	Build         result.Build   `json:"build"`
 	Machine       result.Machine `json:"machine"`
 	GOMAXPROCS    int            `json:"gomaxprocs"`
+	GOGC          int            `json:"gogc,omitempty"`
 }
 
 // counted has the counters of a node since its start.
 type counted struct {
-	Process int // its pid
+	Process int  // its pid
+	Leads   bool // its first group
 	target.Counters
 	Stages map[string]string // histograms since they were asked for before, as in a result
 }

@@ -197,7 +197,11 @@ func (r *remote) Counters() target.Counters {
 	r.times = nil
 	if errors.Join(errs...) == nil {
 		for i := range errs {
-			r.times = append(r.times, target.NodeTime{Process: r.counted[i].Process, CPU: r.counted[i].CPU, Leads: r.leadsAll(codec.NodeID(i + 1))})
+			leads := r.leadsAll(codec.NodeID(i + 1))
+			if r.local != nil && r.local.cfg.WriteAt == setting.WriteAtAny {
+				leads = r.counted[i].Leads // these clients don't notice an election
+			}
+			r.times = append(r.times, target.NodeTime{Process: r.counted[i].Process, CPU: r.counted[i].CPU, Leads: leads})
 		}
 	}
 	sum := r.past
@@ -323,7 +327,7 @@ func (r *remote) Nodes() (all []result.Node) {
 	for _, p := range r.all() {
 		a := &p.about
 		all = append(all, result.Node{
-			ID: int(p.node), Address: p.address, Machine: a.Machine, Build: a.Build, GOMAXPROCS: a.GOMAXPROCS,
+			ID: int(p.node), Address: p.address, Machine: a.Machine, Build: a.Build, GOMAXPROCS: a.GOMAXPROCS, GOGC: a.GOGC,
 			Library: a.Library, Configuration: a.Configuration, WALBackend: a.WALBackend,
 		})
 	}

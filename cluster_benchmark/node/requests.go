@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/profile"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/brief"
@@ -76,6 +77,10 @@ func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte,
 		value, err = n.actor.Act(ctx, *q.Act)
 	case q.Ask == askProfile && n.cfg.Profiles != (profile.Files{}): // which the run named at the start, so that no client chooses files
 		err = n.profile(q.Stop)
+	case q.Ask == askLoad && n.cfg.WriteAt == setting.WriteAtAny && q.Load != nil:
+		err = n.startClients(*q.Load)
+	case q.Ask == askShare:
+		value, err = n.share(ctx)
 	case q.Ask == askState:
 		of, state := asked.machine.Encode()
 		if of != run {
@@ -149,7 +154,7 @@ func (n *Node) counted() (counted, error) {
 	if err != nil {
 		return counted{}, err
 	}
-	c := counted{Process: os.Getpid(), Counters: n.groups[0].Counters(), Stages: map[string]string{}}
+	c := counted{Process: os.Getpid(), Leads: n.groups[0].Leads(), Counters: n.groups[0].Counters(), Stages: map[string]string{}}
 	for _, g := range n.groups[1:] {
 		c.Add(g.Counters().WithLogOf(target.Counters{})) // the groups share the log
 	}

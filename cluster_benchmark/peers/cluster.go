@@ -37,6 +37,12 @@ func (c *Cluster[N]) Leader() (N, error) { return target.Leader(c.Nodes) }
 // Proposer returns the leader.
 func (c *Cluster[N]) Proposer() (load.Proposer, error) { return c.Leader() }
 
+// ProposerAt implements [load.NodeSource], for a library that forwards writes.
+func (c *Cluster[N]) ProposerAt(node int) (load.Proposer, error) {
+	_, err := c.Leader()
+	return c.Nodes[node-1], err
+}
+
 // Counters reports the batches of the leader's state machine as frames.
 func (c *Cluster[N]) Counters() (sum target.Counters) {
 	for i, n := range c.Nodes {

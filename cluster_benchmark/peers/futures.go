@@ -18,8 +18,15 @@ const (
 	busyPause = 5 * time.Millisecond
 )
 
+// ErrLeft is returned by [Futures].FinishUnless if the caller has left before the result came.
+var ErrLeft = errors.New("the caller has left")
+
 // Futures are the writes of a library in Go that returns a future for each. It implements [load.Proposer].
 type Futures[F any] struct {
+	// FinishUnless, if set before the first write, is finish for a caller that leaves when done is closed. It then returns
+	// [ErrLeft] and keeps the future. Without it, each write with a deadline costs a goroutine.
+	FinishUnless func(future F, done <-chan struct{}) (pipeline.Result, error)
+
 	begin   func(data []byte, timeout time.Duration) (F, error)
 	finish  func(F) (pipeline.Result, error)
 	closed  atomic.Bool
@@ -77,13 +84,17 @@ func (f *Futures[F]) propose(ctx context.Context, data []byte, waits bool) (futu
 }
 
 func (f *Futures[F]) await(future F) (pipeline.Result, error) {
-	result, err := f.finish(future)
+	defer f.answered()
+	return f.finish(future)
+}
+
+// answered makes room for another write.
+func (f *Futures[F]) answered() {
 	f.pending.Add(-1)
 	select {
 	case f.room <- struct{}{}:
 	default:
 	}
-	return result, err
 }
 
 // Propose writes data and waits for the result. Once the library has accepted the write, only a context with a deadline ends the
@@ -101,6 +112,12 @@ func (f *Futures[F]) Propose(ctx context.Context, data []byte) (pipeline.Result,
 
 // awaitUntil is await for a caller that leaves when ctx ends.
 func (f *Futures[F]) awaitUntil(ctx context.Context, future F) (pipeline.Result, error) {
+	if f.FinishUnless != nil {
+		if result, err := f.FinishUnless(future, ctx.Done()); err != ErrLeft {
+			f.answered()
+			return result, err
+		}
+	}
 	var result pipeline.Result
 	var err error
 	done := make(chan struct{})

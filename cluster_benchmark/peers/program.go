@@ -70,7 +70,10 @@ func (l Library) forNodes() node.Library {
 	return node.Library{
 		Name: l.Name, Version: l.Library, Configuration: l.Configuration, WALBackend: l.WALBackend, Reads: l.Reads,
 		Open: func(cfg node.Config, machine *safety.Machine) (node.Replica, error) {
-			n, err := l.OpenNode(NodeConfig{ID: cfg.Node, Listen: cfg.Peers, Members: cfg.Members, Dir: cfg.Dir, Read: cfg.Read, Machine: &Machine{Machine: machine}})
+			n, err := l.OpenNode(NodeConfig{
+				ID: cfg.Node, Listen: cfg.Peers, Members: cfg.Members, Dir: cfg.Dir, Read: cfg.Read,
+				Forward: cfg.WriteAt == setting.WriteAtAny, Machine: &Machine{Machine: machine},
+			})
 			if err != nil {
 				return nil, err
 			}

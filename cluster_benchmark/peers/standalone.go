@@ -20,7 +20,9 @@ type NodeConfig struct {
 	// Dir is the directory of its log, which may not exist yet; "" for a log in memory.
 	Dir string
 	// Read is the kind of reads that clients make, "" for none.
-	Read    string
+	Read string
+	// Forward says that clients write at every node, which must pass their writes to the leader.
+	Forward bool
 	Machine *Machine
 }
 
@@ -30,7 +32,7 @@ func NodeConfigs(s setting.Scenario, site target.Site) (all []NodeConfig, err er
 		return nil, err
 	}
 	for i := range s.Nodes {
-		cfg := NodeConfig{ID: codec.NodeID(i + 1), Members: site.Members(s.Nodes), Read: s.Read, Machine: NewMachine(s, 0)}
+		cfg := NodeConfig{ID: codec.NodeID(i + 1), Members: site.Members(s.Nodes), Read: s.Read, Forward: s.WritesAnywhere(), Machine: NewMachine(s, 0)}
 		if s.Net != setting.NetInproc {
 			cfg.Listen = site.Links[i].Listen
 		}

@@ -29,7 +29,7 @@ func (p *page) answer() (sentence string, featured []*run) {
 		return p.answerLatency(usable)
 	case len(p.ladders) > 0:
 		return p.answerHighest()
-	case rivals[0].group.Key.Deadline > 0:
+	case rivals[0].group.Key.CountsLate():
 		return p.answerOverload(usable)
 	case len(pairs) > 0 && (len(p.Files) > 1 || targets == 1):
 		return p.answerChange(pairs)
@@ -194,7 +194,7 @@ func (p *page) answerHighest() (sentence string, featured []*run) {
 
 // answerOverload is for writes with a deadline, at the highest offered rate.
 func (p *page) answerOverload(usable []*run) (string, []*run) {
-	limited := only(usable, func(r *run) bool { return r.group.Key.Deadline > 0 })
+	limited := only(usable, func(r *run) bool { return r.group.Key.CountsLate() })
 	highest := slices.MaxFunc(limited, func(a, b *run) int { return cmp.Compare(a.group.Key.Rate, b.group.Key.Rate) })
 	featured := only(limited, func(r *run) bool { return r.Settings == highest.Settings })
 	slices.SortStableFunc(featured, func(a, b *run) int { return cmp.Compare(b.throughput(), a.throughput()) })

@@ -206,7 +206,7 @@ func unusable(source string, g *result.Group) (check Check, bad bool) {
 	check = Check{Source: source, Scenario: g.Key, Outcome: Failed, Text: firstProblem(g.Rounds)}
 	// With a deadline, 0 put/s is a result: all answers came too late.
 	idle := slices.IndexFunc(g.Rounds, func(r result.Result) bool { return r.PutPerS <= 0 && !r.Interrupted })
-	if check.Text == "" && idle >= 0 && !g.Rounds[0].Imported() && g.Key.Deadline == 0 {
+	if check.Text == "" && idle >= 0 && !g.Rounds[0].Imported() && !g.Key.CountsLate() {
 		check.Text = fmt.Sprintf("0 put/s in round %d", g.Rounds[idle].Round)
 	}
 	return check, check.Text != ""

@@ -49,13 +49,13 @@ func overloadTable(groups []result.Group) *Table {
 		}},
 	}
 	columns = slices.DeleteFunc(columns, func(c column) bool {
-		return !slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Deadline > 0 && c.text(&g) != "" })
+		return !slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.CountsLate() && c.text(&g) != "" })
 	})
 	for _, c := range columns {
 		t.Columns = append(t.Columns, c.Column)
 	}
 	for i := range groups {
-		if groups[i].Key.Deadline == 0 {
+		if !groups[i].Key.CountsLate() {
 			continue
 		}
 		row := Row{group: i}
@@ -76,7 +76,7 @@ type overloaded struct {
 
 // newOverloaded returns nil for a group without a deadline.
 func newOverloaded(g *result.Group) *overloaded {
-	if g.Key.Deadline == 0 {
+	if !g.Key.CountsLate() {
 		return nil
 	}
 	return &overloaded{Due: g.Key.Rate, Capacity: g.Key.TotalCapacity(), Stall: g.Key.Event == setting.EventStall}

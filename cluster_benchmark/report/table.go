@@ -266,7 +266,7 @@ func explain(w io.Writer, groups []result.Group) {
 	together := func(g result.Group) bool { return hasScenario(&g.Key) && !g.Key.Apart() }
 	// Naming the leader would suggest that the clients wrote there.
 	where := "the leader's process, which all nodes shared"
-	if slices.ContainsFunc(groups, func(g result.Group) bool { return together(g) && g.Key.Forwards() }) {
+	if slices.ContainsFunc(groups, func(g result.Group) bool { return together(g) && g.Key.WriteAt != "" }) {
 		where = "one process with all nodes"
 	}
 	switch {

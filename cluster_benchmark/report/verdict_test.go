@@ -172,7 +172,7 @@ func TestFailAbove(t *testing.T) {
 		})
 	}
 	nothing := func(r *result.Result) { r.PutPerS, r.Latency = 0, result.Latency{} }
-	deadline := func(r *result.Result) { r.Deadline = 1e9 }
+	deadline := func(r *result.Result) { r.Deadline, r.Rate = 1e9, 1000 }
 	unsafe := disturb(x(100), 2)
 	unsafe[1].Safety = &result.Safety{Reasons: []string{"lost"}}
 	for _, c := range []struct {

@@ -160,7 +160,7 @@ func (r *Result) known(names string) (list []Condition) {
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
 		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at sync_time_s hosts
-		content compression`
+		content compression sessions gogc_set`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -195,7 +195,7 @@ var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores
 // processorColumns follow these if a result has goroutines that compute, the processor time of its leader, or cores that were kept awake.
 var processorColumns = strings.Fields(`compute_s leader_cpu_us_per_put follower_cpu_us_per_put awake`)
 
-// forwardColumns follow these if a result has writes at a follower.
+// forwardColumns follow these if a result has writes at a follower or at any node.
 var forwardColumns = []string{"write_at"}
 
 // diskColumns follow these if a result has simulated disks.
@@ -206,6 +206,9 @@ var hostColumns = strings.Fields(`hosts leader last_leader floor_us floor_ratio_
 
 // compressionColumns follow these if a result has compression or JSON payloads.
 var compressionColumns = strings.Fields(`content compression disk_bytes_per_put wire_bytes_per_put`)
+
+// serviceColumns follow these if a result has sessions, or a GOGC of its own.
+var serviceColumns = strings.Fields(`sessions gogc_set`)
 
 // WriteCSV writes results as CSV: a header, then one line per result.
 func WriteCSV(w io.Writer, results []Result) error {
@@ -221,7 +224,7 @@ func WriteCSV(w io.Writer, results []Result) error {
 	if slices.ContainsFunc(results, func(r Result) bool { return r.Compute > 0 || r.LeaderCPU > 0 || r.Awake }) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns)
 	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.Forwards() }) {
+	if slices.ContainsFunc(results, func(r Result) bool { return r.WriteAt != "" }) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns)
 	}
 	if slices.ContainsFunc(results, func(r Result) bool { return r.SyncTime > 0 }) {
@@ -232,6 +235,9 @@ func WriteCSV(w io.Writer, results []Result) error {
 	}
 	if slices.ContainsFunc(results, func(r Result) bool { return r.AboutBytes() }) {
 		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns, compressionColumns)
+	}
+	if slices.ContainsFunc(results, func(r Result) bool { return r.Sessions || r.GCPercent != 0 }) {
+		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns, compressionColumns, serviceColumns)
 	}
 	lines := make([][]string, len(results)+1)
 	for _, column := range all {

@@ -13,6 +13,7 @@ type Node struct {
 	Machine    Machine `json:"machine"`
 	Build      Build   `json:"build"`
 	GOMAXPROCS int     `json:"gomaxprocs,omitempty"`
+	GOGC       int     `json:"gogc,omitempty"`
 	// CPU is the processor time of its process in seconds, as in a [Result]; nil if it was restarted or did not answer.
 	CPU *float64 `json:"cpu_s,omitempty"`
 	// Host is its machine's name in --hosts. The next four fields are set only with it.

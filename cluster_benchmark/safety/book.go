@@ -1,6 +1,12 @@
 package safety
 
-import "github.com/millrace/millrace/codec"
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+)
 
 // Book is what one client knows of its puts. A put whose fate is not yet reported counts as acknowledged, so that a
 // book is complete only when every put was reported.
@@ -48,3 +54,33 @@ func (b *Book) Refuse(serial uint64) { b.refused.Add(serial) }
 
 // Acknowledged returns the number of writes that were answered without an error.
 func (b *Book) Acknowledged() uint64 { return b.issued - b.unknown.Len() - b.refused.Len() }
+
+// JoinBooks returns the books of different clients in the order that [Check] needs.
+func JoinBooks(a, b []*Book) []*Book {
+	all := slices.Concat(a, b)
+	slices.SortFunc(all, func(a, b *Book) int { return cmp.Compare(a.client, b.client) })
+	return all
+}
+
+// encodedBook is a [Book] on its way from another process.
+type encodedBook struct {
+	Client, Issued, Sum        uint64
+	Identified                 bool
+	Unknown, Refused, Unplaced [][2]uint64
+}
+
+// MarshalJSON implements [json.Marshaler].
+func (b *Book) MarshalJSON() ([]byte, error) {
+	return json.Marshal(encodedBook{b.client, b.issued, b.sum, b.identified, b.unknown.pairs(), b.refused.pairs(), b.unplaced.pairs()})
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (b *Book) UnmarshalJSON(text []byte) error {
+	var e encodedBook
+	err := json.Unmarshal(text, &e)
+	*b = Book{
+		client: e.Client, issued: e.Issued, sum: e.Sum, identified: e.Identified,
+		unknown: serialsOf(e.Unknown), refused: serialsOf(e.Refused), unplaced: serialsOf(e.Unplaced),
+	}
+	return err
+}

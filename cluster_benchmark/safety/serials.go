@@ -24,6 +24,22 @@ func (s *Serials) spans() []span {
 	return append(slices.Clip(s.earlier), s.last)
 }
 
+// pairs returns the ranges for an encoding.
+func (s *Serials) pairs() (all [][2]uint64) {
+	for _, v := range s.spans() {
+		all = append(all, [2]uint64{v.from, v.to})
+	}
+	return all
+}
+
+// serialsOf is the inverse of [Serials.pairs].
+func serialsOf(pairs [][2]uint64) (s Serials) {
+	for _, p := range pairs {
+		s.push(span{p[0], p[1]})
+	}
+	return s
+}
+
 // push appends a range above all others.
 func (s *Serials) push(v span) {
 	if s.last.from < s.last.to {

@@ -57,7 +57,7 @@ func TestOverloadSettingsAreChecked(t *testing.T) {
 		"also: 3":                       ":1: 3, want a mapping",
 		"also:\n  nodes: 5":             `:2: key "nodes" under also, want one of clients`,
 		"also:\n  rate: fast":           ":2: rate: fast, want",
-		timed + "also:\n  rate: 0":      `:4: rate "0": want above 0 beside deadline 1s`,
+		timed + "also:\n  batch: 2":     `:4: batch "2": want 1 beside deadline 1s`,
 		"attempts: 3":                   "want a deadline beside it",
 		timed + "inflight: 2":           "each write has its own goroutine",
 		timed + "batch: 2":              "each write has its own call",

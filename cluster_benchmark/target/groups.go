@@ -122,7 +122,9 @@ func (h *hosts) open(node int) error {
 	return EachGroup(h.Groups, func(i int, c *cluster) error {
 		machine := NewMachine(s, i)
 		raft, err := host.Open(codec.GroupID(i+1), engine.GroupConfig{}, machine)
-		c.members[node] = member{Actor: Actor{node: raft}, machine: machine}
+		if err == nil {
+			c.members[node] = member{Actor: Actor{node: raft}, machine: machine, forwarder: NewForwarder(raft, s)}
+		}
 		return err
 	})
 }

@@ -51,6 +51,15 @@ type Placed interface {
 	Nodes() []result.Node
 }
 
+// Embedding is a [Target] whose other nodes can run clients in their own processes. Those of node 1 are in this one.
+type Embedding interface {
+	Target
+	// StartClients starts each other node's share of a load.
+	StartClients(ctx context.Context, cfg load.Config) error
+	// StopClients ends them, waits for their outstanding writes and returns their measurements.
+	StopClients(ctx context.Context) ([]load.Share, error)
+}
+
 // Timed is a [Target] with a process for each node.
 type Timed interface {
 	Target

@@ -270,3 +270,8 @@ func TestProcessPerNode(t *testing.T) {
 	l := with(tanLog)
 	targettest.Deployed(t, l.Name, l.Start, false)
 }
+
+func TestWritesAtAnyNode(t *testing.T) {
+	l := with(tanLog)
+	targettest.Forwarding(t, l.Name, l.Start)
+}

@@ -17,6 +17,8 @@
 //   - Each group has three replicas, each in its own NodeHost. Clients propose on the leader's host with the stateless NoOP
 //     session, and release each RequestState once they have its result. With several groups, each NodeHost has a replica of
 //     every group, and the nodes take turns in leading them.
+//   - With writes at any node, clients propose on their own host. The library forwards the write, and answers when that host has
+//     applied it.
 //   - The state machine is a concurrent one, which receives committed writes in batches.
 //   - Each engine stage has one worker and the log has one shard. With one group, more workers would only wake up and find
 //     nothing. With 16 groups on two processors, two or sixteen workers took as much processor time for a write or more.

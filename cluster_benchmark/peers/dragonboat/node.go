@@ -53,6 +53,7 @@ func (u setUp) startNode(host *dragonboat.NodeHost, group uint64, cfg peers.Node
 		return nil, err
 	}
 	n.Futures = peers.NewFutures(n.begin, finish)
+	n.FinishUnless = finishUnless
 	return n, nil
 }
 
@@ -116,7 +117,21 @@ func (n *node) begin(data []byte, timeout time.Duration) (*dragonboat.RequestSta
 
 // finish waits for a write's result. The library always sends one, at the latest on timeout.
 func finish(request *dragonboat.RequestState) (pipeline.Result, error) {
-	answer := <-request.AppliedC()
+	return outcome(request, <-request.AppliedC())
+}
+
+// finishUnless waits for a write's result or for its caller to leave, as the library's SyncPropose does.
+func finishUnless(request *dragonboat.RequestState, done <-chan struct{}) (pipeline.Result, error) {
+	select {
+	case answer := <-request.AppliedC():
+		return outcome(request, answer)
+	case <-done:
+		return pipeline.Result{}, peers.ErrLeft
+	}
+}
+
+// outcome releases a request, and returns what its answer means.
+func outcome(request *dragonboat.RequestState, answer dragonboat.RequestResult) (pipeline.Result, error) {
 	request.Release()
 	switch {
 	case answer.Completed():

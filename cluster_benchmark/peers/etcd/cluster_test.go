@@ -158,3 +158,8 @@ func TestProcessPerNode(t *testing.T) {
 	l := library()
 	targettest.Deployed(t, l.Name, l.Start, true)
 }
+
+func TestWritesAtAnyNode(t *testing.T) {
+	l := library()
+	targettest.Forwarding(t, l.Name, l.Start)
+}

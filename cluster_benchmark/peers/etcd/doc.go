@@ -31,6 +31,8 @@
 //     request is outstanding in memory, and eight with a WAL.
 //   - PreVote and CheckQuorum are on. Heartbeats every 100 ms and elections after 1 s are etcd's defaults. Forwarding is
 //     off: clients find the leader.
+//   - With writes at any node, forwarding is on. A follower sends its waiting writes as one MsgProp, and answers them when it has
+//     applied them, as etcd's server does.
 //   - The in-memory log is raft's MemoryStorage. Entries that all nodes have applied are compacted and released in the
 //     WAL, which keeps its last five files, as in etcd.
 //   - With a capacity or a stall, the driver does what etcd's server does about a slow state machine: it applies on another
@@ -58,6 +60,6 @@
 //
 // # Reading order
 //
-// main.go; cluster.go, the target; lifecycle.go; node.go, the driver; appender.go; applier.go; reads.go; storage.go; network.go. words_3_6.go and
+// main.go; cluster.go, the target; lifecycle.go; node.go, the driver; forward.go; appender.go; applier.go; reads.go; storage.go; network.go. words_3_6.go and
 // words_3_7.go hold the differences between the versions.
 package main

@@ -17,7 +17,7 @@ func openNode(cfg peers.NodeConfig, everyone func() uint64) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, err := newNode(uint64(cfg.ID), log, cfg.Machine, readings[cfg.Read])
+	n, err := newNode(cfg, log, readings[cfg.Read])
 	if err == nil && cfg.Listen != "" {
 		n.network, err = openNetwork(cfg, &n.queue)
 	}

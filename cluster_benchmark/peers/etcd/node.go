@@ -57,6 +57,8 @@ type node struct {
 	batches []*pipeline.Batch
 	decoded []codec.Entry
 	props   []entry
+	// forwarded replaces waiting if clients write at every node, and is nil otherwise.
+	forwarded *forwarded
 }
 
 // proposed is a batch of writes passed to raft.
@@ -67,10 +69,14 @@ type proposed struct {
 	bytes   int
 }
 
-func newNode(id uint64, log *storage, machine *peers.Machine, reading raft.ReadOnlyOption) (*node, error) {
+func newNode(cfg peers.NodeConfig, log *storage, reading raft.ReadOnlyOption) (*node, error) {
+	id, machine := uint64(cfg.ID), cfg.Machine
 	n := &node{queue: newQueue(), id: id, log: log, Machine: machine, done: make(chan struct{})}
 	if machine.Throttled() {
 		n.applier = newApplier()
+	}
+	if cfg.Forward {
+		n.forwarded = &forwarded{waiting: map[requestID]request{}}
 	}
 	n.reads.open.Store(newRound())
 	n.reads.most = questionsInMemory
@@ -86,7 +92,7 @@ func newNode(id uint64, log *storage, machine *peers.Machine, reading raft.ReadO
 		ID: id, Storage: log.memory, Applied: firstIndex,
 		ElectionTick: 10, HeartbeatTick: 1, PreVote: true, CheckQuorum: true, ReadOnlyOption: reading,
 		MaxSizePerMsg: 1 << 20, MaxCommittedSizePerReady: 64 << 20, MaxInflightMsgs: 512,
-		DisableProposalForwarding: true, Logger: quiet, AsyncStorageWrites: n.appender != nil,
+		DisableProposalForwarding: !cfg.Forward, Logger: quiet, AsyncStorageWrites: n.appender != nil,
 	})
 	n.applied.Store(firstIndex)
 	return n, err
@@ -128,6 +134,9 @@ func (n *node) run(campaign bool) {
 		case <-n.ready:
 		case <-ticker.C:
 			n.raw.Tick()
+			if n.forwarded != nil {
+				n.forwarded.lose(forwardTimeout, errLost)
+			}
 		case <-failed:
 			err = n.appender.failure
 			continue
@@ -177,11 +186,17 @@ func (n *node) propose() {
 	if n.batches = n.Take(n.batches[:0]); len(n.batches) == 0 {
 		return
 	}
+	if n.forwarded != nil {
+		n.forward()
+		return
+	}
 	before, status := len(n.waiting), n.raw.BasicStatus()
 	err := errNotLeading
 	if status.RaftState == raft.StateLeader {
 		for _, b := range n.batches {
-			n.add(b, termIn(status))
+			w := n.encode(b, termIn(status))
+			n.waiting = append(n.waiting, w)
+			n.backlog += w.bytes
 		}
 		err = n.raw.Step(proposal(n.id, n.props))
 		clear(n.props)
@@ -198,8 +213,8 @@ func (n *node) propose() {
 	}
 }
 
-// add appends a batch's writes to the next proposal.
-func (n *node) add(b *pipeline.Batch, term uint64) {
+// encode appends a batch's writes to the next proposal.
+func (n *node) encode(b *pipeline.Batch, term uint64) proposed {
 	w := proposed{batch: b, term: term, entries: b.Entries(), bytes: b.Bytes() + b.Entries()*pipeline.EntryOverhead}
 	frame, err := b.Seal(1, codec.LeaderID{Term: 1, Node: 1}, 1, codec.CompressionNone)
 	if err == nil {
@@ -216,8 +231,7 @@ func (n *node) add(b *pipeline.Batch, term uint64) {
 		n.props = append(n.props, entryAt(0, 0, data))
 	}
 	clear(n.decoded)
-	n.waiting = append(n.waiting, w)
-	n.backlog += w.bytes
+	return w
 }
 
 func (n *node) handle() error {
@@ -304,7 +318,11 @@ func (n *node) finish(entries []entry) error {
 		return nil
 	}
 	for _, e := range entries {
-		if e.Data != nil {
+		switch {
+		case e.Data == nil:
+		case n.forwarded != nil:
+			n.forwarded.answer(termOf(e), indexOf(e), e.Data)
+		default:
 			n.answer(termOf(e), indexOf(e))
 		}
 	}
@@ -346,6 +364,10 @@ func (n *node) end(err error) {
 	}
 	for _, w := range n.waiting {
 		w.batch.Lose(codec.LogID{}, err)
+	}
+	if n.forwarded != nil {
+		n.forwarded.loseCurrent(err)
+		n.forwarded.lose(0, err)
 	}
 	n.endReads(err)
 }

@@ -43,7 +43,7 @@ func newTrio(t *testing.T, reading raft.ReadOnlyOption) *trio {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n, err := newNode(uint64(i+1), log, peers.NewMachine(setting.Scenario{Clients: 1}, 0), reading)
+		n, err := newNode(peers.NodeConfig{ID: codec.NodeID(i + 1), Machine: peers.NewMachine(setting.Scenario{Clients: 1}, 0)}, log, reading)
 		if err != nil {
 			t.Fatal(err)
 		}

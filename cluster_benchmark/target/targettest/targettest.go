@@ -89,6 +89,18 @@ func Deployed(t *testing.T, library string, open Open, logCounts bool) {
 	Form(t, open, s, false)
 }
 
+// Forwarding is [Form] for a library that forwards writes, with clients and deadlines at all nodes, in this process and in one each.
+func Forwarding(t *testing.T, library string, open Open) {
+	t.Helper()
+	s := setting.Scenario{
+		Target: library, Nodes: 3, Groups: 1, Clients: 16, Inflight: 1, Batch: 1, Payload: 128, Store: setting.StoreMemory, Net: setting.NetTCP,
+		WriteAt: setting.WriteAtAny, Deadline: setting.Seconds(10 * time.Second),
+	}
+	Form(t, open, s, false)
+	s.Processes, s.Embedded = true, true
+	Form(t, open, s, false)
+}
+
 // Overload offers a target a hundred times its capacity, with deadlines. Writes must fail to be answered, and the safety check must hold once
 // the backlog is applied.
 func Overload(t *testing.T, open Open) {
