@@ -24,8 +24,8 @@ func TestCompressionEndToEnd(t *testing.T) {
 		t.Fatalf("exit code %d, %d results: %s\n%s", code, len(results), stderr, stdout)
 	}
 	for _, r := range results {
-		// The counters are read beside the measured time, which matters unless there were many writes.
-		if r.Ops < 200 {
+		// Writes that were in flight at a reading distort the figures, unless there were many others.
+		if r.Frames < 50 {
 			continue
 		}
 		// The leader sends each write to two followers, and zstd shrinks the events to a quarter.

@@ -23,5 +23,5 @@ warmup: 2s
 duration: 3s
 rounds: 6
 rows:
-  without sessions or TLS: {sessions: false, net: tcp}
-  with sessions and TLS: {sessions: true, net: tls}
+  no sessions or TLS: {sessions: false, net: tcp}
+  sessions and TLS: {sessions: true, net: tls}

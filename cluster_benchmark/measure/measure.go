@@ -252,6 +252,10 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	if counted.Frames > 0 {
 		one.EntriesPerFrame = float64(counted.Entries) / float64(counted.Frames)
 	}
+	// Entries come from the same readings as the bytes. Answered writes would be off by those in flight.
+	if entries := float64(counted.Entries); entries > 0 {
+		one.DiskPerPut, one.WirePerPut = float64(counted.WALBytes)/entries, float64(counted.WireBytes)/entries
+	}
 	one.SetStages(after.stages)
 	one.MaxRSS, err = result.Peak()
 	one.MaxRSS += counted.PeakRSS
@@ -329,7 +333,6 @@ func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (fini
 	if m.Ops > 0 {
 		one.PutPerS = float64(m.Ops) / one.Duration
 		one.AllocPerOp /= one.PutPerS
-		one.SetBytesPerPut()
 	} else {
 		one.AllocPerOp = 0
 	}
