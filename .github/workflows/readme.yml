@@ -19,13 +19,13 @@ jobs:
       matrix:
         include:
           - os: ubuntu-latest
-            benchmark: ./bench.sh
+            benchmark: ./bench.sh run million
             test: go test ./...
           - os: macos-latest
-            benchmark: ./bench.sh
+            benchmark: ./bench.sh run million
             test: go test ./...
           - os: windows-latest
-            benchmark: go run ./cluster_benchmark run quick
+            benchmark: go run ./cluster_benchmark run million
             test: go test -short ./wal/... ./netio
     steps:
       - uses: actions/checkout@v5
