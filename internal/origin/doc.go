@@ -16,6 +16,6 @@
 // exports may have the same index. The log ID of an import's membership has the cluster's
 // fingerprint, which tells them apart.
 //
-// origin.go has the encodings, fingerprint.go the hash, and founders.go its inverse. Package peers
-// decides which nodes work together if they began differently.
+// origin.go has the encodings, and fingerprint.go the hash. Package peers decides which nodes work
+// together if they began differently.
 package origin

@@ -50,7 +50,7 @@
 //     (rollback.go). An entry that a member reports as committed is a floor too (committed.go). Floors are stored, and an
 //     operator can lift them. A log that contradicts the node's committed entries sets none (abandoned.go).
 //     A host that is told in one group recovers in all, whenever it opens them (groups.go).
-//     Without a membership, it votes only in a group that had no leader before (empty_copy.go).
+//     Without a membership, it votes only in a group that no other node had before (empty_copy.go).
 //     An only voter recovers only if another member leads or campaigns first (only_voter.go).
 //  9. The later recovery wins (engine/consensus/superseded.go). If a cluster that lost its quorum was recovered twice, from
 //     different copies, the nodes of the first recovery take the state of the second.

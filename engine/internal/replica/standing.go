@@ -122,15 +122,15 @@ func (s *Standing) FloorBlocks() string {
 func describeDoubt(d peers.Doubt) string {
 	const cause = "its host was once restored from a copy that lacks this group, so its floor lets it count in no quorum: "
 	if d.Used {
-		return cause + "the group has had an election, and only a leader can tell it who the voters are now; " +
+		return cause + "the group has had a leader, and only a leader can tell it who the voters are now; " +
 			"if the other voters all run and can't elect one, see millrace lift-floor"
 	}
 	doubted := "other nodes"
 	if len(d.Nodes) > 0 {
 		doubted = fmt.Sprint("nodes ", d.Nodes)
 	}
-	return cause + "it may have formed the group with " + doubted + " since; " +
-		"if the group is new, open it on all its first voters, or call Initialize on this host too; " +
+	return cause + "it may have formed the group with " + doubted + " since, which may have been replaced; " +
+		"if the group is new, give it Founders or call Initialize on this host too; " +
 		"otherwise start its other voters, or if those are lost, see millrace lift-floor"
 }
 

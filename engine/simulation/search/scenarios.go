@@ -29,6 +29,8 @@ var (
 	replacing = cluster{first: withLearner.first, changes: []members{{voters: "124"}, {voters: "134"}}}
 	// onHosts is a new group of three hosts. They know a fourth, which can take the place of the third.
 	onHosts = cluster{first: three.first, hosts: true, changes: []members{withLearner.first, {voters: "124"}}}
+	// onOtherHosts lets the fourth take the place of the second.
+	onOtherHosts = cluster{first: three.first, hosts: true, changes: []members{withLearner.first, {voters: "134"}}}
 )
 
 // The clusters that begin with imports. That of state C lies beyond all entries that a search writes.
@@ -64,8 +66,13 @@ const (
 	abandoningLater = copied + "lapse2 elect2 talk23 write2 write2 write2 talk23 cut12 restore3 elect1 talk13 beat1 talk13 "
 	// succeeded restores node 1 after it has committed an entry as leader. Node 2 has noticed neither.
 	succeeded = backedUp + "elect1 talk13 restore1 "
-	// twoRestored restores hosts 1 and 3 before the group exists. Host 4 was replaced, and never answers.
+	// twoRestored restores hosts 1 and 3 before the group exists. allAsked lets both learn that.
 	twoRestored = "copy1 copy3 crash1 crash3 restore1 restore3 tell1 tell3 "
+	allAsked    = "ask12 ask13 ask14 ask31 ask32 ask34 "
+	// twoLost restores the hosts that formed the group, after host 4 has replaced host 2. To host 1, all
+	// first voters now say that the group is new, and host 4 is as silent as one that was replaced.
+	twoLost = "copy1 copy2 init2 elect2 talk12 change2.0 talk12 talk24 talk12 change2.1 talk12 talk24 talk12 talk24 talk14 " +
+		"write4 talk14 cut13 cut23 cut34 restore1 restore2 tell1 tell2 ask12 ask13 ask21 ask23 init3 "
 	// formedWithout3 restores host 1 to before the group, in which it has committed entries with host 2.
 	formedWithout3 = "copy1 init2 elect2 talk12 cut23 restore1 tell1 "
 	// movedTo4 does so after host 4 has replaced host 3. Of the first voters, none has the last entry.
@@ -151,9 +158,10 @@ var ofSeconds = []Scenario{
 	{Name: "restore-denial", cluster: three, start: "copy1 stall2 write2 talk12 restore1", heals: true, bounds: bounds{writes: 1}},
 
 	// New groups on restored hosts.
-	{Name: "host-new", cluster: onHosts, start: twoRestored + "ask12 ask13 ask31 ask32 init2", heals: true, bounds: bounds{elections: 1, crashes: 1}},
-	{Name: "host-new-unasked", cluster: onHosts, start: twoRestored + "init2", heals: true, bounds: bounds{elections: 1, inits: 1}},
+	{Name: "host-new", cluster: onHosts, start: twoRestored + allAsked + "init2", heals: true, bounds: bounds{elections: 1, crashes: 1}},
+	{Name: "host-new-unasked", cluster: onHosts, start: twoRestored + "init2", bounds: bounds{elections: 1, inits: 1}},
 	{Name: "host-formed", cluster: onHosts, start: formedWithout3 + "ask13 ask14 init3", heals: true, bounds: bounds{elections: 2}},
+	{Name: "host-two-lost", cluster: onOtherHosts, start: twoLost + "elect3 talk13 talk23 elect3 talk13 talk23", bounds: bounds{elections: 1}},
 	{Name: "host-moved", cluster: onHosts, start: movedTo4 + "elect2 talk12 talk13", bounds: bounds{elections: 1}},
 
 	// Logs that a cluster has given up.
@@ -199,7 +207,7 @@ var ofMinutes = []Scenario{
 	{Name: "restore-learner-backup", cluster: withLearner, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
 	{Name: "restore-change", cluster: shrinking, start: "copy1 copy2", heals: true, bounds: bounds{changes: 1, elections: 1, restores: 1}},
 	{Name: "restore-stall", cluster: three, start: "copy1 write2 talk12 cut23 restore1", heals: true, bounds: bounds{stalls: 1, crashes: 1}},
-	{Name: "host-new-elect", cluster: onHosts, start: twoRestored + "init2", heals: true, bounds: bounds{elections: 2, crashes: 1}},
+	{Name: "host-new-elect", cluster: onHosts, start: twoRestored + allAsked + "init2", heals: true, bounds: bounds{elections: 2, crashes: 1}},
 	{Name: "host-formed-ask", cluster: onHosts, start: formedWithout3, heals: true, bounds: bounds{elections: 2, inits: 1, asks: 2}},
 	{Name: "host-voted", cluster: onHosts, start: "copy1 init2 init3 elect3 split31.3 restore1 tell1", heals: true, bounds: bounds{elections: 2}},
 	{Name: "abandoned-elect", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 2, elections: 1}},
@@ -236,7 +244,7 @@ var ofAnHour = []Scenario{
 	{Name: "large-restore-snapshot", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1, purges: 1}},
 	{Name: "large-restore-change", cluster: shrinking, start: backedUp, bounds: bounds{writes: 1, elections: 1, restores: 1, changes: 1}},
 	{Name: "large-restore-lease", cluster: withLeases, start: copied, bounds: bounds{elections: 1, reads: 1, ticks: 2, restores: 1}},
-	{Name: "large-host-crash", cluster: onHosts, start: twoRestored + "init2 elect2 talk12 talk13", heals: true, bounds: bounds{elections: 1, stalls: 1, crashes: 1}},
+	{Name: "large-host-crash", cluster: onHosts, start: twoRestored + allAsked + "init2 elect2 talk12 talk13", heals: true, bounds: bounds{elections: 1, stalls: 1, crashes: 1}},
 
 	// These may outgrow the room of a search.
 	{Name: "huge-crash", cluster: three, bounds: bounds{writes: 1, elections: 2, stalls: 1, crashes: 1}},

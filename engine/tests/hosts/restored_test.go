@@ -81,7 +81,7 @@ func TestRestoredHost(t *testing.T) {
 	awaitReady(2, 3, 4)
 }
 
-// TestNewGroupAfterRestoreAndReplacement creates groups on host 1 alone. Host 2 was restored, and the
+// TestNewGroupAfterRestoreAndReplacement creates groups while a voter is down. Host 2 was restored, and the
 // third host was replaced, so one node that host 2 knows may never have named its highest group.
 func TestNewGroupAfterRestoreAndReplacement(t *testing.T) {
 	for _, first := range []string{"restore", "replacement"} {
@@ -144,13 +144,15 @@ func testNewGroupAfter(t *testing.T, first string, idle func()) {
 		h.openGroup(0, group)
 		h.openGroup(1, group)
 	}
+	must(h.rafts[1][higher].Initialize(h.context(), h.members))
 	h.initialize(lower, higher)
 	h.write(0, higher, "while a voter is down")
 
-	// Host 4 may have had a group with a lower ID, so its report is needed there.
+	// The other hosts may have had a group with a lower ID, so the restored one waits and says why.
 	idle()
-	if err := h.rafts[1][lower].Ready(h.context()); err == nil || !strings.Contains(err.Error(), "may have formed the group with nodes [4]") {
-		t.Fatalf("got %v, want an error that names host 4 alone", err)
+	err := h.rafts[1][lower].Ready(h.context())
+	if err == nil || !strings.Contains(err.Error(), "may have formed the group with nodes") || !strings.Contains(err.Error(), "call Initialize") {
+		t.Fatalf("got %v, want the cause and the way out", err)
 	}
 	h.open(2, old, lower)
 	h.write(1, lower, "with all voters")
