@@ -19,6 +19,9 @@ func TestMillionNamesItsRowsAndWritesThePage(t *testing.T) {
 		t.Fatalf("exit code %d, want 0 and the name of a page: %s\n%s", code, stderr, stdout)
 	}
 	page, err := os.ReadFile(named[1])
+	if err == nil {
+		err = os.Remove(named[1]) // which leaves only the results
+	}
 	results := saved(t, dir)
 	if err != nil || len(results) != 6 {
 		t.Fatalf("%d results, want 6; the page: %v", len(results), err)
