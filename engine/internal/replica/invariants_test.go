@@ -11,6 +11,7 @@ func wantBroken(t *testing.T, want string, miscount func(*Replica)) {
 	t.Helper()
 	r := &Replica{}
 	r.admitting.r, r.proposals.r, r.reads.r = r, r, r
+	r.upstream.r = r
 	r.forwarding, r.serving = newForwarding(r), newServing(r)
 	r.checkInvariants()
 	miscount(r)
