@@ -75,7 +75,8 @@ func TestReadsOfAnUnprovenPeer(t *testing.T) {
 		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: behind.id, Message: read})
 	}
 	leader.round()
-	if allocations := testing.AllocsPerRun(10, leader.round); allocations > 0 {
+	recounting := testing.AllocsPerRun(10, leader.checkCostly) // 0 without the build tag "invariants"
+	if allocations := testing.AllocsPerRun(10, leader.round) - recounting; allocations > 0 {
 		t.Errorf("a round allocates %v times beside held reads", allocations)
 	}
 
