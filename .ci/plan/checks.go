@@ -93,7 +93,7 @@ var (
 // flowSources has the code of flow control, and the modeled sites that test it.
 var flowSources = []string{
 	"{engine/internal/admission,engine/tests/sites,internal/site}/",
-	"engine/internal/replica/{admitting,batchdelay,forwarding,forwarding_batch,proposals,relay,serving,uncommitted,upstream}.go",
+	"engine/internal/replica/{admitting,batchdelay,forwarding,forwarding_batch,forwarding_queue,proposals,relay,serving,uncommitted,upstream}.go",
 	"engine/consensus/{progress,replication_leader,window}.go",
 	"pipeline/{admit,enter,filling,forward,intake,line,memory,pace}.go",
 	"wal/gather.go",

@@ -184,6 +184,7 @@ type Forward struct {
 	deadline timer            // of the caller
 	turn     *pipeline.Ticket // if it had to wait in line to be sent
 	ticket   *pipeline.Ticket // while it may wait in this node's own intake
+	links    queueLinks
 	dispatch
 	message    *sentCalls // while it is among the sent ones
 	entry      uint64     // its position in that message
