@@ -219,6 +219,14 @@ func TestLinesInBrowser(t *testing.T) {
 	}
 }
 
+func TestNamesOfRowsInBrowser(t *testing.T) {
+	few, many := measured("millrace", 1, 1, 1000, 10), measured("millrace", 64, 1, 9000, 10)
+	few.Row, many.Row = "alone", "in a crowd"
+	if _, legends := lines(t, Source{"a", []result.Result{few, many}}); !strings.Contains(legends, "millrace, in a crowd") || !strings.Contains(legends, "millrace, alone") {
+		t.Errorf("the legends lack the names of the rows: %.2000s", legends)
+	}
+}
+
 // TestAnswerInBrowser: on a phone the sentence and its chart are on the first screen, a scenario's button draws its runs, and the
 // curves over achieved throughput are there, with the part that turns back.
 func TestAnswerInBrowser(t *testing.T) {

@@ -32,6 +32,7 @@ type choice struct {
 type drawn struct {
 	Letter    string              `json:"letter"`
 	Target    string              `json:"target"`
+	Row       string              `json:"row,omitempty"`       // the profile's name for the scenario, which legends show instead of Settings
 	Settings  []value             `json:"settings"`            // that differ between runs
 	Medians   map[string]*float64 `json:"medians"`             // rate, p50 and p99, null where they can't be used
 	Disturbed bool                `json:"disturbed,omitempty"` // the medians are of disturbed rounds
@@ -119,6 +120,9 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 	g := r.group
 	d := drawn{Letter: r.Letter, Target: r.Name, Settings: []value{}, Events: [][2]float64{}, Overload: newOverloaded(g)}
 	d.Disturbed = r.Disturbed
+	if rowOf(g) != "" {
+		d.Row = r.Settings
+	}
 	for _, s := range differ {
 		one := value{Name: s.Title}
 		if s.Of(&g.Key) != "" && !r.imported() {

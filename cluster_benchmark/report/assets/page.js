@@ -26,7 +26,7 @@
     }
   };
   const others = (run, setting) => run.settings.filter(s => s.text && s.name !== setting).map(s => s.text).join(", ");
-  data.runs.forEach(run => run.others = others(run));
+  data.runs.forEach(run => run.others = run.row ?? others(run));
   mark(data.runs);
 
   // spread returns at most so many of a list, from the first to the last.
