@@ -78,6 +78,18 @@ func TestHostsAreMeasured(t *testing.T) {
 	}
 }
 
+func TestHostsNeedConsentForEachRow(t *testing.T) {
+	s, binary := newSSHHosts(t), theProgram(t)
+	profile := filepath.Join(t.TempDir(), "mixed.yaml")
+	if err := os.WriteFile(profile, []byte("net: tls\nrows: {secure: {}, open: {net: tcp}}\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	code, _, stderr := runBinary(t, binary, "run", profile, "--hosts", "a,b,c", "--data-dir", s.disk, "--duration", "100ms", "--out", t.TempDir())
+	if code != exitUsage || !strings.Contains(stderr, "want --insecure") {
+		t.Errorf("exit code %d, want a refusal of the row without TLS: %s", code, stderr)
+	}
+}
+
 func TestHostsOutlastAnOutage(t *testing.T) {
 	s, binary := newSSHHosts(t), theProgram(t)
 	run := start(t, t.TempDir(), binary, "run", "latency", "--hosts", "a,b,c", "--insecure", "--data-dir", s.disk, "--rate", "100", "--duration", "1h")

@@ -96,7 +96,7 @@ func (r *runner) run(ctx context.Context) error {
 // runWithPage is run, and then writes the page if that is wanted, or if the profile names its rows.
 func (r *runner) runWithPage(ctx context.Context, wanted bool) error {
 	err := r.run(ctx)
-	if slices.ContainsFunc(r.results, func(one result.Result) bool { return wanted || one.Row != "" }) {
+	if len(r.results) > 0 && (wanted || r.plan.HasRows()) {
 		files := []string{r.out.results()}
 		err = errors.Join(err, writeReport(&output{stdout: r.out.told()}, files, pageName(files)))
 	}

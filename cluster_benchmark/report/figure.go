@@ -92,7 +92,7 @@ func bytesPerPut(groups []result.Group) []Figure {
 // overFloor has the latency relative to what the hosts allow.
 var overFloor = []Figure{
 	{Name: "floor", field: "floor_us", text: latency,
-		about: "The floor is the least latency that the hosts allow: the time until a majority has synced, by the round trips and syncs measured before each round."},
+		about: "The floor is the least latency that the hosts allow: the time until a majority has synced, by the round trips and syncs measured before each round. With clients on all nodes, it is that of the leader's clients."},
 	{Name: "p50/floor", field: "floor_ratio_p50", text: ratioText},
 	{Name: "p99/floor", field: "floor_ratio_p99", text: ratioText},
 }

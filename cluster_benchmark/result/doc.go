@@ -21,7 +21,7 @@
 //   - Latencies are in microseconds and cover answered operations only. Histograms have nanoseconds, see [Encode]; they include writes
 //     answered after the measured time, while "ops" and "series" count those answered within it.
 //   - In an open loop (rate above 0), latency counts from the time when a write was due.
-//   - With a deadline, "ops", "put_per_s" and the latencies cover only writes answered in time. "overload" counts the others, which are no "errors".
+//   - With a deadline and a rate, "ops", "put_per_s" and the latencies cover only writes answered in time. "overload" counts the others, which are no "errors".
 //   - "stages_us" has the time that a random sample of writes spent in each stage, as defined by package engine.
 //   - cpu_s, wal_bytes, wal_syncs and frames are differences between two readings, one at each end of the measured time. On a
 //     busy machine a reading may be late, so rates divide by counted_s, the time between the readings.

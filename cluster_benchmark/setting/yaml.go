@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -220,16 +219,16 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 		known = append(known, r.Key())
 	}
 	var parts []part
-	partLines := map[string]int{}
 	err := YAML(file, data, func(key string, v Value) (err error) {
 		switch {
 		case (key == alsoKey || key == rowsKey) && parts != nil:
 			return fmt.Errorf("both %s and %s, want only one of them", alsoKey, rowsKey)
 		case key == alsoKey:
-			parts, err = parseAlso(v, partLines)
+			parts, err = parseAlso(v)
 			return err
 		case key == rowsKey:
-			parts, err = parseRows(v, partLines)
+			p.hasRows = true
+			parts, err = parseRows(v)
 			return err
 		}
 		i := slices.Index(known, key)
@@ -246,9 +245,8 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 		return Plan{}, InFile(file, lines, err)
 	}
 	p.parts = parts
-	maps.Copy(lines, partLines)
-	if _, err := p.Scenarios(); err != nil {
-		return Plan{}, InFile(file, lines, err)
+	if err := p.checkParts(file, lines); err != nil {
+		return Plan{}, err
 	}
 	return p, nil
 }
