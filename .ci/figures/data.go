@@ -69,6 +69,8 @@ const (
 	cpu         = "cpu" // processor time per write, of all processes
 	leaderCPU   = "leader_cpu"
 	followerCPU = "follower_cpu"
+	diskBytes   = "disk_bytes" // per write, of all nodes
+	wireBytes   = "wire_bytes"
 	stolen      = "stolen"    // CPU steal, as a part of all processor time
 	disturbed   = "disturbed" // 1 for a round that the suite calls so, or whose simulation missed its time
 )

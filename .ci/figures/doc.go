@@ -3,7 +3,7 @@
 //	go run ./.ci/figures                       # all sets that this commit has not finished; one and a half to four hours, and it needs cargo
 //	go run ./.ci/figures slow-syncs            # one set anew
 //	go run ./.ci/figures -attempts 1 readme    # the sets that the README needs, without repeating disturbed ones
-//	go run ./.ci/figures -try service          # builds the programs and tries the commands of some sets; saves nothing
+//	go run ./.ci/figures -try readme           # builds the programs and tries the commands of some sets; saves nothing
 //	go run ./.ci/figures -check                # fails if the pages differ from the saved figures, and writes them again
 //
 // A set is one or more commands of the suite, whose rounds are interleaved. figures.json in this folder has the figures of each

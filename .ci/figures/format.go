@@ -46,8 +46,11 @@ func (s sample) format(text func(float64) string) string {
 func twoDecimals(v float64) string { return fmt.Sprintf("%.2f", v) }
 
 // count returns the median rate of a series, to three significant digits.
-func (d *data) count(set, label string) string {
-	return d.sample(set, label, rate).format(func(v float64) string { return setting.Count(report.ThreeDigits(v)) })
+func (d *data) count(set, label string) string { return d.number(set, label, rate) }
+
+// number returns the median of a figure, to three significant digits.
+func (d *data) number(set, label, figure string) string {
+	return d.sample(set, label, figure).format(func(v float64) string { return setting.Count(report.ThreeDigits(v)) })
 }
 
 // time returns the median of a figure in microseconds, with its unit.

@@ -121,7 +121,7 @@ func TestChooseKeepsTheOrderAndBoundsTheRounds(t *testing.T) {
 	for _, s := range chosen {
 		got = append(got, fmt.Sprint(s.name, " ", s.rounds))
 	}
-	if want := []string{"deployed 6", "cpu 7", "memory 7", "libraries 7", "in-flight 7", "slow-syncs 7", "fixed-rates 7"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"deployed 6", "cpu 7", "memory 6", "libraries 7", "in-flight 7", "slow-syncs 7", "fixed-rates 7"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v, want %q", got, err, want)
 	}
 	if _, err := choose([]string{"service", "nothing"}, 0); err == nil || !strings.Contains(err.Error(), `"nothing"`) {

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // set is what is measured together.
@@ -99,8 +101,11 @@ var sets = []set{
 		"peers one-in-flight --clients 256 --callbacks=false,true"+andRust+inTmpfs+briefAndFull,
 	), byDriver},
 	{"computing", 12, each("peers one-in-flight --clients 16,256 --compute 50ms --target millrace --peer etcd --duration 1s --warmup 500ms"), byClients},
-	{"memory", 8, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 400ms --warmup 150ms"),
+	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 5s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
+	{"service", 6, each("peers service --peer etcd,dragonboat-tan"), func(r *result.Result) string { return label(r.Target, r.Sessions) }},
+	{"compression", 6, each(many + " --content json --payload 128,4KiB --compression none,s2,zstd --clients 256"),
+		func(r *result.Result) string { return label(r.Payload, cmp.Or(r.Compression, setting.CompressionNone)) }},
 	{"deep", 8, each(many + " --inflight 64 --target millrace,ceiling-disk"), byTarget},
 	{"large", 8, each("peers one-in-flight --clients 64 --payload 64KiB --target millrace,ceiling-disk --peer raft-rs" + briefAndFull), byTarget},
 	// The measured time is long enough to have a snapshot in it.
@@ -136,8 +141,7 @@ var sets = []set{
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme":  {"memory", "libraries", "in-flight", "deployed", "slow-syncs", "fixed-rates"},
-	"service": {"on-disk", "computing", "cpu", "fast-disk", "group-peers"},
+	"readme": {"memory", "libraries", "in-flight", "deployed", "slow-syncs", "fixed-rates"},
 }
 
 // setNamed returns nil for an unknown name.

@@ -15,6 +15,7 @@ var tables = map[string]func(*data) string{
 	"on-disk": onDisk, "connections": connections, "fixed-rates": fixedRates, "overload": overload, "idle-groups": idle, "settings": settings, "method": methodTable,
 	"ceiling": ceiling, "deployed": deployed, "fast-overload": fastOverload,
 	"cpu": cpuTable, "fast-disk": fastDisk, "computing": computing, "on-disk-peers": onDiskPeers, "group-peers": groupPeers,
+	"service": service, "compression": compression,
 	"follower": follower, "histograms": histograms, "legend": legend,
 }
 
@@ -220,6 +221,38 @@ func cpuTable(d *data) string {
 		row("the same relative to raft-rs", relative(rate), relative)
 	}
 	absolute(titles[rust], label(rust, 256, true))
+	return t.String()
+}
+
+func service(d *data) string {
+	const set = "service"
+	t := newTable("library", "write/s", "p50", "p99", "CPU time per write")
+	row := func(title, own string) {
+		t.row(title, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99), d.micros(set, own, cpu))
+	}
+	row(titles[millrace], label(millrace, false))
+	row(titles[millrace]+" with sessions and TLS", label(millrace, true))
+	for _, peer := range []string{"etcd", "dragonboat-tan"} {
+		row(titles[peer], label(peer, false))
+	}
+	across(t, "Millrace relative to etcd/raft", []string{rate, p50, p99, cpu}, func(figure string) string {
+		return d.spread(set, label(millrace, false), label("etcd", false), figure)
+	})
+	return t.String()
+}
+
+func compression(d *data) string {
+	const set = "compression"
+	t := newTable("writes", "write/s", "CPU time", "bytes on disk", "bytes sent")
+	for _, payload := range []struct {
+		title string
+		bytes int
+	}{{"128 bytes", 128}, {"4 KiB", 4 << 10}} {
+		for _, kind := range [][2]string{{payload.title, setting.CompressionNone}, {"with S2", "s2"}, {"with zstd", "zstd"}} {
+			own := label(payload.bytes, kind[1])
+			t.row(kind[0], d.count(set, own), d.micros(set, own, cpu), d.number(set, own, diskBytes), d.number(set, own, wireBytes))
+		}
+	}
 	return t.String()
 }
 
