@@ -62,17 +62,14 @@ const absent = -1
 
 // Names of figures. Times are in microseconds.
 const (
-	rate        = "put_per_s"
-	p50         = "p50"
-	p99         = "p99"
-	p999        = "p99_9"
-	cpu         = "cpu" // processor time per write, of all processes
-	leaderCPU   = "leader_cpu"
-	followerCPU = "follower_cpu"
-	diskBytes   = "disk_bytes" // per write, of all nodes
-	wireBytes   = "wire_bytes"
-	stolen      = "stolen"    // CPU steal, as a part of all processor time
-	disturbed   = "disturbed" // 1 for a round that the suite calls so, or whose simulation missed its time
+	rate      = "put_per_s"
+	p50       = "p50"
+	p99       = "p99"
+	cpu       = "cpu"        // processor time per write, of all processes
+	diskBytes = "disk_bytes" // per write, of all nodes
+	wireBytes = "wire_bytes"
+	stolen    = "stolen"    // CPU steal, as a part of all processor time
+	disturbed = "disturbed" // 1 for a round that the suite calls so, or whose simulation missed its time
 )
 
 // put records a value of a round, counted from 1.

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
@@ -21,6 +19,14 @@ func newTable(titles ...string) *table {
 	t := new(table)
 	t.row(titles...)
 	t.WriteString("|---|" + strings.Repeat("--:|", len(titles)-1) + "\n")
+	return t
+}
+
+// newTextTable returns a table whose columns are all text.
+func newTextTable(titles ...string) *table {
+	t := new(table)
+	t.row(titles...)
+	t.WriteString("|" + strings.Repeat("---|", len(titles)) + "\n")
 	return t
 }
 
@@ -68,12 +74,6 @@ func timeText(us float64) string {
 	return fmt.Sprintf("%.2g ms", us/1e3)
 }
 
-// shownTime returns microseconds as [timeText] rounds them.
-func shownTime(us float64) float64 {
-	shown, _ := time.ParseDuration(strings.ReplaceAll(timeText(us), " ", "")) // which takes any such text
-	return float64(shown) / 1e3
-}
-
 // micros returns the median of a figure of a few microseconds.
 func (d *data) micros(set, label, figure string) string {
 	return d.sample(set, label, figure).format(func(us float64) string { return fmt.Sprintf("%.1f µs", us) })
@@ -82,19 +82,6 @@ func (d *data) micros(set, label, figure string) string {
 // part returns the median of a figure that is a ratio itself.
 func (d *data) part(set, label, figure string) string {
 	return d.sample(set, label, figure).format(twoDecimals)
-}
-
-// quotient divides two rates or times as they are printed, so that a reader can check it.
-func (d *data) quotient(set, of, to, figure string) string {
-	above, below := d.sample(set, of, figure), d.sample(set, to, figure)
-	if above.median() == absent || below.median() < 1 {
-		return noValue
-	}
-	shown := shownTime
-	if figure == rate {
-		shown = report.ThreeDigits
-	}
-	return twoDecimals(shown(above.median())/shown(below.median())) + cmp.Or(above.mark, below.mark)
 }
 
 // spread returns the median of the ratios within rounds, with the range of their middle half.

@@ -111,19 +111,12 @@ func record(all map[string]series, label string, round int, r *result.Result) {
 	put(rate, math.Round(r.PutPerS))
 	put(p50, math.Round(r.Latency.P50))
 	put(p99, math.Round(r.Latency.P99))
-	if r.Compute > 0 {
-		put(p999, math.Round(r.Latency.P999))
-	}
 	if r.CPU > 0 {
 		put(cpu, hundredths(r.Value("cpu_us_per_put")))
 	}
 	if r.DiskPerPut > 0 {
 		put(diskBytes, math.Round(r.DiskPerPut))
 		put(wireBytes, math.Round(r.WirePerPut))
-	}
-	if r.LeaderCPU > 0 {
-		put(leaderCPU, hundredths(r.Value("leader_cpu_us_per_put")))
-		put(followerCPU, hundredths(r.Value("follower_cpu_us_per_put")))
 	}
 	if r.Disturbance != nil {
 		put(stolen, hundredths(r.Disturbance.Stolen))

@@ -79,7 +79,7 @@ func (d *data) render(name string) string {
 }
 
 // inREADME has the blocks that stand on a page without the [legend].
-var inREADME = []string{"memory", "headline", "histograms"}
+var inREADME = []string{"million", "headline", "histograms", "components"}
 
 // legend says once what holds for the tables of a page.
 func legend(d *data) string {

@@ -26,10 +26,13 @@ func TestRatiosAreThoseWithinRounds(t *testing.T) {
 }
 
 func TestFillKeepsTheText(t *testing.T) {
-	d := &data{Sets: map[string]map[string]series{"follower": {label(true): {rate: {1}}, label(false): {rate: {4}}}}}
-	got, err := fill("before\n<!-- figures: follower -->\nold\n<!-- end -->\nafter\n", d)
+	d := &data{Sets: map[string]map[string]series{"service": {}}}
+	for i, own := range []string{label(millrace, false), label(millrace, true), label("dragonboat-tan", false), label("etcd", false)} {
+		d.Sets["service"][own] = series{rate: {float64(1 + i)}}
+	}
+	got, err := fill("before\n<!-- figures: service -->\nold\n<!-- end -->\nafter\n", d)
 	if err != nil || !strings.HasPrefix(got, "before\n") || !strings.HasSuffix(got, "<!-- end -->\nafter\n") ||
-		strings.Contains(got, "old") || !strings.Contains(got, "the leader | 0.25 (") {
+		strings.Contains(got, "old") || !strings.Contains(got, "relative to etcd/raft | 0.25 (") {
 		t.Errorf("%v:\n%s", err, got)
 	}
 	awake := setNamed("group-peers").keptAwake()
@@ -72,32 +75,36 @@ func TestRoundsWhoseSimulationMissedAreDisturbed(t *testing.T) {
 func TestSetsKeepTheirMethodUntilTheyAreMeasuredAgain(t *testing.T) {
 	d := newData()
 	d.Methods["on-disk"] = method{origin: origin{"c0ffee", platform{"old machine", "go1"}}, Commands: []string{"old command"}, Remark: "An old driver."}
-	d.Methods["cpu"] = setNamed("cpu").method(origin{"decade", platform{"new machine", "go2"}})
+	d.Methods["in-flight"] = setNamed("in-flight").method(origin{"decade", platform{"new machine", "go2"}})
 	d.Sets["on-disk"] = map[string]series{}
-	for _, load := range onDiskLoads {
-		d.Sets["on-disk"][label(pebble, load.inFlight)], d.Sets["on-disk"][label(millrace, load.inFlight)] = series{rate: {1}}, series{rate: {4}}
+	for _, target := range []string{millrace, pebble, dragonboatState, hashicorpState} {
+		d.Sets["on-disk"][label(target, 1)], d.Sets["on-disk"][label(target, 16)] = series{rate: {1}}, series{rate: {4}}
 	}
 	for _, c := range [][2]string{
-		{"method", "| `old command` | c0ffee | 2 |"}, {"method", "Machine 2 is virtual: old machine"}, {"method", "--rounds 12` | decade | 1 |"},
-		{"on-disk", "| 0.25 ("}, {"on-disk", "An old driver."}, {"on-disk", "Measured on old machine."}, {"legend", "measured on new machine."},
-		{"on-disk-peers", "Not measured yet: `go run ./.ci/figures on-disk`"}, {"fast-disk", "Not measured yet"},
+		{"method", "| `old command` | c0ffee | 2 |"}, {"method", "Machine 2 is virtual: old machine"}, {"method", "--rounds 8` | decade | 1 |"},
+		{"on-disk", "state in pebble | 1 |"}, {"on-disk", "An old driver."}, {"on-disk", "Measured on old machine."}, {"legend", "measured on new machine."},
+		{"compression", "Not measured yet: `go run ./.ci/figures compression`"},
 	} {
 		if text := d.render(c[0]); !strings.Contains(text, c[1]) || d.missing != nil {
 			t.Errorf("table %s lacks %q; %v\n%s", c[0], c[1], d.missing, text)
 		}
+	}
+	delete(d.Sets["on-disk"], label(pebble, 1)) // as if the old command had not measured it
+	if text := d.render("on-disk"); !strings.Contains(text, "Not measured yet: `go run ./.ci/figures on-disk`") || d.missing != nil {
+		t.Errorf("a table that needs the new command: %v\n%s", d.missing, text)
 	}
 }
 
 // TestRepetitionsAreBounded has sets that take ten minutes and stay disturbed, and one that fails.
 func TestRepetitionsAreBounded(t *testing.T) {
 	for want, o := range map[string]options{
-		"cpu! group-peers! deep!":                   {attempts: 1},
-		"cpu! group-peers! deep! cpu deep cpu deep": {attempts: 3},
-		"cpu! group-peers! deep! cpu":               {attempts: 3, within: 45 * time.Minute},
-		"cpu! group-peers!":                         {attempts: 3, within: 15 * time.Minute},
+		"reads! group-peers! memory!":                           {attempts: 1},
+		"reads! group-peers! memory! reads memory reads memory": {attempts: 3},
+		"reads! group-peers! memory! reads":                     {attempts: 3, within: 45 * time.Minute},
+		"reads! group-peers!":                                   {attempts: 3, within: 15 * time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			chosen, _ := choose([]string{"cpu", "group-peers", "deep"}, 0)
+			chosen, _ := choose([]string{"reads", "group-peers", "memory"}, 0)
 			d, broken, calls := newData(), errors.New("broken"), []string{}
 			err := d.measureAll(chosen, origin{}, o, func(s *set, anew bool) error {
 				time.Sleep(10 * time.Minute)
@@ -116,12 +123,12 @@ func TestRepetitionsAreBounded(t *testing.T) {
 }
 
 func TestChooseKeepsTheOrderAndBoundsTheRounds(t *testing.T) {
-	chosen, err := choose([]string{"deployed", "cpu", "readme"}, 7)
+	chosen, err := choose([]string{"service", "on-disk", "readme"}, 7)
 	var got []string
 	for _, s := range chosen {
 		got = append(got, fmt.Sprint(s.name, " ", s.rounds))
 	}
-	if want := []string{"deployed 6", "cpu 7", "memory 6", "libraries 7", "in-flight 7", "slow-syncs 7", "fixed-rates 7"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"service 6", "on-disk 7", "million 6", "libraries 7", "in-flight 7", "settings 6", "compression 6"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v, want %q", got, err, want)
 	}
 	if _, err := choose([]string{"service", "nothing"}, 0); err == nil || !strings.Contains(err.Error(), `"nothing"`) {

@@ -12,7 +12,7 @@ import (
 
 const pictureFile = "docs/latency.svg"
 
-// pictured has the columns of the README's table that get a panel in the picture.
+// pictured has the columns of the README's table that have all libraries. Each gets a panel in the picture.
 var pictured = []column{waiting("1 waiting client", 1), waiting("256 waiting clients", 256), pipelined("4,096 writes in flight", 128)}
 
 func isPictured(set, label string) bool {

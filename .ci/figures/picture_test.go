@@ -73,14 +73,6 @@ func TestPictureIsCheckedLikeThePages(t *testing.T) {
 	}
 }
 
-func TestQuotientIsThatOfThePrintedRates(t *testing.T) {
-	d := newData()
-	d.add("s", map[string]series{"a": {rate: {400_000, 502_400, 600_000}}, "b": {rate: {200_000, 400_000, 351_600}}})
-	if got := d.quotient("s", "a", "b", rate); got != "1.43" {
-		t.Errorf("%s ÷ %s is given as %s", d.count("s", "a"), d.count("s", "b"), got)
-	}
-}
-
 func TestBundleHasTheSetsOfTheREADME(t *testing.T) {
 	page, err := os.ReadFile("../../README.md")
 	if err != nil {

@@ -39,11 +39,10 @@ const (
 	inGo        = "etcd,hashicorp,dragonboat-tan"
 	libraries   = " --target millrace --peer " + inGo + ",raft-rs"
 	andRust     = " --target millrace --peer raft-rs"
-	embedded    = "peers one-in-flight --processes --connections 0"
 	onPebble    = " --target millrace --peer " + pebble + "," + dragonboatState + "," + hashicorpState
 	inTmpfs     = " --out /dev/shm/millrace"
 	independent = "peers three-zones --clients 1024" + libraries + inTmpfs
-	few, many   = "run one-in-flight --clients 64" + brief, "run durable" + briefAndFull
+	many        = "run durable" + briefAndFull
 )
 
 // The set of idle groups is a test of the engine, not a command of the suite.
@@ -73,8 +72,6 @@ func byTarget(r *result.Result) string { return r.Target }
 
 func byClients(r *result.Result) string { return label(r.Target, r.Clients) }
 
-func byDriver(r *result.Result) string { return label(r.Target, r.Clients, r.Callbacks) }
-
 // withRelease returns the target, and for openraft also its version, from which its title is made.
 func withRelease(r *result.Result) string {
 	if r.Target != openraft {
@@ -89,36 +86,25 @@ func byLoad(r *result.Result) string {
 }
 
 var sets = []set{
+	{"million", 6, each("run million"), func(r *result.Result) string { return r.Row }},
 	{"libraries", 8, byWarmup("peers one-in-flight"+libraries, "256"), byClients},
 	{"in-flight", 8, each("peers durable --payload 128,4KiB" + libraries + briefAndFull),
 		func(r *result.Result) string { return label(r.Target, r.Payload) }},
-	{"callbacks", 8, byWarmup("peers one-in-flight --callbacks"+andRust, "256"), byClients},
-	{"deployed", 6, byWarmup(embedded+" --gomaxprocs 0,share"+libraries, "256"),
-		func(r *result.Result) string { return label(r.Target, r.Clients, r.Procs > 0) }},
-	{"cpu", 12, each(embedded + " --clients 256 --callbacks=false,true" + andRust + brief), byDriver},
-	{"fast-disk", 12, each(
-		"peers one-in-flight --clients 1"+andRust+inTmpfs+briefAndLight,
-		"peers one-in-flight --clients 256 --callbacks=false,true"+andRust+inTmpfs+briefAndFull,
-	), byDriver},
-	{"computing", 12, each("peers one-in-flight --clients 16,256 --compute 50ms --target millrace --peer etcd --duration 1s --warmup 500ms"), byClients},
 	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 5s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
 	{"service", 6, each("peers service --peer etcd,dragonboat-tan"), func(r *result.Result) string { return label(r.Target, r.Sessions) }},
 	{"compression", 6, each(many + " --content json --payload 128,4KiB --compression none,s2,zstd --clients 256"),
 		func(r *result.Result) string { return label(r.Payload, cmp.Or(r.Compression, setting.CompressionNone)) }},
-	{"deep", 8, each(many + " --inflight 64 --target millrace,ceiling-disk"), byTarget},
-	{"large", 8, each("peers one-in-flight --clients 64 --payload 64KiB --target millrace,ceiling-disk --peer raft-rs" + briefAndFull), byTarget},
 	// The measured time is long enough to have a snapshot in it.
 	{"on-disk", 12, each(
 		"peers durable --inflight 1"+onPebble+" --duration 3s --warmup 2s",
 		"peers durable --inflight 16"+onPebble+" --duration 2s --warmup 1s",
 	), func(r *result.Result) string { return label(r.Target, r.Inflight) }},
-	{"follower", 8, each(many + " --clients 256 --inflight 16 --write-at leader,follower"), func(r *result.Result) string { return label(r.Forwards()) }},
 	{"group-peers", 12, each("peers many-groups --target millrace --peer dragonboat-tan,dragonboat-pebble" + brief),
 		func(r *result.Result) string { return label(r.Target, r.Groups) }},
-	{"settings", 8, []call{
-		{"few", few}, {"few again", few}, {"few tidwall", few + " --wal-backend tidwall"},
-		{"many", many}, {"many tidwall", many + " --wal-backend tidwall"}, {"many tls", many + " --net tls"}, {"many five", many + " --nodes 5"},
+	{"settings", 6, []call{
+		{"many", many}, {"many again", many}, {"many tidwall", many + " --wal-backend tidwall"}, {"many gnet", many + " --net gnet"},
+		{"many without stages", many + " --stages off"}, {"many tls", many + " --net tls"}, {"many five", many + " --nodes 5"},
 	}, nil},
 	{"reads", 6, each("run read-mix --read linearizable,lease" + brief), func(r *result.Result) string { return r.Read }},
 	{"connections", 6, each("run one-in-flight --processes --clients 256,1024,4096 --connections 4096 --front-end goroutines,gnet" + brief),
@@ -134,14 +120,13 @@ var sets = []set{
 		"peers cloud-disk --clients 256 --sync-time 4ms --delay 0s"+andRust+" --duration 1s --warmup 1s",
 	), func(r *result.Result) string { return label(r.Target, r.SyncTime) }},
 	{"overload", 1, each("peers overload --warmup 3s --peer " + inGo), byLoad},
-	{"fast-overload", 1, each("peers overload --capacity 10000 --rate 12000,20000,50000 --event none --attempts 1 --warmup 4s --duration 4s --peer etcd"), byLoad},
 	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},
 	{idleGroups, 6, nil, nil},
 }
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"memory", "libraries", "in-flight", "deployed", "slow-syncs", "fixed-rates"},
+	"readme": {"million", "libraries", "in-flight", "service", "settings", "compression"},
 }
 
 // setNamed returns nil for an unknown name.

@@ -1,22 +1,22 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/profiles"
 )
 
 // tables has the function that makes each block of the pages.
 var tables = map[string]func(*data) string{
-	"headline": headline, "libraries": librariesTable, "raft-rs": raftRS, "memory": memory, "in-flight": inFlight, "slow-syncs": slowSyncs,
-	"on-disk": onDisk, "connections": connections, "fixed-rates": fixedRates, "overload": overload, "idle-groups": idle, "settings": settings, "method": methodTable,
-	"ceiling": ceiling, "deployed": deployed, "fast-overload": fastOverload,
-	"cpu": cpuTable, "fast-disk": fastDisk, "computing": computing, "on-disk-peers": onDiskPeers, "group-peers": groupPeers,
-	"service": service, "compression": compression,
-	"follower": follower, "histograms": histograms, "legend": legend,
+	"million": million, "headline": headline, "histograms": histograms, "components": components,
+	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
+	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, "group-peers": groupPeers,
+	"idle-groups": idle, "settings": settings, "method": methodTable,
 }
 
 const (
@@ -26,13 +26,13 @@ const (
 	pebble          = "millrace-pebble"
 	dragonboatState = "dragonboat-pebble-state"
 	hashicorpState  = "hashicorp-pebble-state"
-	disk            = setting.CeilingDisk
 )
 
 var (
-	clients = []int{1, 256}
 	targets = []string{millrace, "etcd", "hashicorp", "dragonboat-tan", rust}
-	titles  = map[string]string{
+	// forwarders are the other libraries whose followers take writes.
+	forwarders = []string{"etcd", "dragonboat-tan"}
+	titles     = map[string]string{
 		millrace: "**Millrace**", "etcd": "etcd/raft 3.6", "hashicorp": "hashicorp/raft 1.7", "dragonboat-tan": "dragonboat 4, log tan", rust: "raft-rs 0.7",
 		"dragonboat-pebble": "dragonboat 4, log in pebble",
 	}
@@ -54,49 +54,86 @@ func pipelined(title string, payload int) column {
 
 const relativeToRust = "Millrace relative to raft-rs"
 
+// million has the rows of the profile, in its order.
+func million(d *data) string {
+	const set = "million"
+	t := newTable("`./bench.sh run million`", "writes per second", "p50", "p99")
+	text, unread := profiles.Read(set)
+	plan, err := setting.ParseProfile(set, set, text)
+	d.missing = errors.Join(d.missing, unread, err)
+	for _, part := range plan.Parts() {
+		own := part.Row()
+		t.row(own, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
+	}
+	return d.withNotes(t)
+}
+
+// headline has no ratios, since those within rounds would differ from the quotients of its figures.
 func headline(d *data) string {
-	loads := []column{
-		waiting("1 waiting client", 1), waiting("256 waiting clients", 256),
-		pipelined("4,096 writes in flight", 128), pipelined("the same with 4 KiB each", 4<<10),
-		{"256 waiting clients, a process per node", "deployed", func(target string) string { return label(target, 256, d.prefersShare(target, 256)) }},
-		{"the same on cloud disks", "slow-syncs", func(target string) string { return label(target, time.Millisecond) }},
+	titlesOfColumns := []string{"durable writes per second"}
+	for _, load := range pictured {
+		titlesOfColumns = append(titlesOfColumns, load.title)
 	}
-	// At a fixed rate, all libraries have the same throughput.
-	zones := column{"across zones, p99 at 20,000 write/s", "fixed-rates", func(target string) string { return label(target, 20_000) }}
-	row := func(title string, cell func(column) string, last string) []string {
-		cells := []string{title}
-		for _, l := range loads {
-			cells = append(cells, cell(l))
-		}
-		return append(cells, last)
-	}
-	t := newTable(row("durable writes per second", func(l column) string { return l.title }, zones.title)...)
+	t := newTable(append(titlesOfColumns, "as a service")...)
 	for _, target := range targets {
-		count := func(l column) string { return d.count(l.set, l.series(target)) }
-		t.row(row(titles[target], count, d.time(zones.set, zones.series(target), p99))...)
+		cells := []string{titles[target]}
+		for _, load := range pictured {
+			cells = append(cells, d.count(load.set, load.series(target)))
+		}
+		asService := "–"
+		if target == millrace || slices.Contains(forwarders, target) {
+			asService = d.count("service", label(target, false))
+		}
+		t.row(append(cells, asService)...)
 	}
-	quotient := func(l column) string { return d.quotient(l.set, l.series(millrace), l.series(rust), rate) }
-	t.row(row("Millrace ÷ raft-rs", quotient, d.quotient(zones.set, zones.series(millrace), zones.series(rust), p99)+" times as long")...)
+	return d.withNotes(t)
+}
+
+// components describes the libraries that Millrace is built on.
+func components(d *data) string {
+	effect := func(own string) string { return d.ratios("settings", own, "many", rate).format(twoDecimals) }
+	compressed := func(kind, figure string) string {
+		return d.ratios("compression", label(4<<10, kind), label(4<<10, setting.CompressionNone), figure).format(twoDecimals)
+	}
+	t := newTextTable("library", "job", "setting, and the suite's flag", "relative throughput", "default")
+	t.row("tidwall/wal", "writes the log's files", "`Config.WALBackend`, `--wal-backend tidwall`", effect("many tidwall"),
+		"No: the built-in writer copies less.")
+	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet`", effect("many gnet"),
+		"No: it saves memory with hundreds of peers, but an idle loop occupies a processor.")
+	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd`",
+		fmt.Sprintf("S2 %s, zstd %s; they write %s and %s of the bytes", compressed("s2", rate), compressed("zstd", rate), compressed("s2", diskBytes), compressed("zstd", diskBytes)),
+		"No: it pays only for data that compresses.")
+	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` adds the stages of a write, `--stages on`",
+		d.ratios("settings", "many", "many without stages", rate).format(twoDecimals)+" with stages",
+		"In the suite. Your program doesn't link it.")
 	return d.withNotes(t)
 }
 
 func librariesTable(d *data) string {
-	t := newTable("library", "1 client, p50", "p99", "256 clients, p50", "p99")
-	for _, target := range targets {
-		alone, together := label(target, 1), label(target, 256)
-		t.row(titles[target], d.time("libraries", alone, p50), d.time("libraries", alone, p99),
-			d.time("libraries", together, p50), d.time("libraries", together, p99))
-	}
-	return t.String()
+	return byTwoLoads(d, waiting("1 client", 1), waiting("256 clients", 256))
 }
 
-func raftRS(d *data) string {
-	t := newTable(relativeToRust, "1 client", "256 clients")
-	for _, kind := range [][2]string{{"callbacks", "callbacks"}, {"goroutines", "libraries"}} {
-		for _, figure := range [][2]string{{"write/s", rate}, {"p99", p99}} {
-			across(t, kind[0]+", "+figure[0], clients, func(n int) string { return d.spread(kind[1], label(millrace, n), label(rust, n), figure[1]) })
-		}
+func inFlight(d *data) string {
+	return byTwoLoads(d, pipelined("128 bytes", 128), pipelined("4 KiB", 4<<10))
+}
+
+// byTwoLoads has the rate and p99 of all libraries.
+func byTwoLoads(d *data, loads ...column) string {
+	t := newTable("library", loads[0].title+", write/s", "p99", loads[1].title+", write/s", "p99")
+	row := func(title string, cell func(load column, figure string) string) {
+		t.row(title, cell(loads[0], rate), cell(loads[0], p99), cell(loads[1], rate), cell(loads[1], p99))
 	}
+	for _, target := range targets {
+		row(titles[target], func(load column, figure string) string {
+			if figure == rate {
+				return d.count(load.set, load.series(target))
+			}
+			return d.time(load.set, load.series(target), figure)
+		})
+	}
+	row(relativeToRust, func(load column, figure string) string {
+		return d.spread(load.set, load.series(millrace), load.series(rust), figure)
+	})
 	return t.String()
 }
 
@@ -116,111 +153,19 @@ func memory(d *data) string {
 		}
 	}
 	row(release, release, true)
-	return d.withNotes(t)
-}
-
-func inFlight(d *data) string {
-	t := newTable("library", "128 bytes, write/s", "p99", "4 KiB, write/s", "p99")
-	row := func(title string, cells func(payload int) []string) {
-		t.row(slices.Concat([]string{title}, cells(128), cells(4<<10))...)
-	}
-	for _, target := range targets {
-		row(titles[target], func(payload int) []string {
-			return []string{d.count("in-flight", label(target, payload)), d.time("in-flight", label(target, payload), p99)}
-		})
-	}
-	row(relativeToRust, func(payload int) []string {
-		own, other := label(millrace, payload), label(rust, payload)
-		return []string{d.spread("in-flight", own, other, rate), d.spread("in-flight", own, other, p99)}
-	})
 	return t.String()
 }
-
-func ceiling(d *data) string {
-	t := newTable("load", "write/s", "p50", "p99", "write/s relative to `ceiling-disk`")
-	row := func(title, set, own string) {
-		t.row(title, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99), d.spread(set, own, disk, rate))
-	}
-	row("256 clients with 64 writes in flight each", "deep", millrace)
-	row("64 clients with writes of 64 KiB", "large", millrace)
-	row("the same with raft-rs", "large", rust)
-	return t.String()
-}
-
-var onDiskLoads = []struct {
-	title    string
-	inFlight int
-}{{"one write at a time", 1}, {"16 writes in flight each", 16}}
 
 func onDisk(d *data) string {
-	t := newTable("256 clients", "write/s", "p50", "p99", "write/s relative to a state in memory", "p99 relative to it")
-	for _, load := range onDiskLoads {
-		own, inMemory := label(pebble, load.inFlight), label(millrace, load.inFlight)
-		t.row(load.title, d.count("on-disk", own), d.time("on-disk", own, p50), d.time("on-disk", own, p99),
-			d.spread("on-disk", own, inMemory, rate), d.spread("on-disk", own, inMemory, p99))
+	const set = "on-disk"
+	t := newTable("256 clients", "one write each, write/s", "p99", "16 in flight each, write/s", "p99")
+	for _, row := range [][2]string{
+		{titles[millrace] + ", state in memory", millrace}, {titles[millrace] + ", state in pebble", pebble},
+		{"dragonboat 4, state in pebble", dragonboatState}, {titles["hashicorp"] + ", state in pebble", hashicorpState},
+	} {
+		few, many := label(row[1], 1), label(row[1], 16)
+		t.row(row[0], d.count(set, few), d.time(set, few, p99), d.count(set, many), d.time(set, many, p99))
 	}
-	return t.String()
-}
-
-func onDiskPeers(d *data) string {
-	t := newTable("256 clients", "write/s", "p99", "Millrace relative to it, write/s", "p99")
-	for _, load := range onDiskLoads {
-		for _, peer := range [][2]string{{titles["dragonboat-tan"], dragonboatState}, {titles["hashicorp"], hashicorpState}} {
-			own, other := label(pebble, load.inFlight), label(peer[1], load.inFlight)
-			t.row(peer[0]+", "+load.title, d.count("on-disk", other), d.time("on-disk", other, p99),
-				d.spread("on-disk", own, other, rate), d.spread("on-disk", own, other, p99))
-		}
-	}
-	return t.String()
-}
-
-func fastDisk(d *data) string {
-	const set = "fast-disk"
-	t := newTable("Millrace, logs in tmpfs", "write/s", "p99", "write/s relative to raft-rs", "p99 relative to raft-rs")
-	for _, load := range []struct {
-		title     string
-		clients   int
-		callbacks bool
-	}{{"1 waiting client", 1, false}, {"256 waiting clients", 256, false}, {"256 clients with callbacks", 256, true}} {
-		own, other := label(millrace, load.clients, load.callbacks), label(rust, load.clients, load.callbacks)
-		t.row(load.title, d.count(set, own), d.time(set, own, p99), d.spread(set, own, other, rate), d.spread(set, own, other, p99))
-	}
-	return t.String()
-}
-
-func computing(d *data) string {
-	const set = "computing"
-	t := newTable("library", "clients", "write/s", "p99", "p99.9")
-	for _, n := range []int{16, 256} {
-		for _, target := range []string{millrace, "etcd"} {
-			own := label(target, n)
-			t.row(titles[target], fmt.Sprint(n), d.count(set, own), d.time(set, own, p99), d.time(set, own, p999))
-		}
-		relative := func(figure string) string { return d.spread(set, label(millrace, n), label("etcd", n), figure) }
-		t.row("Millrace relative to etcd/raft", fmt.Sprint(n), relative(rate), relative(p99), relative(p999))
-	}
-	return t.String()
-}
-
-func cpuTable(d *data) string {
-	const set = "cpu"
-	t := newTable("256 clients", "write/s", "CPU time per write, all nodes", "the leader", "a follower")
-	row := func(title string, first string, cell func(figure string) string) {
-		t.row(title, first, cell(cpu), cell(leaderCPU), cell(followerCPU))
-	}
-	absolute := func(title, own string) {
-		row(title, d.count(set, own), func(figure string) string { return d.micros(set, own, figure) })
-	}
-	for _, kind := range []struct {
-		title     string
-		callbacks bool
-	}{{"callbacks", true}, {"goroutines", false}} {
-		own, other := label(millrace, 256, kind.callbacks), label(rust, 256, kind.callbacks)
-		relative := func(figure string) string { return d.spread(set, own, other, figure) }
-		absolute(titles[millrace]+", "+kind.title, own)
-		row("the same relative to raft-rs", relative(rate), relative)
-	}
-	absolute(titles[rust], label(rust, 256, true))
 	return t.String()
 }
 
@@ -232,7 +177,7 @@ func service(d *data) string {
 	}
 	row(titles[millrace], label(millrace, false))
 	row(titles[millrace]+" with sessions and TLS", label(millrace, true))
-	for _, peer := range []string{"etcd", "dragonboat-tan"} {
+	for _, peer := range forwarders {
 		row(titles[peer], label(peer, false))
 	}
 	across(t, "Millrace relative to etcd/raft", []string{rate, p50, p99, cpu}, func(figure string) string {
@@ -253,14 +198,6 @@ func compression(d *data) string {
 			t.row(kind[0], d.count(set, own), d.micros(set, own, cpu), d.number(set, own, diskBytes), d.number(set, own, wireBytes))
 		}
 	}
-	return t.String()
-}
-
-func connections(d *data) string {
-	t, counts := newTable("write/s", "256 connections", "1,024", "4,096"), []int{256, 1024, 4096}
-	across(t, "goroutines", counts, func(n int) string { return d.count("connections", label(false, n)) })
-	across(t, "gnet", counts, func(n int) string { return d.count("connections", label(true, n)) })
-	across(t, "gnet relative to goroutines", counts, func(n int) string { return d.spread("connections", label(true, n), label(false, n), rate) })
 	return t.String()
 }
 
@@ -308,16 +245,6 @@ func overload(d *data) string {
 	return t.String()
 }
 
-// fastOverload is the other side of etcd's limit of 5,000 unapplied entries.
-func fastOverload(d *data) string {
-	t := newTable("offered load", "1.2 × capacity", "2 ×", "5 ×")
-	for _, target := range []string{millrace, "etcd"} {
-		answered := func(times float64) string { return d.part("fast-overload", label(target, times, false), "of_capacity") }
-		t.row(titles[target], answered(1.2), answered(2), answered(5))
-	}
-	return t.String()
-}
-
 func (d *data) recovery(set, target string) string {
 	stalled := label(target, 0.5, true)
 	if s := d.sample(set, stalled, "recovery"); s.median() == 0 {
@@ -326,56 +253,11 @@ func (d *data) recovery(set, target string) string {
 	return d.time(set, stalled, "recovery")
 }
 
-// prefersShare reports whether a library with a process per node is faster with its share of the
-// cores than with all of them. raft-rs has one thread either way, and runs only with its share.
-func (d *data) prefersShare(target string, clients int) bool {
-	return target == rust || d.median("deployed", label(target, clients, true), rate) > d.median("deployed", label(target, clients, false), rate)
-}
-
-func deployed(d *data) string {
-	t := newTable("write/s", "1 client", "256 clients")
-	for _, target := range targets {
-		across(t, titles[target], []int{1, 256}, func(n int) string {
-			share := d.prefersShare(target, n)
-			figure := d.count("deployed", label(target, n, share))
-			switch {
-			case target == rust:
-				return figure + " (one thread)"
-			case share:
-				return figure + " (share)"
-			}
-			return figure + " (all cores)"
-		})
-	}
-	return t.String()
-}
-
-func follower(d *data) string {
-	const set = "follower"
-	direct, forwarded := label(false), label(true)
-	t := newTable("256 clients with 16 writes in flight each", "write/s", "p50", "p99")
-	row := func(title, own string) { t.row(title, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99)) }
-	row("at the leader", direct)
-	row("at a follower", forwarded)
-	across(t, "a follower relative to the leader", []string{rate, p50, p99}, func(figure string) string { return d.spread(set, forwarded, direct, figure) })
-	return t.String()
-}
-
 func groupPeers(d *data) string {
 	const set = "group-peers"
-	t, counts := newTable("in one process", "1 group", "16", "256"), []int{1, 16, 256}
-	peers := []string{"dragonboat-tan", "dragonboat-pebble"}
-	for _, target := range append([]string{millrace}, peers...) {
-		across(t, titles[target]+", write/s", counts, func(n int) string { return d.count(set, label(target, n)) })
-	}
-	across(t, "Millrace relative to its one group", counts, func(n int) string {
-		if n == 1 {
-			return "1"
-		}
-		return d.spread(set, label(millrace, n), label(millrace, 1), rate)
-	})
-	for _, peer := range peers {
-		across(t, "Millrace relative to "+titles[peer], counts, func(n int) string { return d.spread(set, label(millrace, n), label(peer, n), rate) })
+	t, counts := newTable("write/s", "1 group", "16", "256"), []int{1, 16, 256}
+	for _, target := range []string{millrace, "dragonboat-tan", "dragonboat-pebble"} {
+		across(t, titles[target], counts, func(n int) string { return d.count(set, label(target, n)) })
 	}
 	return t.String()
 }
@@ -393,11 +275,10 @@ func idle(d *data) string {
 
 func settings(d *data) string {
 	t := newTable("change", "throughput relative to that without the change")
-	t.row("none: the same command twice, 64 clients", d.spread("settings", "few again", "few", rate))
-	t.row("`--wal-backend tidwall`, 64 clients", d.spread("settings", "few tidwall", "few", rate))
-	t.row("`--wal-backend tidwall`, 256 clients with 16 in flight", d.spread("settings", "many tidwall", "many", rate))
-	t.row("TLS, the same load", d.spread("settings", "many tls", "many", rate))
-	t.row("five nodes on the same cores, the same load", d.spread("settings", "many five", "many", rate))
+	t.row("none: the same command twice, with 4,096 writes in flight", d.spread("settings", "many again", "many", rate))
+	t.row("TLS", d.spread("settings", "many tls", "many", rate))
+	t.row("five nodes on the same cores", d.spread("settings", "many five", "many", rate))
+	t.row("a server with 1,024 client connections uses gnet instead of goroutines", d.spread("connections", label(true, 1024), label(false, 1024), rate))
 	t.row("lease reads instead of read index, at nine reads per write", d.spread("reads", "lease", "linearizable", "read_per_s"))
 	t.row("a new node gets a snapshot of 64 MiB, which takes "+d.time("snapshot", millrace, "installed"), d.part("snapshot", millrace, "kept"))
 	return t.String()

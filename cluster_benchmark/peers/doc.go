@@ -13,6 +13,25 @@
 // top of its program's doc.go or src/main.rs. program.go has the main function, cluster.go the target of nodes in one process,
 // standalone.go a node on its own, and futures.go the writes of libraries that return a future for each.
 //
+// # Logs
+//
+//	Millrace        prepared files of 4 MiB with checksums; one fdatasync per batch
+//	raft-rs         has none; the suite writes prepared files of 32 MiB in the same way, and never reads them
+//	etcd/raft       etcd's WAL; one fdatasync for all waiting appends
+//	hashicorp/raft  raft-wal; one fsync per StoreLogs
+//	dragonboat      tan; one sync per round of a worker
+//
+// # Differences that remain
+//
+//   - raft-rs and etcd/raft are only the protocol. The suite supplies their loops and transports, which have no
+//     checksums on the wire. They drop old entries without writing snapshots. Millrace verifies the checksum of
+//     each frame, and writes a snapshot after every 32 MiB of log.
+//   - The nodes of raft-rs can't restart, and don't limit the writes that wait. Its clients are tasks on the node's thread.
+//   - hashicorp/raft and dragonboat use their own transports, and take snapshots after 131,072 entries or more.
+//   - openraft is measured only in memory and in one process.
+//   - The programs in Rust have their own load generator, with the same rules as that in Go.
+//   - A busy log of Millrace syncs through io_uring, except on simulated disks.
+//
 // # What holds for the programs in Go
 //
 //   - All targets have the same clients and the same state machine. A result carries the log ID of its entry, which the safety check compares on
