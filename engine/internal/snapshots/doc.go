@@ -9,10 +9,14 @@
 // waits for a disk or for time runs in [Env]: on goroutines in package engine, as events in the simulator. Its results
 // arrive with the next round.
 //
+// The group holds what all jobs share, such as the store and the newest snapshot. Each job has a struct with its own state
+// and methods: [taking], [loading], [sending], [receiving] and [skipping].
+//
 // # Reading order
 //
 //   - group.go, env.go: the type and what it runs on
 //   - start.go: opening the files and choosing the snapshot to start from
+//   - load.go: restoring the state machine from a snapshot, at the start and after an install
 //   - policy.go, logsizes.go: when to take a snapshot and what to purge
 //   - ratio.go: the log line for a peer that needs a snapshot because of [Keep].Ratio
 //   - take.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers

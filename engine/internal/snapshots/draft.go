@@ -25,13 +25,14 @@ type draft struct {
 }
 
 // offerDraft lets peers get a snapshot that has just begun.
-func (g *Group) offerDraft(run *take, d *snapshot.Draft, info snapshot.Info) {
-	g.take.drafts = max(g.take.drafts+1, uint64(g.env.Now().UnixNano()))
-	run.draft = &draft{Draft: d, number: g.take.drafts, info: info}
+func (t *taking) offerDraft(run *take, d *snapshot.Draft, info snapshot.Info) {
+	t.drafts = max(t.drafts+1, uint64(t.g.env.Now().UnixNano()))
+	run.draft = &draft{Draft: d, number: t.drafts, info: info}
 }
 
 // draftFor returns the snapshot that is being written, if a peer can use it. Otherwise it returns nil.
-func (g *Group) draftFor(s *sending) *draft {
+func (ss *sending) draftFor(s *send) *draft {
+	g := ss.g
 	run := g.take.running
 	if run == nil || run.draft == nil || !g.member.Understands(s.to.To, draftLevel) {
 		return nil
@@ -43,13 +44,13 @@ func (g *Group) draftFor(s *sending) *draft {
 }
 
 // useDraft sets up a sender for a snapshot that is being written, or whose start the peer got at that time.
-func (g *Group) useDraft(s *sending, sc *shipment.SenderConfig) {
+func (ss *sending) useDraft(s *send, sc *shipment.SenderConfig) {
 	switch {
 	case s.onlyBase():
 		s.draft = nil
 	case s.info.Size == 0:
-		s.draft = g.draftFor(s)
-	case s.draft != nil && (s.draft.info.ID() != s.info.ID() || !g.member.Understands(s.to.To, draftLevel)):
+		s.draft = ss.draftFor(s)
+	case s.draft != nil && (s.draft.info.ID() != s.info.ID() || !ss.g.member.Understands(s.to.To, draftLevel)):
 		s.draft = nil
 	}
 	if d := s.draft; d != nil {
@@ -59,28 +60,28 @@ func (g *Group) useDraft(s *sending, sc *shipment.SenderConfig) {
 }
 
 // checkDraftLevel stops a sender whose peer has reconnected, and may run a version before 0.6 by now. The next one continues.
-func (g *Group) checkDraftLevel(s *sending) {
-	if s.sender != nil && s.draft != nil && !g.member.Understands(s.to.To, draftLevel) {
-		g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: errReconnected})
+func (ss *sending) checkDraftLevel(s *send) {
+	if s.sender != nil && s.draft != nil && !ss.g.member.Understands(s.to.To, draftLevel) {
+		ss.g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: errReconnected})
 		s.stop()
 	}
 }
 
 // endDraft tells the senders of a draft that it is durable, or stops them: their open files would keep its space.
-func (g *Group) endDraft(d *draft, info snapshot.Info, err error) {
+func (ss *sending) endDraft(d *draft, info snapshot.Info, err error) {
 	if d == nil {
 		return
 	}
 	if err == nil {
 		d.info = info
 	}
-	for _, s := range g.sends {
+	for _, s := range ss.sends {
 		switch {
 		case s.draft != d || s.sender == nil:
 		case err == nil:
 			s.info = info
 		default:
-			g.sendFailed(s, fmt.Errorf("%w: %w", shipment.ErrAbandoned, err))
+			ss.failed(s, fmt.Errorf("%w: %w", shipment.ErrAbandoned, err))
 		}
 	}
 }

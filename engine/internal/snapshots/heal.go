@@ -68,10 +68,11 @@ func (g *Group) SetAside(info snapshot.Info, reason error) error {
 
 // recheckNewest forgets a snapshot that was set aside once it needs no replacement. It reports
 // whether the one from which the node would start is still missing.
-func (g *Group) recheckNewest() (missing bool) {
-	if g.take.replaces {
+func (t *taking) recheckNewest() (missing bool) {
+	g := t.g
+	if t.replaces {
 		_, held := g.find(g.newest.Base.ID.Index, false)
-		g.take.replaces = !held && g.newest.Size > 0
+		t.replaces = !held && g.newest.Size > 0
 	}
-	return g.take.replaces
+	return t.replaces
 }

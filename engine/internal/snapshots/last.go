@@ -20,7 +20,7 @@ func (g *Group) CaptureLast() (save func()) {
 	})
 	return func() {
 		if last != nil {
-			failure = g.writeLast(run, last)
+			failure = g.take.writeLast(run, last)
 		}
 		if failure != nil {
 			g.log.Warn("could not save the answers of sessions; retries after the next start may get none", "error", failure)
@@ -28,10 +28,10 @@ func (g *Group) CaptureLast() (save func()) {
 	}
 }
 
-func (g *Group) writeLast(run *take, last *pipeline.CapturedShare) error {
-	blocked, err := g.collector.blocks(last.Base.ID.Leader)
+func (t *taking) writeLast(run *take, last *pipeline.CapturedShare) error {
+	blocked, err := t.g.collector.blocks(last.Base.ID.Leader)
 	if !blocked && err == nil {
-		_, err = g.write(run, last)
+		_, err = t.write(run, last)
 	}
 	return err
 }

@@ -71,20 +71,6 @@ func (g *Group) askForSlot(t **slots.Ticket, of *slots.Slots) bool {
 	return false
 }
 
-// askToReceive asks for a slot, and reports whether the next part of a snapshot may be written.
-// Only the receiver's steps call it and [Group.endReceiving].
-func (g *Group) askToReceive() bool {
-	if g.receiving == nil {
-		g.receiving = g.limits.Receive.Ask(g.receiver.Wake)
-	}
-	return g.receiving.TryHold()
-}
-
-func (g *Group) endReceiving() {
-	g.receiving.End()
-	g.receiving = nil
-}
-
 // transferPace returns what sets the rate of sending and receiving, nil if that is configured.
 func (g *Group) transferPace() *shipment.Pace {
 	if g.cfg.SendRate != 0 {

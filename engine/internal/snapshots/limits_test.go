@@ -108,7 +108,7 @@ func TestLogIsKeptForTheOwnRateLimit(t *testing.T) {
 		{-1, 100 * mib, 1, 0}, {10 * mib, 100 * mib, 2, 40}, {0, 64 * mib, 1, 4}, {0, 64 * mib, 2, 8},
 	} {
 		g := &Group{
-			cfg: Config{SendRate: c.sendRate}, newest: snapshot.Info{Size: 50 * mib}, sends: make([]*sending, c.peers),
+			cfg: Config{SendRate: c.sendRate}, newest: snapshot.Info{Size: 50 * mib}, send: sending{sends: make([]*send, c.peers)},
 			interval: lastInterval{bytesPerSecond: float64(c.logRate)},
 		}
 		if got := g.writtenWhileLimited() / (50 * mib); got != float64(c.snapshots) {

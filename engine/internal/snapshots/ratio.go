@@ -24,14 +24,15 @@ type ratioGap struct {
 }
 
 // noteRatioGaps is called before the log is purged up to target, as keep demands.
-func (g *Group) noteRatioGaps(keep Keep, target codec.Index) {
+func (ss *sending) noteRatioGaps(keep Keep, target codec.Index) {
+	g := ss.g
 	keep.Ratio = math.Inf(1)
 	withoutRatio := keep.target(g.newest.Base.ID.Index, g.currentSize(), &g.sizes)
 	withoutRatio = max(withoutRatio, g.member.Status().Purged.Index)
 
 	gaps := map[codec.NodeID]ratioGap{}
 	for _, p := range g.member.Core().Peers(nil) {
-		if gap, ok := g.ratio.gaps[p.Node]; ok && p.Match < gap.purged {
+		if gap, ok := ss.ratio.gaps[p.Node]; ok && p.Match < gap.purged {
 			gaps[p.Node] = gap
 			continue
 		}
@@ -45,16 +46,17 @@ func (g *Group) noteRatioGaps(keep Keep, target codec.Index) {
 			gaps[p.Node] = ratioGap{held: held, purged: target, heldBytes: g.sizes.upTo(held)}
 		}
 	}
-	g.ratio.gaps = gaps
+	ss.ratio.gaps = gaps
 }
 
 // reportRatio is called when a peer begins to receive a state.
-func (g *Group) reportRatio(peer codec.NodeID) {
-	gap, ok := g.ratio.gaps[peer]
-	if !ok || g.ratio.logged {
+func (ss *sending) reportRatio(peer codec.NodeID) {
+	g := ss.g
+	gap, ok := ss.ratio.gaps[peer]
+	if !ok || ss.ratio.logged {
 		return
 	}
-	for _, p := range g.peers {
+	for _, p := range ss.peers {
 		if p.Node == peer && p.Match >= gap.purged {
 			return // it has closed that gap, and needs this snapshot for another reason
 		}
@@ -64,7 +66,7 @@ func (g *Group) reportRatio(peer codec.NodeID) {
 	if entries > g.cfg.Keep.Entries || bytes > g.cfg.Keep.Bytes {
 		return // another limit would have purged the entries by now
 	}
-	g.ratio.logged = true
+	ss.ratio.logged = true
 	g.log.Info("a peer needs a snapshot because Config.Keep.Ratio limits the log to a multiple of the snapshot's size; "+
 		"raise it to keep more", "peer", peer, "entries", entries, "bytes", bytes)
 }

@@ -29,10 +29,20 @@ const (
 	installTimeouts = 5
 )
 
-// sending is a leader's work for a peer that lacks purged entries.
+// sending sends snapshots to the peers that lack purged entries, at most [Config].SentMax at a time.
 //
 // Owner: the member's rounds.
 type sending struct {
+	g     *Group
+	sends []*send                // by peer, ascending
+	peers []consensus.PeerStatus // as of the last round with sends
+	ratio ratioReport
+}
+
+// send is a leader's work for one such peer.
+//
+// Owner: the member's rounds.
+type send struct {
 	to      consensus.SnapshotSend // newest request of the core
 	asked   consensus.Instant      // start of the wait for its turn
 	sender  *shipment.Sender       // nil while it waits for its turn, a snapshot or a retry
@@ -50,7 +60,7 @@ type sending struct {
 	stall    stall
 }
 
-func (s *sending) stop() {
+func (s *send) stop() {
 	s.ticket.End()
 	s.ticket, s.install = nil, 0
 	if s.sender != nil {
@@ -59,21 +69,22 @@ func (s *sending) stop() {
 	}
 }
 
-// findSend returns the work for a peer, nil for none, and its position in g.sends.
-func (g *Group) findSend(peer codec.NodeID) (*sending, int) {
-	i, found := slices.BinarySearchFunc(g.sends, peer, func(s *sending, id codec.NodeID) int { return cmp.Compare(s.to.To, id) })
+// find returns the work for a peer, nil for none, and its position in sends.
+func (ss *sending) find(peer codec.NodeID) (*send, int) {
+	i, found := slices.BinarySearchFunc(ss.sends, peer, func(s *send, id codec.NodeID) int { return cmp.Compare(s.to.To, id) })
 	if !found {
 		return nil, i
 	}
-	return g.sends[i], i
+	return ss.sends[i], i
 }
 
-// Wanted implements [replica.Snapshots].
-func (g *Group) Wanted(w consensus.SnapshotSend) {
-	s, at := g.findSend(w.To)
+// want notes the core's request, and stops a sender that no longer satisfies it.
+func (ss *sending) want(w consensus.SnapshotSend) {
+	g := ss.g
+	s, at := ss.find(w.To)
 	if s == nil {
-		s = &sending{asked: g.member.Now(), stall: stall{since: g.member.Now()}}
-		g.sends = slices.Insert(g.sends, at, s)
+		s = &send{asked: g.member.Now(), stall: stall{since: g.member.Now()}}
+		ss.sends = slices.Insert(ss.sends, at, s)
 	}
 	otherKind := w.MetadataOnly != s.to.MetadataOnly
 	s.to = w
@@ -87,53 +98,55 @@ func (g *Group) Wanted(w consensus.SnapshotSend) {
 	s.sender.SetStream(w.Stream)
 }
 
-func (g *Group) sendRound() {
-	if len(g.sends) == 0 {
+func (ss *sending) round() {
+	g := ss.g
+	if len(ss.sends) == 0 {
 		return
 	}
 	now := g.member.Now()
-	if g.peers = g.peers[:0]; g.member.Status().Role == consensus.Leader {
-		g.peers = g.member.Core().Peers(g.peers)
+	if ss.peers = ss.peers[:0]; g.member.Status().Role == consensus.Leader {
+		ss.peers = g.member.Core().Peers(ss.peers)
 	}
-	before := len(g.sends)
-	g.sends = slices.DeleteFunc(g.sends, func(s *sending) bool {
-		i := slices.IndexFunc(g.peers, func(p consensus.PeerStatus) bool { return p.Node == s.to.To })
+	before := len(ss.sends)
+	ss.sends = slices.DeleteFunc(ss.sends, func(s *send) bool {
+		i := slices.IndexFunc(ss.peers, func(p consensus.PeerStatus) bool { return p.Node == s.to.To })
 		switch {
-		case i < 0 || !g.peers[i].Snapshot:
-			g.sent(s)
+		case i < 0 || !ss.peers[i].Snapshot:
+			ss.sent(s)
 			return true
 		case s.sender != nil && s.sender.Vote() != g.member.Status().Vote:
 			s.stop()
 		}
-		g.checkDraftLevel(s)
-		g.unblock(s, &g.peers[i])
-		s.alive = g.peers[i].LastHeard.Add(g.cfg.ElectionTimeoutMax) > now
-		g.noteHeld(s)
-		g.tellProgress(s)
+		ss.checkDraftLevel(s)
+		ss.unblock(s, &ss.peers[i])
+		s.alive = ss.peers[i].LastHeard.Add(g.cfg.ElectionTimeoutMax) > now
+		ss.noteHeld(s)
+		ss.tellProgress(s)
 		return false
 	})
-	if len(g.sends) < before {
+	if len(ss.sends) < before {
 		g.purge() // entries that were kept for them
 	}
-	g.startSending()
+	ss.startWaiting()
 }
 
 // noteHeld gives the slot back once the peer holds the whole file.
-func (g *Group) noteHeld(s *sending) {
+func (ss *sending) noteHeld(s *send) {
 	if s.sender == nil || s.install != 0 {
 		return
 	}
 	switch held := s.sender.Progress().Held; {
 	case held >= s.info.Size && s.info.Size > 0:
 		s.ticket.End()
-		s.ticket, s.install = nil, g.member.Now().Add(installTimeouts*g.cfg.ElectionTimeoutMax)
+		s.ticket, s.install = nil, ss.g.member.Now().Add(installTimeouts*ss.g.cfg.ElectionTimeoutMax)
 	case held != s.held:
 		s.held = held
 		s.ticket.TryHold()
 	}
 }
 
-func (g *Group) sent(s *sending) {
+func (ss *sending) sent(s *send) {
+	g := ss.g
 	if s.sender != nil {
 		p := s.sender.Progress()
 		g.log.Info("snapshot sending finished", "peer", s.to.To, "snapshot", s.info.Base.ID, "bytes", p.Size, "held", p.Held, "sent", p.Sent,
@@ -143,7 +156,8 @@ func (g *Group) sent(s *sending) {
 	s.stop()
 }
 
-func (g *Group) tellProgress(s *sending) {
+func (ss *sending) tellProgress(s *send) {
+	g := ss.g
 	if s.sender == nil || g.member.Now() < s.told.Add(progressInterval) {
 		return
 	}
@@ -152,12 +166,13 @@ func (g *Group) tellProgress(s *sending) {
 	g.log.Info("sending snapshot", "peer", s.to.To, "snapshot", s.info.Base.ID, "bytes", p.Size, "held", p.Held)
 }
 
-// startSending starts senders for the peers that have waited longest. A peer that does not answer would only block
+// startWaiting starts senders for the peers that have waited longest. A peer that does not answer would only block
 // others.
-func (g *Group) startSending() {
+func (ss *sending) startWaiting() {
+	g := ss.g
 	running := 0
-	var waiting []*sending
-	for _, s := range g.sends {
+	var waiting []*send
+	for _, s := range ss.sends {
 		switch {
 		case s.sender != nil:
 			running++
@@ -165,20 +180,20 @@ func (g *Group) startSending() {
 			waiting = append(waiting, s)
 		}
 	}
-	slices.SortFunc(waiting, func(a, b *sending) int {
+	slices.SortFunc(waiting, func(a, b *send) int {
 		return cmp.Or(cmp.Compare(a.asked, b.asked), cmp.Compare(a.to.To, b.to.To))
 	})
 	for _, s := range waiting {
-		info, ok := g.sendable(s)
+		info, ok := ss.sendable(s)
 		if !ok {
-			d := g.draftFor(s)
+			d := ss.draftFor(s)
 			if d == nil {
-				continue // takeRound takes one
+				continue // [taking.round] takes one
 			}
 			info = d.info
 		}
 		if running >= g.cfg.SentMax {
-			if !g.postponeStuckSender() {
+			if !ss.postponeStuckSender() {
 				return
 			}
 			running--
@@ -187,20 +202,21 @@ func (g *Group) startSending() {
 			continue
 		}
 		running++
-		g.startSender(s, info)
+		ss.startSender(s, info)
 	}
 }
 
 // postponeStuckSender stops a sender whose peer no longer answers or does not install what it holds, if there is one, in favour
 // of a waiting peer. It continues once its peer answers and it has a turn again.
-func (g *Group) postponeStuckSender() bool {
-	i := slices.IndexFunc(g.sends, func(s *sending) bool {
+func (ss *sending) postponeStuckSender() bool {
+	g := ss.g
+	i := slices.IndexFunc(ss.sends, func(s *send) bool {
 		return s.sender != nil && (!s.alive || s.install != 0 && g.member.Now() > s.install)
 	})
 	if i < 0 {
 		return false
 	}
-	s := g.sends[i]
+	s := ss.sends[i]
 	g.log.Info("snapshot sending postponed: the peer is making no progress, and another one is waiting", "peer", s.to.To, "snapshot", s.info.Base.ID,
 		"held", s.sender.Progress().Held)
 	g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: shipment.ErrSilent})
@@ -210,7 +226,8 @@ func (g *Group) postponeStuckSender() bool {
 }
 
 // sendable returns a snapshot that the peer can get now. A witness needs no state, and so no file.
-func (g *Group) sendable(s *sending) (snapshot.Info, bool) {
+func (ss *sending) sendable(s *send) (snapshot.Info, bool) {
+	g := ss.g
 	if s.to.MetadataOnly {
 		return snapshot.Info{Base: *s.to.Base}, true
 	}
@@ -220,11 +237,11 @@ func (g *Group) sendable(s *sending) (snapshot.Info, bool) {
 	return g.find(s.to.AtLeast, true)
 }
 
-// sendWants reports whether a peer needs a snapshot that does not exist yet.
-func (g *Group) sendWants() bool {
-	for _, s := range g.sends {
-		if s.sender == nil && g.member.Now() >= s.retry && s.alive {
-			if _, ok := g.sendable(s); !ok && s.to.AtLeast <= g.member.Given() {
+// wantsSnapshot reports whether a peer needs a snapshot that does not exist yet.
+func (ss *sending) wantsSnapshot() bool {
+	for _, s := range ss.sends {
+		if s.sender == nil && ss.g.member.Now() >= s.retry && s.alive {
+			if _, ok := ss.sendable(s); !ok && s.to.AtLeast <= ss.g.member.Given() {
 				return true
 			}
 		}
@@ -232,7 +249,8 @@ func (g *Group) sendWants() bool {
 	return false
 }
 
-func (g *Group) startSender(s *sending, info snapshot.Info) {
+func (ss *sending) startSender(s *send, info snapshot.Info) {
+	g := ss.g
 	header := codec.Message{Kind: codec.MessageSnapshot, Group: g.cfg.Group, Vote: g.member.Status().Vote, Log: info.Base.ID}
 	if m := g.member.Core().Membership(); m != nil {
 		header.Mode = m.Mode
@@ -242,7 +260,7 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 	var sender *shipment.Sender
 	ended := func(err error) {
 		if s.sender == sender { // it may have been stopped meanwhile
-			g.sendFailed(s, err)
+			ss.failed(s, err)
 		}
 	}
 	sc := shipment.SenderConfig{
@@ -256,7 +274,7 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 	if s.onlyBase() {
 		sc.ID, sc.Base, sc.Open = codec.SnapshotID{Log: info.Base.ID}, &info.Base, nil
 	}
-	g.useDraft(s, &sc)
+	ss.useDraft(s, &sc)
 	// The peer will lack the entries from which it could compute the digest of its log, so it
 	// continues from this one. It needs that when it installs the snapshot, so the digest goes
 	// first.
@@ -268,13 +286,14 @@ func (g *Group) startSender(s *sending, info snapshot.Info) {
 	sender = shipment.NewSender(sc, s.to.Stream)
 	s.sender, s.told = sender, g.member.Now()
 	if !s.onlyBase() {
-		g.reportRatio(to)
+		ss.reportRatio(to)
 	}
 	g.env.Tell(event.SnapshotSendStarted{Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
 }
 
-// sendFailed handles a sender that ended early. The core decides when the peer gets another snapshot.
-func (g *Group) sendFailed(s *sending, err error) {
+// failed handles a sender that ended early. The core decides when the peer gets another snapshot.
+func (ss *sending) failed(s *send, err error) {
+	g := ss.g
 	to, info := s.to.To, s.info
 	g.log.Warn("snapshot sending failed", "peer", to, "snapshot", info.Base.ID, "held", s.sender.Progress().Held, "error", err)
 	g.env.Tell(event.SnapshotSendEnded{Peer: to, Snapshot: info.Base.ID, Err: err})
@@ -286,13 +305,14 @@ func (g *Group) sendFailed(s *sending, err error) {
 		return // the core would count it against the peer, and in the end stop keeping the log for it
 	}
 	if errors.Is(err, shipment.ErrDamaged) || Unreadable(err) {
-		g.suspect(info)
+		ss.suspect(info)
 	}
 	g.member.Step(consensus.Input{Kind: consensus.InputSnapshotLost, Peer: to})
 }
 
 // suspect checks a snapshot that could not be read, or that a peer could not verify. If the local copy is damaged, another one is sent.
-func (g *Group) suspect(info snapshot.Info) {
+func (ss *sending) suspect(info snapshot.Info) {
+	g := ss.g
 	g.env.Run(func() {
 		err := g.store.Verify(info)
 		if errors.Is(err, snapshot.ErrNotHeld) {
@@ -309,26 +329,38 @@ func (g *Group) suspect(info snapshot.Info) {
 	})
 }
 
-// Replied implements [replica.Snapshots].
-func (g *Group) Replied(p *codec.Packet) {
-	if s, _ := g.findSend(p.Node); s != nil && s.sender != nil {
+func (ss *sending) replied(p *codec.Packet) {
+	if s, _ := ss.find(p.Node); s != nil && s.sender != nil {
 		s.sender.Reply(&p.Message)
 	}
 }
 
-// Broken implements [replica.Snapshots]. The receiver's replies may be lost, so the sender asks again.
-func (g *Group) Broken(peer codec.NodeID) {
-	if s, _ := g.findSend(peer); s != nil && s.sender != nil {
+// broken handles a lost connection. The receiver's replies may be lost, so the sender asks again.
+func (ss *sending) broken(peer codec.NodeID) {
+	if s, _ := ss.find(peer); s != nil && s.sender != nil {
 		s.sender.Broken()
 	}
 }
 
-func (g *Group) sendDeadline() consensus.Instant {
+func (ss *sending) deadline() consensus.Instant {
 	at := consensus.Never
-	for _, s := range g.sends {
-		if s.sender == nil && s.retry > g.member.Now() {
+	for _, s := range ss.sends {
+		if s.sender == nil && s.retry > ss.g.member.Now() {
 			at = min(at, s.retry)
 		}
 	}
 	return at
+}
+
+func (ss *sending) stop() {
+	for _, s := range ss.sends {
+		s.stop()
+	}
+}
+
+// endSlots gives back the slots that the peers hold or wait for.
+func (ss *sending) endSlots() {
+	for _, s := range ss.sends {
+		s.ticket.End()
+	}
 }

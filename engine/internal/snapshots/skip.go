@@ -1,12 +1,10 @@
 package snapshots
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/shipment"
 )
 
 // A follower can purge only entries that it has applied, so a state machine that is slower than
@@ -19,10 +17,10 @@ import (
 //   - It has been behind for ElectionTimeoutMax since the last Restore, and the backlog grows.
 //   - Skipping is the faster way: the backlog is larger than the state, and applying it would take
 //     longer than the last Restore did.
-//   - The disk needs the space; see [Group.needsSpace].
+//   - The disk needs the space; see [skipping.needsSpace].
 //
 // A log that is over its limit, or whose disk is nearly full, needs the space now, so the follower
-// waits less; see [Group.skipUrgently].
+// waits less; see [skipping.skipUrgently].
 
 const (
 	// keptBacklogRatio is how many times larger than the remaining room a backlog within [Keep]
@@ -33,7 +31,10 @@ const (
 )
 
 // skipping tracks the backlog of a follower whose state machine is behind.
+//
+// Owner: the member's rounds.
 type skipping struct {
+	g *Group
 	// since is when the state machine fell behind, or ended its last Restore; 0 while it keeps up.
 	// appliedThen is the last entry that it had applied at that time.
 	since       consensus.Instant
@@ -54,35 +55,17 @@ type skipping struct {
 	purges bool
 }
 
-// restoreTimer tells the rounds about the applier's restores. One that only waits in the applier's
-// queue is not running, and a newer snapshot can still take its place at no cost.
-//
-// Owner: the applier writes it, and the rounds read it.
-type restoreTimer struct {
-	running atomic.Bool
-	took    atomic.Int64 // duration of the last one, 0 for none
-}
-
-// start is called when a restore begins, and the function that it returns when that has ended.
-func (t *restoreTimer) start(now shipment.Clock) (stop func()) {
-	began := now()
-	t.running.Store(true)
-	return func() {
-		t.took.Store(int64(now().Sub(began)))
-		t.running.Store(false)
-	}
-}
-
-func (g *Group) skipRound() {
-	k, now := &g.skip, g.member.Now()
+func (k *skipping) round() {
+	g := k.g
+	now := g.member.Now()
 	if k.purges {
 		k.purges = false
 		g.purge()
 	}
-	if !g.maySkip() {
+	if !k.maySkip() {
 		if k.since != 0 {
-			g.shareBacklog(0)
-			*k = skipping{measuring: k.measuring, warned: k.warned && g.installing}
+			k.shareBacklog(0)
+			*k = skipping{g: g, measuring: k.measuring, warned: k.warned && g.load.installing}
 			g.member.SkipTo(0)
 		}
 		return
@@ -90,30 +73,31 @@ func (g *Group) skipRound() {
 	if k.since == 0 {
 		k.since, k.appliedThen = max(1, now), g.applier.Applied()
 	}
-	g.countBacklog()
-	g.shareBacklog(k.bytes)
+	k.countBacklog()
+	k.shareBacklog(k.bytes)
 	if now < k.checkAt {
 		return
 	}
 	behindForLong := now >= k.since.Add(g.cfg.ElectionTimeoutMax)
-	if grows := k.bytes > k.before; grows && behindForLong && g.gainsBySkipping() {
-		g.skipIfSpaceIsNeeded()
+	if grows := k.bytes > k.before; grows && behindForLong && k.gainsBySkipping() {
+		k.skipIfSpaceIsNeeded()
 	}
 	k.before, k.checkAt = k.bytes, now.Add(g.cfg.ElectionTimeoutMax/4)
 }
 
 // maySkip reports whether this is a follower whose state machine is behind, and not restoring.
-func (g *Group) maySkip() bool {
+func (k *skipping) maySkip() bool {
+	g := k.g
 	s := g.member.Status()
 	if s.Apply == consensus.ApplyCurrent || s.Role == consensus.Leader || s.WantsSnapshot || g.store == nil {
 		return false
 	}
-	return !g.restoreTimer.running.Load()
+	return !g.load.timer.running.Load()
 }
 
 // countBacklog adds the frames that were committed since the last round.
-func (g *Group) countBacklog() {
-	k := &g.skip
+func (k *skipping) countBacklog() {
+	g := k.g
 	if given := g.member.Given(); k.counted <= given {
 		k.counted, k.bytes = given, 0
 	}
@@ -127,8 +111,8 @@ func (g *Group) countBacklog() {
 }
 
 // shareBacklog tells the other groups of a host how large the backlog of this one is.
-func (g *Group) shareBacklog(bytes int64) {
-	k := &g.skip
+func (k *skipping) shareBacklog(bytes int64) {
+	g := k.g
 	switch {
 	case bytes == k.shared:
 		return
@@ -144,8 +128,8 @@ func (g *Group) shareBacklog(bytes int64) {
 // backlogOnDisk returns the size that is compared with the room on the disk. The groups of a host
 // fill that together, so it is the sum of their backlogs. A group with less than the mean counts as
 // if all had as little, so that the large ones skip first.
-func (g *Group) backlogOnDisk() int64 {
-	return min(g.limits.backlogBytes.Load(), g.skip.bytes*g.limits.backlogs.Load())
+func (k *skipping) backlogOnDisk() int64 {
+	return min(k.g.limits.backlogBytes.Load(), k.bytes*k.g.limits.backlogs.Load())
 }
 
 // noteGiven removes a frame from the backlog.
@@ -157,66 +141,70 @@ func (k *skipping) noteGiven(f *codec.FrameMeta) {
 
 // gainsBySkipping reports whether a snapshot is a faster way than Apply. It uses the mean speed
 // since the state machine fell behind, because a single call of Apply may outlast several checks.
-func (g *Group) gainsBySkipping() bool {
-	k, applied := &g.skip, float64(g.applier.Applied())
+func (k *skipping) gainsBySkipping() bool {
+	g := k.g
+	applied := float64(g.applier.Applied())
 	perSecond := (applied - float64(k.appliedThen)) / time.Duration(g.member.Now()-k.since).Seconds()
-	restore := time.Duration(g.restoreTimer.took.Load())
+	restore := time.Duration(g.load.timer.took.Load())
 	return k.bytes > g.size() && float64(k.counted)-applied > perSecond*restore.Seconds()
 }
 
 // skipIfSpaceIsNeeded reads the free space in a job, since a round must not wait for a disk.
-func (g *Group) skipIfSpaceIsNeeded() {
-	if g.skip.measuring || g.member.Skips() {
+func (k *skipping) skipIfSpaceIsNeeded() {
+	g := k.g
+	if k.measuring || g.member.Skips() {
 		return
 	}
-	g.skip.measuring = true
+	k.measuring = true
 	g.env.Run(func() {
 		room, known := g.cfg.LogRoom()
 		g.env.Post(func() {
-			g.skip.measuring = false
-			blind := !known && g.backlogOnDisk() >= blindBacklogBytesMax && !g.keepsBacklog()
-			if g.maySkip() && (blind || g.needsSpace(room)) {
-				g.skipAhead()
+			k.measuring = false
+			blind := !known && k.backlogOnDisk() >= blindBacklogBytesMax && !k.keepsBacklog()
+			if k.maySkip() && (blind || k.needsSpace(room)) {
+				k.skipAhead()
 			}
 		})
 	})
 }
 
 // skipUrgently skips a backlog of more than keep bytes, for a log that has run out of space.
-func (g *Group) skipUrgently(keep int64) {
-	k := &g.skip
-	if k.since == 0 || !g.maySkip() || k.bytes <= keep || k.bytes < k.before {
+func (k *skipping) skipUrgently(keep int64) {
+	g := k.g
+	if k.since == 0 || !k.maySkip() || k.bytes <= keep || k.bytes < k.before {
 		return
 	}
 	// A slow Restore leaves a backlog that may exceed the limit by itself. Apply gets time to show
 	// its speed, or one Restore would follow another. A fast Restore is not worth that wait.
-	trial := min(time.Duration(g.restoreTimer.took.Load()), g.cfg.ElectionTimeoutMax)
-	if g.member.Now() > k.since.Add(trial) && g.gainsBySkipping() {
-		g.skipAhead()
+	trial := min(time.Duration(g.load.timer.took.Load()), g.cfg.ElectionTimeoutMax)
+	if g.member.Now() > k.since.Add(trial) && k.gainsBySkipping() {
+		k.skipAhead()
 	}
 }
 
 // needsSpace reports whether the backlog has taken half of the room that the disk had for it, or
 // four fifths while [Keep] covers it. Waiting for a full disk would be too late: the snapshot needs
 // space too, and the log grows until it has arrived.
-func (g *Group) needsSpace(room int64) bool {
-	room -= g.size()
-	if g.keepsBacklog() {
-		return g.backlogOnDisk()/keptBacklogRatio > room
+func (k *skipping) needsSpace(room int64) bool {
+	room -= k.g.size()
+	if k.keepsBacklog() {
+		return k.backlogOnDisk()/keptBacklogRatio > room
 	}
-	return g.backlogOnDisk() > room
+	return k.backlogOnDisk() > room
 }
 
 // keepsBacklog reports whether [Keep] allows for as much log as the backlog. Its ratio is left out,
 // since that says when a snapshot is faster, and not what the disk can hold.
-func (g *Group) keepsBacklog() bool {
-	entries := int64(g.skip.counted) - int64(g.member.Given())
-	return entries <= g.cfg.Keep.Entries && g.skip.bytes <= g.cfg.Keep.Bytes
+func (k *skipping) keepsBacklog() bool {
+	g := k.g
+	entries := int64(k.counted) - int64(g.member.Given())
+	return entries <= g.cfg.Keep.Entries && k.bytes <= g.cfg.Keep.Bytes
 }
 
 // skipAhead asks for a snapshot of at least half of the backlog. The leader usually has one already.
-func (g *Group) skipAhead() {
-	k, given := &g.skip, g.member.Given()
+func (k *skipping) skipAhead() {
+	g := k.g
+	given := g.member.Given()
 	if g.member.Skips() || k.counted <= given {
 		return
 	}

@@ -36,8 +36,8 @@ type SendState struct {
 // State returns it.
 func (g *Group) State() State {
 	s := State{
-		Newest: g.newest, LogBytes: g.sizes.total - g.marked, Taking: g.take.running != nil, Taken: g.taken, Failed: g.failed, Failure: g.failure,
-		Installed: g.installed, Installing: g.installing, RestoreBytes: g.restoreBytes, RestoredBytes: g.restored.Load(),
+		Newest: g.newest, LogBytes: g.sizes.total - g.marked, Taking: g.take.running != nil, Taken: g.take.taken, Failed: g.take.failed, Failure: g.take.failure,
+		Installed: g.receive.installed, Installing: g.load.installing, RestoreBytes: g.load.bytes, RestoredBytes: g.load.read.Load(),
 		Outgrown: g.outgrown, WriteRate: g.writeRate(),
 	}
 	if run := g.take.running; run != nil {
@@ -46,10 +46,10 @@ func (g *Group) State() State {
 	if g.collector != nil {
 		s.Collecting, s.Replaced = g.collects(), codec.Index(g.collector.completed.Load())
 	}
-	if g.receiver != nil {
-		s.Received, s.Dropped = g.receiver.Intake(), g.receiver.Dropped()
+	if g.receive.receiver != nil {
+		s.Received, s.Dropped = g.receive.receiver.Intake(), g.receive.receiver.Dropped()
 	}
-	for _, out := range g.sends {
+	for _, out := range g.send.sends {
 		x := SendState{Peer: out.to.To}
 		if out.sender != nil {
 			x.Snapshot, x.Progress = out.info.Base.ID, out.sender.Progress()

@@ -24,16 +24,17 @@ type stall struct {
 }
 
 // onlyBase reports whether the peer gets no state.
-func (s *sending) onlyBase() bool { return s.to.MetadataOnly || s.unblocks }
+func (s *send) onlyBase() bool { return s.to.MetadataOnly || s.unblocks }
 
 // unblock decides whether a peer gets a base first.
-func (g *Group) unblock(s *sending, peer *consensus.PeerStatus) {
+func (ss *sending) unblock(s *send, peer *consensus.PeerStatus) {
+	g := ss.g
 	status, now := g.member.Status(), g.member.Now()
 	if status.Commit != s.stall.commit || status.Commit == status.LastLog.Index {
 		s.stall = stall{status.Commit, now}
 	}
 	stalled := now >= s.stall.since.Add(g.cfg.ElectionTimeoutMax)
-	needed := stalled && g.needsBase(s, peer)
+	needed := stalled && ss.needsBase(s, peer)
 	if needed {
 		g.member.HoldChanges()
 	}
@@ -49,7 +50,8 @@ func (g *Group) unblock(s *sending, peer *consensus.PeerStatus) {
 }
 
 // needsBase reports whether only a base lets a voter accept entries again.
-func (g *Group) needsBase(s *sending, peer *consensus.PeerStatus) bool {
+func (ss *sending) needsBase(s *send, peer *consensus.PeerStatus) bool {
+	g := ss.g
 	if s.to.MetadataOnly || !peer.Voter || peer.Streaming || !g.member.Understands(peer.Node, baseLevel) {
 		return false
 	}
@@ -67,11 +69,4 @@ func (g *Group) needsBase(s *sending, peer *consensus.PeerStatus) bool {
 	}
 	_, exists := g.find(s.to.AtLeast, true)
 	return !exists
-}
-
-// acceptsBase reports whether this node, which is no witness, accepts a base without a state. It does not if its leader takes it
-// for a witness, since no state would follow.
-func (g *Group) acceptsBase(base *codec.LogBase) bool {
-	self, _ := base.Membership.Membership.Node(g.cfg.Node)
-	return !self.Witness
 }

@@ -1,0 +1,161 @@
+package snapshots
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"golang.org/x/time/rate"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/slots"
+	"github.com/millrace/millrace/engine/shipment"
+	"github.com/millrace/millrace/wal/snapshot"
+)
+
+// loading restores the state machine from snapshots, at the start and after one was installed.
+//
+// Owner: the member's rounds. The applier writes read, interrupted and timer.
+type loading struct {
+	g     *Group
+	limit *rate.Limiter // for reading states; nil for none
+
+	// pending counts the restores that are queued or under way, and queued is the newest one,
+	// unless entries follow it.
+	pending int
+	queued  *queuedRestore
+	// installing is set until the rounds have learned that all restores have ended.
+	installing bool
+	// bytes is the size of the state last given to the state machine, and read how much of it that has read.
+	bytes int64
+	read  atomic.Int64
+	// interrupted is set if closing the node interrupted a restore.
+	interrupted atomic.Bool
+	timer       restoreTimer
+}
+
+// restoreFrom is a snapshot to restore. Its file is pinned until release is called.
+type restoreFrom struct {
+	info     snapshot.Info
+	sessions []byte
+	release  func()
+}
+
+// queuedRestore is a restore in the applier's queue. Until it begins, a newer snapshot can take its place; otherwise a state
+// machine that hangs would pin one file after another. from is nil once it has begun.
+type queuedRestore struct{ from atomic.Pointer[restoreFrom] }
+
+// replace reports whether the restore had not begun, and then returns the snapshot that it was for.
+func (q *queuedRestore) replace(by *restoreFrom) (*restoreFrom, bool) {
+	if q == nil {
+		return nil, false
+	}
+	old := q.from.Load()
+	return old, old != nil && q.from.CompareAndSwap(old, by)
+}
+
+// restore makes the applier replace its state by a snapshot's. The file is pinned until then; release unpins it.
+func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
+	g := l.g
+	l.installing, g.held = true, 0
+	l.bytes = info.StateBytes
+	l.read.Store(0)
+	g.log.Info("restoring state", "snapshot", info.Base.ID, "bytes", info.StateBytes)
+	from := &restoreFrom{info, sessions, release}
+	if old, ok := l.queued.replace(from); ok {
+		g.env.Run(old.release)
+		return
+	}
+	queued := &queuedRestore{}
+	queued.from.Store(from)
+	l.queued = queued
+	l.pending++
+	var ticket *slots.Ticket
+	var stopTimer func()
+	g.applier.RestoreChosen(func() (codec.LogBase, []byte) {
+		stopTimer = l.timer.start(g.env.Now)
+		chosen := queued.from.Swap(nil)
+		info, release = chosen.info, chosen.release
+		return forApplier(info.Base, chosen.sessions)
+	}, func() (io.ReadCloser, error) {
+		var err error
+		if ticket, err = g.limits.Restore.Wait(g.ending); err != nil || g.ending.Err() != nil {
+			l.interrupted.Store(true)
+			return nil, context.Cause(g.ending)
+		}
+		if err := g.collector.drop(); err != nil {
+			return nil, err
+		}
+		r, err := g.store.Open(info)
+		if err != nil && g.ending.Err() != nil { // closing ends the wait for a file
+			l.interrupted.Store(true)
+			return nil, context.Cause(g.ending)
+		}
+		if errors.Is(err, snapshot.ErrNotHeld) { // despite the pin: a sender found it damaged
+			err = fmt.Errorf("%w: it was moved aside: %w", err, codec.ErrCorrupt)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return &restoreReader{r, l, ticket}, nil
+	}, func(err error) {
+		stopTimer()
+		ticket.End()
+		release()
+		g.env.Post(func() {
+			l.pending--
+			l.installing = l.pending > 0
+			if err == nil {
+				g.env.Tell(event.StateRestored{Snapshot: info.Base.ID, Bytes: info.Size})
+			}
+		})
+	})
+}
+
+// restoreReader is a state that the state machine reads. It counts the bytes, obeys the read limit, and stops when the node
+// closes.
+type restoreReader struct {
+	io.ReadCloser
+	l      *loading
+	ticket *slots.Ticket
+}
+
+func (r *restoreReader) Read(p []byte) (int, error) {
+	r.ticket.TryHold()
+	limit, ending := r.l.limit, r.l.g.ending
+	if limit != nil {
+		p = p[:min(len(p), limit.Burst())]
+	}
+	n, err := r.ReadCloser.Read(p)
+	if limit != nil && err == nil {
+		err = limit.WaitN(ending, n)
+	}
+	if ending.Err() != nil {
+		r.l.interrupted.Store(true)
+		return 0, context.Cause(ending)
+	}
+	r.l.read.Add(int64(n))
+	return n, err
+}
+
+// restoreTimer tells the rounds about the applier's restores. One that only waits in the applier's
+// queue is not running, and a newer snapshot can still take its place at no cost.
+//
+// Owner: the applier writes it, and the rounds read it.
+type restoreTimer struct {
+	running atomic.Bool
+	took    atomic.Int64 // duration of the last one, 0 for none
+}
+
+// start is called when a restore begins, and the function that it returns when that has ended.
+func (t *restoreTimer) start(now shipment.Clock) (stop func()) {
+	began := now()
+	t.running.Store(true)
+	return func() {
+		t.took.Store(int64(now().Sub(began)))
+		t.running.Store(false)
+	}
+}
