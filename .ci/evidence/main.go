@@ -32,7 +32,7 @@ var steps = []step{
 	{"ondisk", "simulator, state machines on disk", "go test -count 1 -timeout 0 ./engine/simulation -run TestSeeds$ -ondisk -v", simulated},
 	{"log", "power cuts of a log", "env MILLRACE_LONG=1 go test -count 1 -timeout 0 ./wal -run TestCrash -v", cutLogs},
 	{"log-disks", "power cuts of a busy log on ext4 and XFS", "go test -count 1 -timeout 0 -tags root ./wal -run PowerCutOfABusyLog -v", cutLogs},
-	{"nodes", "power cuts of whole nodes", "go test -count 1 -timeout 0 ./engine/crash -run TestPowerCut -v", cutNodes},
+	{"nodes", "power cuts of whole nodes", "go test -count 1 -timeout 0 ./engine/tests/crash -run TestPowerCut -v", cutNodes},
 	{"chaos", "fault injection, a process per node", "./bench.sh chaos", injected},
 	{"chaos-groups", "fault injection, 16 groups", "./bench.sh chaos --groups 16", injected},
 	{"chaos-direct", "fault injection, direct writes on all nodes", "./bench.sh chaos --wal-writes direct", injected},

@@ -146,7 +146,7 @@ var inVirtualTime = []string{"engine/storagetest", "engine/tests/lifetime", "eng
 // withPowerCuts lists the packages whose root tests cut the power of real file systems, or fail
 // their syncs. Any change in diskSources starts them.
 var (
-	withPowerCuts = []string{"wal", "wal/snapshot", "engine/crash"}
+	withPowerCuts = []string{"wal", "wal/snapshot", "engine/tests/crash"}
 	diskSources   = []string{"wal/", "internal/loopdisk/"}
 )
 

@@ -56,10 +56,10 @@ func TestWatchesOfThisRepository(t *testing.T) {
 			"{netio/README.md,examples/kv/a.go}"},
 		"many sites": {"{engine/internal/admission/a,engine/internal/replica/relay,engine/consensus/window,pipeline/admit,wal/gather,internal/site/a,engine/tests/sites/a_test}.go",
 			"{engine/internal/replica/reads,engine/consensus/election,pipeline/intake_test,wal/a}.go"},
-		"upgrades":             {"{engine/a.go,.ci/released}", "engine/a_test.go"},
-		"root wal":             {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
-		"root engine/crash":    {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
-		"long " + searchFolder: {"{engine/consensus,engine/internal/peers,engine/simulation/search,internal/origin}/a.go", "engine/internal/{host/a,peers/a_test}.go"},
+		"upgrades":                {"{engine/a.go,.ci/released}", "engine/a_test.go"},
+		"root wal":                {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
+		"root engine/tests/crash": {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
+		"long " + searchFolder:    {"{engine/consensus,engine/internal/peers,engine/simulation/search,internal/origin}/a.go", "engine/internal/{host/a,peers/a_test}.go"},
 	} {
 		for _, file := range expand(c.started, c.notStarted) {
 			want := slices.Contains(expand(c.started), file)

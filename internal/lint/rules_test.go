@@ -158,7 +158,7 @@ var sleepFiles = map[string]string{
 	"examples/events/cluster_test.go":                     "repeats HTTP requests, as a client does while no node leads",
 	"examples/events/counter/main_test.go":                "repeats HTTP requests until the service listens and a node leads",
 	"pipeline/pace_test.go":                               "a state machine that takes its time, in virtual time",
-	"engine/crash/load_test.go":                           "rests between puts, which are part of the load, and looks for a leader among nodes that are exchanged meanwhile",
+	"engine/tests/crash/load_test.go":                     "rests between puts, which are part of the load, and looks for a leader among nodes that are exchanged meanwhile",
 }
 
 // quietErrors lists the calls in wal whose error doesn't matter for durability, with the reason.

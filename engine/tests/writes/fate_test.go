@@ -360,9 +360,9 @@ var elsewhereProven = map[string]string{
 	"ForwardError":                "tests/writes/forward_test.go TestLeaderAnswersForwardedProposals",
 	"ErrRestoreMismatch":          "snapshot_test.go TestRestoreEntriesThatDoNotFit",
 	"fs.ErrPermission":            "tests/membership/ownership_test.go TestForeignDirectory",
-	"codec.ErrVersion":            "crash/directory_test.go TestDirectoryOfSomebodyElse",
+	"codec.ErrVersion":            "tests/crash/directory_test.go TestDirectoryOfSomebodyElse",
 	"wal.ErrNoLog":                "tests/membership/repair_test.go TestSnapshotsOfALostLog",
-	"wal.ErrPoisoned":             "crash/fulldisk_test.go TestDiskFullOfANode",
+	"wal.ErrPoisoned":             "tests/crash/fulldisk_test.go TestDiskFullOfANode",
 	"consensus.ErrTermsExhausted": "consensus/election_test.go TestTermsRunOut",
 }
 

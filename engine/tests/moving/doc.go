@@ -11,7 +11,7 @@
 //
 // # What is measured
 //
-//	go test ./engine/moving -run Move -moving.mib 2048 -v
+//	go test ./engine/tests/moving -run Move -moving.mib 2048 -v
 //
 // The load is that of the suite's profile durable: 256 clients with 16 puts in flight each, unless set by
 // -moving.clients and -moving.inflight. -moving.rate limits the transfer of the snapshot, -moving.restore the speed
@@ -29,7 +29,7 @@
 // All nodes share one machine, so the learner takes CPU time and disk bandwidth from the leader, which it wouldn't on
 // a machine of its own. These flags reduce that:
 //
-//	go test ./engine/moving -run Move -moving.mib 2048 -moving.files -moving.learner /dev/shm -moving.nice 19 \
+//	go test ./engine/tests/moving -run Move -moving.mib 2048 -moving.files -moving.learner /dev/shm -moving.nice 19 \
 //		-moving.rate 134217728 -moving.restore 16777216 -v
 //
 // -moving.learner is a directory on another disk, or in memory, for the learner's data; it needs about 15 GB.
