@@ -1,6 +1,7 @@
 // Package testbed starts clusters of real nodes for tests, through the exported API of package engine. Tests inside that package can't use it.
 //
 //   - cluster.go: [Start], [Cluster] with [Options] and what tests do with it; alone.go: one node
+//   - hosts.go: [StartHosts] and [HostCluster], three hosts with several groups
 //   - calls.go, snapshots.go, observe.go: helpers for writes and sessions, for snapshots, and for events and logs
 //   - site.go: puts nodes on the modeled links and disks of package site
 //   - cables.go: connections that can be cut; disks.go: disks that are slow or stall

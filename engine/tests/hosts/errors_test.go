@@ -15,29 +15,29 @@ import (
 func TestErrorsNameTheGroup(t *testing.T) { testbed.Virtually(t, testErrorsNameTheGroup) }
 
 func testErrorsNameTheGroup(t *testing.T) {
-	h := startHosts(t, 3, 4)
-	x, ctx := []byte("x"), h.context()
+	h := testbed.StartHosts(t, 3, 4)
+	x, ctx := []byte("x"), h.Context()
 	refused := &engine.NotLeaderError{}
-	if _, err := h.rafts[0][3].Propose(ctx, x); !errors.As(err, &refused) || refused.Group != 3 || !strings.HasPrefix(err.Error(), "node 1 (group 3) is not the leader") {
+	if _, err := h.Rafts[0][3].Propose(ctx, x); !errors.As(err, &refused) || refused.Group != 3 || !strings.HasPrefix(err.Error(), "node 1 (group 3) is not the leader") {
 		t.Errorf("before the group exists: %v", err)
 	}
-	if err := h.rafts[0][4].Ready(ctx); err == nil || !strings.HasPrefix(err.Error(), "node 1 (group 4) is not a member") {
+	if err := h.Rafts[0][4].Ready(ctx); err == nil || !strings.HasPrefix(err.Error(), "node 1 (group 4) is not a member") {
 		t.Errorf("ready before the group exists: %v", err)
 	}
-	h.initialize(3, 4)
-	h.write(0, 3, "x")
-	leader, err := h.rafts[0][3].WaitLeader(ctx)
+	h.Initialize(3, 4)
+	h.Write(0, 3, "x")
+	leader, err := h.Rafts[0][3].WaitLeader(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	leads := h.rafts[leader.ID-1][3]
+	leads := h.Rafts[leader.ID-1][3]
 	other := &engine.LeadershipError{}
 	if _, err := leads.ProposeIf(ctx, engine.LeaderID{Term: 99, Node: 1}, x); !errors.As(err, &other) || other.Group != 3 || !strings.Contains(err.Error(), " (group 3) does not lead under") {
 		t.Errorf("under another leadership: %v", err)
 	}
 	quorum := &engine.QuorumError{}
-	for i := range h.rafts {
-		if r := h.rafts[i][3]; r != leads {
+	for i := range h.Rafts {
+		if r := h.Rafts[i][3]; r != leads {
 			if err := r.Close(); err != nil {
 				t.Fatal(err)
 			}

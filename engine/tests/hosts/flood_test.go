@@ -21,17 +21,17 @@ func TestOneFloodHoldsUpNobodyElse(t *testing.T) {
 func testOneFloodHoldsUpNobodyElse(t *testing.T) {
 	const flooded, quiet, fresh = 1, 2, 3
 	const intake, unapplied, size = 2 << 20, 8 << 20, 16 << 10
-	h := startHostsAs(t, func(c *engine.Config) {
+	h := testbed.StartHostsWith(t, func(c *engine.Config) {
 		c.IntakeBytesMax, c.UnappliedBytesMax, c.SegmentBytes = intake, unapplied, 1<<20
 		c.DiskStallTimeout = -1 // or the group changes its leader
 	}, flooded, quiet)
-	h.initialize(flooded, quiet)
+	h.Initialize(flooded, quiet)
 	writes := 0
 	write := func(group engine.GroupID) time.Duration {
 		took := make([]time.Duration, 31)
 		for i := range took {
 			began := time.Now()
-			h.write(i%3, group, fmt.Sprint("write ", writes))
+			h.Write(i%3, group, fmt.Sprint("write ", writes))
 			took[i] = time.Since(began)
 			writes++
 		}
@@ -40,18 +40,18 @@ func testOneFloodHoldsUpNobodyElse(t *testing.T) {
 	}
 	before := write(quiet)
 
-	leader, err := h.rafts[0][flooded].WaitLeader(h.context())
+	leader, err := h.Rafts[0][flooded].WaitLeader(h.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	at := int(leader.ID) - 1
-	for i := range h.sms {
-		h.sms[i][flooded].cost.Stall(time.Minute)
+	for i := range h.Machines {
+		h.Machines[i][flooded].Cost.Stall(time.Minute)
 	}
 	answers, proposed := make(chan error, 10_000), 0
 	flood := func() (full error) {
 		for full == nil {
-			if full = h.rafts[at][flooded].ProposeAsync(make([]byte, size), func(_ engine.Result, err error) { answers <- err }); full == nil {
+			if full = h.Rafts[at][flooded].ProposeAsync(make([]byte, size), func(_ engine.Result, err error) { answers <- err }); full == nil {
 				proposed++
 			}
 		}
@@ -67,20 +67,20 @@ func testOneFloodHoldsUpNobodyElse(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if _, err := h.rafts[at][flooded].Propose(ctx, make([]byte, size)); !errors.Is(err, context.DeadlineExceeded) || engine.FateOf(err) != engine.FateNotDone {
+	if _, err := h.Rafts[at][flooded].Propose(ctx, make([]byte, size)); !errors.Is(err, context.DeadlineExceeded) || engine.FateOf(err) != engine.FateNotDone {
 		t.Errorf("a caller that waits for room got %v", err)
 	}
 	if all := proposed * size; all < (intake+unapplied)/3 || all > (intake+unapplied)*2/3 {
 		t.Errorf("the flooded group holds %d bytes, want about half of %d", all, intake+unapplied)
 	}
-	if m := h.hosts[at].Metrics(); m.Bounds.IntakeBytesMax != intake || m.Shared.IntakeBytes < intake/3 || m.Shared.IntakeBytes > intake*2/3 ||
+	if m := h.Hosts[at].Metrics(); m.Bounds.IntakeBytesMax != intake || m.Shared.IntakeBytes < intake/3 || m.Shared.IntakeBytes > intake*2/3 ||
 		m.Shared.UnappliedBytes < unapplied/3 || m.Shared.UnappliedBytes > unapplied*2/3 {
 		t.Errorf("the flooded group holds %+v of %+v, want about half of what proposals fill", m.Shared, m.Bounds)
 	}
-	for i := range h.hosts {
-		h.openGroup(i, fresh)
+	for i := range h.Hosts {
+		h.OpenGroup(i, fresh)
 	}
-	h.initialize(fresh)
+	h.Initialize(fresh)
 	for _, group := range []engine.GroupID{quiet, fresh} {
 		if during := write(group); during > 10*max(before, 5*time.Millisecond) {
 			t.Errorf("a write to group %d takes %v beside a flooded group, and took %v before", group, during, before)
@@ -95,7 +95,7 @@ func testOneFloodHoldsUpNobodyElse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for i, host := range h.hosts {
+	for i, host := range h.Hosts {
 		if err := host.Close(); err != nil {
 			t.Errorf("host %d: %v", i+1, err)
 		}

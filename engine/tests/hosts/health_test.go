@@ -17,8 +17,8 @@ func TestHostIsReadyWithItsGroups(t *testing.T) {
 }
 
 func testHostIsReadyWithItsGroups(t *testing.T) {
-	h := startHosts(t, 1, 2)
-	host := func() *engine.Host { return h.hosts[0] }
+	h := testbed.StartHosts(t, 1, 2)
+	host := func() *engine.Host { return h.Hosts[0] }
 	ready := func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
@@ -27,9 +27,9 @@ func testHostIsReadyWithItsGroups(t *testing.T) {
 	if err := ready(); !errors.As(err, new(*engine.NotLeaderError)) || !strings.Contains(err.Error(), "2 of 2 groups are not ready, such as group 1") {
 		t.Errorf("before Initialize: %v, want a NotLeaderError", err)
 	}
-	h.initialize(1, 2)
+	h.Initialize(1, 2)
 	for _, group := range []engine.GroupID{1, 2} {
-		h.write(0, group, "x")
+		h.Write(0, group, "x")
 	}
 	if err := ready(); err != nil {
 		t.Errorf("all groups serve: %v", err)
@@ -37,8 +37,8 @@ func testHostIsReadyWithItsGroups(t *testing.T) {
 
 	// New groups without a quorum don't change that, up to half of all.
 	for group := engine.GroupID(3); group <= 5; group++ {
-		h.openGroup(0, group)
-		h.initialize(group)
+		h.OpenGroup(0, group)
+		h.Initialize(group)
 		if err := ready(); (err == nil) != (group <= 4) {
 			t.Errorf("with %d groups, of which 2 have a leader: %v", group, err)
 		}
@@ -49,8 +49,8 @@ func testHostIsReadyWithItsGroups(t *testing.T) {
 		t.Errorf("most groups have no leader: %v, want a NotLeaderError", err)
 	}
 
-	for i := range h.hosts {
-		if err := h.hosts[i].Close(); err != nil {
+	for i := range h.Hosts {
+		if err := h.Hosts[i].Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -61,17 +61,17 @@ func testHostIsReadyWithItsGroups(t *testing.T) {
 		t.Errorf("after Close: alive says %v, want ErrStopped", err)
 	}
 
-	h.open(0, 1, 2, 3)
+	h.Open(0, 1, 2, 3)
 	if err := ready(); !errors.As(err, new(*engine.NotLeaderError)) || !strings.Contains(err.Error(), "3 of 3 groups are not ready, such as group 1") {
 		t.Errorf("alone: ready says %v, want a NotLeaderError", err)
 	}
 	if err := host().Alive(t.Context()); err != nil {
 		t.Errorf("alone: alive says %v", err)
 	}
-	h.open(1, 1, 2)
-	h.open(2, 1, 2)
+	h.Open(1, 1, 2)
+	h.Open(2, 1, 2)
 	for _, group := range []engine.GroupID{1, 2} {
-		if _, err := h.rafts[0][group].WaitLeader(h.context()); err != nil {
+		if _, err := h.Rafts[0][group].WaitLeader(h.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}

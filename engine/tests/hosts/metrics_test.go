@@ -14,18 +14,18 @@ func TestHostMetrics(t *testing.T) { testbed.Virtually(t, testHostMetrics) }
 
 func testHostMetrics(t *testing.T) {
 	groups := []engine.GroupID{1, 2, 3, 9}
-	h := startHosts(t, groups...)
-	h.initialize(groups...)
+	h := testbed.StartHosts(t, groups...)
+	h.Initialize(groups...)
 	for _, group := range groups {
-		h.write(0, group, "x")
-		for i := range h.hosts {
-			h.sms[i][group].Await(t, 1)
-			h.sms[i][group].cost.SetEntryTime(time.Microsecond)
+		h.Write(0, group, "x")
+		for i := range h.Hosts {
+			h.Machines[i][group].Await(t, 1)
+			h.Machines[i][group].Cost.SetEntryTime(time.Microsecond)
 		}
 	}
 	var before [3]engine.HostMetrics
 	led := 0
-	for i, host := range h.hosts {
+	for i, host := range h.Hosts {
 		before[i] = host.Metrics()
 		m := &before[i]
 		led += m.Led
@@ -37,10 +37,10 @@ func testHostMetrics(t *testing.T) {
 		t.Errorf("%d groups are led, want %d", led, len(groups))
 	}
 	for range 20 {
-		h.write(0, 3, "busy")
+		h.Write(0, 3, "busy")
 	}
-	for i, host := range h.hosts {
-		h.sms[i][3].Await(t, 21)
+	for i, host := range h.Hosts {
+		h.Machines[i][3].Await(t, 21)
 		m := host.Metrics()
 		if busiest := m.Busiest(2, before[i]); len(busiest) != 2 || busiest[0].Group != 3 || busiest[0].Entries < 20 || busiest[0].Bytes < 20*4 ||
 			busiest[0].ApplyTime == 0 || busiest[0].Leader == 0 || busiest[1].Entries != 0 {
@@ -50,15 +50,15 @@ func testHostMetrics(t *testing.T) {
 			t.Errorf("host %d has written %d entries, want 20", i+1, got)
 		}
 	}
-	if err := h.rafts[0][3].Close(); err != nil {
+	if err := h.Rafts[0][3].Close(); err != nil {
 		t.Fatal(err)
 	}
-	m := h.hosts[0].Metrics()
+	m := h.Hosts[0].Metrics()
 	if m.Open != len(groups)-1 || m.Total.Entries < 20 {
 		t.Errorf("after group 3 was closed, %d are open, and all have written %d entries", m.Open, m.Total.Entries)
 	}
-	h.openGroup(0, 3)
-	again := h.hosts[0].Metrics()
+	h.OpenGroup(0, 3)
+	again := h.Hosts[0].Metrics()
 	if again.Total.Entries < m.Total.Entries || again.Busiest(9, m)[0].Entries > 20 {
 		t.Errorf("after group 3 was opened again: %+v", again)
 	}
@@ -89,14 +89,14 @@ func TestMetricsWakeNoGroup(t *testing.T) {
 func TestHostEvents(t *testing.T) { testbed.Virtually(t, testHostEvents) }
 
 func testHostEvents(t *testing.T) {
-	h := startHosts(t, 1, 2)
-	stream, err := h.hosts[1].Events(engine.EventLeaderChanged)
+	h := testbed.StartHosts(t, 1, 2)
+	stream, err := h.Hosts[1].Events(engine.EventLeaderChanged)
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.initialize(1, 2)
+	h.Initialize(1, 2)
 	seen := map[engine.GroupID]bool{}
-	for e := range stream.All(h.context()) {
+	for e := range stream.All(h.Context()) {
 		if e.Kind() != engine.EventLeaderChanged {
 			t.Errorf("%+v", e)
 		}
@@ -110,13 +110,13 @@ func testHostEvents(t *testing.T) {
 	if !seen[1] || !seen[2] || len(seen) != 2 || stream.Dropped() != 0 {
 		t.Errorf("leaders of groups %v, %d dropped", seen, stream.Dropped())
 	}
-	if _, err := h.hosts[1].Events(engine.EventKind(200)); !errors.As(err, new(*engine.ArgumentError)) {
+	if _, err := h.Hosts[1].Events(engine.EventKind(200)); !errors.As(err, new(*engine.ArgumentError)) {
 		t.Errorf("an unknown kind: %v", err)
 	}
-	if err := h.hosts[1].Close(); err != nil {
+	if err := h.Hosts[1].Close(); err != nil {
 		t.Fatal(err)
 	}
-	for range stream.All(h.context()) { // until the host's end
+	for range stream.All(h.Context()) { // until the host's end
 	}
 	if _, err := stream.Next(t.Context()); !errors.Is(err, engine.ErrStopped) {
 		t.Errorf("after the end: %v, want ErrStopped", err)

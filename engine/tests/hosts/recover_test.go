@@ -14,19 +14,19 @@ import (
 )
 
 // recoveredHost opens the first host of the new cluster, and these groups.
-func (h *hosts) recoveredHost(name string, from engine.StoppedNode, groups, taken []engine.GroupID) map[engine.GroupID]*testbed.KeptRegister {
-	h.t.Helper()
-	cfg := engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: name, Dir: filepath.Join(h.dir, name), Listen: loopback.Address(h.t)}}
+func recoveredHost(h *testbed.HostCluster, name string, from engine.StoppedNode, groups, taken []engine.GroupID) map[engine.GroupID]*testbed.KeptRegister {
+	h.T.Helper()
+	cfg := engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: name, Dir: filepath.Join(h.Dir, name), Listen: loopback.Address(h.T)}}
 	if err := engine.RecoverHost(cfg, from, cfg.Listen, taken...); err != nil {
-		h.t.Fatal(err)
+		h.T.Fatal(err)
 	}
-	host, err := testbed.OpenHostOn(h.site.Machine(1), cfg.Config)
+	host, err := testbed.OpenHostOn(h.Site.Machine(1), cfg.Config)
 	if err != nil {
-		h.t.Fatal(err)
+		h.T.Fatal(err)
 	}
-	h.t.Cleanup(func() {
+	h.T.Cleanup(func() {
 		if err := host.Close(); err != nil {
-			h.t.Error(err)
+			h.T.Error(err)
 		}
 	})
 	var held []engine.GroupID
@@ -34,23 +34,23 @@ func (h *hosts) recoveredHost(name string, from engine.StoppedNode, groups, take
 		held = append(held, g.Group)
 	}
 	if !slices.Equal(held, groups) {
-		h.t.Errorf("the new host has the groups %d, want %d", held, groups)
+		h.T.Errorf("the new host has the groups %d, want %d", held, groups)
 	}
 	states := map[engine.GroupID]*testbed.KeptRegister{}
 	for _, group := range groups {
 		sm, _ := testbed.KeptMachine(1)
 		r, err := host.Open(group, engine.GroupConfig{}, sm)
 		if err != nil {
-			h.t.Fatal(err)
+			h.T.Fatal(err)
 		}
-		if _, err := r.WaitLeader(h.context()); err != nil {
-			h.t.Fatal(err)
+		if _, err := r.WaitLeader(h.Context()); err != nil {
+			h.T.Fatal(err)
 		}
-		if _, err := r.Propose(h.context(), []byte("new")); err != nil {
-			h.t.Fatal(err)
+		if _, err := r.Propose(h.Context(), []byte("new")); err != nil {
+			h.T.Fatal(err)
 		}
 		if members := r.Membership().Nodes; len(members) != 1 || members[0].Address != cfg.Listen {
-			h.t.Errorf("group %d has the members %v, want the new host alone", group, members)
+			h.T.Errorf("group %d has the members %v, want the new host alone", group, members)
 		}
 		states[group] = sm.(*testbed.KeptRegister)
 	}
@@ -62,38 +62,38 @@ func TestRecoverHost(t *testing.T) { testbed.Virtually(t, testRecoverHost) }
 
 func testRecoverHost(t *testing.T) {
 	groups := []engine.GroupID{1, 2, 7}
-	h := startHosts(t)
-	for i := range h.hosts {
+	h := testbed.StartHosts(t)
+	for i := range h.Hosts {
 		for _, group := range groups {
 			sm, state := testbed.KeptMachine(0)
-			r, err := h.hosts[i].Open(group, engine.GroupConfig{}, sm)
+			r, err := h.Hosts[i].Open(group, engine.GroupConfig{}, sm)
 			if err != nil {
 				t.Fatal(err)
 			}
-			h.rafts[i][group], h.sms[i][group] = r, &timedRegister{Register: state}
+			h.Rafts[i][group], h.Machines[i][group] = r, &testbed.TimedRegister{Register: state}
 		}
 	}
-	h.initialize(groups...)
+	h.Initialize(groups...)
 	for n, group := range groups {
 		for i := range n + 2 {
-			h.write(2, group, fmt.Sprint(i))
+			h.Write(2, group, fmt.Sprint(i))
 		}
-		h.sms[2][group].Await(t, n+2)
+		h.Machines[2][group].Await(t, n+2)
 	}
-	if _, err := h.rafts[2][7].Trigger().Snapshot(h.context()); err != nil {
+	if _, err := h.Rafts[2][7].Trigger().Snapshot(h.Context()); err != nil {
 		t.Fatal(err)
 	}
-	h.write(2, 7, "behind the snapshot")
-	h.sms[2][7].Await(t, 5)
-	for _, host := range h.hosts {
+	h.Write(2, 7, "behind the snapshot")
+	h.Machines[2][7].Await(t, 5)
+	for _, host := range h.Hosts {
 		if err := host.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	left := engine.StoppedNode{Dir: filepath.Join(h.dir, "3")}
+	left := engine.StoppedNode{Dir: filepath.Join(h.Dir, "3")}
 
-	for group, state := range h.recoveredHost("all", left, groups, nil) {
-		if want := append(slices.Clone(h.sms[2][group].Datas), "new"); !slices.Equal(state.Datas, want) {
+	for group, state := range recoveredHost(h, "all", left, groups, nil) {
+		if want := append(slices.Clone(h.Machines[2][group].Datas), "new"); !slices.Equal(state.Datas, want) {
 			t.Errorf("group %d has %q, want %q", group, state.Datas, want)
 		}
 	}
@@ -126,7 +126,7 @@ func testRecoverHost(t *testing.T) {
 		}
 	}
 	cut.UpTo--
-	states := h.recoveredHost("cut", cut, []engine.GroupID{1, 2}, []engine.GroupID{2, 1})
+	states := recoveredHost(h, "cut", cut, []engine.GroupID{1, 2}, []engine.GroupID{2, 1})
 	if got := states[2].Datas; !slices.Equal(got, []string{"0", "1", "new"}) {
 		t.Errorf("group 2 has %q, want it without its last write", got)
 	}
@@ -138,17 +138,17 @@ func testRecoverHost(t *testing.T) {
 func TestRecoverHostRejects(t *testing.T) { testbed.Virtually(t, testRecoverHostRejects) }
 
 func testRecoverHostRejects(t *testing.T) {
-	h := startHosts(t, 1, 2)
-	h.initialize(1, 2)
-	h.write(0, 1, "x")
-	h.write(0, 2, "x")
-	for _, host := range h.hosts {
+	h := testbed.StartHosts(t, 1, 2)
+	h.Initialize(1, 2)
+	h.Write(0, 1, "x")
+	h.Write(0, 2, "x")
+	for _, host := range h.Hosts {
 		if err := host.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	cfg := engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "new", Dir: filepath.Join(t.TempDir(), "new"), Listen: "127.0.0.1:0"}}
-	from := engine.StoppedNode{Dir: filepath.Join(h.dir, "1")}
+	from := engine.StoppedNode{Dir: filepath.Join(h.Dir, "1")}
 	for _, test := range []struct {
 		groups []engine.GroupID
 		want   string

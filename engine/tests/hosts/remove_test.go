@@ -15,17 +15,17 @@ import (
 )
 
 // failGroup makes a host's state machine of a group fail, and waits until that member has stopped.
-func (h *hosts) failGroup(at int, group engine.GroupID) {
-	h.t.Helper()
-	sm := h.sms[at][group]
+func failGroup(h *testbed.HostCluster, at int, group engine.GroupID) {
+	h.T.Helper()
+	sm := h.Machines[at][group]
 	sm.Mu.Lock()
 	sm.Fail = errors.New("broken")
 	sm.Mu.Unlock()
-	h.write((at+1)%3, group, "which it can't apply")
+	h.Write((at+1)%3, group, "which it can't apply")
 	select {
-	case <-h.rafts[at][group].Done():
-	case <-h.context().Done():
-		h.t.Fatal("the member with the broken state machine goes on")
+	case <-h.Rafts[at][group].Done():
+	case <-h.Context().Done():
+		h.T.Fatal("the member with the broken state machine goes on")
 	}
 }
 
@@ -45,45 +45,45 @@ func (c *awaitedContext) Done() <-chan struct{} {
 func TestRemoveStoppedGroup(t *testing.T) { testbed.Virtually(t, testRemoveStoppedGroup) }
 
 func testRemoveStoppedGroup(t *testing.T) {
-	h := startHosts(t, 1, 2)
-	h.initialize(1, 2)
-	h.write(0, 2, "a")
-	h.sms[1][2].Await(t, 1)
-	h.failGroup(1, 2)
+	h := testbed.StartHosts(t, 1, 2)
+	h.Initialize(1, 2)
+	h.Write(0, 2, "a")
+	h.Machines[1][2].Await(t, 1)
+	failGroup(h, 1, 2)
 	var refused *engine.ArgumentError
-	if err := h.hosts[1].Remove(h.context(), 2); !errors.As(err, &refused) || !strings.Contains(err.Error(), "group 2, of which this host is a member") {
+	if err := h.Hosts[1].Remove(h.Context(), 2); !errors.As(err, &refused) || !strings.Contains(err.Error(), "group 2, of which this host is a member") {
 		t.Fatalf("remove a member: %v, want an ArgumentError", err)
 	}
-	h.openGroup(1, 2) // which the attempt did not harm
-	h.write(1, 2, "b")
-	if got, want := h.sms[1][2].Await(t, 3), h.sms[0][2].Await(t, 3); got != want {
+	h.OpenGroup(1, 2) // which the attempt did not harm
+	h.Write(1, 2, "b")
+	if got, want := h.Machines[1][2].Await(t, 3), h.Machines[0][2].Await(t, 3); got != want {
 		t.Errorf("after the attempt it has the state %d, want %d", got, want)
 	}
-	if err := h.rafts[1][2].Close(); err != nil {
+	if err := h.Rafts[1][2].Close(); err != nil {
 		t.Fatal(err)
 	}
-	leader, err := h.rafts[0][2].WaitLeader(h.context())
+	leader, err := h.Rafts[0][2].WaitLeader(h.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.rafts[leader.ID-1][2].ChangeMembership(h.context(), engine.Remove(2)); err != nil {
+	if _, err := h.Rafts[leader.ID-1][2].ChangeMembership(h.Context(), engine.Remove(2)); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.hosts[1].Remove(h.context(), 2); err != nil {
+	if err := h.Hosts[1].Remove(h.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := h.hosts[1].Groups(), []engine.GroupStatus{{Group: 1, Open: true}, {Group: 2, Removed: true}}; !slices.Equal(got, want) {
+	if got, want := h.Hosts[1].Groups(), []engine.GroupStatus{{Group: 1, Open: true}, {Group: 2, Removed: true}}; !slices.Equal(got, want) {
 		t.Errorf("groups %+v, want %+v", got, want)
 	}
 	for _, group := range []engine.GroupID{2, 9} {
-		if err := h.hosts[1].Remove(h.context(), group); !errors.As(err, &refused) || !strings.Contains(err.Error(), "which this host does not have") {
+		if err := h.Hosts[1].Remove(h.Context(), group); !errors.As(err, &refused) || !strings.Contains(err.Error(), "which this host does not have") {
 			t.Errorf("remove group %d: %v, want an ArgumentError", group, err)
 		}
 	}
-	h.openGroup(1, 2)
-	h.join(0, 1, 2)
-	h.write(1, 2, "c")
-	if got, want := h.sms[1][2].Await(t, 4), h.sms[0][2].Await(t, 4); got != want {
+	h.OpenGroup(1, 2)
+	h.Join(0, 1, 2)
+	h.Write(1, 2, "c")
+	if got, want := h.Machines[1][2].Await(t, 4), h.Machines[0][2].Await(t, 4); got != want {
 		t.Errorf("after its return it has the state %d, want %d", got, want)
 	}
 }
@@ -92,13 +92,13 @@ func testRemoveStoppedGroup(t *testing.T) {
 func TestRemoveStoppedGroupAlone(t *testing.T) { testbed.Virtually(t, testRemoveStoppedGroupAlone) }
 
 func testRemoveStoppedGroupAlone(t *testing.T) {
-	h := startHosts(t, 1)
-	h.initialize(1)
-	h.write(0, 1, "a")
-	h.sms[1][1].Await(t, 1)
-	h.failGroup(1, 1)
+	h := testbed.StartHosts(t, 1)
+	h.Initialize(1)
+	h.Write(0, 1, "a")
+	h.Machines[1][1].Await(t, 1)
+	failGroup(h, 1, 1)
 	for _, i := range []int{0, 2} {
-		if err := h.hosts[i].Close(); err != nil {
+		if err := h.Hosts[i].Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -106,16 +106,16 @@ func testRemoveStoppedGroupAlone(t *testing.T) {
 	testbed.Until(t, "the last packets of the others to be read", func() bool {
 		soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		err = h.hosts[1].Remove(soon, 1)
+		err = h.Hosts[1].Remove(soon, 1)
 		return !errors.As(err, new(*engine.ArgumentError)) // it has heard a leader
 	})
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "group 1") {
 		t.Errorf("without the others: %v, want the context's error", err)
 	}
 	removed, waits := make(chan error), &awaitedContext{Context: t.Context(), awaited: make(chan struct{})}
-	go func() { removed <- h.hosts[1].Remove(waits, 1) }()
+	go func() { removed <- h.Hosts[1].Remove(waits, 1) }()
 	testbed.Within(t, "the removal, before it waits", waits.awaited)
-	if err := h.hosts[1].Close(); err != nil {
+	if err := h.Hosts[1].Close(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-removed; !errors.Is(err, engine.ErrStopped) {
@@ -174,34 +174,34 @@ func TestRemoveClosedGroup(t *testing.T) {
 func TestRemoveClosedWitness(t *testing.T) { testbed.Virtually(t, testRemoveClosedWitness) }
 
 func testRemoveClosedWitness(t *testing.T) {
-	h := startHosts(t)
-	members := h.members.Clone()
+	h := testbed.StartHosts(t)
+	members := h.Members.Clone()
 	members.Nodes[2].Witness = true
-	for i := range h.hosts[:2] {
-		h.openGroup(i, 5)
+	for i := range h.Hosts[:2] {
+		h.OpenGroup(i, 5)
 	}
-	witness, err := h.hosts[2].Open(5, engine.GroupConfig{Witness: true}, nil)
+	witness, err := h.Hosts[2].Open(5, engine.GroupConfig{Witness: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := h.rafts[0][5].Initialize(h.context(), members); err != nil {
+	if err := h.Rafts[0][5].Initialize(h.Context(), members); err != nil {
 		t.Fatal(err)
 	}
-	h.write(0, 5, "a")
-	if _, err := witness.WaitLeader(h.context()); err != nil {
+	h.Write(0, 5, "a")
+	if _, err := witness.WaitLeader(h.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := witness.Close(); err != nil {
 		t.Fatal(err)
 	}
-	leader, err := h.rafts[0][5].WaitLeader(h.context())
+	leader, err := h.Rafts[0][5].WaitLeader(h.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.rafts[leader.ID-1][5].ChangeMembership(h.context(), engine.Remove(3)); err != nil {
+	if _, err := h.Rafts[leader.ID-1][5].ChangeMembership(h.Context(), engine.Remove(3)); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.hosts[2].Remove(h.context(), 5); err != nil {
+	if err := h.Hosts[2].Remove(h.Context(), 5); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -212,11 +212,11 @@ func TestRemoveRightAfterTheChange(t *testing.T) {
 }
 
 func testRemoveRightAfterTheChange(t *testing.T) {
-	h := startHosts(t, 1)
-	h.initialize(1)
+	h := testbed.StartHosts(t, 1)
+	h.Initialize(1)
 	for _, leads := range []bool{false, true} {
-		h.write(0, 1, "x")
-		leader, err := h.rafts[0][1].WaitLeader(h.context())
+		h.Write(0, 1, "x")
+		leader, err := h.Rafts[0][1].WaitLeader(h.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -224,21 +224,21 @@ func testRemoveRightAfterTheChange(t *testing.T) {
 		if leads {
 			leaver = int(leader.ID - 1)
 		}
-		if _, err := h.rafts[leaver][1].Wait(h.context(), engine.When("its membership", func(m engine.Metrics) bool { return m.Commit > 0 })); err != nil {
+		if _, err := h.Rafts[leaver][1].Wait(h.Context(), engine.When("its membership", func(m engine.Metrics) bool { return m.Commit > 0 })); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.hosts[leaver].Remove(h.context(), 1); !errors.As(err, new(*engine.ArgumentError)) {
+		if err := h.Hosts[leaver].Remove(h.Context(), 1); !errors.As(err, new(*engine.ArgumentError)) {
 			t.Errorf("as a member: %v, want an ArgumentError", err)
 		}
-		if _, err := h.rafts[leader.ID-1][1].ChangeMembership(h.context(), engine.Remove(engine.NodeID(leaver+1))); err != nil {
+		if _, err := h.Rafts[leader.ID-1][1].ChangeMembership(h.Context(), engine.Remove(engine.NodeID(leaver+1))); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.hosts[leaver].Remove(h.context(), 1); err != nil {
+		if err := h.Hosts[leaver].Remove(h.Context(), 1); err != nil {
 			t.Errorf("right after it was removed, leads=%v: %v", leads, err)
 		}
 		if !leads {
-			h.openGroup(leaver, 1)
-			h.join(int(leader.ID-1), leaver, 1)
+			h.OpenGroup(leaver, 1)
+			h.Join(int(leader.ID-1), leaver, 1)
 		}
 	}
 }
@@ -249,41 +249,41 @@ func TestRemoveGroupThatAllHaveLeft(t *testing.T) {
 }
 
 func testRemoveGroupThatAllHaveLeft(t *testing.T) {
-	h := startHostsAs(t, testbed.LongTimeouts, 1, 2)
-	h.initialize(1, 2)
-	h.write(0, 2, "x")
-	h.sms[2][2].Await(t, 1)
-	if err := h.hosts[2].Close(); err != nil {
+	h := testbed.StartHostsWith(t, testbed.LongTimeouts, 1, 2)
+	h.Initialize(1, 2)
+	h.Write(0, 2, "x")
+	h.Machines[2][2].Await(t, 1)
+	if err := h.Hosts[2].Close(); err != nil {
 		t.Fatal(err)
 	}
 	for _, edits := range [][]engine.Change{{engine.Remove(3)}, {engine.Remove(2)}} {
-		leader, err := h.rafts[0][2].WaitLeader(h.context())
+		leader, err := h.Rafts[0][2].WaitLeader(h.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := h.rafts[leader.ID-1][2].ChangeMembership(h.context(), edits...); err != nil {
+		if _, err := h.Rafts[leader.ID-1][2].ChangeMembership(h.Context(), edits...); err != nil {
 			t.Fatal(err)
 		}
 	}
 	// The last member may delete the group, too. It goes last, since host 2 may still have to ask it.
 	for _, i := range []int{1, 0} {
-		if err := h.hosts[i].Remove(h.context(), 2); err != nil {
+		if err := h.Hosts[i].Remove(h.Context(), 2); err != nil {
 			t.Fatal(err)
 		}
 	}
-	h.adjust = func(c *engine.Config) { // it asks after its election timeout
+	h.Adjust = func(c *engine.Config) { // it asks after its election timeout
 		c.ElectionTimeoutMin, c.ElectionTimeoutMax = 400*time.Millisecond, 800*time.Millisecond
 	}
-	h.open(2, 1, 2)
-	told, err := h.rafts[2][2].Events(engine.EventRemoved)
+	h.Open(2, 1, 2)
+	told, err := h.Rafts[2][2].Events(engine.EventRemoved)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer told.Close()
-	if e, err := told.Next(h.context()); err != nil || !e.(engine.Removed).LogID.IsZero() {
+	if e, err := told.Next(h.Context()); err != nil || !e.(engine.Removed).LogID.IsZero() {
 		t.Fatalf("%+v, %v, want a removal without a log ID", e, err)
 	}
-	if err := h.hosts[2].Remove(h.context(), 2); err != nil {
+	if err := h.Hosts[2].Remove(h.Context(), 2); err != nil {
 		t.Error(err)
 	}
 }
@@ -295,41 +295,41 @@ func TestLostGroupReturnsUnderANewNumber(t *testing.T) {
 }
 
 func testLostGroupReturnsUnderANewNumber(t *testing.T) {
-	h := startHosts(t, 1)
-	h.initialize(1)
+	h := testbed.StartHosts(t, 1)
+	h.Initialize(1)
 	begin := func(group engine.GroupID) (members [3]*engine.Raft, states [3]*testbed.Register, leads int) {
 		for i := range members {
 			sm, state := testbed.KeptMachine(1)
-			r, err := h.hosts[i].Open(group, engine.GroupConfig{}, sm)
+			r, err := h.Hosts[i].Open(group, engine.GroupConfig{}, sm)
 			if err != nil {
 				t.Fatal(err)
 			}
 			members[i], states[i] = r, state
 		}
-		if err := members[0].Initialize(h.context(), h.members); err != nil {
+		if err := members[0].Initialize(h.Context(), h.Members); err != nil {
 			t.Fatal(err)
 		}
-		leader, err := members[0].WaitLeader(h.context())
+		leader, err := members[0].WaitLeader(h.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return members, states, int(leader.ID - 1)
 	}
 	old, _, leads := begin(2)
-	written, err := old[leads].Propose(h.context(), []byte("x"))
+	written, err := old[leads].Propose(h.Context(), []byte("x"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := old[0].Wait(h.context(), engine.AppliedAtLeast(written.LogID.Index)); err != nil {
+	if _, err := old[0].Wait(h.Context(), engine.AppliedAtLeast(written.LogID.Index)); err != nil {
 		t.Fatal(err)
 	}
-	for _, host := range h.hosts[1:] { // as if their disks had been lost
+	for _, host := range h.Hosts[1:] { // as if their disks had been lost
 		if err := host.Abandon(2); err != nil {
 			t.Fatal(err)
 		}
 	}
-	dir := filepath.Join(h.dir, "export")
-	if _, err := old[0].Export(h.context(), dir); err != nil {
+	dir := filepath.Join(h.Dir, "export")
+	if _, err := old[0].Export(h.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
 	state, err := engine.OpenExport(dir)
@@ -338,13 +338,13 @@ func testLostGroupReturnsUnderANewNumber(t *testing.T) {
 	}
 	defer state.Close()
 	again, states, leads := begin(3)
-	if _, err := again[leads].Restore(h.context(), state); err != nil {
+	if _, err := again[leads].Restore(h.Context(), state); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.hosts[0].Abandon(2); err != nil {
+	if err := h.Hosts[0].Abandon(2); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := again[leads].Propose(h.context(), []byte("y")); err != nil {
+	if _, err := again[leads].Propose(h.Context(), []byte("y")); err != nil {
 		t.Fatal(err)
 	}
 	states[leads].Mu.Lock()

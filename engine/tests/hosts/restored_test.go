@@ -21,7 +21,7 @@ import (
 // forms while a host is down.
 func TestRestoredHost(t *testing.T) {
 	t.Parallel()
-	h := startHostsAs(t, func(c *engine.Config) {
+	h := testbed.StartHostsWith(t, func(c *engine.Config) {
 		c.ElectionTimeoutMin, c.ElectionTimeoutMax = 300*time.Millisecond, 600*time.Millisecond
 	}, 1, 2, 3)
 	must := func(errs ...error) {
@@ -33,51 +33,51 @@ func TestRestoredHost(t *testing.T) {
 	awaitReady := func(groups ...engine.GroupID) {
 		t.Helper()
 		for _, group := range groups {
-			testbed.Until(t, fmt.Sprint("group ", group, " to be ready"), func() bool { return h.rafts[1][group].Ready(h.context()) == nil })
+			testbed.Until(t, fmt.Sprint("group ", group, " to be ready"), func() bool { return h.Rafts[1][group].Ready(h.Context()) == nil })
 		}
 	}
 	awaitFloor := func(groups ...engine.GroupID) {
 		t.Helper()
 		for _, group := range groups {
 			testbed.Until(t, fmt.Sprint("a floor in group ", group), func() bool {
-				floor, below := h.rafts[1][group].Floor()
+				floor, below := h.Rafts[1][group].Floor()
 				return below && floor.Entry.IsZero()
 			})
 		}
 	}
-	h.initialize(1, 2, 3)
+	h.Initialize(1, 2, 3)
 	awaitReady(1, 2, 3)
-	dir, older := filepath.Join(h.dir, "2"), filepath.Join(h.dir, "older")
-	must(h.hosts[2].Close(), h.hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
-	h.open(1, 1, 2, 3, 4)
-	h.openGroup(0, 4)
-	h.initialize(4)
+	dir, older := filepath.Join(h.Dir, "2"), filepath.Join(h.Dir, "older")
+	must(h.Hosts[2].Close(), h.Hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
+	h.Open(1, 1, 2, 3, 4)
+	h.OpenGroup(0, 4)
+	h.Initialize(4)
 	awaitReady(1, 2, 3, 4)
-	must(h.hosts[1].Close(), h.hosts[0].Close(), os.RemoveAll(dir), os.Rename(older, dir))
+	must(h.Hosts[1].Close(), h.Hosts[0].Close(), os.RemoveAll(dir), os.Rename(older, dir))
 
-	h.open(0, 1)
-	h.open(1, 2, 1)
+	h.Open(0, 1)
+	h.Open(1, 2, 1)
 	awaitFloor(1, 2)
-	h.open(2, 1)
+	h.Open(2, 1)
 	awaitReady(1)
 	// This group has no membership, so its floor goes once both peers have named their groups.
-	h.openGroup(1, 6)
+	h.OpenGroup(1, 6)
 	testbed.Until(t, "the peers' highest groups", func() bool {
-		err := h.rafts[1][6].Ready(h.context())
-		_, below := h.rafts[1][6].Floor()
+		err := h.Rafts[1][6].Ready(h.Context())
+		_, below := h.Rafts[1][6].Floor()
 		return errors.Is(err, engine.ErrNotMember) && !below
 	})
 
-	must(h.hosts[0].Close(), h.hosts[1].Close())
-	h.open(1, 2, 3, 4, 5)
+	must(h.Hosts[0].Close(), h.Hosts[1].Close())
+	h.Open(1, 2, 3, 4, 5)
 	for group := engine.GroupID(2); group <= 5; group++ {
-		h.openGroup(2, group)
+		h.OpenGroup(2, group)
 	}
-	must(h.rafts[1][4].Initialize(h.context(), h.members), h.rafts[2][5].Initialize(h.context(), h.members))
+	must(h.Rafts[1][4].Initialize(h.Context(), h.Members), h.Rafts[2][5].Initialize(h.Context(), h.Members))
 	awaitReady(5)
 	awaitFloor(2, 3, 4)
 
-	h.open(0, 2, 3, 4)
+	h.Open(0, 2, 3, 4)
 	awaitReady(2, 3, 4)
 }
 
@@ -97,7 +97,7 @@ func TestNewGroupAfterRestoreAndReplacement(t *testing.T) {
 // testNewGroupAfter calls idle to let many election timeouts pass.
 func testNewGroupAfter(t *testing.T, first string, idle func()) {
 	const old, lower, higher = 5, 4, 6
-	h := startHosts(t, old)
+	h := testbed.StartHosts(t, old)
 	must := func(errs ...error) {
 		t.Helper()
 		if err := errors.Join(errs...); err != nil {
@@ -107,29 +107,29 @@ func testNewGroupAfter(t *testing.T, first string, idle func()) {
 	settle := func() {
 		t.Helper()
 		idle()
-		for i := range h.hosts {
-			testbed.Until(t, "the old group", func() bool { return h.rafts[i][old].Ready(h.context()) == nil })
+		for i := range h.Hosts {
+			testbed.Until(t, "the old group", func() bool { return h.Rafts[i][old].Ready(h.Context()) == nil })
 		}
 	}
 	restore := func() {
-		dir, older := filepath.Join(h.dir, "2"), filepath.Join(h.dir, "older")
-		must(h.hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
-		h.open(1, old)
+		dir, older := filepath.Join(h.Dir, "2"), filepath.Join(h.Dir, "older")
+		must(h.Hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
+		h.Open(1, old)
 		settle()
-		must(h.hosts[1].Close(), os.RemoveAll(dir), os.Rename(older, dir))
-		h.open(1, old)
+		must(h.Hosts[1].Close(), os.RemoveAll(dir), os.Rename(older, dir))
+		h.Open(1, old)
 		settle()
 	}
 	replace := func() {
-		must(h.hosts[2].Close())
+		must(h.Hosts[2].Close())
 		successor := engine.Node{ID: 4, Address: loopback.Address(t)}
-		h.members = engine.NewMembership(h.members.Nodes[0], h.members.Nodes[1], successor)
-		h.open(2, old)
-		_, err := h.rafts[0][old].ChangeMembership(h.context(), engine.AddVoter(successor), engine.Remove(3))
+		h.Members = engine.NewMembership(h.Members.Nodes[0], h.Members.Nodes[1], successor)
+		h.Open(2, old)
+		_, err := h.Rafts[0][old].ChangeMembership(h.Context(), engine.AddVoter(successor), engine.Remove(3))
 		must(err)
 		settle()
 	}
-	h.initialize(old)
+	h.Initialize(old)
 	settle()
 	if first == "restore" {
 		restore()
@@ -139,23 +139,23 @@ func testNewGroupAfter(t *testing.T, first string, idle func()) {
 		restore()
 	}
 
-	must(h.hosts[2].Close())
+	must(h.Hosts[2].Close())
 	for _, group := range []engine.GroupID{lower, higher} {
-		h.openGroup(0, group)
-		h.openGroup(1, group)
+		h.OpenGroup(0, group)
+		h.OpenGroup(1, group)
 	}
-	must(h.rafts[1][higher].Initialize(h.context(), h.members))
-	h.initialize(lower, higher)
-	h.write(0, higher, "while a voter is down")
+	must(h.Rafts[1][higher].Initialize(h.Context(), h.Members))
+	h.Initialize(lower, higher)
+	h.Write(0, higher, "while a voter is down")
 
 	// The other hosts may have had a group with a lower ID, so the restored one waits and says why.
 	idle()
-	err := h.rafts[1][lower].Ready(h.context())
+	err := h.Rafts[1][lower].Ready(h.Context())
 	if err == nil || !strings.Contains(err.Error(), "may have formed the group with nodes") || !strings.Contains(err.Error(), "call Initialize") {
 		t.Fatalf("got %v, want the cause and the way out", err)
 	}
-	h.open(2, old, lower)
-	h.write(1, lower, "with all voters")
+	h.Open(2, old, lower)
+	h.Write(1, lower, "with all voters")
 }
 
 // TestRestoredOnlyVoter is told in group 1. In its copy, the other hosts are learners of groups 2
@@ -164,7 +164,7 @@ func testNewGroupAfter(t *testing.T, first string, idle func()) {
 func TestRestoredOnlyVoter(t *testing.T) { testbed.Virtually(t, testRestoredOnlyVoter) }
 
 func testRestoredOnlyVoter(t *testing.T) {
-	h := startHosts(t, 1, 2, 3, 4)
+	h := testbed.StartHosts(t, 1, 2, 3, 4)
 	must := func(errs ...error) {
 		t.Helper()
 		if err := errors.Join(errs...); err != nil {
@@ -173,56 +173,56 @@ func testRestoredOnlyVoter(t *testing.T) {
 	}
 	change := func(group engine.GroupID, changes ...engine.Change) {
 		t.Helper()
-		h.write(0, group, "before a change")
-		_, err := h.rafts[0][group].ChangeMembership(h.context(), changes...)
+		h.Write(0, group, "before a change")
+		_, err := h.Rafts[0][group].ChangeMembership(h.Context(), changes...)
 		must(err)
-		for i := range h.hosts {
-			testbed.Until(t, "the change to spread", func() bool { return h.rafts[i][group].Ready(h.context()) == nil })
+		for i := range h.Hosts {
+			testbed.Until(t, "the change to spread", func() bool { return h.Rafts[i][group].Ready(h.Context()) == nil })
 		}
 	}
-	nodes := h.members.Nodes
-	h.initialize(1)
+	nodes := h.Members.Nodes
+	h.Initialize(1)
 	for group := engine.GroupID(2); group <= 4; group++ {
-		must(h.rafts[0][group].Initialize(h.context(), engine.NewMembership(nodes[0])))
+		must(h.Rafts[0][group].Initialize(h.Context(), engine.NewMembership(nodes[0])))
 	}
 	change(2, engine.AddLearner(nodes[1]), engine.AddLearner(nodes[2]))
 	change(3, engine.AddLearner(nodes[1]), engine.AddLearner(nodes[2]))
-	dir, older := filepath.Join(h.dir, "1"), filepath.Join(h.dir, "older")
-	must(h.hosts[0].Close(), os.CopyFS(older, os.DirFS(dir)))
-	h.open(0, 1, 2, 3)
+	dir, older := filepath.Join(h.Dir, "1"), filepath.Join(h.Dir, "older")
+	must(h.Hosts[0].Close(), os.CopyFS(older, os.DirFS(dir)))
+	h.Open(0, 1, 2, 3)
 	change(2, engine.Promote(2), engine.Promote(3))
-	must(h.rafts[2][2].Close())
-	h.write(0, 2, "acknowledged")
-	want := h.sms[1][2].Await(t, 3)
-	must(h.hosts[1].Close(), h.hosts[0].Close(), os.RemoveAll(dir), os.Rename(older, dir))
+	must(h.Rafts[2][2].Close())
+	h.Write(0, 2, "acknowledged")
+	want := h.Machines[1][2].Await(t, 3)
+	must(h.Hosts[1].Close(), h.Hosts[0].Close(), os.RemoveAll(dir), os.Rename(older, dir))
 
 	// With these timeouts, host 3 campaigns before host 1 does.
-	h.adjust = func(c *engine.Config) { c.ElectionTimeoutMin, c.ElectionTimeoutMax = 5*time.Second, 6*time.Second }
-	h.open(0, 1)
+	h.Adjust = func(c *engine.Config) { c.ElectionTimeoutMin, c.ElectionTimeoutMax = 5*time.Second, 6*time.Second }
+	h.Open(0, 1)
 	testbed.Until(t, "the host to be told", func() bool {
-		_, below := h.rafts[0][1].Floor()
+		_, below := h.Rafts[0][1].Floor()
 		return below
 	})
-	h.openGroup(2, 2)
+	h.OpenGroup(2, 2)
 	for range 2 { // the recovery must outlast a restart
 		for group := engine.GroupID(2); group <= 4; group++ {
-			h.openGroup(0, group)
+			h.OpenGroup(0, group)
 		}
-		h.write(0, 3, "beside a learner that is down")
-		h.write(0, 4, "alone")
+		h.Write(0, 3, "beside a learner that is down")
+		h.Write(0, 4, "alone")
 		ctx, cancel := context.WithTimeout(t.Context(), 7*time.Second)
-		leader, err := h.rafts[0][2].WaitLeader(ctx)
+		leader, err := h.Rafts[0][2].WaitLeader(ctx)
 		cancel()
 		if err == nil {
 			t.Fatalf("host %d leads without the acknowledged write", leader.ID)
 		}
-		must(h.hosts[0].Close())
-		h.open(0, 1)
+		must(h.Hosts[0].Close())
+		h.Open(0, 1)
 	}
-	h.openGroup(0, 2)
-	h.open(1, 1, 2)
-	for i := range h.hosts {
-		if h.sms[i][2].Await(t, 3) != want {
+	h.OpenGroup(0, 2)
+	h.Open(1, 1, 2)
+	for i := range h.Hosts {
+		if h.Machines[i][2].Await(t, 3) != want {
 			t.Errorf("host %d lacks the acknowledged write", i+1)
 		}
 	}

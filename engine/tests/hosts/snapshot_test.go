@@ -251,7 +251,7 @@ func testManyGroupsGetSnapshots(t *testing.T) {
 	for group := range engine.GroupID(12) {
 		groups = append(groups, group+1)
 	}
-	h := startHostsAs(t, func(c *engine.Config) {
+	h := testbed.StartHostsWith(t, func(c *engine.Config) {
 		testbed.LongTimeouts(c)
 		c.Keep, c.SnapshotChunkBytes = engine.LogKeep{Entries: -1}, 1<<10
 	})
@@ -259,40 +259,40 @@ func testManyGroupsGetSnapshots(t *testing.T) {
 	open := func(i int) {
 		for _, group := range groups {
 			machines[i][group] = &testbed.Blob{}
-			r, err := h.hosts[i].Open(group, engine.GroupConfig{}, machines[i][group])
+			r, err := h.Hosts[i].Open(group, engine.GroupConfig{}, machines[i][group])
 			if err != nil {
 				t.Fatal(err)
 			}
-			h.rafts[i][group] = r
+			h.Rafts[i][group] = r
 		}
 	}
-	for i := range h.hosts {
+	for i := range h.Hosts {
 		open(i)
 	}
-	h.initialize(groups...)
+	h.Initialize(groups...)
 	for _, group := range groups {
-		h.write(0, group, "x")
+		h.Write(0, group, "x")
 	}
-	if err := h.hosts[2].Close(); err != nil {
+	if err := h.Hosts[2].Close(); err != nil {
 		t.Fatal(err)
 	}
 	state := string(make([]byte, 100<<10))
 	for _, group := range groups {
-		h.write(0, group, state)
+		h.Write(0, group, state)
 		testbed.Until(t, "both hosts to apply it", func() bool {
 			return len(machines[0][group].Get()) == len(state) && len(machines[1][group].Get()) == len(state)
 		})
 		for i := range 2 {
-			if _, err := h.rafts[i][group].Trigger().Snapshot(h.context()); err != nil {
+			if _, err := h.Rafts[i][group].Trigger().Snapshot(h.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	h.open(2)
+	h.Open(2)
 	open(2)
 	for _, group := range groups {
 		testbed.Until(t, "the host to get the state of each group", func() bool { return len(machines[2][group].Get()) == len(state) })
-		if h.rafts[2][group].Metrics().Snapshots.Installed == 0 {
+		if h.Rafts[2][group].Metrics().Snapshots.Installed == 0 {
 			t.Errorf("group %d got its state without a snapshot", group)
 		}
 	}

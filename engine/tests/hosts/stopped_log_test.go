@@ -16,22 +16,22 @@ import (
 func TestStoppedLogs(t *testing.T) { testbed.Virtually(t, testStoppedLogs) }
 
 func testStoppedLogs(t *testing.T) {
-	h := startHosts(t, 1, 7)
-	h.initialize(1, 7)
+	h := testbed.StartHosts(t, 1, 7)
+	h.Initialize(1, 7)
 	for _, group := range []engine.GroupID{1, 7} {
 		for n := range 5 {
-			h.write(0, group, fmt.Sprintf("group %d entry %d", group, n))
+			h.Write(0, group, fmt.Sprintf("group %d entry %d", group, n))
 		}
 	}
-	for _, host := range h.hosts {
+	for _, host := range h.Hosts {
 		if err := host.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var read atomic.Int64
 	best := engine.LogID{}
-	for i := range h.hosts {
-		node := engine.StoppedNode{Dir: h.dir + fmt.Sprint("/", i+1), Group: 7, BytesRead: &read}
+	for i := range h.Hosts {
+		node := engine.StoppedNode{Dir: h.Dir + fmt.Sprint("/", i+1), Group: 7, BytesRead: &read}
 		before := testbed.Contents(t, node.Dir)
 		data, err := node.Examine()
 		if err != nil || !slices.Equal(data.Groups, []engine.GroupStatus{{Group: 1}, {Group: 7}}) || data.Lacks != nil || read.Load() == 0 {
