@@ -49,7 +49,7 @@
 //
 //   - [Raft.Submit] is the usual choice. It waits until the entry is applied.
 //   - [Raft.SubmitAsync] calls a function instead. Use it with hundreds of writes in flight, as in
-//     a pipelining server or an import.
+//     a pipelining server or for bulk writes.
 //   - [SessionPool.Do] retries across leader changes, and no write takes effect twice. It needs no
 //     option, and manages each [Session] for you.
 //

@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Import values as bulk, so that other writes don't wait behind them.
+// Mark bulk writes, so that other writes don't wait behind them.
 func ExampleRaft_SubmitAsync() {
 	ctx := context.Background()
 	nodes, shelves, leader := openShelves(ctx, func(*engine.Config) {})

@@ -84,6 +84,11 @@ func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remov
 // Abandon closes this host's member of a group and deletes its data, as [Host.Remove] does, even if
 // the host is still a member. The host remembers the group's ID, and never helps to form it again.
 //
+// Each deleted group and each replaced node leaves a few small records for good, in memory and in
+// the log: the group's ID, last vote and log end, and the node's ID and incarnation. They keep an
+// old disk from undoing the change. Each open group also keeps an entry for each replaced node. A
+// closed group's state machine is freed once the program drops it and the group's [Raft].
+//
 // To delete a group, call [Raft.Dissolve] on its leader, and then Abandon on each host, beginning
 // with that one; see "Deleting a group" in docs/guide.md. A host that was down meanwhile and opens
 // the group, while the others don't, reports [EventRemoved] after about five times

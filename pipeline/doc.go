@@ -33,10 +33,19 @@
 //
 // # Hand-offs
 //
-// docs/design.md shows the nine hand-offs of a write. The leader's own sync runs meanwhile, and
-// takes up to two more. A loop writes to the socket itself, unless it has much to send or the
-// connection is busy; that adds one.
+// A write on the leader passes between goroutines nine times. All writes of a batch share these
+// hand-offs except the last, which a proposal with a callback does not need.
 //
+//	leader     caller -1-> loop                                         reader -7-> loop -8-> applier -9-> caller
+//	                         \                                           /
+//	                          2 network                        network 6
+//	                           \                                       /
+//	follower                  reader -3-> loop -4-> log writer -5-> loop
+//
+// The leader's own sync runs meanwhile, and takes up to two more. A loop writes to the socket
+// itself, unless it has much to send or the connection is busy; that adds one.
+//
+// Most hand-offs are cheap, since Go runs a woken goroutine next on the processor that woke it.
 // While all processors compute, these can each wait for a time slice: the two hand-offs through the
 // network, a sync through io_uring or one that lost its processor, and the leader's yield to callers
 // that are about to propose. Waking hundreds of callers takes several slices, because Go resumes a
