@@ -49,6 +49,8 @@ type Snapshots interface {
 // hashicorp/raft. Each has the file raft.db and the folder snapshots, and may be read-only. Import
 // uses the node whose log is the newest. That log does not say which entries were committed, so
 // all of them take effect. See [engine.ImportState] for the rest.
+//
+// It opens no port, although cfg has the node's addresses.
 func Import(cfg engine.Config, p Program, dirs ...string) error {
 	var nodes []Stores
 	for _, dir := range dirs {
