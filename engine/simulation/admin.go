@@ -17,11 +17,9 @@ import (
 //
 // Owner: the run.
 type admin struct {
-	s      *run
-	wanted []*codec.Membership // pending requests
-	fresh  []*node             // running nodes that were never a member, or not since they returned
-	// requests counts requests that take more than a step.
-	requests     int
+	s            *run
+	wanted       []*codec.Membership // pending requests
+	fresh        []*node             // running nodes that were never a member, or not since they returned
 	earlierNodes int
 	restores     map[uint64]bool // states whose last part was proposed, by hash
 }

@@ -69,7 +69,7 @@ func (k *checker) proposed(n *node, e ghostEntry, f codec.Frame) *codec.Membersh
 	default:
 		k.follows(n, old, &m)
 		if n.in.Kind != consensus.InputChange && m.Transient && slices.ContainsFunc(m.Nodes, func(o codec.Node) bool { return o.Leaving }) {
-			k.s.succeeded++
+			k.s.counts[CountSucceeded]++
 		}
 	}
 	return &m

@@ -149,7 +149,7 @@ func (k *checker) message(n *node, have *seen) {
 	have.learnerMayCampaign = have.learnerMayCampaign && (!moved || adopted || st.Vote.Leader.Node == n.id)
 	if have.role == consensus.Leader && st.Vote.Leader.Node == n.id && !st.Vote.Committed {
 		n.transferred = st.Vote.Leader // to get above a learner's vote; the other nodes' leases don't block it
-		k.s.rises++
+		k.s.counts[CountRises]++
 	}
 	if moved && st.Role == consensus.Candidate && !k.mayLead(n, have) {
 		k.s.violate("node %d campaigns as %v in the membership %v", n.id, st.Vote, describe(have.member))
@@ -216,7 +216,7 @@ func (k *checker) obeyed(n *node, have *seen) {
 		return
 	}
 	n.transferred = st.Vote.Leader
-	k.s.transfers++
+	k.s.counts[CountTransfers]++
 	switch {
 	case m.Vote != have.vote:
 		k.s.violate("node %d obeys the request of %v to campaign, it follows %v", n.id, m.Vote, have.vote)

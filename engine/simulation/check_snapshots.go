@@ -13,7 +13,7 @@ func (k *checker) standsFor(n *node, jump *codec.LogBase) []ghostEntry {
 		if len(n.ghost.mem.entries) > 0 && !k.provisional(&n.ghost.mem) && k.seen[n.id].commit > 0 {
 			k.s.violate("node %d, which holds %v, replaces its log by the imported state %v", n.id, n.ghost.mem.last(), jump.ID)
 		}
-		k.s.jumps++
+		k.s.counts[CountJumps]++
 		return x.entries
 	}
 	h := k.historyWith(jump.ID, n)
@@ -30,7 +30,7 @@ func (k *checker) standsFor(n *node, jump *codec.LogBase) []ghostEntry {
 		k.seen[n.id].commit, k.seen[n.id].fed = 0, 0 // an import counts for nothing once it is replaced
 	}
 	k.names(n, jump, h)
-	k.s.jumps++
+	k.s.counts[CountJumps]++
 	return h.committed[:i]
 }
 
@@ -48,7 +48,7 @@ func (k *checker) purges(n *node, purge *codec.LogBase) {
 		k.s.violate("node %d purges its log up to %v, its newest snapshot ends at %d", n.id, purge.ID, n.kept())
 	}
 	k.names(n, purge, k.historyOf(n))
-	k.s.purges++
+	k.s.counts[CountPurges]++
 }
 
 // starts checks that the snapshot from which a node starts contains committed entries. Its state is compared later,

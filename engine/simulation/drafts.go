@@ -69,7 +69,7 @@ func (k *snapshotFiles) Chunk(p *codec.Packet) {
 	switch payload := p.Data.Payload(); {
 	case len(payload) == 0 || payload[0] != codec.SnapshotChunkVersion2:
 	case n.level >= codec.Level3:
-		n.s.drafted++
+		n.s.counts[CountDrafted]++
 	case k.drafts.hadLevel3:
 		return
 	default:

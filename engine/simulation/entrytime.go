@@ -101,7 +101,7 @@ func (n *node) beginTime() (entryTime bool) {
 		own.offset = []int64{-hour, -month}[n.lot(2)%2]
 	case fault == clocksOutage && hasTime && alone && t.outages < 3:
 		t.outages++
-		t.awaited, t.resumed = true, s.restores
+		t.awaited, t.resumed = true, s.counts[CountRestores]
 	}
 	uniform := s.trial != nil || mix(s.seed, 0x71f)%2 == 0
 	own.asked = s.shape.tick > 0 && (uniform || n.lot(3)%2 == 0)
@@ -220,7 +220,7 @@ func (k *checker) checkWrittenTime(n *node, own *nodeTime, millis int64) {
 		s.violate("node %d makes the time leap by %d ms on the word of its clock", n.id, leap)
 	}
 	// A resumed leader may pass on a time from before the outage, which followers take for a recent one.
-	if lag := s.timeOfDay() - millis; t.awaited && lag >= leapMin && t.resumed == s.restores && !unanswered {
+	if lag := s.timeOfDay() - millis; t.awaited && lag >= leapMin && t.resumed == s.counts[CountRestores] && !unanswered {
 		s.violate("after an outage, node %d writes a time that is %d ms behind all clocks", n.id, lag)
 	}
 	led := time.Duration(n.now - own.electedAt).Milliseconds()

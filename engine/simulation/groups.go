@@ -79,7 +79,7 @@ func (h *host) reopen(which func(*node) bool) bool {
 		}
 		if n.openedIn == h.life {
 			h.s.tracef("node %d opens group %d again", n.id, n.s.id)
-			n.s.reopened++
+			n.s.counts[CountReopened]++
 		}
 		h.open(n)
 	}
@@ -90,7 +90,7 @@ func (h *host) reopen(which func(*node) bool) bool {
 // may come before that is durable.
 func (n *node) remove() {
 	n.s.tracef("node %d removes group %d", n.id, n.s.id)
-	n.s.forgotten++
+	n.s.counts[CountForgotten]++
 	n.leave()
 	n.removal = 1
 	if n.mustRestart {
@@ -169,7 +169,7 @@ func (n *node) comeBack() bool {
 		return false
 	}
 	n.s.tracef("group %d returns to node %d", n.s.id, n.id)
-	n.s.returned++
+	n.s.counts[CountReturned]++
 	lives := uint32(1)
 	if n.tombstone != nil {
 		lives += n.tombstone.Lives

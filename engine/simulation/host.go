@@ -107,7 +107,7 @@ func (h *host) start() {
 	h.disk.heals()
 	d := h.disk
 	cfg := h.storageConfig(d.mount())
-	h.s.starts.add(&cfg.WAL)
+	h.s.counts[startCount(&cfg.WAL)]++
 	if h.s.faults.cutsOpen() {
 		d.armCut(h.s.faults.rolls[ClassPowerCut], 16, false)
 	}
@@ -139,18 +139,15 @@ func (h *host) start() {
 	}
 }
 
-// startCounts counts the starts of hosts by how their logs write.
-type startCounts struct{ buffered, direct, tidwall int }
-
-func (c *startCounts) add(log *wal.Config) {
+// startCount returns the count for the start of a host whose log writes this way.
+func startCount(log *wal.Config) Count {
 	switch {
 	case log.Backend == wal.BackendTidwall:
-		c.tidwall++
+		return CountTidwallStarts
 	case log.Writes == wal.WritesDirect:
-		c.direct++
-	default:
-		c.buffered++
+		return CountDirectStarts
 	}
+	return CountBufferedStarts
 }
 
 // clusterID is the name of every simulated cluster.
@@ -260,7 +257,7 @@ func (h *host) logRefused(err error) {
 	case h.disk.damaged:
 		h.s.tracef("node %d stays away: %v", h.id, err)
 		h.s.note(25, uint64(h.id))
-		h.s.refusals++
+		h.s.counts[CountRefusals]++
 		h.leave()
 	default:
 		h.s.violate("node %d can't open its log: %v", h.id, err)

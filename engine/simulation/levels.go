@@ -19,7 +19,7 @@ func (n *node) drawLevel() codec.Level {
 	s := n.s
 	mixed := s.mixesLevels()
 	if mixed && !s.healing && n.upgradedTo == 0 && n.lot(4)%3 == 0 {
-		s.oldLives++
+		s.counts[CountOldLives]++
 		return codec.Level1
 	}
 	level := codec.Level5
@@ -70,7 +70,7 @@ func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	if next.RequiredLevel() < before.RequiredLevel() {
 		k.s.violate("node %d lowers the level to %d", n.id, next.RequiredLevel())
 	}
-	k.s.raises++
+	k.s.counts[CountRaises]++
 	hasCommands := slices.ContainsFunc(n.ghost.mem.entries, func(e ghostEntry) bool { return e.kind.Commands() })
 	for _, member := range next.Nodes {
 		was, _ := before.Node(member.ID)

@@ -42,11 +42,7 @@ var errChecked = errors.New("the log is not what the node had written")
 // begin takes the steps of a member's start. After an error the node has not started; see [node.failedToStart].
 func (n *node) begin() error {
 	n.life++
-	n.mail, n.left, n.mailBytes, n.failed, n.fed, n.applying, n.armed = replica.Mail{}, nil, 0, false, 0, false, consensus.Never
-	n.machine, n.order = machine{n: n}, callOrder{}
-	n.pipes, n.brokenStreams = map[codec.NodeID]*pipe{}, nil
-	n.transferred, n.reported, n.writtenSeq, n.flushedSeq = codec.LeaderID{}, 0, 0, 0
-	n.due, n.overslept, n.ending = false, false, false
+	n.thisLife = thisLife{armed: consensus.Never, machine: machine{n: n}, pipes: map[codec.NodeID]*pipe{}}
 	n.transport = n.network.Group(n.s.id)
 	d := &driver{n: n, life: n.life, hostLife: n.host.life, hadDamage: n.snapshotDamaged}
 	if err := n.current.Start(n.config(), d); err != nil {

@@ -255,7 +255,7 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 	if s.failure != nil || !allHold() || l.status.Vote != leadership || slices.ContainsFunc(nodes, unfit) {
 		return codec.LogID{}, false
 	}
-	s.outlasted++
+	s.counts[CountOutlasted]++
 	return l.ghost.mem.entries[s.workload.ops[number].at.index-1].id, true
 }
 
@@ -286,7 +286,7 @@ func (s *run) leadsWithout(entry codec.LogID) *node {
 
 // keeps expects the cluster to recover, and no node to lead without an acknowledged entry meanwhile.
 func (s *run) keeps(entry codec.LogID, although string) {
-	lifts := s.lifts
+	lifts := s.counts[CountLifts]
 	s.await("equal logs after "+although, func() bool {
 		if n := s.leadsWithout(entry); n != nil {
 			s.violate("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
@@ -295,7 +295,7 @@ func (s *run) keeps(entry codec.LogID, although string) {
 	})
 	// A learner with files of an earlier cluster may be the one that gives the entry back. The simulator
 	// can't follow its leadership, which says nothing of the cluster.
-	if (s.abandoned != LimitNone && s.abandoned != LimitStrayLeader) || s.lifts > lifts {
+	if (s.abandoned != LimitNone && s.abandoned != LimitStrayLeader) || s.counts[CountLifts] > lifts {
 		s.violate("the cluster does not recover after entry %v was lost; %s%s", entry, although, s.describeNodes())
 	}
 }

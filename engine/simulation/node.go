@@ -24,15 +24,92 @@ import (
 // Owner: the run.
 type node struct {
 	*host
-	s              *run
-	at             int // position among the group's nodes
-	rng            *rand.Rand
+	s       *run
+	at      int // position among the group's nodes
+	rng     *rand.Rand
+	witness bool // has no state machine
+	up      bool
+	life    int
+
+	// A restart replaces thisLife as a whole, and then its steps assign the fields of assembly one
+	// by one. Everything else survives it.
+	thisLife
+	assembly
+	biography
+	lastRound
+
+	restoreLeader   bool
+	switches        consensus.Switches
+	program         program
+	snaps           snapshotFiles
+	snapshotDamaged bool     // its newest snapshot was damaged
+	database        database // of its state machine, if that is on disk
+	late            late
+	applySpent      time.Duration     // by its state machine, which is the applier's clock
+	waitingSince    consensus.Instant // when its log last made progress or was idle
+	called          bool              // by something other than its timer
+	toldOfLoss      bool              // by the transport, of the newest loss
+
+	// These callers are answered when a life ends, not when the next one begins; see [node.end].
+	reads       []*reading
+	calls       []*call
+	outstanding []attempt // unanswered requests of clients
+}
+
+// thisLife is the state of a node that a restart resets; see [node.begin].
+type thisLife struct {
+	failed bool // its log has told it of an error
+	ending bool // its applier has failed
+
+	// These wait for the next round.
+	mail          replica.Mail
+	mailBytes     int
+	left          []*call        // whose callers no longer wait
+	brokenStreams []brokenStream // whose connections have ended
+
+	due       bool              // a round is scheduled
+	overslept bool              // the next round follows a pause
+	armed     consensus.Instant // when its timer fires
+
+	machine  machine
+	fed      codec.Index
+	applying bool
+	order    callOrder
+
+	pipes                  map[codec.NodeID]*pipe // data in flight while it leads
+	transferred            codec.LeaderID         // campaign requested by its leader
+	reported               uint64                 // write up to which its log reported everything durable
+	writtenSeq, flushedSeq uint64                 // newest write, and newest known to be durable
+}
+
+// assembly has the parts and settings with which a node was started. Each stays that of an earlier life until a
+// start reaches the step that assigns it.
+type assembly struct {
+	level      codec.Level
+	leaseReads bool
+	memberData string
+	load       load
+
+	current   lifecycle.Life // member, applier, book and snaps are its parts
+	openedIn  int            // the host's life in which it last opened its group
+	transport *shared.Transport
+	tap       tap
+	book      *identity.Book
+	member    *replica.Replica
+	core      *consensus.Core // the member's core, for inspection
+	applier   *pipeline.Applier
+	intake    *pipeline.Intake
+	parts     shared.Parts // of its host's limits
+	subject   *subject
+}
+
+// biography is what has happened to a node and its log over all its lives. The checks judge it by that.
+type biography struct {
 	ghost          ghost
 	losses         losses
 	voteAtStart    codec.Vote // in the log when the current life began
 	begins         beginning
 	firsts         []codec.LogID  // that its log has begun with
-	witness        bool           // has no state machine
 	otherBeginning bool           // its log builds on a beginning that is not the cluster's
 	gone           bool           // never returns, unless its group returns to its host
 	switchedOff    bool           // gone because it had left, with its log intact
@@ -45,74 +122,28 @@ type node struct {
 	leftBy         codec.LogID    // newest committed membership then, of which it was no member
 	wiped          bool           // returned with an empty disk, and must be refused
 	wentBack       bool           // was restored from an older copy of its disk
-	// level, leaseReads and memberData are the settings of this life. highestLevel is that of all lives, if above 1. No later
-	// life has a level below upgradedTo.
-	memberData               string
+	informed       bool           // was told so by a peer
+	refused        bool           // a peer reported that its log diverged
+
+	// highestLevel is the level of all lives, if above 1. No later life has a level below upgradedTo.
 	highestLevel, upgradedTo codec.Level
-	level                    codec.Level
-	leaseReads               bool
-	informed                 bool // was told so by a peer
-	refused                  bool // a peer reported that its log diverged
 
 	// lateIn is the last life of its host that began without it. lossesWhileClosed are those of the
 	// lives before that one which it has not accounted for. keptClosed is set while it must wait.
 	lateIn            int
 	lossesWhileClosed losses
 	keptClosed        bool
+}
 
-	restoreLeader   bool
-	switches        consensus.Switches
-	snaps           snapshotFiles
-	snapshotDamaged bool // its newest snapshot was damaged
-	late            late
-	program         program
-
-	up          bool
-	failed      bool // its log has told it of an error
-	ending      bool // its applier has failed
-	life        int
-	current     lifecycle.Life // member, applier, book and snaps are its parts
-	transport   *shared.Transport
-	toldOfLoss  bool // by the transport, of the newest loss
-	openedIn    int  // the host's life in which it last opened its group
-	tap         tap
-	book        *identity.Book
-	member      *replica.Replica
-	core        *consensus.Core // the member's core, for inspection
-	applier     *pipeline.Applier
-	intake      *pipeline.Intake
-	parts       shared.Parts // of its host's limits
-	machine     machine
-	database    database // of its state machine, if that is on disk
-	subject     *subject
-	due         bool // a round is scheduled
-	called      bool // by something other than its timer
-	mail        replica.Mail
-	mailBytes   int
-	read        *replica.Mail // of the newest round
-	work        replica.Work
-	in          *consensus.Input  // of the newest step
-	out         *consensus.Output // of the newest step
-	status      consensus.Status
-	now, armed  consensus.Instant
-	fed         codec.Index
-	idleRounds  int
-	applying    bool
-	applySpent  time.Duration // by its state machine, which is the applier's clock
-	load        load
-	reads       []*reading // pending
-	calls       []*call    // pending
-	left        []*call    // whose callers no longer wait
-	outstanding []attempt  // unanswered requests of clients
-	order       callOrder
-
-	pipes                  map[codec.NodeID]*pipe // data in flight while it leads
-	brokenStreams          []brokenStream         // whose connections ended since the last round
-	transferred            codec.LeaderID         // campaign requested by its leader
-	reported               uint64                 // write up to which its log reported everything durable
-	writtenSeq, flushedSeq uint64                 // newest write, and newest known to be durable
-	waitingSince           consensus.Instant      // when its log last made progress or was idle
-	overslept              bool                   // the next round follows a pause
+// lastRound describes a node's newest round, which may be that of an earlier life.
+type lastRound struct {
+	now        consensus.Instant
+	read       *replica.Mail
+	work       replica.Work
+	in         *consensus.Input  // of the newest step
+	out        *consensus.Output // of the newest step
+	status     consensus.Status
+	idleRounds int // successive rounds that asked for another one at once
 }
 
 // Limits in bytes for what waits in a node, or in all nodes of a host, small so that they are reached.

@@ -58,7 +58,7 @@ func (m diskMachine) Applied() (codec.LogID, error) {
 	if count := len(n.database.states); count > 0 {
 		at := []int{0, count - 1, n.rng.IntN(count)}[n.rng.IntN(3)]
 		kept = n.database.states[at]
-		n.s.unsynced += count - 1 - at
+		n.s.counts[CountUnsynced] += count - 1 - at
 	}
 	n.database.keep(kept)
 	n.database.syncing = false
@@ -94,7 +94,7 @@ func (m backgroundMachine) StartSync() (func() (codec.LogID, error), error) {
 		d := &n.database
 		ahead := len(d.states) - 1 - asked
 		if ahead > 0 {
-			n.s.overlappedSyncs++
+			n.s.counts[CountOverlappedSyncs]++
 		}
 		d.states, d.syncing = d.states[asked+n.rng.IntN(ahead+1):], false
 		return d.states[0].id, nil
@@ -174,7 +174,7 @@ func (m diskMachine) Adopt(r io.Reader, at codec.LogID) error {
 	if _, err := m.load(r); err != nil {
 		return err
 	}
-	m.n.s.adopted++
+	m.n.s.counts[CountAdopted]++
 	m.store(at)
 	return nil
 }
@@ -252,7 +252,7 @@ func (n *node) expectSessions() (check func()) {
 		case n.snaps.durable < n.appliedTo() && !n.snapshotDamaged:
 			n.s.violate("node %d is closed at %d, and has saved the answers of sessions only up to %d", n.id, n.appliedTo(), n.snaps.durable)
 		default:
-			n.s.savedSessions++
+			n.s.counts[CountSavedSessions]++
 		}
 	}
 }

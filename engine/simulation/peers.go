@@ -42,7 +42,7 @@ func (h *host) admits(peer codec.NodeID, incarnation codec.Incarnation) bool {
 		return true
 	}
 	if err := h.registry.Verify(peer, incarnation); err != nil {
-		h.s.earlierNodes++
+		h.s.counts[CountStrangers]++
 		h.s.tracef("node %d refuses node %d: %v", h.id, peer, err)
 		for _, n := range h.members {
 			if n.up && n.s.node(peer) != nil {

@@ -73,7 +73,7 @@ func (n *node) diverged(err error) bool {
 		return false
 	}
 	n.s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)
-	n.s.diverged++
+	n.s.counts[CountDiverged]++
 	n.program.other = false
 	n.startLater()
 	return true

@@ -72,9 +72,9 @@ func (n *node) show(r *reading, shows codec.Index) {
 			n.endRead(r, false)
 			return
 		}
-		n.s.workload.reads++
+		n.s.counts[CountReads]++
 		if r.lease {
-			n.s.workload.leaseReads++
+			n.s.counts[CountLeaseReads]++
 		}
 		n.s.workload.showed(n, r, shows)
 		n.endRead(r, true)

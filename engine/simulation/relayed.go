@@ -29,7 +29,7 @@ type nodeLife struct {
 
 // relay proposes like SubmitAsync with Forward.
 func (w *workload) relay(n *node, number uint64, p *pipeline.Proposal, answer func(pipeline.Result, error)) error {
-	w.relayed++
+	w.s.counts[CountForwards]++
 	w.ops[number].sent, w.ops[number].relayed = true, true
 	p.Forward = true
 	w.s.net.answerAgain(n)

@@ -148,7 +148,7 @@ func (d *disk) interrupted() {
 	if d.givenUp == nil {
 		return
 	}
-	d.s.repairCuts++
+	d.s.counts[CountRepairCuts]++
 	if keep := d.cutHow.KeepName; keep > 0 && keep < 1 {
 		for _, name := range d.givenUp.missingFrom(takeInventory(d.mem, holdsData)) {
 			delete(d.givenUp, name)

@@ -19,7 +19,7 @@ func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.
 		done(pipeline.Result{}, errDown)
 		return
 	}
-	a.requests++
+	a.s.counts[CountRequests]++
 	c, life := n.ask(done), n.life
 	n.post(func(m *replica.Mail) { m.Asks = append(m.Asks, ask(c)) })
 	a.s.after(logDuration(r, a.s.shape.timeout/2, 30*a.s.shape.timeout), func() {

@@ -40,7 +40,7 @@ func (s *run) rotUnderHealthyLeader() {
 		l.pump() // a real log reclaims space by itself
 		return !slices.ContainsFunc(flipped, l.disk.has)
 	})
-	s.healedLogs++
+	s.counts[CountHealed]++
 	l.stop()
 	l.start()
 	s.await("equal logs after a damaged log was healed", s.settled)

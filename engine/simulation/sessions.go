@@ -68,7 +68,7 @@ func (c *client) opened(id session.ID, err error) {
 	c.opening = false
 	if err == nil {
 		c.id, c.serials, c.answered, c.open = id, 0, 0, nil
-		c.w.sessions++
+		c.w.s.counts[CountSessions]++
 	}
 }
 
@@ -88,7 +88,7 @@ func (c *client) answeredTo(n *node, number uint64, r pipeline.Result, err error
 		w.acknowledge(o)
 		c.done(number)
 	case errors.As(err, &expired):
-		w.expired++
+		w.s.counts[CountExpired]++
 		o.outcome = unknown
 		if !o.mayHaveHappened {
 			o.outcome = refused
@@ -124,7 +124,7 @@ func (c *client) again(number uint64) {
 			c.again(number)
 			return
 		}
-		w.repeats++
+		w.s.counts[CountRepeats]++
 		w.submit(w.target(), number)
 	})
 }

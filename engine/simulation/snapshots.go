@@ -150,7 +150,7 @@ func (k *snapshotFiles) send(packets []codec.Packet) {
 	}
 	for i := range packets {
 		if len(packets[i].Data.Payload()) > 0 {
-			k.n.s.pieces++
+			k.n.s.counts[CountPieces]++
 		}
 	}
 	(*lanes)(k.n).Send(codec.LaneSnapshot, packets)
@@ -161,7 +161,7 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 	s.tracef("node %d: %T%+v", n.id, e, e)
 	switch e := e.(type) {
 	case notice.SnapshotTaken:
-		s.snapshots++
+		s.counts[CountSnapshots]++
 		k.replaces(e.Snapshot)
 		s.note(32, uint64(n.id), uint64(e.Snapshot.Index))
 		k.greedy = n.rng.IntN(4) == 0 || k.greedy
@@ -171,7 +171,7 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 			s.violate("node %d can't take a snapshot: %v", n.id, e.Err)
 		}
 	case notice.SnapshotSendStarted:
-		s.transfersBegun++
+		s.counts[CountShipped]++
 	case notice.SnapshotSendEnded:
 		k.checkSendEnded(e)
 	case notice.StateRestored:
@@ -197,9 +197,9 @@ func (k *snapshotFiles) Applied(meta codec.FrameMeta) {
 // Install implements [replica.Snapshots].
 func (k *snapshotFiles) Install(base *codec.LogBase) {
 	n := k.n
-	n.s.installs++
+	n.s.counts[CountInstalls]++
 	if n.member.Status().Commit >= base.ID.Index && !n.member.Status().WantsSnapshot {
-		n.s.skips++
+		n.s.counts[CountSkips]++
 	}
 	beginsAnew := n.s.check.isImport(n.member.Status().LastLog) // the status is from before this step
 	if base.ID.Index <= n.fed && !beginsAnew && !n.fromEarlierCluster {

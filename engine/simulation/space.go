@@ -188,7 +188,7 @@ func (d *disk) noteGivingWay(r slog.Record) {
 	if !strings.HasPrefix(r.Message, "disk is full, so") {
 		return
 	}
-	d.s.gaveWay++
+	d.s.counts[CountGaveWay]++
 	r.Attrs(func(a slog.Attr) bool {
 		id, isSnapshot := a.Value.Any().(codec.LogID)
 		if isSnapshot && d.isContinued(id) {
@@ -277,7 +277,7 @@ func (w *waiter) Await(done <-chan struct{}) bool {
 // AwaitReclaim implements [storage.Waiter]. The log takes one step of that each time it is pumped.
 func (w *waiter) AwaitReclaim() {
 	h := w.h
-	h.s.purgeWaits++
+	h.s.counts[CountPurgeWaits]++
 	for {
 		before := h.moved
 		h.pump()

@@ -41,7 +41,7 @@ func (t *tap) Submit(w *codec.LogWrite) {
 	k.wrote(t.n, w.Frame, before, entries)
 	t.n.s.note(11, uint64(t.n.id), w.Seq, t.n.ghost.mem.chainAt(t.n.ghost.mem.last().Index))
 	if w.HasTruncate {
-		t.n.s.cuts++
+		t.n.s.counts[CountCuts]++
 		t.n.s.faults.cut(t.n, had)
 	}
 	if w.HasTruncate && !t.n.disk.busy && t.n.disk.until <= t.n.s.now && t.n.rng.IntN(4) > 0 {

@@ -61,22 +61,14 @@ type workload struct {
 	rng      *rand.Rand
 	ops      []op // by number
 	clients  []*client
-	acked    int
-	retried  int
 	quiet    int64 // no client proposes until then
-	forwards int
-	relayed  int
+	forwards int   // blocking calls on followers
 	// forwardedAt and forwardTimeout are those of the newest blocking call on a follower.
 	forwardedAt    int64
 	forwardTimeout time.Duration
 	// newestApplied has the highest number of an applied entry from each origin.
 	newestApplied map[nodeLife]uint64
-	// reads and leaseReads count successful reads, and those confirmed by a lease.
-	reads, leaseReads int
-	// sessions counts opened sessions, repeats commands repeated in them, and expired commands whose session was
-	// evicted.
-	sessions, repeats, expired int
-	registered                 session.ID // the newest id created by a client
+	registered    session.ID // the newest id created by a client
 }
 
 func (w *workload) init(s *run) {
@@ -244,7 +236,7 @@ func (w *workload) submitUntil(n *node, p *pipeline.Proposal, timeout time.Durat
 	if life := n.life; ticket != nil {
 		w.s.after(timeout, func() {
 			if n.life == life && n.intake.Withdraw(ticket, &pipeline.OverloadError{}) {
-				w.s.withdrawn++
+				w.s.counts[CountWithdrawn]++
 				n.wake()
 			}
 		})
@@ -332,7 +324,7 @@ func (w *workload) isAnswer(data []byte, at codec.Index) bool {
 // acknowledge records that a client knows its entry to be applied.
 func (w *workload) acknowledge(o *op) {
 	o.outcome = acked
-	w.acked++
+	w.s.counts[CountAcked]++
 	if h := o.at.of; h != nil {
 		h.ackedTo = max(h.ackedTo, o.at.index)
 	}
@@ -358,7 +350,7 @@ func (w *workload) outcomeUnknown(number uint64) {
 	next := op{tries: o.tries - 1, again: number + 1}
 	w.s.after(exponential(w.rng, 300*time.Millisecond), func() {
 		if !w.s.healing {
-			w.retried++
+			w.s.counts[CountRetried]++
 			w.submit(w.target(), w.add(next))
 		}
 	})
