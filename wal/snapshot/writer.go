@@ -210,6 +210,8 @@ func (w *Writer) Commit() (Info, error) {
 		w.footer.size = w.walk.pos + footerSize
 		w.put(w.footer.append(nil, w.walk.sum))
 	}
+	// Sync before the rename. Otherwise a crash could leave a file with gaps under its final name,
+	// after the log and the older snapshots that it replaces are gone.
 	if w.err == nil {
 		if err := w.file.finish(); err != nil {
 			w.fail(err)
