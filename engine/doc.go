@@ -72,6 +72,8 @@
 //     can commit them before that disk has finished.
 //   - Every accepted write gets exactly one response. If its outcome is unknown, the response is an
 //     [UnknownError].
+//   - The writes of one goroutine keep their order, whichever calls it uses, except that later
+//     writes may overtake one with [Proposal].Bulk.
 //   - A command of a [Session] takes effect at most once, whichever nodes it is sent to, including
 //     after restarts and snapshots. A retried command gets the original result, or an error that
 //     says what is known.

@@ -225,7 +225,7 @@ type (
 	//
 	// Tick works like Apply for an entry that nobody proposed: it has an ID and a Time, and no
 	// data. An [OnDisk] state machine stores that ID, too. [Open] and [Host.Open] refuse a Ticker
-	// if EntryTime is not set.
+	// if EntryTime is not set. Tick runs only once per interval, so Apply must still check deadlines.
 	Ticker = pipeline.Ticker
 
 	// Comparison selects what nodes compare to detect state machines that differ; see [Config].Compare.

@@ -50,6 +50,7 @@ type Snapshots interface {
 // uses the node whose log is the newest. That log does not say which entries were committed, so
 // all of them take effect. See [engine.ImportState] for the rest.
 //
+// To verify the program's snapshots, Import restores one into a second FSM and compares the digests.
 // It opens no port, although cfg has the node's addresses.
 func Import(cfg engine.Config, p Program, dirs ...string) error {
 	var nodes []Stores
