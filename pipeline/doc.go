@@ -51,6 +51,15 @@
 // that are about to propose. Waking hundreds of callers takes several slices, because Go resumes a
 // preempted goroutine after at most 61 others.
 //
+// # With many cores
+//
+// The intake's lock, the loop, the log's writer and the applier each run on one core at a time, so the
+// slowest of them bounds a group's rate. That is the applier with its wake-ups, level with the lock for
+// waiting callers. CPU profiles on a Xeon at 2 GHz project 1.1 million writes a second for those, and
+// 2.7 million with 16 in flight each. The projection ignores the disk, the network and contention:
+//
+//	./bench.sh run durable --processes --connections 0 --clients 1024 --inflight 1,16 --gomaxprocs 1 --out /dev/shm/millrace --cpuprofile cpu
+//
 // # Ownership
 //
 // All callers and the loop share an [Intake], under a lock that is held while one entry is copied. [CommitStage] and

@@ -99,12 +99,12 @@ func components(d *data) string {
 	t.row("tidwall/wal", "writes the log's files", "`Config.WALBackend`, `--wal-backend tidwall`", effect("many tidwall"),
 		"No: the built-in writer copies less.")
 	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet`", effect("many gnet"),
-		"No: it saves memory with hundreds of peers, but an idle loop occupies a processor.")
+		"No: it saves memory with hundreds of peers, but has no TLS, and occupies a processor while idle.")
 	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd`",
 		fmt.Sprintf("S2 %s, zstd %s; they write %s and %s of the bytes", compressed("s2", rate), compressed("zstd", rate), compressed("s2", diskBytes), compressed("zstd", diskBytes)),
 		"No: it pays only for data that compresses.")
-	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` adds the stages of a write, `--stages on`",
-		d.ratios("settings", "many", "many without stages", rate).format(twoDecimals)+" with stages",
+	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` feeds it the stages of writes, `--stages on`",
+		d.ratios("settings", "many", "many without stages", rate).format(twoDecimals),
 		"In the suite. Your program doesn't link it.")
 	return d.withNotes(t)
 }
