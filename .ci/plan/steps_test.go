@@ -37,6 +37,11 @@ func TestSteps(t *testing.T) {
 				`"    --- SKIP: TestA/b (0s)" $'ok  \ta'; }; summarized ./...`, 0,
 			"skipped TestA/b: no disk\n0 passed, 0 failed, 1 skipped\n==> passed after Ns: no tests run",
 		},
+		"cases that don't apply are counted apart": {
+			`go() { for why in "LogConfig.Forgets is set" "LogPlace.Fail is nil" "*kv.store is not OnDisk" "Apply blocks"; do ` +
+				`printf '%s\n' "=== RUN   TestA/b" "    suite.go:1: $why" "    --- SKIP: TestA/b (0s)"; done; printf 'ok  \ta\n'; }; summarized ./...`, 0,
+			"a\nskipped TestA/b: Apply blocks\n0 passed, 0 failed, 1 skipped, 3 not applicable\n==> passed after Ns: no tests run",
+		},
 		"failure of tests": {
 			`go() { echo "--- PASS: TestA (0s)"; echo "--- FAIL: TestB (0s)"; return 1; }; step tests; summarized ./...`, 1,
 			"1 passed, 1 failed, 0 skipped\n==> FAILED after Ns in step 'tests' (exit code 1): no tests run",
