@@ -34,6 +34,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: "1.26.x" # go.mod names the oldest release that works
+          check-latest: true
       - run: ${{ matrix.benchmark }}
       - run: ${{ matrix.test }}
