@@ -20,7 +20,7 @@ func withLowerLayers(patterns ...string) []string { return slices.Concat(pattern
 // mayImport says which packages of this module each subtree may import, in tests too. "x/..." means
 // x and everything below it. The narrowest match counts. All tests may also import internal/testenv.
 var mayImport = map[string][]string{
-	".": {"internal/loopback"},
+	".": {},
 
 	// The lowest layer.
 	"codec/...":    {"internal/brief"},

@@ -1,6 +1,8 @@
-package millrace
+package engine_test
 
 import (
+	"bytes"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -20,9 +22,13 @@ func TestUnusedMethodsAreDropped(t *testing.T) {
 	if out, err := exec.Command(goTool, "build", "-ldflags=-s -w", "-o", binary, "./testdata/linked").CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
-	if strings.Contains(readText(t, binary), "the body of an unused method") {
+	linked, err := os.ReadFile(binary)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if bytes.Contains(linked, []byte("the body of an unused method")) {
 		t.Error("the linker kept an unused method; find the cause with\n" +
-			"go build -o /dev/null -ldflags=-dumpdep ./testdata/linked 2>&1 | grep ReflectMethod")
+			"go build -o /dev/null -ldflags=-dumpdep ./engine/testdata/linked 2>&1 | grep ReflectMethod")
 	}
 
 	// The engine must still see the methods that it checks, although nothing calls them.
