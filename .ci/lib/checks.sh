@@ -1,8 +1,12 @@
 # shellcheck shell=bash disable=SC2154 # steps.sh sets $work, and .ci/run $everything and $content
-# The commands of the checks that .ci/plan chooses from. Sourced by .ci/run.
+# The commands of the checks that .ci/plan chooses from. Sourced by .ci/run, which selects the full
+# form of the tests for all of them.
 
 # go_test FOLDER ARGUMENT... tests one package, which may be in a nested module.
 go_test() { go test -C "$1" -vet=off -timeout 20m . "${@:2}"; }
+
+# full FOLDER PATTERN runs the tests of which go test ./... has run only a sample.
+full() { go_test "$1" -run "$2"; }
 
 # long FOLDER runs the long form of a package's tests.
 long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }

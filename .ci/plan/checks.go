@@ -176,6 +176,9 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		}
 		checks = append(checks, root)
 	}
+	if tests := p.uses.sampledTests(); tests != "" {
+		checks = append(checks, check{name: "full " + folder, command: "full " + folder + " " + tests, always: true})
+	}
 	if p.hasLongForm {
 		long := check{name: "long " + folder, command: "long " + folder}
 		if folder == searchFolder {

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"go/parser"
 	"go/token"
 	"io/fs"
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -21,6 +23,7 @@ type pkg struct {
 	hasLongForm          bool
 	fuzzers              []string
 	rootTests            []string // the tests behind the build tag root
+	uses                 uses     // among the test files
 }
 
 // tree has the packages and the module files of the repository.
@@ -33,6 +36,7 @@ var (
 	fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
 	testName   = regexp.MustCompile(`(?m)^func (Test\w*)\(t `)
 	longForm   = regexp.MustCompile(`testenv\.(Long|Pick|OnlyLong)\b`)
+	fullForm   = regexp.MustCompile(`testenv\.(Full|Sample)[(\[]`)
 	rootTag    = regexp.MustCompile(`(?m)^//go:build root$`)
 )
 
@@ -61,7 +65,11 @@ func (r repository) readTree() (*tree, error) {
 }
 
 func (t *tree) add(file, text string) error {
-	parsed, err := parser.ParseFile(token.NewFileSet(), file, text, parser.ImportsOnly)
+	mode := parser.ImportsOnly
+	if isTest(file) {
+		mode = parser.SkipObjectResolution
+	}
+	parsed, err := parser.ParseFile(token.NewFileSet(), file, text, mode)
 	if err != nil {
 		return err
 	}
@@ -74,15 +82,19 @@ func (t *tree) add(file, text string) error {
 	}
 	p := t.packages[path.Dir(file)]
 	if p == nil {
-		p = &pkg{}
+		p = &pkg{uses: uses{}}
 		t.packages[path.Dir(file)] = p
 	}
 	if !isTest(file) {
+		if slices.Contains(imports, "internal/testenv") && fullForm.MatchString(text) {
+			return fmt.Errorf("%s asks for the full form of the tests; do that in a test file, where the plan can find the tests that differ", file)
+		}
 		p.imports = append(p.imports, imports...)
 		return nil
 	}
 	p.testImports = append(p.testImports, imports...)
 	p.hasTests = true
+	p.uses.add(parsed)
 	p.hasLongForm = p.hasLongForm || longForm.MatchString(text)
 	p.fuzzers = append(p.fuzzers, namesIn(text, fuzzTarget)...)
 	if rootTag.MatchString(text) {

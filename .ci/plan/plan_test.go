@@ -37,6 +37,41 @@ func TestChecksFollowTheirFiles(t *testing.T) {
 	}
 }
 
+// TestFullFormsAlwaysRun: a test that takes a sample runs in full without any change, and no other does.
+func TestFullFormsAlwaysRun(t *testing.T) {
+	const others = "\nfunc TestOther(t *testing.T) { testenv.Pick(1, 2); x.seeds() }\n"
+	for name, c := range map[string]struct{ helper, tests, want string }{
+		"directly": {"", "func TestA(t *testing.T) { testenv.Sample[int](1, 2) }\nfunc TestB(t *testing.T) { testenv.Full() }", "^(TestA|TestB)$"},
+		"functions": {"func seeds() int { return testenv.Sample(1, 2) }\nfunc sweep() { seeds(); sweep() }",
+			"func TestA(t *testing.T) { run(sweep) }", "^(TestA)$"},
+		"a method":   {"func (c counts) chosen() bool { return testenv.Full() }", "func TestA(t *testing.T) { plain.chosen() }", "^(TestA)$"},
+		"a table":    {"var table = []func() bool{testenv.Full}", "func TestA(t *testing.T) { table[0]() }", "^(TestA)$"},
+		"TestMain":   {"func TestMain(m *testing.M) { testenv.Full() }", "func TestA(t *testing.T) { testenv.Full() }", "."},
+		"no mention": {"func (c counts) String() string { return testenv.Sample(a, b) }", "", "."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSample(t)
+			s.write("new/helper_test.go", "package new\n"+c.helper)
+			s.write("new/new_test.go", "package new\n"+c.tests+others)
+			s.commit()
+			s.wantChosen("HEAD", "full new")
+			if got, want := s.plan(options{base: "HEAD"}), "\tfull new "+c.want+"\n"; !strings.Contains(got, want) {
+				t.Errorf("the plan lacks %q:\n%s", want, got)
+			}
+		})
+	}
+}
+
+func TestSampleOutsideTestFilesIsRefused(t *testing.T) {
+	t.Parallel()
+	s := newSample(t)
+	s.write("new/new.go", "package new\nimport \""+modulePath+"/internal/testenv\"\nfunc F() bool { return testenv.Full() }")
+	if _, err := s.readTree(); err == nil || !strings.Contains(err.Error(), "new/new.go asks for the full form") {
+		t.Errorf("got %v, want an error that names the file", err)
+	}
+}
+
 func checksOfThisRepository(t *testing.T) []check {
 	t.Helper()
 	tree, err := repository("../..").readTree()

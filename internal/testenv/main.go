@@ -23,8 +23,10 @@ func Prepare() {
 }
 
 func prepare() error {
-	if form := os.Getenv(longVariable); form != "" && form != "0" && form != "1" {
-		return fmt.Errorf("%s=%s: want 1 for the long form of the tests, or 0 for the default", longVariable, form)
+	for _, variable := range []string{fullVariable, longVariable} {
+		if value := os.Getenv(variable); value != "" && value != "0" && value != "1" {
+			return fmt.Errorf("%s=%s: want 1 for that form of the tests, or 0 for the default", variable, value)
+		}
 	}
 	if Measuring() {
 		return nil // what speeds up tests would distort the figures

@@ -9,15 +9,23 @@ import (
 )
 
 func TestForms(t *testing.T) {
-	for value, want := range map[string]string{"": "usual", "0": "usual", "1": "long"} {
-		t.Setenv(longVariable, value)
-		if got := Pick("usual", "long"); got != want {
-			t.Errorf("%s=%s picks %s, want %s", longVariable, value, got, want)
+	for _, c := range []struct{ full, long, want string }{
+		{"", "", "sample"}, {"0", "0", "sample"}, {"1", "", "full"}, {"", "1", "long"}, {"1", "1", "long"},
+	} {
+		t.Setenv(fullVariable, c.full)
+		t.Setenv(longVariable, c.long)
+		if got := Pick(Sample("sample", "full"), "long"); got != c.want {
+			t.Errorf("%+v: picks %s", c, got)
+		}
+		if got := Full(); got != (c.want != "sample") {
+			t.Errorf("%+v: Full is %t", c, got)
 		}
 	}
-	t.Setenv(longVariable, "yes")
-	if err := prepare(); err == nil || !strings.Contains(err.Error(), "MILLRACE_LONG=yes: want 1") {
-		t.Errorf("got %v, want an error that names the value", err)
+	for _, variable := range []string{longVariable, fullVariable} {
+		t.Setenv(variable, "yes")
+		if err := prepare(); err == nil || !strings.Contains(err.Error(), variable+"=yes: want 1") {
+			t.Errorf("got %v, want an error that names the value of %s", err, variable)
+		}
 	}
 }
 
