@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/storagetest"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // queue is a queue of jobs. A worker leases one for some seconds. If it does not complete the job by then, another worker gets it.
@@ -72,6 +73,7 @@ func TestQueue(t *testing.T) {
 	storagetest.Simulate(t, storagetest.Simulation{
 		New:     func() engine.StateMachine { return new(queue) },
 		Command: randomCommand,
+		Runs:    testenv.Sample(100, 0), // 0 is the default of 1000
 	})
 }
 

@@ -182,7 +182,7 @@ func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 	}
 	cuts, swept := 0, 0
 	for i, n := range points {
-		sampled := testenv.Long() || i%15 == 0
+		sampled := testenv.Long() || i%testenv.Sample(45, 15) == 0
 		if !sampled || !inPart(t, i) {
 			continue
 		}
@@ -248,7 +248,7 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 // writes.
 func TestFaultWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(37, 3) * thinning()
+	step := testenv.Pick(testenv.Sample(151, 37), 3) * thinning()
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

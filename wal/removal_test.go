@@ -133,7 +133,7 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 // Crash at some operation, continue with other groups that come and go, and cut the power there too.
 func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(97, 7) * thinning()
+	step := testenv.Pick(testenv.Sample(293, 97), 7) * thinning()
 	cuts := 0
 	for n := 1; ; n += step {
 		first := newWorldOf(4)
@@ -165,7 +165,7 @@ func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 // Make each operation fail while groups come and go.
 func TestFaultWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(17, 3) * thinning()
+	step := testenv.Pick(testenv.Sample(53, 17), 3) * thinning()
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

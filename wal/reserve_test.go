@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -40,7 +41,7 @@ func filled(t *testing.T, backend Backend, room int64, size int) (w *world, disk
 func TestLogThatFilledItsDiskOpens(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
-		for size := 10; size < 9000; size += 1 + size/3 {
+		for size := 10; size < 9000; size += testenv.Sample(5*size, 1+size/3) {
 			w, disk := filled(t, backend, 5*reserveBytes, size)
 			if err := w.open(); err != nil {
 				t.Fatalf("%s, frames of %d bytes: %v", backend, size, err)
@@ -65,7 +66,7 @@ func TestLogThatFilledItsDiskOpens(t *testing.T) {
 func TestLogOnAFullDiskOpensEveryTime(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
-		for _, size := range []int{10, 700, 9000} {
+		for _, size := range testenv.Sample([]int{700}, []int{10, 700, 9000}) {
 			w, disk := filled(t, backend, 8*reserveBytes, size)
 			g := w.groups[0]
 			for life := range 24 {

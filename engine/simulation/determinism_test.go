@@ -7,11 +7,11 @@ import (
 	"os/exec"
 	"runtime"
 	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var hashesFlag = flag.Int("hashes", 0, "print the hashes of that many runs and nothing else")
-
-const hashSeeds = 20
 
 func hashes(n int) (out string) {
 	for seed := uint64(1); seed <= uint64(n); seed++ {
@@ -36,9 +36,9 @@ func TestPrintHashes(t *testing.T) {
 // TestDeterminism: a seed always gives the same run, to the last byte sent and written: repeated in this process, and
 // in another one with a different GOMAXPROCS.
 func TestDeterminism(t *testing.T) {
-	count := hashSeeds
+	count := testenv.Sample(4, 20) // a quarter as many have several groups
 	if testing.Short() || raceEnabled {
-		count /= 4
+		count = 4
 	}
 	first := hashes(count)
 	if again := hashes(count); again != first {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/engine/simulation/internal/planted"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 var (
@@ -118,6 +119,7 @@ func TestPlantedFailTheirTests(t *testing.T) {
 
 // checkTestsFail takes the bugs whose tests are in one folder, which may belong to a nested module.
 func checkTestsFail(t *testing.T, folder string, bugs []planted.Bug) {
+	testenv.UseFull(t) // a sample of a test's seeds may miss the bug
 	tests := planted.Build(t, filepath.Join(root, folder), bugs, flagsToFind(bugs...)...)
 	for _, p := range bugs {
 		t.Run(p.Name, func(t *testing.T) {

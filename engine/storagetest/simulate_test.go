@@ -82,14 +82,17 @@ func (s *tickets) call() string {
 	return fmt.Sprint(name, s.Called)
 }
 
-type ticketsSource struct{ tickets }
+type ticketsSource struct{ *tickets }
 
 func (s *tickets) Snapshot() (pipeline.SnapshotSource, error) {
-	state := ticketsSource{*s}
+	if s.bug == "a snapshot is no copy" {
+		return &ticketsSource{s}, nil
+	}
+	state := *s
 	if s.bug == "Restore forgets a field" {
 		state.Called = 0
 	}
-	return &state, nil
+	return &ticketsSource{&state}, nil
 }
 
 func (s *ticketsSource) WriteTo(w io.Writer) (int64, error) {
@@ -124,32 +127,42 @@ func (s *tickets) Restore(r io.Reader) error {
 
 func TestSimulateFinds(t *testing.T) {
 	for bug, rule := range map[string]string{
-		"map order":                              ruleRandom,
-		"random numbers":                         ruleRandom,
-		"time":                                   ruleTime,
-		"the rest of a batch is skipped":         ruleBatches,
-		"Restore forgets a field":                ruleRestore,
-		"Restore keeps a part of the old state":  ruleRestore,
-		"a snapshot changes while it is written": ruleCapture,
-		"the new version counts differently":     ruleVersions,
-		"panic":                                  "Apply must not fail",
-		"WriteTo does not flush":                 "it must flush",
-		"Restore fails":                          "Restore must not fail",
+		"map order":                             ruleRandom,
+		"random numbers":                        ruleRandom,
+		"time":                                  ruleTime,
+		"the rest of a batch is skipped":        ruleBatches,
+		"Restore forgets a field":               ruleRestore,
+		"Restore keeps a part of the old state": ruleRestore,
+		"a snapshot is no copy":                 ruleCapture,
+		"the new version counts differently":    ruleVersions,
+		"panic":                                 "Apply must not fail",
+		"WriteTo does not flush":                "it must flush",
+		"Restore fails":                         "Restore must not fail",
 	} {
-		t.Run(bug, func(t *testing.T) {
-			s := Simulation{New: newTickets(bug), Command: drawCustomer, Runs: 1000} // also with -short: some bugs are rare
-			if bug == "the new version counts differently" {
-				s.Old = newTickets("")
-			}
-			problem := s.run(t)
-			t.Log(problem)
-			if !strings.Contains(problem, rule) {
-				t.Errorf("want %q", rule)
-			}
-			if strings.Count(problem, "\n") > 16 {
-				t.Errorf("the history is too long")
-			}
-		})
+		t.Run(bug, func(t *testing.T) { findTicketsBug(t, bug, rule) })
+	}
+}
+
+// TestSimulateFindsRareBug: a snapshot shares only an array with the state, which shows in one of hundreds of runs.
+func TestSimulateFindsRareBug(t *testing.T) {
+	if !testenv.Full() {
+		t.Skip("only with MILLRACE_FULL=1: hundreds of runs; TestSimulateFinds has a bug against the same rule")
+	}
+	findTicketsBug(t, "a snapshot changes while it is written", ruleCapture)
+}
+
+func findTicketsBug(t *testing.T, bug, rule string) {
+	s := Simulation{New: newTickets(bug), Command: drawCustomer, Runs: 1000} // also with -short: some bugs are rare
+	if bug == "the new version counts differently" {
+		s.Old = newTickets("")
+	}
+	problem := s.run(t)
+	t.Log(problem)
+	if !strings.Contains(problem, rule) {
+		t.Errorf("want %q", rule)
+	}
+	if strings.Count(problem, "\n") > 16 {
+		t.Errorf("the history is too long")
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
@@ -120,7 +121,8 @@ func TestImportInterruptedAtEachStep(t *testing.T) {
 						break
 					}
 				}
-				for i, cut := range cuts {
+				for i := 0; i < len(cuts); i += testenv.Sample(7, 1) {
+					cut := cuts[i]
 					left := imported(t, cut, snapshotDir)
 					if (earlier > 0 && left[2] != want[2]) || (earlier == 0 && left != nil && len(left) != len(want)) {
 						t.Fatalf("power cut %d leaves %v", i, left)

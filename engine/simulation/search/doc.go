@@ -16,12 +16,13 @@
 // # Use
 //
 //	go test ./engine/simulation/search                     # ten seconds
+//	MILLRACE_FULL=1 go test ./engine/simulation/search     # half a minute
 //	MILLRACE_LONG=1 go test ./engine/simulation/search     # minutes
 //	go test ./engine/simulation/search -timeout 0 -run Search -v -scenario all -parallel 2
 //	go test ./engine/simulation/search -run Replay -v -scenario restore -steps 'elect1 talk13 restore1' -packets
 //	go test ./engine/simulation/search -timeout 0 -run PlantedAreFound -v -planted all
 //
-// The third command takes three to five hours of processor time; -scenario also takes a list of names. A
+// The fourth command takes three to five hours of processor time; -scenario also takes a list of names. A
 // fault prints its trace and the command that replays it. A replay takes any steps, whatever the
 // bounds. steps.go lists them.
 //

@@ -27,6 +27,9 @@ func named(t *testing.T, name string) *Scenario {
 	return &all[i]
 }
 
+// onlyInFull lists the largest scenarios of the set Seconds. Each has a smaller one on the same subject.
+var onlyInFull = []string{"restore-two", "read", "lease-late-answer", "snapshot"}
+
 // chosen returns the scenarios that the flags and the form of the tests ask for.
 func chosen(t *testing.T) (scenarios []Scenario) {
 	switch *scenarioFlag {
@@ -34,7 +37,9 @@ func chosen(t *testing.T) (scenarios []Scenario) {
 		return Scenarios()
 	case "":
 		most := testenv.Pick(Seconds, Minutes)
-		return slices.DeleteFunc(Scenarios(), func(s Scenario) bool { return s.Effort > most })
+		return slices.DeleteFunc(Scenarios(), func(s Scenario) bool {
+			return s.Effort > most || (!testenv.Full() && slices.Contains(onlyInFull, s.Name))
+		})
 	}
 	for name := range strings.SplitSeq(*scenarioFlag, ",") {
 		scenarios = append(scenarios, *named(t, name))

@@ -83,7 +83,7 @@ var alwaysSampled = []string{
 // while admission adapts, but none after that.
 func TestChangingSites(t *testing.T) {
 	// No stride has a factor in common with the inner loops, so a sample has all of their values.
-	stride := byForm(37, 7, 1)
+	stride := byForm(5*37, 37, 7, 1)
 	cells := 0
 	for _, o := range origins {
 		for _, c := range changesOf(o.Spec) {

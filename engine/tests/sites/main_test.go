@@ -15,14 +15,14 @@ var (
 )
 
 // byForm returns the value for the chosen size of the samples.
-func byForm(usual, dense, all int) int {
+func byForm(sample, full, dense, all int) int {
 	switch {
 	case *allFlag || testenv.Long():
 		return all
 	case *denseFlag:
 		return dense
 	}
-	return usual
+	return testenv.Sample(sample, full)
 }
 
 func TestMain(m *testing.M) { testbed.Main(m) }

@@ -110,7 +110,7 @@ func drawBelowCapacity(d *rand.Rand) scenario {
 
 // TestBelowCapacity compares random sites with their controls, which have no admission window.
 func TestBelowCapacity(t *testing.T) {
-	eachSeed(t, byForm(10, 100, 600), func(t *testing.T, d *rand.Rand) { drawBelowCapacity(d).checkAgainstControl(t) })
+	eachSeed(t, byForm(3, 10, 100, 600), func(t *testing.T, d *rand.Rand) { drawBelowCapacity(d).checkAgainstControl(t) })
 }
 
 // TestRefusalsEndAfterPauses: the path takes more than half of the deadline, and is nearly idle.
@@ -152,7 +152,7 @@ func (c scenario) checkAgainstControl(t *testing.T) {
 // TestAboveCapacity offers random sites more than they can carry.
 func TestAboveCapacity(t *testing.T) {
 	var sum, sites float64
-	eachSeed(t, byForm(6, 40, 200), func(t *testing.T, d *rand.Rand) {
+	eachSeed(t, byForm(2, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
 		c, used := drawSite(d), oneOf(d, 1.5, 2, 3)
 		c.PerSecond = 200
 		c.drawLimit(d, used)
@@ -220,7 +220,7 @@ func (c scenario) checkBulk(t *testing.T, bytesPerSecond float64) {
 // TestBulkInSeveralGroups: they share a link or a disk. If each took the backlog of the others for
 // distance, all would grow, and small writes would wait for seconds.
 func TestBulkInSeveralGroups(t *testing.T) {
-	eachSeed(t, byForm(3, 16, 100), func(t *testing.T, d *rand.Rand) {
+	eachSeed(t, byForm(1, 3, 16, 100), func(t *testing.T, d *rand.Rand) {
 		const bytesPerSecond = 2 * site.MB
 		c := drawSite(d)
 		c.BulkGroups, c.BulkSize = oneOf(d, 2, 4, 6), oneOf(d, 8<<10, 32<<10, 64<<10)
