@@ -104,7 +104,7 @@ func (p *promises) member() {
 // space stays free, and the log can always be opened.
 func TestCrashWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	seeds := testenv.Pick[uint64](3, 10)
+	seeds, step := testenv.Pick[uint64](3, 10), testenv.Sample(3, 1)*thinning()
 	w := newWorldOf(4)
 	cuts, op, unlinks := 0, 0, 0
 	w.fault.Before(func(o vfs.Op, name string) {
@@ -114,7 +114,7 @@ func TestCrashWhileReclaiming(t *testing.T) {
 		if o == vfs.OpRemove || o == vfs.OpRename && within("(*spares).keep") {
 			unlinks++
 		}
-		if op%thinning() != 0 {
+		if op%step != 0 {
 			return
 		}
 		for seed := range seeds {

@@ -90,6 +90,7 @@ func (p *promises) step(w *world, random *rand.Rand) error {
 func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	runs, seeds := testenv.Pick[uint64](6, 100), testenv.Pick[uint64](2, 6)
+	step := uint64(testenv.Sample(3, 1) * thinning())
 	cuts, moved, reclaimed := 0, int64(0), int64(0)
 	for run := range runs {
 		if !inPart(t, int(run)) {
@@ -101,7 +102,7 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 		}
 		op := uint64(0)
 		w.fault.Before(func(o vfs.Op, name string) {
-			if op++; !changes(o) || op%uint64(thinning()) != 0 {
+			if op++; !changes(o) || op%step != 0 {
 				return
 			}
 			for seed := range seeds {

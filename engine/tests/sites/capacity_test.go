@@ -69,12 +69,14 @@ func capacity(spec site.Spec, size int) float64 {
 	return min(1/spec.ApplyTime.Seconds(), min(spec.LinkRate, spec.DiskRate)/2/float64(size+headerBytes))
 }
 
-// alwaysSampled has a cell for each kind of change that the stride of [TestChangingSites] misses.
+// alwaysSampled has a cell for each kind of change. The default form of [TestChangingSites] has only these.
 var alwaysSampled = []string{
 	"zones,trip-to-240ms,4096B,leader",
 	"zones,trip-from-250ms,65536B,follower",
 	"regions,sync-from-120ms,65536B,leader",
 	"regions,disk-narrows,4096B,follower",
+	"regions,quorum-to-110ms,65536B,follower",
+	"zones,link-narrows,4096B,async",
 	"zones,apply-slows,200B,leader",
 	"zones,sync-to-420ms,65536B,async",
 }
@@ -83,7 +85,7 @@ var alwaysSampled = []string{
 // while admission adapts, but none after that.
 func TestChangingSites(t *testing.T) {
 	// No stride has a factor in common with the inner loops, so a sample has all of their values.
-	stride := byForm(5*37, 37, 7, 1)
+	stride := byForm(0, 37, 7, 1)
 	cells := 0
 	for _, o := range origins {
 		for _, c := range changesOf(o.Spec) {
@@ -91,7 +93,8 @@ func TestChangingSites(t *testing.T) {
 				for _, role := range []string{"leader", "follower", "async"} {
 					cells++
 					name := fmt.Sprintf("%s,%s,%dB,%s", o.name, c.name, size, role)
-					if (cells-8)%stride != 0 && !slices.Contains(alwaysSampled, name) {
+					onStride := stride > 0 && (cells-8)%stride == 0
+					if !onStride && !slices.Contains(alwaysSampled, name) {
 						continue
 					}
 					t.Run(name, func(t *testing.T) {
