@@ -13,7 +13,12 @@ import (
 const pictureFile = "docs/latency.svg"
 
 // pictured has the columns of the README's table that have all libraries. Each gets a panel in the picture.
-var pictured = []column{waiting("1 waiting client", 1), waiting("256 waiting clients", 256), pipelined("4,096 writes in flight", 128)}
+var pictured = []column{deep, cloudDisks.titled("simulated cloud disks"), zones.titled("simulated zones")}
+
+func (c column) titled(title string) column {
+	c.title = title
+	return c
+}
 
 func isPictured(set, label string) bool {
 	return slices.ContainsFunc(pictured, func(c column) bool {

@@ -110,12 +110,12 @@ var sets = []set{
 	{"connections", 6, each("run one-in-flight --processes --clients 256,1024,4096 --connections 4096 --front-end goroutines,gnet" + brief),
 		func(r *result.Result) string { return label(r.FrontEnd != "", r.Clients) }},
 	// At the lower rate, 2 s leave 40 writes above the p99 of a round.
-	{"fixed-rates", 12, each(
+	{"fixed-rates", 8, each(
 		independent+" --rate 2000 --duration 2s --warmup 300ms",
 		independent+" --rate 20000 --duration 1s --warmup 1s",
 	), func(r *result.Result) string { return label(r.Target, r.Rate) }},
 	// The disk limits these loads, so they don't wait until the heap and the files are reused.
-	{"slow-syncs", 12, each(
+	{"slow-syncs", 8, each(
 		"peers cloud-disk --clients 256"+libraries+" --duration 1s --warmup 1s",
 		"peers cloud-disk --clients 256 --sync-time 4ms --delay 0s"+andRust+" --duration 1s --warmup 1s",
 	), func(r *result.Result) string { return label(r.Target, r.SyncTime) }},
@@ -126,7 +126,7 @@ var sets = []set{
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "libraries", "in-flight", "service", "settings", "compression"},
+	"readme": {"million", "in-flight", "service", "slow-syncs", "fixed-rates", "settings", "compression"},
 }
 
 // setNamed returns nil for an unknown name.

@@ -68,30 +68,32 @@ func million(d *data) string {
 	return d.withNotes(t)
 }
 
+// The columns of the README's comparison. Few waiting clients on a real disk are not among them:
+// their idle cores halt, which a virtual machine counts as CPU steal, so those rounds are rarely quiet.
+var (
+	asService  = column{"as a service", "service", func(target string) string { return label(target, false) }}
+	deep       = pipelined("4,096 writes in flight", 128)
+	cloudDisks = column{"256 waiting clients, simulated cloud disks", "slow-syncs", func(target string) string { return label(target, time.Millisecond) }}
+	zones      = column{"20,000 write/s, simulated zones", "fixed-rates", func(target string) string { return label(target, 20_000) }}
+)
+
 // headline has no ratios, since those within rounds would differ from the quotients of its figures.
 func headline(d *data) string {
-	titlesOfColumns := []string{"durable writes per second"}
-	for _, load := range pictured {
-		titlesOfColumns = append(titlesOfColumns, load.title)
-	}
-	t := newTable(append(titlesOfColumns, "as a service")...)
+	t := newTable("durable writes per second", deep.title, asService.title, cloudDisks.title, "p99 at "+zones.title)
 	for _, target := range targets {
-		cells := []string{titles[target]}
-		for _, load := range pictured {
-			cells = append(cells, d.count(load.set, load.series(target)))
-		}
-		asService := "–"
+		count := func(load column) string { return d.count(load.set, load.series(target)) }
+		served := "–"
 		if target == millrace || slices.Contains(forwarders, target) {
-			asService = d.count("service", label(target, false))
+			served = count(asService)
 		}
-		t.row(append(cells, asService)...)
+		t.row(titles[target], count(deep), served, count(cloudDisks), d.time(zones.set, zones.series(target), p99))
 	}
 	return d.withNotes(t)
 }
 
 // components describes the libraries that Millrace is built on.
 func components(d *data) string {
-	effect := func(own string) string { return d.ratios("settings", own, "many", rate).format(twoDecimals) }
+	effect := func(own string) string { return d.spread("settings", own, "many", rate) }
 	compressed := func(kind, figure string) string {
 		return d.ratios("compression", label(4<<10, kind), label(4<<10, setting.CompressionNone), figure).format(twoDecimals)
 	}
@@ -104,7 +106,7 @@ func components(d *data) string {
 		fmt.Sprintf("S2 %s, zstd %s; they write %s and %s of the bytes", compressed("s2", rate), compressed("zstd", rate), compressed("s2", diskBytes), compressed("zstd", diskBytes)),
 		"No: it pays only for data that compresses.")
 	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` feeds it the stages of writes, `--stages on`",
-		d.ratios("settings", "many", "many without stages", rate).format(twoDecimals),
+		d.spread("settings", "many", "many without stages", rate),
 		"In the suite. Your program doesn't link it.")
 	return d.withNotes(t)
 }
