@@ -106,7 +106,7 @@ func components(d *data) string {
 		fmt.Sprintf("S2 %s, zstd %s; they write %s and %s of the bytes", compressed("s2", rate), compressed("zstd", rate), compressed("s2", diskBytes), compressed("zstd", diskBytes)),
 		"No: it pays only for data that compresses.")
 	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` feeds it the stages of writes, `--stages on`",
-		d.spread("settings", "many", "many without stages", rate),
+		d.spread("settings", "many", "many without stages", rate)+", though it has under 1 % of a CPU profile",
 		"In the suite. Your program doesn't link it.")
 	return d.withNotes(t)
 }
