@@ -58,7 +58,7 @@ func crashAtEveryOperation(t *testing.T, way way) {
 // Cut the power during the repair after an earlier crash.
 func TestCrashDuringRepair(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(testenv.Sample(29, 13), 3) * thinning()
+	step := testenv.Pick(sampledStep(29, 13), 3) * thinning()
 	cuts, repairs := 0, 0
 	for n := 1; ; n += step {
 		w := newWorld()
@@ -117,7 +117,7 @@ func tearing(seed uint64) vfs.Crash {
 // once. After a restart no acknowledged write is missing.
 func TestFaultAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(testenv.Sample(71, 23), 1) * thinning()
+	step := testenv.Pick(sampledStep(71, 23), 1) * thinning()
 	fresh := newWorld()
 	starts := []*world{fresh, needs(t, vfs.OpTruncate), needs(t, vfs.OpRename), needs(t, vfs.OpTruncate)}
 	for _, name := range []string{"IDENTITY.TEMP", "wal/00000000000000000001.9-1.broken.TEMP"} {

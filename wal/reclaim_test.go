@@ -104,7 +104,7 @@ func (p *promises) member() {
 // space stays free, and the log can always be opened.
 func TestCrashWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	seeds, step := testenv.Pick[uint64](3, 10), testenv.Sample(3, 1)*thinning()
+	seeds, step := testenv.Pick[uint64](3, 10), sampledStep(3, 1)*thinning()
 	w := newWorldOf(4)
 	cuts, op, unlinks := 0, 0, 0
 	w.fault.Before(func(o vfs.Op, name string) {
@@ -248,7 +248,7 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 // writes.
 func TestFaultWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(testenv.Sample(151, 37), 3) * thinning()
+	step := testenv.Pick(sampledStep(151, 37), 3) * thinning()
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

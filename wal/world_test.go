@@ -44,6 +44,14 @@ func thinning() int {
 	return 1
 }
 
+// sampledStep is [testenv.Sample] for a step that [thinning] multiplies. Both together would leave too few cuts.
+func sampledStep(sample, full int) int {
+	if testing.Short() {
+		return full
+	}
+	return testenv.Sample(sample, full)
+}
+
 // world is a log without goroutines on a simulated disk, with a model of everything that it has acknowledged. It is
 // deterministic.
 type world struct {

@@ -66,9 +66,9 @@ func (l load) check(t *testing.T, spec site.Spec) (got latency) {
 	return got
 }
 
-// TestLatency sweeps round trips and sync times. The full form has each load on about one site.
+// TestLatency sweeps round trips and sync times. The sample has each load on about one site.
 func TestLatency(t *testing.T) {
-	stride := byForm(2*23, 23, 7, 1)
+	stride := byForm(23, 23, 7, 1)
 	cell := 0
 	for _, l := range append(variants, published...) {
 		for _, trip := range []time.Duration{300 * us, ms, 3 * ms, 8 * ms, 30 * ms} {
