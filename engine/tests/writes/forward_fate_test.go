@@ -198,13 +198,18 @@ func testEveryForwardedCallEnds(t *testing.T) {
 	for n := range 4 * len(ids) {
 		r := c.Nodes[ids[n%len(ids)]]
 		callers.Go(func() {
-			for {
+			for calls := 1; ; calls++ {
 				select {
 				case <-stop:
 					return
 				case <-r.Done():
 					return
 				default:
+				}
+				// Writes in memory take no virtual time. Callers that never rested would stop the
+				// clock, and with it any node that waits for a timer.
+				if calls%200 == 0 {
+					<-time.After(50 * time.Millisecond)
 				}
 				if _, err := r.Submit(context.Background(), engine.Proposal{Data: []byte{byte(n)}, Forward: true}); err != nil {
 					_, _ = r.OpenSession(context.Background(), engine.Forwarding())
