@@ -347,6 +347,27 @@ func TestLostAckIsAskedForAgain(t *testing.T) {
 	want(t, "bytes in flight", l.peer(2).InflightBytes, 0)
 }
 
+// A slow sync looks like a lost acknowledgement, but must not interrupt the stream.
+func TestStreamGoesOnDuringASlowSync(t *testing.T) {
+	l := leading(t, nil)
+	first := to(l.propose(1, 100).Now, 2, codec.MessageAppend)[0].Message
+	synced := l.last()
+	l.flush()
+	l.wait(4 * l.c.cfg.HeartbeatInterval)
+	reply := codec.Message{Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Vote: l.c.vote,
+		Stream: l.c.lead.base, Stamp: int64(l.now), Log: synced}
+	requests := to(l.hear(2, reply).Now, 2, codec.MessageAppend)
+	want(t, "requests for the acknowledgement", len(requests), 1)
+	want(t, "stamp of the request", requests[0].Message.Stamp, first.Stamp)
+	want(t, "further requests within a heartbeat interval", len(to(l.hear(2, reply).Now, 2, codec.MessageAppend)), 0)
+	want(t, "frames sent meanwhile", len(to(l.propose(1, 100).Now, 2, codec.MessageAppend)), 1)
+	want(t, "caught up meanwhile", l.peer(2).CaughtUp, false)
+
+	reply.Kind, reply.Stream, reply.Stamp = codec.MessageAppendReply, first.Stream, first.Stamp
+	want(t, "commit by the late acknowledgement", l.hear(2, reply).Commit, synced.Index)
+	want(t, "caught up after it", l.peer(2).CaughtUp, true)
+}
+
 // One message of an unknown node does not depose a leader that a quorum answers. Once no quorum does, the sender may be
 // the leader of a later membership.
 func TestUnknownNodeDeposesNoActiveLeader(t *testing.T) {

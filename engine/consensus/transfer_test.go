@@ -173,10 +173,12 @@ func TestSuccessor(t *testing.T) {
 	l.ack(2, codec.StatusOK, l.last())
 	want(t, "where node 2 is back", l.c.Successor(), 2)
 	l.propose(1, 100)
-	for range 5 { // they have all of it, but their answers are late
-		l.now = l.now.Add(testHeartbeat)
+	l.flush()
+	for stalled := l.c.stallAt(l.c.peer(2)); l.now <= stalled; { // they have all of it, but their answers are late
+		l.wait(testHeartbeat)
 		l.hbReply(2, codec.StatusOK)
 		l.hbReply(3, codec.StatusOK)
+		want(t, "while acks are due", l.c.Successor(), 2)
 	}
 	want(t, "streams", l.c.peer(2).state, stateProbe)
 	want(t, "where acks are late", l.c.Successor(), 2)
