@@ -368,6 +368,38 @@ func TestStreamGoesOnDuringASlowSync(t *testing.T) {
 	want(t, "caught up after it", l.peer(2).CaughtUp, true)
 }
 
+// The leader keeps asking although the peer no longer has the whole log. Neither the late answer
+// nor a stream that stalls meanwhile shrinks the window.
+func TestLostAckWithAFullWindow(t *testing.T) {
+	for _, outage := range []time.Duration{8 * testHeartbeat, 2 * testConfig(1).ElectionTimeoutMax} {
+		l := leading(t, nil)
+		l.propose(1, 100)
+		l.ack(2, codec.StatusOK, l.last()) // shows the usual round trip
+		window := l.peer(2).WindowBytes
+		l.propose(1, 100)
+		l.wait(4 * testHeartbeat)
+		l.hbReply(2, codec.StatusOK)
+		arrived := l.last()
+		for len(to(l.propose(1, 100).Now, 2, codec.MessageAppend)) > 0 {
+			arrived = l.last()
+		}
+		l.flush()
+
+		var requests []Send
+		for range outage / testHeartbeat {
+			requests = to(l.wait(testHeartbeat).Now, 2, codec.MessageAppend)
+			out := l.hear(2, codec.Message{Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Vote: l.c.vote,
+				Stream: l.c.lead.base, Stamp: int64(l.now), Log: arrived})
+			requests = append(requests, to(out.Now, 2, codec.MessageAppend)...)
+			want(t, "requests per heartbeat", len(requests), 1)
+		}
+		out := l.hear(2, codec.Message{Kind: codec.MessageAppendReply, Status: codec.StatusOK, Vote: l.c.vote,
+			Stream: requests[0].Message.Stream, Stamp: requests[0].Message.Stamp, Log: arrived})
+		want(t, "commit", out.Commit, arrived.Index)
+		want(t, "window", l.peer(2).WindowBytes, window)
+	}
+}
+
 // One message of an unknown node does not depose a leader that a quorum answers. Once no quorum does, the sender may be
 // the leader of a later membership.
 func TestUnknownNodeDeposesNoActiveLeader(t *testing.T) {
