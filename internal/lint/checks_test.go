@@ -297,7 +297,31 @@ func sleepsInSelect(f *ast.File, s *ast.SelectStmt) bool {
 	return sleeps
 }
 
-// checkSleeps: tests don't sleep. They wait for an event, or use virtual time inside synctest.Test.
+// inVirtualTime returns the functions that a file passes to synctest.Test or testbed.Virtually, and
+// does not also call itself.
+func inVirtualTime(f *ast.File) map[ast.Node]bool {
+	functions := map[ast.Node]bool{}
+	passed, called := map[string]bool{}, map[string]bool{}
+	for n := range ast.Preorder(f) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok {
+			continue
+		}
+		called[types.ExprString(call.Fun)] = true
+		if isCall(f, n, "testing/synctest", "Test") || isCall(f, n, modulePath+"/engine/internal/testbed", "Virtually") {
+			functions[call.Args[1]] = true
+			passed[types.ExprString(call.Args[1])] = true
+		}
+	}
+	for _, d := range f.Decls {
+		if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil {
+			functions[fn] = passed[fn.Name.Name] && !called[fn.Name.Name]
+		}
+	}
+	return functions
+}
+
+// checkSleeps: tests don't sleep. They wait for an event, or run in virtual time.
 func checkSleeps(t *tree, allowed map[string]string) []string {
 	var problems []string
 	used, timeouts := map[string]bool{}, map[ast.Stmt]bool{}
@@ -305,8 +329,9 @@ func checkSleeps(t *tree, allowed map[string]string) []string {
 		if !s.test() {
 			continue
 		}
+		virtual := inVirtualTime(s.file)
 		ast.Inspect(s.file, func(n ast.Node) bool {
-			if isCall(s.file, n, "testing/synctest", "Test") {
+			if virtual[n] {
 				return false
 			}
 			if clause, ok := n.(*ast.CommClause); ok {

@@ -150,7 +150,6 @@ var sleepFiles = map[string]string{
 	"engine/tests/writes/handover_test.go":                "lets a leadership age, in virtual time",
 	"engine/tests/writes/overload_test.go":                "clients that arrive at a fixed rate, in virtual time",
 	"engine/tests/writes/window_test.go":                  "syncs that take their time, in virtual time",
-	"engine/tests/snapshots/ondisk_background_test.go":    "syncs that take their time, in virtual time",
 	"engine/internal/join/search/shared_test.go":          "answers that take their time, in virtual time",
 	"engine/tests/hosts/snapshot_test.go":                 "a state machine that takes its time, in virtual time",
 	"engine/tests/membership/membership_test.go":          "clients that pause, so that virtual time passes",

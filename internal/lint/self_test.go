@@ -173,7 +173,7 @@ func TestSelfAudience(t *testing.T) {
 
 func TestSelfSleeps(t *testing.T) {
 	file := func(name, body string, want ...string) selfTest {
-		return one(name, "x/a_test.go", "package x\nimport (\"time\"; \"testing/synctest\")\nfunc f() {\n"+body+"\n}\n", want...)
+		return one(name, "x/a_test.go", "package x\nimport (\"time\"; \"testing/synctest\"; \""+modulePath+"/engine/internal/testbed\")\nfunc f() {\n"+body+"\n}\n", want...)
 	}
 	runSelfTests(t, func(h *tree) []string { return checkSleeps(h, nil) },
 		file("timeout of a select", "select { case <-c: case <-time.After(9): }"),
@@ -183,6 +183,9 @@ func TestSelfSleeps(t *testing.T) {
 		file("sleep that an end cuts short", "select { case <-time.After(9): case <-ctx.Done(): return }", "a test sleeps"),
 		file("sleep in a select of its own", "select { case <-time.After(9): g() }", "a test sleeps"),
 		file("virtual time", "synctest.Test(t, func(t *testing.T) { time.Sleep(9) })"),
+		file("virtual time by name", "testbed.Virtually(t, g) }\nfunc g(t *testing.T) { time.Sleep(9)"),
+		file("real time too", "testbed.Virtually(t, g); g(t) }\nfunc g(t *testing.T) { time.Sleep(9)", "a test sleeps"),
+		file("sleep beside virtual time", "testbed.Virtually(t, g); time.Sleep(9)", "a test sleeps"),
 		file("sleep", "time.Sleep(9)", "a test sleeps"),
 		file("sleep in disguise", "<-time.After(9)", "a test sleeps"))
 	runSelfTests(t, func(h *tree) []string { return checkSleeps(h, map[string]string{"x/a_test.go": "why"}) },

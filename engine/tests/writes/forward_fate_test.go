@@ -186,14 +186,9 @@ func TestDeposedLeaderDoesNotForwardWhatItAppended(t *testing.T) {
 
 // TestEveryForwardedCallEnds: callers without deadlines propose at every node while connections break in either direction, the
 // leadership moves, leaders are forgotten and nodes close. Every call returns, and nothing is left waiting.
-func TestEveryForwardedCallEnds(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		testEveryForwardedCallEnds(t, func() { time.Sleep(50 * time.Millisecond) })
-	})
-}
+func TestEveryForwardedCallEnds(t *testing.T) { testbed.Virtually(t, testEveryForwardedCallEnds) }
 
-func testEveryForwardedCallEnds(t *testing.T, rest func()) {
+func testEveryForwardedCallEnds(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
 		cfg.ForwardTimeout = 300 * time.Millisecond
 	}})
@@ -214,7 +209,7 @@ func testEveryForwardedCallEnds(t *testing.T, rest func()) {
 				// Writes in memory take no virtual time. Callers that never rested would stop the
 				// clock, and with it any node that waits for a timer.
 				if calls%200 == 0 {
-					rest()
+					time.Sleep(50 * time.Millisecond)
 				}
 				if _, err := r.Submit(context.Background(), engine.Proposal{Data: []byte{byte(n)}, Forward: true}); err != nil {
 					_, _ = r.OpenSession(context.Background(), engine.Forwarding())
