@@ -15,18 +15,16 @@ const noValue = "no valid run"
 // table is a table in Markdown. Its first column is text, and the others are numbers.
 type table struct{ strings.Builder }
 
-func newTable(titles ...string) *table {
-	t := new(table)
-	t.row(titles...)
-	t.WriteString("|---|" + strings.Repeat("--:|", len(titles)-1) + "\n")
-	return t
-}
+func newTable(titles ...string) *table { return newAlignedTable("--:", titles) }
 
 // newTextTable returns a table whose columns are all text.
-func newTextTable(titles ...string) *table {
+func newTextTable(titles ...string) *table { return newAlignedTable("---", titles) }
+
+// newAlignedTable takes Markdown's alignment mark for all columns but the first.
+func newAlignedTable(alignment string, titles []string) *table {
 	t := new(table)
 	t.row(titles...)
-	t.WriteString("|" + strings.Repeat("---|", len(titles)) + "\n")
+	t.WriteString("|---|" + strings.Repeat(alignment+"|", len(titles)-1) + "\n")
 	return t
 }
 
