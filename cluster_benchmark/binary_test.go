@@ -55,7 +55,7 @@ func writeProgram(path string, data []byte) error {
 }
 
 // cheaper returns flags that save CPU time, except in the long form. Most of that time goes to closed
-// loops, which take all there is, and to the 64 MiB that each log of the default backend begins with.
+// loops, which take all there is.
 func cheaper(flags string) []string { return strings.Fields(testenv.Pick(flags, "")) }
 
 var builds = flag.Bool("builds", false, "run the tests that build the suite, each with other flags or from another commit")

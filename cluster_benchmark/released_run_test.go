@@ -94,7 +94,7 @@ type job struct {
 func newJob(t *testing.T, binary string, words []string) *job {
 	j := &job{t: t, binary: binary, dir: t.TempDir(), env: os.Environ()}
 	j.args = append(slices.Clone(words), strings.Fields(shorter[words[0]])...)
-	if measures(words[0]) && !slices.Contains(words, "--store") { // each log in files begins with 64 MiB
+	if measures(words[0]) && !slices.Contains(words, "--store") { // a log in files costs more
 		j.args = append(j.args, "--store", "memory")
 	}
 	// A profile's other targets and its many clients add nothing to a line that doesn't name them.

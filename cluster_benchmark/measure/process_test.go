@@ -23,12 +23,14 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/internal/testenv"
+	"github.com/millrace/millrace/wal"
 )
 
 // fakeArgument makes the test's own binary the program around a library: what follows is how it behaves.
 const fakeArgument = "fake-peer"
 
 func TestMain(m *testing.M) {
+	target.PreparedBytes = wal.SegmentBytesDefault
 	if len(os.Args) > 2 && os.Args[1] == fakeArgument {
 		behaviour := os.Args[2]
 		os.Args = os.Args[:1]
@@ -94,7 +96,7 @@ func program(behaviour string) Command {
 }
 
 func request(t *testing.T) Request {
-	store := testenv.Pick(setting.StoreMemory, setting.StoreWAL) // each log in files begins with 64 MiB
+	store := testenv.Pick(setting.StoreMemory, setting.StoreWAL) // a log in files costs more
 	return Request{
 		Schema: RequestSchema, Profile: "quick", Round: 2,
 		Scenario: setting.Scenario{Target: "fake", Nodes: 3, Groups: 1, Clients: 4, Inflight: 1, Batch: 1, Payload: 16, Store: store, Net: setting.NetInproc},

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/internal/loopback"
 	"github.com/millrace/millrace/internal/testenv"
+	"github.com/millrace/millrace/wal"
 )
 
 // Words by which this binary is told what to be.
@@ -31,6 +32,7 @@ const (
 
 // TestMain makes this binary a node's process, or one that starts some and waits to be killed.
 func TestMain(m *testing.M) {
+	target.PreparedBytes = wal.SegmentBytesDefault
 	if len(os.Args) > 1 && os.Args[1] == beChild {
 		if err := Child(os.Stdin, os.Stdout, result.Build{}); err != nil {
 			fmt.Fprintln(os.Stderr, err)

@@ -113,7 +113,7 @@ func TestAddresses(t *testing.T) {
 	t.Parallel()
 	_, one := startNodes(t, 3, setting.StoreMemory)
 	_, other := startNodes(t, 3, setting.StoreWAL, func(c *Config) {
-		if c.Node != 3 && !testenv.Long() { // only node 3 is asked, and each log in files begins with 64 MiB
+		if c.Node != 3 && !testenv.Long() { // only node 3 is asked, and a log in files costs more
 			c.Store, c.Dir = setting.StoreMemory, ""
 		}
 	})

@@ -33,7 +33,7 @@ func TestGroups(t *testing.T) {
 		{setting.StoreMemory, setting.NetInproc}, {setting.StoreWAL, setting.NetInproc}, {setting.StoreMemory, setting.NetTCP}, {setting.StoreWAL, setting.NetTLS},
 	} {
 		if c.store == setting.StoreWAL && c.net == setting.NetInproc && !testenv.Long() {
-			continue // each log in files begins with 64 MiB
+			continue // a log in files costs more
 		}
 		t.Run(c.store+"/"+c.net, func(t *testing.T) {
 			t.Parallel()
@@ -90,7 +90,10 @@ func TestOneGroupIsACluster(t *testing.T) {
 	}
 }
 
+// TestLogSetUp must not be parallel, since it undoes what TestMain has set.
 func TestLogSetUp(t *testing.T) {
+	defer func(lowered int) { PreparedBytes = lowered }(PreparedBytes)
+	PreparedBytes = preparedBytesDefault
 	for s, want := range map[setting.Scenario][2]int64{
 		{Store: setting.StoreWAL}:                               {64 << 20, 32 << 20},
 		{Store: setting.StoreWAL, Processes: true}:              {64 << 20, 32 << 20},

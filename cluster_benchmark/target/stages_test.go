@@ -55,7 +55,7 @@ func TestStagesOfClusters(t *testing.T) {
 	} {
 		for _, off := range []bool{false, true} {
 			if off && store == setting.StoreWAL && !testenv.Long() {
-				continue // each log in files begins with 64 MiB
+				continue // a log in files costs more
 			}
 			s := setting.Scenario{Nodes: 3, Clients: 8, Payload: 32, Store: store, Net: setting.NetTCP, NoStages: off}
 			target, _ := open(t, setting.Millrace, s)

@@ -18,10 +18,14 @@ import (
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/wal"
 )
 
 // gnet's worker pool starts with the program and stays.
-func TestMain(m *testing.M) { leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) }
+func TestMain(m *testing.M) {
+	PreparedBytes = wal.SegmentBytesDefault
+	leaks.VerifyTestMain(m, goleak.IgnoreCurrent())
+}
 
 // put makes puts of some clients, each with a window and with single puts, and returns their books.
 func put(t *testing.T, target Target, clients, puts, payload int) []*safety.Book {
@@ -240,7 +244,7 @@ func TestClusters(t *testing.T) {
 	for _, store := range []string{setting.StoreMemory, setting.StoreWAL} {
 		for _, network := range []string{setting.NetInproc, setting.NetTCP} {
 			if store == setting.StoreWAL && network == setting.NetInproc && !testenv.Long() {
-				continue // each log in files begins with 64 MiB
+				continue // a log in files costs more
 			}
 			t.Run(store+"/"+network, func(t *testing.T) {
 				target, _ := open(t, setting.Millrace, setting.Scenario{Nodes: 3, Clients: 8, Payload: 32, Store: store, Net: network})
