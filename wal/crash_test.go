@@ -24,12 +24,12 @@ func crashAtEveryOperation(t *testing.T, way way) {
 	seeds := testenv.Pick[uint64](4, 12)
 	w := newWorld()
 	way.set(&w.cfg)
-	cuts, op := 0, 0
+	cuts, op, step := 0, 0, stride(3, 1, 1)
 	w.fault.Before(func(o vfs.Op, name string) {
 		if op++; !changes(o) {
 			return // nothing changed since the last cut
 		}
-		if op%thinning() != 0 {
+		if op%step != 0 {
 			return
 		}
 		for seed := range seeds {
@@ -49,7 +49,7 @@ func crashAtEveryOperation(t *testing.T, way way) {
 	if err := w.script(9); err != nil {
 		t.Fatal(err)
 	}
-	if want := 500 / thinning(); cuts < want {
+	if want := 500 / step; cuts < want {
 		t.Fatalf("%d power cuts, want %d", cuts, want)
 	}
 	t.Logf("%d power cuts at %d operations", cuts, op)
@@ -58,7 +58,7 @@ func crashAtEveryOperation(t *testing.T, way way) {
 // Cut the power during the repair after an earlier crash.
 func TestCrashDuringRepair(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(sampledStep(29, 13), 3) * thinning()
+	step := stride(29, 13, 3)
 	cuts, repairs := 0, 0
 	for n := 1; ; n += step {
 		w := newWorld()
@@ -117,7 +117,7 @@ func tearing(seed uint64) vfs.Crash {
 // once. After a restart no acknowledged write is missing.
 func TestFaultAtEveryOperation(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(sampledStep(71, 23), 1) * thinning()
+	step := stride(71, 23, 1)
 	fresh := newWorld()
 	starts := []*world{fresh, needs(t, vfs.OpTruncate), needs(t, vfs.OpRename), needs(t, vfs.OpTruncate)}
 	for _, name := range []string{"IDENTITY.TEMP", "wal/00000000000000000001.9-1.broken.TEMP"} {

@@ -75,7 +75,7 @@ func TestDamageLastRecordCutAtEveryByte(t *testing.T) {
 		if _, real := p.fs.(vfs.OS); real && !testenv.Long() {
 			step = 7 // a sample is enough: the result is the same as in memory, and each open waits for syncs
 		}
-		for cut := last; cut < len(whole); cut += step * thinning() {
+		for cut := last; cut < len(whole); cut += step * stride(3, 1, 1) {
 			p.restore(t, before)
 			p.write(t, tail, whole[:cut])
 			if held := usable(t, p, model, 4); held != 4 {

@@ -47,7 +47,7 @@ func (h *holder) attach(w *world, each func(vfs.Op)) {
 func TestRefusedHousekeeping(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
-		for nth := 1; ; nth += thinning() {
+		for nth := 1; ; nth += stride(2, 1, 1) {
 			w := newWorldOf(4)
 			w.cfg.Backend = backend
 			h := &holder{nth: nth, operations: []int{3, 60, 1 << 30}[nth%3]}

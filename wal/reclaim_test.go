@@ -104,7 +104,7 @@ func (p *promises) member() {
 // space stays free, and the log can always be opened.
 func TestCrashWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	seeds, step := testenv.Pick[uint64](3, 10), sampledStep(3, 1)*thinning()
+	seeds, step := testenv.Pick[uint64](3, 10), stride(3, 1, 1)
 	w := newWorldOf(4)
 	cuts, op, unlinks := 0, 0, 0
 	w.fault.Before(func(o vfs.Op, name string) {
@@ -213,7 +213,7 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 		if o == vfs.OpRemove && opening && label(name) == "segment" {
 			swept++
 		}
-		if op++; !changes(o) || op%thinning() != 0 {
+		if op++; !changes(o) || op%stride(1, 1, 1) != 0 {
 			return
 		}
 		cuts++
@@ -248,7 +248,7 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 // writes.
 func TestFaultWhileReclaiming(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(sampledStep(151, 37), 3) * thinning()
+	step := stride(151, 37, 3)
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

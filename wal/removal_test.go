@@ -90,7 +90,7 @@ func (p *promises) step(w *world, random *rand.Rand) error {
 func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	runs, seeds := testenv.Pick[uint64](6, 100), testenv.Pick[uint64](2, 6)
-	step := uint64(sampledStep(3, 1) * thinning())
+	step := uint64(stride(3, 1, 1))
 	cuts, moved, reclaimed := 0, int64(0), int64(0)
 	for run := range runs {
 		if !inPart(t, int(run)) {
@@ -134,7 +134,7 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 // Crash at some operation, continue with other groups that come and go, and cut the power there too.
 func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(sampledStep(293, 97), 7) * thinning()
+	step := stride(293, 97, 7)
 	cuts := 0
 	for n := 1; ; n += step {
 		first := newWorldOf(4)
@@ -166,7 +166,7 @@ func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 // Make each operation fail while groups come and go.
 func TestFaultWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
-	step := testenv.Pick(sampledStep(53, 17), 3) * thinning()
+	step := stride(53, 17, 3)
 	start := newWorldOf(4)
 	for op := range vfs.OpEnd {
 		injected := 0

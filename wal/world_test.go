@@ -35,21 +35,14 @@ func inPart(t *testing.T, run int) bool {
 	return !testenv.Long() || run%*partsFlag == *partFlag
 }
 
-// thinning is the factor by which -short reduces the power cuts, faults and damage in a test. The race detector makes each
-// of them ten times as expensive. It is a prime, so that the sample does not fall in step with a loop of the log.
-func thinning() int {
+// stride returns the step of a sweep over power cuts, faults or damage, for each form of the tests.
+// -short is for the race detector, which makes each step ten times as expensive. Its factor is a
+// prime, so that the sample does not fall in step with a loop of the log.
+func stride(sample, full, long int) int {
 	if testing.Short() {
-		return 11
+		return 11 * testenv.Pick(full, long)
 	}
-	return 1
-}
-
-// sampledStep is [testenv.Sample] for a step that [thinning] multiplies. Both together would leave too few cuts.
-func sampledStep(sample, full int) int {
-	if testing.Short() {
-		return full
-	}
-	return testenv.Sample(sample, full)
+	return testenv.Pick(testenv.Sample(sample, full), long)
 }
 
 // world is a log without goroutines on a simulated disk, with a model of everything that it has acknowledged. It is
