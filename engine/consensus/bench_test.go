@@ -65,6 +65,6 @@ func BenchmarkHeartbeat(b *testing.B) {
 // BenchmarkSimulation is one random run of about twenty virtual seconds.
 func BenchmarkSimulation(b *testing.B) {
 	for seed := uint64(1); b.Loop(); seed++ {
-		simulate(b, seed)
+		simulate(b, seed, nil)
 	}
 }

@@ -1,8 +1,6 @@
 package consensus
 
 import (
-	"fmt"
-	"hash/fnv"
 	"slices"
 	"time"
 
@@ -81,10 +79,6 @@ func (c *testCluster) changes(n *testNode, was *Status) {
 }
 
 func (c *testCluster) note(format string, args ...any) {
-	h := fnv.New64a()
-	fmt.Fprintf(h, "%d %d ", c.hash, c.now)
-	fmt.Fprintf(h, format, args...)
-	c.hash = h.Sum64()
 	if c.trace != nil {
 		c.trace(format, args...)
 	}
@@ -134,7 +128,7 @@ func (c *testCluster) send(n *testNode, p testPacket) {
 		c.network(p)
 		return
 	}
-	c.note("%s", p.String())
+	c.note("%s", &p)
 	copies := 1
 	if c.duplicate != nil && c.duplicate() {
 		copies = 2

@@ -156,7 +156,6 @@ type testCluster struct {
 	nodes  []*testNode
 	events []testEvent // a heap
 	seq    int
-	hash   uint64
 	trace  func(format string, args ...any) // may be nil
 
 	// network, unless nil, handles every packet instead of delay and duplicate.
@@ -177,7 +176,7 @@ type testCluster struct {
 }
 
 func newTestCluster(t testing.TB, seed uint64, n int) *testCluster {
-	c := &testCluster{t: t, rng: rand.New(rand.NewPCG(seed, 99)), hash: 1, config: testConfig}
+	c := &testCluster{t: t, rng: rand.New(rand.NewPCG(seed, 99)), config: testConfig}
 	c.check = newTestChecker(c)
 	for i := range n {
 		c.nodes = append(c.nodes, &testNode{id: codec.NodeID(i + 1)})

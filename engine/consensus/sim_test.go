@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"hash/fnv"
+	"io"
 	"testing"
 	"time"
 
@@ -29,11 +31,11 @@ type simFaults struct {
 }
 
 // simulate runs a cluster with random faults and changes, then without faults, and returns it. The checker runs after
-// each step.
-func simulate(t testing.TB, seed uint64) *testCluster {
+// each step. Events are written to trace, unless that is nil.
+func simulate(t testing.TB, seed uint64, trace io.Writer) *testCluster {
 	c := newTestCluster(t, seed, 0)
-	if *simSeed != 0 {
-		c.trace = func(format string, args ...any) { t.Logf("%d "+format, append([]any{c.now}, args...)...) }
+	if trace != nil {
+		c.trace = func(format string, args ...any) { fmt.Fprintf(trace, "%d %s\n", c.now, fmt.Sprintf(format, args...)) }
 	}
 	r := c.rng
 	sizes := []int{1, 2, 3, 3, 3, 4, 5, 5}
@@ -307,8 +309,11 @@ func TestRandomRuns(t *testing.T) {
 					t.Logf("seed %d: replay with -sim.seed=%d", seed, seed)
 				}
 			}()
-			c := simulate(t, seed)
-			sum.add(c)
+			var trace io.Writer
+			if *simSeed != 0 {
+				trace = t.Output()
+			}
+			sum.add(simulate(t, seed, trace))
 		})
 		if !ok {
 			return
@@ -323,9 +328,10 @@ func TestRandomRuns(t *testing.T) {
 // TestRandomRunsAreDeterministic runs some seeds twice and expects identical writes and messages.
 func TestRandomRunsAreDeterministic(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
-		a, b := simulate(t, seed), simulate(t, seed)
-		if a.hash != b.hash || a.seq != b.seq {
-			t.Fatalf("seed %d: hash %x after %d events, then %x after %d", seed, a.hash, a.seq, b.hash, b.seq)
+		first, second := fnv.New64a(), fnv.New64a()
+		a, b := simulate(t, seed, first), simulate(t, seed, second)
+		if first.Sum64() != second.Sum64() || a.seq != b.seq {
+			t.Fatalf("seed %d: hash %x after %d events, then %x after %d", seed, first.Sum64(), a.seq, second.Sum64(), b.seq)
 		}
 	}
 }
