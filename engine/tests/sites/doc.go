@@ -1,6 +1,6 @@
 // Package sites is not for programs: it tests clusters on modeled networks and disks, in virtual
-// time, so its results don't depend on the machine. The default form runs a sample of each sweep,
-// and the full form a larger one. This runs all of it:
+// time, so its results don't depend on the machine's speed. The default form runs a sample of each
+// sweep, and the full form a larger one. This runs all of it:
 //
 //	go test ./engine/tests/sites -sites.all -timeout 0
 //
