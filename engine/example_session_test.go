@@ -29,7 +29,10 @@ func (d *deposits) Apply(entries []engine.Entry, results []engine.Result) error 
 // alone returns the leader of a cluster of one node.
 func alone(sm engine.StateMachine) (*engine.Raft, error) {
 	net, log := &wire{nodes: map[codec.NodeID]*port{}}, newSliceLog()
-	node, err := engine.Open(engine.Config{NodeID: 1, ClusterID: "alone", Log: log, Transport: &port{net: net, id: 1}}, sm)
+	node, err := engine.Open(engine.Config{
+		NodeID: 1, ClusterID: "alone", Log: log, Transport: &port{net: net, id: 1},
+		ElectionTimeoutMin: 100 * time.Millisecond, // Initialize waits that long for peers
+	}, sm)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
@@ -78,7 +79,9 @@ func (s *sequence) Restore(r io.Reader) error {
 // dropped entries that this process wrote, so that the next one needs this one's snapshots.
 func runHost(dir string, backend wal.Backend) (err error) {
 	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "portable", Dir: dir,
-		Listen: "127.0.0.1:0", WALBackend: backend, SegmentBytes: 64 << 10}})
+		Listen: "127.0.0.1:0", WALBackend: backend, SegmentBytes: 64 << 10,
+		ElectionTimeoutMin: 200 * time.Millisecond, // each group waits that long after a kill
+	}})
 	if err != nil {
 		return err
 	}
