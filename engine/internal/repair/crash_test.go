@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -228,7 +229,7 @@ func TestPowerCutAtEachStep(t *testing.T) {
 				vfs.LoseAll(), vfs.KeepAll(), vfs.RandomCrash(seed),
 				{Seed: seed + 1, KeepBlock: 1, KeepName: 0.5}, {Seed: seed + 2, KeepBlock: 0.5, KeepName: 0.5},
 			}
-			for i, crash := range crashes {
+			for i, crash := range testenv.Sample(crashes[:3], crashes) {
 				image, at := s.disk.Crash(crash), fmt.Sprintf("%s, crash %+v", at, crash)
 				s.checkBetween(t, at, image)
 				if err := s.start(image); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // capacity is the number of entries per second that the state machines of these tests apply, in virtual time.
@@ -134,8 +135,14 @@ func hangingUp(write func(context.Context, []byte) error) func(context.Context, 
 }
 
 // eachPath runs a test in virtual time for each way in which a write reaches the log.
-func eachPath(t *testing.T, test func(*testing.T, *testbed.Cluster, map[codec.NodeID]*testbed.Costly, func(context.Context, []byte) error)) {
-	for _, path := range []string{"leader", "forwarded", "far", "session", "async"} {
+func eachPath(t *testing.T, test pathTest) { onPaths(t, allPaths, test) }
+
+var allPaths = []string{"leader", "forwarded", "far", "session", "async"}
+
+type pathTest func(*testing.T, *testbed.Cluster, map[codec.NodeID]*testbed.Costly, func(context.Context, []byte) error)
+
+func onPaths(t *testing.T, paths []string, test pathTest) {
+	for _, path := range paths {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -247,10 +254,10 @@ func TestBurstsBelowTheCapacityAreNotRefused(t *testing.T) {
 // TestOverloadEndsForClientsThatHangUp: their deadlines say nothing. A caller that stays gets its answer all the same.
 func TestOverloadEndsForClientsThatHangUp(t *testing.T) {
 	t.Parallel()
-	for _, tenths := range []int{12, 100} {
+	for tenths, paths := range map[int][]string{12: allPaths, 100: testenv.Sample(allPaths[:1], allPaths)} {
 		t.Run(fmt.Sprint(tenths), func(t *testing.T) {
 			t.Parallel()
-			eachPath(t, func(t *testing.T, c *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+			onPaths(t, paths, func(t *testing.T, c *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
 				const warmup, seconds = 3, 12
 				rate := capacity * tenths / 10
 				before, patient := make(chan *offered), make(chan error, 1)
