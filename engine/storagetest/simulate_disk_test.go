@@ -174,7 +174,6 @@ func TestSimulateFindsOnDisk(t *testing.T) {
 		"Close fails":                                              "an iterator is still open",
 	} {
 		t.Run(bug, func(t *testing.T) {
-			skipIfRare(t, bug)
 			wantProblem(t, Simulation{Storage: meterStorage(bug), Command: drawCustomer}, rule)
 		})
 	}

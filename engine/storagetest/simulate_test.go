@@ -127,37 +127,31 @@ func (s *tickets) Restore(r io.Reader) error {
 
 func TestSimulateFinds(t *testing.T) {
 	for bug, rule := range map[string]string{
-		"map order":                              ruleRandom,
-		"random numbers":                         ruleRandom,
-		"time":                                   ruleTime,
-		"the rest of a batch is skipped":         ruleBatches,
-		"Restore forgets a field":                ruleRestore,
-		"Restore keeps a part of the old state":  ruleRestore,
-		"a snapshot is no copy":                  ruleCapture,
-		"a snapshot changes while it is written": ruleCapture,
-		"the new version counts differently":     ruleVersions,
-		"panic":                                  "Apply must not fail",
-		"WriteTo does not flush":                 "it must flush",
-		"Restore fails":                          "Restore must not fail",
+		"map order":                             ruleRandom,
+		"random numbers":                        ruleRandom,
+		"time":                                  ruleTime,
+		"the rest of a batch is skipped":        ruleBatches,
+		"Restore forgets a field":               ruleRestore,
+		"Restore keeps a part of the old state": ruleRestore,
+		"a snapshot is no copy":                 ruleCapture,
+		"the new version counts differently":    ruleVersions,
+		"panic":                                 "Apply must not fail",
+		"WriteTo does not flush":                "it must flush",
+		"Restore fails":                         "Restore must not fail",
 	} {
 		t.Run(bug, func(t *testing.T) { findTicketsBug(t, bug, rule) })
 	}
 }
 
-// rareBugs need many runs, so only the full form looks for them. Each breaks the same rule as a bug
-// of the default form.
-var rareBugs = []string{
-	"a snapshot changes while it is written", "Restore keeps a part of the old state", "Tick keeps its ID in memory",
-}
-
-func skipIfRare(t *testing.T, bug string) {
-	if !testenv.Full() && slices.Contains(rareBugs, bug) {
-		t.Skip("only with MILLRACE_FULL=1: many runs")
+// TestSimulateFindsRareBug: a snapshot shares only an array with the state, which shows in one of hundreds of runs.
+func TestSimulateFindsRareBug(t *testing.T) {
+	if !testenv.Full() {
+		t.Skip("only with MILLRACE_FULL=1: hundreds of runs; TestSimulateFinds has a bug against the same rule")
 	}
+	findTicketsBug(t, "a snapshot changes while it is written", ruleCapture)
 }
 
 func findTicketsBug(t *testing.T, bug, rule string) {
-	skipIfRare(t, bug)
 	s := Simulation{New: newTickets(bug), Command: drawCustomer, Runs: 1000} // also with -short: some bugs are rare
 	if bug == "the new version counts differently" {
 		s.Old = newTickets("")
