@@ -81,7 +81,8 @@ summarized() {
     return "$code"
 }
 
-# run_plan WORKERS runs the checks in $work/plan, so many at a time. After a failure no further one starts.
+# run_plan WORKERS runs the checks in $work/plan, so many at a time. After a failure no further one
+# starts, unless $everything is set: a run of hours should report all that is wrong.
 run_plan() {
     local worker workers=()
     for ((worker = 0; worker < $1; worker++)); do
@@ -90,7 +91,7 @@ run_plan() {
     done
     wait "${workers[@]}"
     if [ -s "$work/failed" ]; then
-        current=$(head -n 1 "$work/failed")
+        current=$(paste -sd , "$work/failed")
         exit 1
     fi
 }
@@ -98,7 +99,7 @@ run_plan() {
 # take_checks runs each check that no other worker has taken.
 take_checks() {
     local number=0 name command
-    while IFS=$'\t' read -r name command && [ ! -e "$work/failed" ]; do
+    while IFS=$'\t' read -r name command && [[ ${everything:-} || ! -e $work/failed ]]; do
         number=$((number + 1))
         mkdir "$work/check.$number" 2>/dev/null || continue
         run_check "$name" "$command" "$work/check.$number"

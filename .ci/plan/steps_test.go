@@ -24,6 +24,10 @@ func TestSteps(t *testing.T) {
 			`note() { echo "output $1"; [ "$1" != 2 ]; echo "went on"; }; run_plan 1`, 1,
 			"second: FAILED\noutput 2\n==> FAILED after Ns in step 'second' (exit code 1): no tests run",
 		},
+		"a run of all checks goes on after a failure": {
+			`everything=yes; note() { [ $(($1 % 2)) = 1 ]; }; run_plan 1`, 1,
+			"FAILED after Ns in step 'second,fourth' (exit code 1): no tests run",
+		},
 		"notes from the background": {
 			`f() { left_out a; }; start_background f; join_background; left_out c`, 0,
 			"passed after Ns: no tests run; left out: a, c",
