@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -36,10 +37,27 @@ type pods struct {
 	running     map[int]*exec.Cmd
 }
 
+// programDir is the directory for the programs of the image. TestMain creates and removes it.
+var programDir string
+
+var buildOnce = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("go", "build", "-C", "../..", "-ldflags=-s -w", "-o", programDir, "./examples/kv", "./engine/millrace").CombinedOutput()
+})
+
+func TestMain(m *testing.M) {
+	var err error
+	if programDir, err = os.MkdirTemp("", "kubernetes-test-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	defer os.RemoveAll(programDir)
+	m.Run()
+}
+
 func newPods(t *testing.T) *pods {
 	t.Helper()
 	p := &pods{T: t, node: &read(t).set.Spec.Template.Spec.Containers[0], cluster: "kv", dir: t.TempDir(), running: map[int]*exec.Cmd{}}
-	if out, err := exec.Command("go", "build", "-C", "../..", "-o", p.dir, "./examples/kv", "./engine/millrace").CombinedOutput(); err != nil {
+	if out, err := buildOnce(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for range podsMax {
@@ -100,7 +118,7 @@ func (p *pods) start(pod int) {
 		p.Fatal(err)
 	}
 	defer log.Close()
-	process := exec.Command(filepath.Join(p.dir, "kv"), p.local(pod, args)...)
+	process := exec.Command(filepath.Join(programDir, "kv"), p.local(pod, args)...)
 	process.Stdout, process.Stderr = log, log
 	if err := process.Start(); err != nil {
 		p.Fatal(err)
@@ -129,7 +147,7 @@ func (p *pods) millrace(args ...string) []byte {
 func (p *pods) run(args []string) []byte {
 	p.Helper()
 	var failure bytes.Buffer
-	process := exec.Command(filepath.Join(p.dir, "millrace"), p.local(0, args)...)
+	process := exec.Command(filepath.Join(programDir, "millrace"), p.local(0, args)...)
 	process.Stderr = &failure
 	out, err := process.Output()
 	if err != nil {
@@ -199,7 +217,7 @@ kubectl() {
   esac
 }
 `+string(loop[1]))
-	bash.Dir, bash.Stderr = p.dir, p.Output()
+	bash.Dir, bash.Stderr = programDir, p.Output()
 	requests, outErr := bash.StdoutPipe()
 	done, inErr := bash.StdinPipe()
 	if err := errors.Join(outErr, inErr, bash.Start()); err != nil {

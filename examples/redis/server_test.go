@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -91,7 +90,7 @@ func TestRestart(t *testing.T) {
 
 // TestLostDisk: command millrace replaces a node that has lost its data by a new one at the same address.
 func TestLostDisk(t *testing.T) {
-	nodes, millrace := start(t, 3, 2), buildTool(t)
+	nodes, millrace := start(t, 3, 2), tool(t)
 	c := dial(t, "tcp", nodes[0].listen)
 	for i := range 20 {
 		c.expect(fmt.Sprintf("set key%d %d", i, i), "+OK")
@@ -115,7 +114,7 @@ func TestLostDisk(t *testing.T) {
 
 // TestLostQuorum: the data of one node is enough for a new cluster, to which nodes can be added.
 func TestLostQuorum(t *testing.T) {
-	nodes, millrace := start(t, 3, 0), buildTool(t)
+	nodes, millrace := start(t, 3, 0), tool(t)
 	dial(t, "tcp", nodes[0].listen).expect("set k v", "+OK")
 	dial(t, "tcp", nodes[2].listen).expect("get k", `"v"`) // so node 3 has it
 	for _, p := range nodes {
@@ -160,16 +159,12 @@ func addressOf(p *process) string {
 	return address
 }
 
-// buildTool builds command millrace, and returns a function that runs it.
-func buildTool(t *testing.T) func(args ...string) {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "millrace")
-	if out, err := exec.Command("go", "build", "-C", "../..", "-o", path, "./engine/millrace").CombinedOutput(); err != nil {
-		t.Fatalf("building millrace: %v, %s", err, out)
-	}
+// tool returns a function that runs command millrace. go run links it once, and keeps it in its cache.
+func tool(t *testing.T) func(args ...string) {
 	return func(args ...string) {
 		t.Helper()
-		if out, err := exec.Command(path, args...).CombinedOutput(); err != nil {
+		run := []string{"run", "-C", "../..", "./engine/millrace"}
+		if out, err := exec.Command("go", append(run, args...)...).CombinedOutput(); err != nil {
 			t.Fatalf("millrace %q: %v, %s", args, err, out)
 		}
 	}
