@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/internal/testenv"
 )
 
 // steadyGroups opens groups whose first leaders stay.
@@ -32,9 +31,6 @@ func TestGroups(t *testing.T) {
 	for _, c := range []struct{ store, net string }{
 		{setting.StoreMemory, setting.NetInproc}, {setting.StoreWAL, setting.NetInproc}, {setting.StoreMemory, setting.NetTCP}, {setting.StoreWAL, setting.NetTLS},
 	} {
-		if c.store == setting.StoreWAL && c.net == setting.NetInproc && !testenv.Long() {
-			continue // a log in files costs more
-		}
 		t.Run(c.store+"/"+c.net, func(t *testing.T) {
 			t.Parallel()
 			const count = 5

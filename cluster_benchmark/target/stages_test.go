@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestStagesOfAReading: each reading has what was told since the one before, of what was told at all.
@@ -54,9 +53,6 @@ func TestStagesOfClusters(t *testing.T) {
 		setting.StoreWAL:    {"answer", "apply", "intake", "network", "quorum", "wal_sync", "wal_write"},
 	} {
 		for _, off := range []bool{false, true} {
-			if off && store == setting.StoreWAL && !testenv.Long() {
-				continue // a log in files costs more
-			}
 			s := setting.Scenario{Nodes: 3, Clients: 8, Payload: 32, Store: store, Net: setting.NetTCP, NoStages: off}
 			target, _ := open(t, setting.Millrace, s)
 			put(t, target, 8, 20, 32)

@@ -243,9 +243,6 @@ func TestClusters(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{setting.StoreMemory, setting.StoreWAL} {
 		for _, network := range []string{setting.NetInproc, setting.NetTCP} {
-			if store == setting.StoreWAL && network == setting.NetInproc && !testenv.Long() {
-				continue // a log in files costs more
-			}
 			t.Run(store+"/"+network, func(t *testing.T) {
 				target, _ := open(t, setting.Millrace, setting.Scenario{Nodes: 3, Clients: 8, Payload: 32, Store: store, Net: network})
 				books := put(t, target, 8, 20, 32)
