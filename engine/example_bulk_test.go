@@ -15,15 +15,15 @@ func ExampleRaft_SubmitAsync() {
 	for _, n := range nodes {
 		defer n.Close()
 	}
-	done, err := importRows(ctx, nodes[leader], [][]byte{[]byte("cup"), []byte("book"), []byte("lamp")})
+	done, err := writeRows(ctx, nodes[leader], [][]byte{[]byte("cup"), []byte("book"), []byte("lamp")})
 	fmt.Println(done, shelves[leader].get(), err)
 	// Output: 3 lamp <nil>
 }
 
-// importRows writes rows in order, as bulk, and returns a count: rows[:done] are applied.
+// writeRows writes rows in order, as bulk, and returns a count: rows[:done] are applied.
 // After an error, continue with rows[done:] on the current leader. Some of those may be applied
 // too, so repeating them in order must be harmless.
-func importRows(ctx context.Context, leader *engine.Raft, rows [][]byte) (done int, err error) {
+func writeRows(ctx context.Context, leader *engine.Raft, rows [][]byte) (done int, err error) {
 	const waitingMax = 4096
 	var waiting []chan error // the outcomes of the rows from done on
 	for done < len(rows) {

@@ -14,7 +14,7 @@ import (
 //	     '------------- its caller leaves, or it is refused ------------> gone <-----------'
 //
 // Successive asynchronous proposals that can't leave share one ticket, a run, and are encoded into
-// its batches at once. An import therefore costs no more per entry than it does without a backlog.
+// its batches at once. Bulk writes therefore cost no more per entry than without a backlog.
 //
 // Owner: none; the lock of its [Intake] guards it.
 type Ticket struct {

@@ -33,7 +33,7 @@ var (
 	// forwarders are the other libraries whose followers take writes.
 	forwarders = []string{"etcd", "dragonboat-tan"}
 	titles     = map[string]string{
-		millrace: "**Millrace**", "etcd": "etcd/raft 3.6", "hashicorp": "hashicorp/raft 1.7", "dragonboat-tan": "dragonboat 4, log tan", rust: "raft-rs 0.7",
+		millrace: "**Millrace**", "etcd": "etcd/raft 3.6", "hashicorp": "hashicorp/raft 1.7", "dragonboat-tan": "dragonboat 4, Tan log", rust: "raft-rs 0.7",
 		"dragonboat-pebble": "dragonboat 4, log in pebble",
 	}
 )
@@ -103,10 +103,10 @@ func components(d *data) string {
 	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet`", effect("many gnet"),
 		"No: it saves memory with hundreds of peers, but has no TLS, and occupies a processor while idle.")
 	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd`",
-		fmt.Sprintf("S2 %s, zstd %s; they write %s and %s of the bytes", compressed("s2", rate), compressed("zstd", rate), compressed("s2", diskBytes), compressed("zstd", diskBytes)),
+		fmt.Sprintf("S2 %s, zstd %s; the log shrinks to %s and %s of its size", compressed("s2", rate), compressed("zstd", rate), compressed("s2", diskBytes), compressed("zstd", diskBytes)),
 		"No: it pays only for data that compresses.")
-	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` feeds it the stages of writes, `--stages on`",
-		d.spread("settings", "many", "many without stages", rate)+", though it has under 1 % of a CPU profile",
+	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` feeds it the stages of writes; `--stages off` disables that",
+		d.spread("settings", "many", "many without stages", rate)+", for timing and recording each stage",
 		"In the suite. Your program doesn't link it.")
 	return d.withNotes(t)
 }

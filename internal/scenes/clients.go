@@ -28,7 +28,7 @@ func (s *stage) send(r *engine.Raft, n int, data []byte) *answers {
 	return a
 }
 
-// sendBulk proposes n rows as an import. It skips the scene before version 0.7, which has neither
+// sendBulk proposes n rows as bulk writes. It skips the scene before version 0.7, which has neither
 // SubmitAsync nor Proposal.Bulk, and names both indirectly so that the other scenes compile there.
 func (s *stage) sendBulk(r *engine.Raft, n int) *answers {
 	submitter, ok := any(r).(interface {

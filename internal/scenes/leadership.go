@@ -51,9 +51,9 @@ func leaveAfterSmallImport(s *stage, leave func(leader *engine.Raft) error) {
 	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
 }
 
-func smallImportAtTransfer(s *stage) { leaveAfterSmallImport(s, s.transfer) }
-func smallImportAtRemoval(s *stage)  { leaveAfterSmallImport(s, s.remove) }
-func smallImportAtClose(s *stage)    { leaveAfterSmallImport(s, (*engine.Raft).Close) }
+func smallBulkAtTransfer(s *stage) { leaveAfterSmallImport(s, s.transfer) }
+func smallBulkAtRemoval(s *stage)  { leaveAfterSmallImport(s, s.remove) }
+func smallBulkAtClose(s *stage)    { leaveAfterSmallImport(s, (*engine.Raft).Close) }
 
 // transferFromSlowLeader: a minute of rows waits for the leader's state machine, so the program moves
 // the leadership to a fast node. That neither takes the minute nor loses rows.
@@ -70,11 +70,11 @@ func transferFromSlowLeader(s *stage) {
 	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
 }
 
-const transferFails = "0.9 appends the whole import, so the leadership does not move and other writes wait"
+const transferFails = "0.9 appends all bulk writes, so the leadership does not move and other writes wait"
 
-// transferBesideImport: half a minute of rows from ProposeAsync waits, and the caller of a transfer
+// transferBesideBulk: half a minute of rows from ProposeAsync waits, and the caller of a transfer
 // has 10 s. The leadership moves, and the next leader serves writes.
-func transferBesideImport(s *stage) {
+func transferBesideBulk(s *stage) {
 	leader := s.start(3)
 	const rows = 30 * capacity
 	a := s.send(leader, rows, row)

@@ -60,7 +60,7 @@ func workersWithTime(s *stage) {
 	s.failures("failed writes from 5 s after the stall", later, 0)
 }
 
-// requestsBesideBulk: requests use 70 % of the capacity when an import begins. It gets the rest.
+// requestsBesideBulk: requests use 70 % of the capacity when bulk writes begin. Those get the rest.
 func requestsBesideBulk(s *stage) {
 	leader := s.start(1)
 	request := site.Submit(leader, engine.Proposal{Data: row}).Timeout(time.Second)
@@ -70,12 +70,12 @@ func requestsBesideBulk(s *stage) {
 	took := await(time.Minute, func() bool { return imported.all.Load() == 4*capacity })
 	requests := load.Wait()
 	s.failures("failed requests", requests, 5)
-	s.wait("import", took, 20*time.Second) // 13.3 s with all of the rest
+	s.wait("bulk writes", took, 20*time.Second) // 13.3 s with all of the rest
 	s.mistakes("failed rows", imported.failed.Load())
 }
 
-// bulkAfterCheapWrites: a burst of cheap writes says nothing about the cost of a later import.
-// Other writes pass that import as they would without the burst.
+// bulkAfterCheapWrites: a burst of cheap writes says nothing about the cost of later bulk writes.
+// Other writes pass those as they would without the burst.
 func bulkAfterCheapWrites(s *stage) {
 	leader := s.start(1)
 	s.send(leader, 50_000, cheap)
@@ -86,7 +86,7 @@ func bulkAfterCheapWrites(s *stage) {
 	s.failed("failed writes", writes)
 }
 
-// bulkOnALongLink: a program imports a batch now and then. Each takes one round trip.
+// bulkOnALongLink: a program writes a bulk batch now and then. Each takes one round trip.
 func bulkOnALongLink(s *stage) {
 	const trip, rows = 100 * time.Millisecond, 2000
 	s.Change(site.Spec{RoundTrip: trip, SyncTime: time.Millisecond})

@@ -49,7 +49,8 @@
 //     It then follows no leader older than any that they know, and votes only for a log that reaches the highest end, its floor
 //     (rollback.go). An entry that a member reports as committed is a floor too (committed.go). Floors are stored, and an
 //     operator can lift them. A log that contradicts the node's committed entries sets none (abandoned.go).
-//     A host that is told in one group recovers in all, whenever it opens them (groups.go).
+//     A host that learns of its loss in one group recovers in all its groups, even those that it
+//     opens later (groups.go).
 //     Without a membership, it votes only in a group that no other node had before (empty_copy.go).
 //     An only voter recovers only if another member leads or campaigns first (only_voter.go).
 //  9. The later recovery wins (engine/consensus/superseded.go). If a cluster that lost its quorum was recovered twice, from

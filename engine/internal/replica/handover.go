@@ -27,7 +27,7 @@ type lastWrites struct {
 }
 
 // graceTime returns how long a leader serves the writes that must not hold up a change of leader. It
-// is enough for a few windows, so the end of a small import is not refused.
+// is enough for a few windows, so the last few bulk writes are not refused.
 func (r *Replica) graceTime() time.Duration { return 2 * r.admitting.window.Target() }
 
 // progress returns a number that grows whenever this member or the target of its transfer applies entries.

@@ -41,13 +41,13 @@ func eachHandOver(t *testing.T, names []string, test func(t *testing.T, handOver
 
 var allHandOvers = []string{"transfer", "removal", "demotion", "priority", "close"}
 
-// rows is an import. Invariant: the rows that succeeded come before those that were refused.
+// rows is a series of writes. Invariant: the rows that succeeded come before those that were refused.
 type rows struct {
 	answers       sync.WaitGroup
 	done, refused int
 }
 
-func importRows(t *testing.T, leader *engine.Raft, n int, bulk bool) *rows {
+func writeRows(t *testing.T, leader *engine.Raft, n int, bulk bool) *rows {
 	t.Helper()
 	r := &rows{}
 	for i := range n {
@@ -100,7 +100,7 @@ func TestHandOverDoesNotWaitForBulk(t *testing.T) {
 	t.Parallel()
 	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
 		c, _ := startCostly(t, testbed.Options{})
-		r := importRows(t, c.Nodes[1], 20*capacity, true)
+		r := writeRows(t, c.Nodes[1], 20*capacity, true)
 		handOver(t.Context(), c)
 		if r.checkNextLeader(t, c); r.done > 3*capacity {
 			t.Errorf("%d rows were done first, want less than 3 s of them", r.done)
@@ -112,7 +112,7 @@ func TestHandOverServesABacklogWithinItsCallersTime(t *testing.T) {
 	t.Parallel()
 	eachHandOver(t, []string{"transfer", "removal", "demotion"}, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
 		c, _ := startCostly(t, testbed.Options{})
-		r := importRows(t, c.Nodes[1], 20*capacity, false)
+		r := writeRows(t, c.Nodes[1], 20*capacity, false)
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 		defer cancel()
 		handOver(ctx, c)
@@ -128,7 +128,7 @@ func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) { cfg.DiskStallTimeout = -1 }})
 		machines[1].Pause(time.Minute)
-		r := importRows(t, c.Nodes[1], 2*capacity, false)
+		r := writeRows(t, c.Nodes[1], 2*capacity, false)
 		began := time.Now()
 		if err := c.Nodes[1].TransferLeadership(t.Context(), 2); err != nil || time.Since(began) > 10*time.Second {
 			t.Errorf("the transfer returned %v after %v", err, time.Since(began))
@@ -143,7 +143,7 @@ func TestFailedTransferLeavesAnImportAlone(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		c.Close(2)
 		leader := c.Nodes[1]
-		r := importRows(t, leader, 10*capacity, true)
+		r := writeRows(t, leader, 10*capacity, true)
 		if err := leader.TransferLeadership(t.Context(), 2); err == nil {
 			t.Fatal("the leadership went to a node that is closed")
 		}
@@ -248,7 +248,7 @@ func TestHandOverFinishesASmallImport(t *testing.T) {
 	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
 		c, _ := startCostly(t, testbed.Options{})
 		time.Sleep(3 * time.Second) // a new leader ignores priorities
-		r := importRows(t, c.Nodes[1], capacity/2, true)
+		r := writeRows(t, c.Nodes[1], capacity/2, true)
 		handOver(t.Context(), c)
 		if r.checkNextLeader(t, c); r.refused > 0 {
 			t.Errorf("%d rows were refused", r.refused)
@@ -267,7 +267,7 @@ func TestTransferGoesAtThePaceOfAFasterTarget(t *testing.T) {
 			for _, id := range c.Others(1) {
 				machines[id].Cost(time.Second / capacity / factor)
 			}
-			r, began := importRows(t, c.Nodes[1], int(backlog.Seconds())*capacity, false), time.Now()
+			r, began := writeRows(t, c.Nodes[1], int(backlog.Seconds())*capacity, false), time.Now()
 			err := c.Nodes[1].TransferLeadership(t.Context(), 2)
 			took := time.Since(began)
 			if r.checkNextLeader(t, c); err != nil || took > backlog/factor*3/2+time.Second || r.refused > 0 {
@@ -283,7 +283,7 @@ func TestSecondTransferKeepsAcceptedWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{})
 		machines[2].Cost(time.Second / capacity / 10)
-		r := importRows(t, c.Nodes[1], 20*capacity, false)
+		r := writeRows(t, c.Nodes[1], 20*capacity, false)
 		first := make(chan error)
 		go func() { first <- c.Nodes[1].TransferLeadership(t.Context(), 2) }()
 		time.Sleep(time.Second)

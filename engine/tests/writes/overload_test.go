@@ -321,12 +321,12 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := leader.TransferLeadership(t.Context(), 99); err == nil { // which must not let the import into the log
+		if err := leader.TransferLeadership(t.Context(), 99); err == nil { // which must not let the bulk writes into the log
 			t.Error("the leadership went to a node that does not exist")
 		}
 		for _, r := range []*engine.Raft{leader, follower} {
 			if o := offer(t, submitTo(r), capacity/10, 1, 2*time.Second); o.failed > 0 {
-				t.Errorf("%d writes at node %d failed beside the import", o.failed, r.NodeID())
+				t.Errorf("%d writes at node %d failed beside the bulk writes", o.failed, r.NodeID())
 			}
 		}
 		if _, err := leader.Barrier(t.Context()); err != nil {
@@ -339,7 +339,7 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 			}
 		}
 		if took := time.Since(began); next != imported || took > 11*time.Second {
-			t.Errorf("after %v a barrier follows %d entries of the import in order, want %d within 11 s", took, next, imported)
+			t.Errorf("after %v a barrier follows %d bulk entries in order, want %d within 11 s", took, next, imported)
 		}
 	})
 }
@@ -363,7 +363,7 @@ func TestBulkTakesWhatIsLeft(t *testing.T) {
 			o := offer(t, submitTo(c.Leader()), capacity*percent/100, 1, seconds*time.Second)
 			synctest.Wait()
 			if answered := 100 * o.answered / (seconds * capacity); answered < want.answered || share < want.imported {
-				t.Errorf("at %d %% of the capacity, requests got %d %% and the import %d %%, want %+v", percent, answered, share, want)
+				t.Errorf("at %d %% of the capacity, requests got %d %% and bulk writes %d %%, want %+v", percent, answered, share, want)
 			}
 			for _, m := range machines {
 				m.Cost(0)
@@ -393,7 +393,7 @@ func TestImportStartsSmall(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		write(time.Second/capacity, engine.Proposal{Bulk: true, Committed: func(engine.LogID) {}})
 		if o := offer(t, submitTo(leader), capacity/10, 1, 2*time.Second); o.failed > 0 {
-			t.Errorf("%d writes failed beside the import", o.failed)
+			t.Errorf("%d writes failed beside the bulk writes", o.failed)
 		}
 		write(0, engine.Proposal{})
 	})

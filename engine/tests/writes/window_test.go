@@ -46,7 +46,7 @@ func writesPerSecond(t *testing.T, r *engine.Raft, clients int, warmup, d time.D
 	return int(float64(answered.Load()) / d.Seconds())
 }
 
-// submitRows submits an import of rows of 1000 bytes, and returns the count of those that are done.
+// submitRows submits bulk rows of 1000 bytes, and returns the count of those that are done.
 func submitRows(t *testing.T, r *engine.Raft, n int, bulk bool) *atomic.Int64 {
 	var done atomic.Int64
 	for range n {
@@ -105,7 +105,7 @@ func TestBulkGetsItsSixteenthOfALargeWindow(t *testing.T) {
 		got := done.Load()
 		<-others
 		if want := int64(perSecond * seconds / 16); got < want/2 {
-			t.Errorf("the import got %d of %d entries, want a sixteenth: %d", got, perSecond*seconds, want)
+			t.Errorf("bulk writes got %d of %d entries, want a sixteenth: %d", got, perSecond*seconds, want)
 		}
 	})
 }
@@ -161,7 +161,7 @@ func TestLargeBulkRowsStayOutOfASlowLog(t *testing.T) {
 					longest = max(longest, time.Since(sent))
 				}
 				if longest > 2*time.Second {
-					t.Errorf("a small write took %v beside the import", longest)
+					t.Errorf("a small write took %v beside the bulk writes", longest)
 				}
 			})
 		})

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/site"
 )
 
-// TestImportRowsOutrunsTheQueue: the import that users copy loses no row to a BusyError.
-func TestImportRowsOutrunsTheQueue(t *testing.T) {
+// TestWriteRowsOutrunsTheQueue: the function that users copy loses no row to a BusyError.
+func TestWriteRowsOutrunsTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := site.New(t, site.Spec{ApplyTime: time.Millisecond})
 		s.Adjust = func(cfg *engine.Config) { cfg.IntakeBytesMax = 1 << 20 }
@@ -20,7 +20,7 @@ func TestImportRowsOutrunsTheQueue(t *testing.T) {
 		before := leader.Metrics().Applied
 
 		rows := slices.Repeat([][]byte{bytes.Repeat([]byte("x"), 4<<10)}, 1000)
-		done, err := importRows(t.Context(), leader, rows)
+		done, err := writeRows(t.Context(), leader, rows)
 		synctest.Wait()
 		if applied := int(leader.Metrics().Applied - before); err != nil || done != len(rows) || applied != done {
 			t.Errorf("%d rows are done and %d applied, with %v; want %d", done, applied, err, len(rows))
