@@ -194,6 +194,11 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		if slices.Contains(inVirtualTime, folder) {
 			command += " -timeout 1h"
 		}
+		if folder == "cluster_benchmark/chaos" {
+			// Each test keeps four processes busy. Several would starve each other until too many
+			// writes have an unknown outcome, which fails a run.
+			command += " -parallel 1"
+		}
 		checks = append(checks, check{name: "race " + folder, command: command})
 	}
 	if len(p.fuzzers) > 0 {
