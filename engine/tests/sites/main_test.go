@@ -2,7 +2,6 @@ package sites
 
 import (
 	"flag"
-	"runtime"
 	"testing"
 
 	"github.com/millrace/millrace/engine/internal/testbed"
@@ -26,9 +25,4 @@ func byForm(sample, full, dense, all int) int {
 	return testenv.Sample(sample, full)
 }
 
-func TestMain(m *testing.M) {
-	// Processors take no time in the model. With several, the machine's load would decide the order
-	// of simultaneous events, and a result could not be repeated. The flag -cpu overrides this.
-	runtime.GOMAXPROCS(1)
-	testbed.Main(m)
-}
+func TestMain(m *testing.M) { testbed.Main(m) }
