@@ -368,6 +368,22 @@ func TestStreamGoesOnDuringASlowSync(t *testing.T) {
 	want(t, "caught up after it", l.peer(2).CaughtUp, true)
 }
 
+// With Switches.NoHeartbeats, no further heartbeat may follow, so a timer repeats the request.
+func TestAckRequestIsRepeatedWithoutHeartbeats(t *testing.T) {
+	l := leading(t, nil)
+	l.propose(1, 100)
+	l.flush()
+	l.wait(4 * testHeartbeat)
+	l.hbReply(2, codec.StatusOK)
+	for range 3 {
+		l.hbReply(3, codec.StatusOK) // keeps the quorum
+		want(t, "early requests", len(to(l.wait(testHeartbeat/2).Now, 2, codec.MessageAppend)), 0)
+		want(t, "requests", len(to(l.wait(testHeartbeat/2).Now, 2, codec.MessageAppend)), 1)
+	}
+	l.ack(2, codec.StatusOK, l.last())
+	want(t, "requests after the answer", len(to(l.wait(testHeartbeat).Now, 2, codec.MessageAppend)), 0)
+}
+
 // The leader keeps asking although the peer no longer has the whole log. Neither the late answer
 // nor a stream that stalls meanwhile shrinks the window.
 func TestLostAckWithAFullWindow(t *testing.T) {
