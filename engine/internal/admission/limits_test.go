@@ -55,6 +55,27 @@ func TestLimitsHoldForAnyEvents(t *testing.T) {
 	}
 }
 
+// TestProbeBehindDrainingGroups: at the old rate, the others' bytes explain little of a late commit.
+func TestProbeBehindDrainingGroups(t *testing.T) {
+	t.Parallel()
+	const drained = 64 << 10
+	for others, wantLonger := range map[int]bool{drained: true, 1 << 20: false} {
+		p := model{delay: 4 * time.Millisecond, bytesPerSecond: 10e6}
+		p.run(time.Second)
+		p.Update(p.now, p.last, p.last, true)
+		before := p.path.toCommit()
+
+		p.probe.active = true
+		p.NoteOthers(others, true)
+		p.Append(Frame{Last: p.last + 1, Entries: 1, Bytes: p.Portion()})
+		p.NoteOthers(drained, true)
+		p.Commit(p.now.Add(500*time.Millisecond), p.last+1)
+		if after := p.path.toCommit(); (after > before) != wantLonger {
+			t.Errorf("behind %d bytes, the path went from %v to %v, want it longer: %v", others, before, after, wantLonger)
+		}
+	}
+}
+
 // TestRefusalsDoNotLowerTheCapacity: with less work admitted, less is done, which proves nothing.
 func TestRefusalsDoNotLowerTheCapacity(t *testing.T) {
 	t.Parallel()
