@@ -36,9 +36,9 @@ func backlogAtTransfer(s *stage) { leaveWithBacklog(s, s.transfer) }
 func backlogAtRemoval(s *stage)  { leaveWithBacklog(s, s.remove) }
 func backlogAtClose(s *stage)    { leaveWithBacklog(s, (*engine.Raft).Close) }
 
-// leaveAfterSmallImport: a program loads 40 ms of bulk rows without a retry, and then gives up its
+// leaveAfterFewBulkWrites: a program loads 40 ms of bulk rows without a retry, and then gives up its
 // leadership. All of them reach the cluster.
-func leaveAfterSmallImport(s *stage, leave func(leader *engine.Raft) error) {
+func leaveAfterFewBulkWrites(s *stage, leave func(leader *engine.Raft) error) {
 	const rows = 2000
 	leader := s.start(3)
 	for _, m := range s.machines {
@@ -51,9 +51,9 @@ func leaveAfterSmallImport(s *stage, leave func(leader *engine.Raft) error) {
 	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
 }
 
-func smallBulkAtTransfer(s *stage) { leaveAfterSmallImport(s, s.transfer) }
-func smallBulkAtRemoval(s *stage)  { leaveAfterSmallImport(s, s.remove) }
-func smallBulkAtClose(s *stage)    { leaveAfterSmallImport(s, (*engine.Raft).Close) }
+func smallBulkAtTransfer(s *stage) { leaveAfterFewBulkWrites(s, s.transfer) }
+func smallBulkAtRemoval(s *stage)  { leaveAfterFewBulkWrites(s, s.remove) }
+func smallBulkAtClose(s *stage)    { leaveAfterFewBulkWrites(s, (*engine.Raft).Close) }
 
 // transferFromSlowLeader: a minute of rows waits for the leader's state machine, so the program moves
 // the leadership to a fast node. That neither takes the minute nor loses rows.

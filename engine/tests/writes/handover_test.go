@@ -137,7 +137,7 @@ func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
 	})
 }
 
-func TestFailedTransferLeavesAnImportAlone(t *testing.T) {
+func TestFailedTransferLeavesBulkWritesAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
@@ -157,8 +157,8 @@ func TestFailedTransferLeavesAnImportAlone(t *testing.T) {
 	})
 }
 
-// TestLoneNodeAppendsAnImportBeforeItCloses: no other leader would wait behind it.
-func TestLoneNodeAppendsAnImportBeforeItCloses(t *testing.T) {
+// TestLoneNodeAppendsBulkWritesBeforeItCloses: no other leader would wait behind it.
+func TestLoneNodeAppendsBulkWritesBeforeItCloses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		machine := testbed.NewCostly()
@@ -243,7 +243,7 @@ func TestCancelledTransferDoesNotHappenMuchLater(t *testing.T) {
 	})
 }
 
-func TestHandOverFinishesASmallImport(t *testing.T) {
+func TestHandOverFinishesFewBulkWrites(t *testing.T) {
 	t.Parallel()
 	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
 		c, _ := startCostly(t, testbed.Options{})

@@ -303,14 +303,14 @@ func TestWorkersWithEnoughTimeRecoverFromAPause(t *testing.T) {
 	})
 }
 
-func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
+func TestBulkWritesDoNotHoldUpOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		leader, follower := c.Follower()
-		const imported = 10 * capacity
+		const rows = 10 * capacity
 		began := time.Now()
-		for i := range imported {
+		for i := range rows {
 			row := engine.Proposal{Data: fmt.Appendf(nil, "%-1000d", i), Bulk: true}
 			err := leader.SubmitAsync(context.Background(), row, func(_ engine.Result, err error) {
 				if err != nil {
@@ -338,8 +338,8 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 				next++
 			}
 		}
-		if took := time.Since(began); next != imported || took > 11*time.Second {
-			t.Errorf("after %v a barrier follows %d bulk entries in order, want %d within 11 s", took, next, imported)
+		if took := time.Since(began); next != rows || took > 11*time.Second {
+			t.Errorf("after %v a barrier follows %d bulk entries in order, want %d within 11 s", took, next, rows)
 		}
 	})
 }
@@ -347,22 +347,22 @@ func TestImportDoesNotHoldUpOtherWrites(t *testing.T) {
 // TestBulkTakesWhatIsLeft: it gets some of the capacity even if others could use all of it.
 func TestBulkTakesWhatIsLeft(t *testing.T) {
 	t.Parallel()
-	for percent, want := range map[int]struct{ answered, imported int }{70: {70, 25}, 200: {85, 3}} {
+	for percent, want := range map[int]struct{ answered, bulk int }{70: {70, 25}, 200: {85, 3}} {
 		synctest.Test(t, func(t *testing.T) {
 			const seconds = 10
 			c, machines := startCostly(t, testbed.Options{})
-			var imported atomic.Int64
+			var bulk atomic.Int64
 			row := engine.Proposal{Data: make([]byte, 100), Bulk: true}
 			for range 2 * seconds * capacity {
-				if err := c.Leader().SubmitAsync(context.Background(), row, func(engine.Result, error) { imported.Add(1) }); err != nil {
+				if err := c.Leader().SubmitAsync(context.Background(), row, func(engine.Result, error) { bulk.Add(1) }); err != nil {
 					t.Fatal(err)
 				}
 			}
 			var share int
-			time.AfterFunc(seconds*time.Second, func() { share = 100 * int(imported.Load()) / (seconds * capacity) })
+			time.AfterFunc(seconds*time.Second, func() { share = 100 * int(bulk.Load()) / (seconds * capacity) })
 			o := offer(t, submitTo(c.Leader()), capacity*percent/100, 1, seconds*time.Second)
 			synctest.Wait()
-			if answered := 100 * o.answered / (seconds * capacity); answered < want.answered || share < want.imported {
+			if answered := 100 * o.answered / (seconds * capacity); answered < want.answered || share < want.bulk {
 				t.Errorf("at %d %% of the capacity, requests got %d %% and bulk writes %d %%, want %+v", percent, answered, share, want)
 			}
 			for _, m := range machines {
@@ -372,9 +372,9 @@ func TestBulkTakesWhatIsLeft(t *testing.T) {
 	}
 }
 
-// TestImportStartsSmall: cheap writes before it, even bulk ones, say nothing of its cost. A hook does
+// TestBulkWritesStartSmall: cheap writes before it, even bulk ones, say nothing of its cost. A hook does
 // not let it into the log either.
-func TestImportStartsSmall(t *testing.T) {
+func TestBulkWritesStartSmall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{})
