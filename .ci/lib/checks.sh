@@ -183,7 +183,7 @@ invariants() {
 # planted checks that the simulator finds its planted bugs.
 planted() {
     if [ "$everything" ]; then
-        go_test engine/simulation -timeout 3h -run Planted -planted all -plantedseeds 4000
+        go_test engine/simulation -timeout 3h -run Planted -planted all -plantedseeds 4000 -plantedsaved "$PWD/.ci/evidence/planted.txt"
     else
         go_test engine/simulation -run Planted -planted few
     fi

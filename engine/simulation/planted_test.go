@@ -7,7 +7,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -18,6 +20,7 @@ import (
 var (
 	plantedFlag      = flag.String("planted", "", "build the planted bugs, and look for a few, for all of them, or for those named, separated by commas")
 	plantedSeedsFlag = flag.Int("plantedseeds", 1500, "seeds to look for each planted bug in")
+	plantedSavedFlag = flag.String("plantedsaved", "", "first try the seeds in this `file`, the output of an earlier run with -v")
 )
 
 // root is the module's root directory.
@@ -63,15 +66,18 @@ func TestPlantedAreFound(t *testing.T) {
 	if *plantedFlag == "few" {
 		built = all // the others must at least compile
 	}
+	saved := savedSeeds(t)
 	tests := planted.Build(t, ".", built, "-test.run", "^TestSeeds$", "-find", "-seeds", "60")
 	for _, p := range bugs {
 		t.Run(p.Name, func(t *testing.T) {
-			groups := 0
-			if strings.HasPrefix(p.Name, "groups_") {
-				groups = -1
+			var out []byte
+			var err error
+			if seed := saved[p.Name]; seed > 0 && seed <= seeds {
+				out, err = tests.Run(p.Name, flagsToSearch(p, seed, 1)...)
 			}
-			out, err := tests.Run(p.Name, "-test.timeout", "20m", "-test.run", "^TestSeeds$", "-test.failfast", "-find",
-				"-seeds", fmt.Sprint(seeds), "-groups", fmt.Sprint(groups), fmt.Sprint("-ondisk=", strings.HasPrefix(p.Name, "ondisk_")))
+			if !bytes.Contains(out, []byte("FAILS ")) {
+				out, err = tests.Run(p.Name, flagsToSearch(p, 1, seeds)...)
+			}
 			_, found, ok := bytes.Cut(out, []byte("FAILS "))
 			if !ok {
 				t.Fatalf("%s\nnot found in %d seeds (error: %v):\n%.2000s", p.What, seeds, err, out)
@@ -80,6 +86,38 @@ func TestPlantedAreFound(t *testing.T) {
 			t.Logf("%s in %s: found by seed %s", p.Name, p.Edits[0].File, found)
 		})
 	}
+}
+
+// flagsToSearch returns the flags that run consecutive seeds until one fails.
+func flagsToSearch(p planted.Bug, first, count int) []string {
+	groups := 0
+	if strings.HasPrefix(p.Name, "groups_") {
+		groups = -1
+	}
+	return []string{"-test.timeout", "20m", "-test.run", "^TestSeeds$", "-test.failfast", "-find", "-first", fmt.Sprint(first),
+		"-seeds", fmt.Sprint(count), "-groups", fmt.Sprint(groups), fmt.Sprint("-ondisk=", strings.HasPrefix(p.Name, "ondisk_"))}
+}
+
+// savedSeeds returns the seed that found each bug in the run of -plantedsaved. If it still does, the
+// seeds before it need not run.
+func savedSeeds(t *testing.T) map[string]int {
+	if *plantedSavedFlag == "" {
+		return nil
+	}
+	text, err := os.ReadFile(*plantedSavedFlag)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seeds := map[string]int{}
+	for _, m := range regexp.MustCompile(`(\w+) in \S+: found by seed (\d+)`).FindAllStringSubmatch(string(text), -1) {
+		if seeds[m[1]], err = strconv.Atoi(m[2]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(seeds) == 0 {
+		t.Fatalf("-plantedsaved %s names no seed, want the output of this test with -v", *plantedSavedFlag)
+	}
+	return seeds
 }
 
 func hasTest(p planted.Bug) bool { return p.Test != "" }
