@@ -18,19 +18,10 @@ type check struct {
 	// watched matches the files whose change starts the check. Without it and without always, only
 	// bash .ci/run all runs the check.
 	watched watch
-	// partOf names a check that includes this one, and replaces it in bash .ci/run all.
-	partOf string
 }
 
 func (c check) runsFor(changed changes) bool {
 	return c.always || (c.watched != nil && changed.include(c.watched))
-}
-
-// withoutParts leaves out each check that another one of the list includes.
-func withoutParts(checks []check) []check {
-	return slices.DeleteFunc(slices.Clone(checks), func(part check) bool {
-		return slices.ContainsFunc(checks, func(c check) bool { return c.name == part.partOf })
-	})
 }
 
 // checks lists all checks, in the order in which they start. Those with long builds come first, so
@@ -114,7 +105,7 @@ func (t *tree) engineChecks() []check {
 	return []check{
 		{name: "upgrades", command: "upgrades", watched: anyOf(engine, below(upgradeSources...))},
 		{name: "scenes", command: "scenes", watched: anyOf(t.importsOf("internal/scenes"), below(sceneSources...))},
-		{name: "many sites", command: "many_sites", watched: below(flowSources...), partOf: "long engine/tests/sites"},
+		{name: "many sites", command: "many_sites", watched: below(flowSources...)},
 		{name: "invariants", command: "invariants", watched: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica"))},
 		{name: "planted bugs", command: "planted", watched: filesOf("engine/simulation")},
 		{name: "fault injection with groups", command: "chaos 4 default", watched: anyOf(engine, below("cluster_benchmark/chaos/"))},
@@ -186,7 +177,7 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		checks = append(checks, root)
 	}
 	if tests := p.uses.sampledTests(); tests != "" {
-		checks = append(checks, check{name: "full " + folder, command: "full " + folder + " " + tests, always: true, partOf: "long " + folder})
+		checks = append(checks, check{name: "full " + folder, command: "full " + folder + " " + tests, always: true})
 	}
 	if p.hasLongForm {
 		long := check{name: "long " + folder, command: "long " + folder}

@@ -39,11 +39,7 @@ func run(repo repository, o options, out, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	checks := t.checks()
-	if o.all {
-		checks = withoutParts(checks)
-	}
-	for _, c := range checks {
+	for _, c := range t.checks() {
 		if o.all || c.runsFor(changed) {
 			fmt.Fprintf(out, "%s\t%s\n", c.name, c.command)
 		}

@@ -63,19 +63,6 @@ func TestFullFormsAlwaysRun(t *testing.T) {
 	}
 }
 
-func TestAllRunsOnlyTheLargestForm(t *testing.T) {
-	s := newSample(t)
-	for _, folder := range []string{"codec", "wal"} { // only wal has a long form
-		s.write(folder+"/sample_test.go", "package "+folder+"\nfunc TestA(t *testing.T) { testenv.Full() }")
-	}
-	plan := s.plan(options{base: "HEAD", all: true})
-	for name, want := range map[string]bool{"full codec": true, "full wal": false, "long wal": true} {
-		if strings.Contains(plan, "\n"+name+"\t") != want {
-			t.Errorf("want %q in the plan: %v\n%s", name, want, plan)
-		}
-	}
-}
-
 func TestSampleOutsideTestFilesIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
