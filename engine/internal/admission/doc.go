@@ -17,14 +17,14 @@
 //   - Whatever its rules conclude, the target is at least 1.5 times the path, the window keeps the path
 //     full, and the backlog of another group on the host does not count as distance.
 //   - It shrinks only on evidence: a frame that takes much longer than the path.
-//   - It refuses nothing. [Window.Allowance] allows refusals only while frames keep waiting for each
-//     other, and a good part of that work was for callers that had left.
+//   - It refuses nothing. [Window.Allowance] allows refusals only after congestion has persisted, and
+//     a good part of the work was for callers that had left.
 //
 // # Reading order
 //
 // role.go has the parameters of each role, and limits.go the limits that no rule can cross. The rules are
 // in window.go, the size; latency.go, the latency without a backlog; probe.go, how a full window
-// measures that; meter.go, the capacity; overload.go, the evidence of overload.
+// measures that; meter.go, the capacity; congestion.go and overload.go, the evidence of overload.
 // pipeline/admit.go describes the whole path.
 //
 // # Changing a rule

@@ -14,7 +14,7 @@ const (
 	wasteCallsMin = 4
 	// Shedding stops the waste, and so removes its own evidence. It therefore ends after a time, to
 	// find out whether it is still needed. That time is twice as long as the overload has lasted, from
-	// shedTimeMin up to ten times that. Each trial costs about one target time of wasted work.
+	// shedTimeMin up to ten times that. Each trial wastes work until congestion persists again.
 	shedTimeMin = 3 * time.Second
 )
 
@@ -25,10 +25,17 @@ type overload struct {
 	// countsAll voids [Frame].UntilCommit. It outlasts the shedding until no call waits, or each trial
 	// would let the whole line into the log.
 	countsAll bool
-	patience  pipeline.Patience
-	waste     waste
+	// wastedAt is when enough work was last wasted, with or without congestion.
+	wastedAt consensus.Instant
+	patience pipeline.Patience
+	waste    waste
 	// waited is the mean time after which the callers of the newest evidence left.
 	waited time.Duration
+}
+
+// isRecent reports whether load is being shed, or a trial without shedding has just begun.
+func (o *overload) isRecent(now consensus.Instant) bool {
+	return o.until > 0 && now < o.until.Add(shedTimeMin)
 }
 
 // waste sums up the callers that left after their admission, from the first of them on.
@@ -67,10 +74,10 @@ func (w *Window) NoteDeparture(d pipeline.Departure) {
 	}
 }
 
-// judgeDepartures starts or prolongs an overload if enough work was wasted.
+// judgeDepartures starts or prolongs an overload if enough work was wasted during persistent congestion.
 func (w *Window) judgeDepartures() {
 	o, waste := &w.overload, &w.overload.waste
-	if o.countsAll && !w.waiting && w.now > o.until.Add(w.Target()) {
+	if o.countsAll && !w.waiting && w.now > max(o.until, o.wastedAt.Add(shedTimeMin)).Add(w.Target()) {
 		o.countsAll = false
 	}
 	if waste.left.calls == 0 || w.now < waste.since.Add(w.Target()/portions) {
@@ -83,16 +90,15 @@ func (w *Window) judgeDepartures() {
 	if waste.left.calls < wasteCallsMin {
 		return
 	}
-	// A trial shows its waste only once the callers that it let in have run out of time.
+	o.countsAll, o.wastedAt = true, w.now
 	o.waited = waste.left.waited / time.Duration(waste.left.calls)
-	if o.until == 0 || w.now > o.until.Add(shedTimeMin+o.waited) {
-		o.since = w.now
-	}
 	if w.now > o.until {
 		o.patience = pipeline.Patience{}
 	}
-	o.countsAll = true
-	o.until = w.now.Add(max(shedTimeMin, min(2*time.Duration(w.now-o.since), 10*shedTimeMin)))
+	// Callers with tight deadlines also leave below the capacity, and refusals would not help them.
+	if w.congestion.persists() {
+		w.shed()
+	}
 	if h := &waste.hungUp; h.calls >= wasteCallsMin && h.isShareOf(waste.applied) {
 		mean := h.waited / time.Duration(h.calls)
 		if o.patience.Most == 0 || mean < o.patience.Least {
@@ -101,6 +107,20 @@ func (w *Window) judgeDepartures() {
 		o.patience.Most = max(o.patience.Most, mean)
 	}
 	waste.left = departures{}
+}
+
+// shed starts or extends the shedding.
+func (w *Window) shed() {
+	o, now := &w.overload, w.now
+	if now > o.until {
+		// Refusals are about to drain the window. A probe would also leave the path idle (TestAboveCapacity).
+		w.probe.fullFor = 0
+	}
+	// A trial shows its waste only once the callers that it let in have run out of time.
+	if o.until == 0 || now > o.until.Add(shedTimeMin+o.waited) {
+		o.since = now
+	}
+	o.until = now.Add(max(shedTimeMin, min(2*time.Duration(now-o.since), 10*shedTimeMin)))
 }
 
 // Overloaded reports whether there is a standing overload: a backlog that has lasted, and that makes callers late.

@@ -126,6 +126,22 @@ func TestRefusalsEndAfterPauses(t *testing.T) {
 	}
 }
 
+// TestSlowSyncsAreNoOverload: some writes miss their deadline at any load, since the syncs vary or have
+// become slower. The disk has ample bandwidth.
+func TestSlowSyncsAreNoOverload(t *testing.T) {
+	varying := site.Spec{RoundTrip: 25 * ms, SyncTime: 35 * ms, SyncTail: 1}
+	fast, slow := site.Spec{RoundTrip: 140 * ms, SyncTime: 3 * ms}, site.Spec{RoundTrip: 140 * ms, SyncTime: 140 * ms, SyncTail: 0.3}
+	for name, c := range map[string]scenario{
+		"varying": {Before: varying, After: varying, Deadline: 280 * ms},
+		"slower":  {Before: fast, After: slow, Deadline: 560 * ms},
+	} {
+		c.Nodes, c.Groups, c.LeaderHosts, c.LastNode = 3, 1, 1, "far"
+		c.Call, c.At, c.PerSecond, c.Size = "Submit", "any", 120, 8000
+		c.Settled, c.End = changeTime+recoveryTime, 2*recoveryTime
+		t.Run(name, c.checkAgainstControl)
+	}
+}
+
 // checkAgainstControl fails if admission costs more than one write in a hundred.
 func (c scenario) checkAgainstControl(t *testing.T) {
 	const excessMax, runsMax = 0.01, 6
@@ -181,6 +197,23 @@ func TestAboveCapacityWithTightDeadline(t *testing.T) {
 	c.Before = c.After
 	if got := c.run(t, nil); 2*(1-got.failing()) < 0.3 {
 		t.Errorf("%v, want at least 0.3 of the capacity in time", got)
+	}
+}
+
+// TestMildOverloadWithShortDeadline: callers leave the line so soon that it is often empty, and a full
+// window makes all others late.
+func TestMildOverloadWithShortDeadline(t *testing.T) {
+	const perSecond, used = 180, 1.1
+	c := scenario{
+		After: site.Spec{RoundTrip: ms, SyncTime: 3 * ms, Recycled: true}, Nodes: 3, Groups: 1, LeaderHosts: 1,
+		Call: "Submit", At: "leader", PerSecond: used * perSecond, Size: 8000, Deadline: 120 * ms,
+		Settled: 8 * time.Second, End: 24 * time.Second,
+	}
+	c.narrow("disk", perSecond, c.Size)
+	c.Before = c.After
+	got := c.run(t, nil)
+	if t.Log(got); used*(1-got.failing()) < 0.6 {
+		t.Error("want at least 0.6 of the capacity in time")
 	}
 }
 

@@ -1,0 +1,36 @@
+package admission
+
+import (
+	"time"
+
+	"github.com/millrace/millrace/engine/consensus"
+)
+
+const (
+	// Congestion is persistent after persistentAfter. A break counts against that at breakWeight times
+	// its length. It does not restart the count, since even an overloaded window has room for a moment
+	// when its callers time out together (TestOverloadIsRefusedAndTheRestAnswered).
+	persistentAfter = 3 * queueTime
+	breakWeight     = 4
+	// nearlyLateShare is the part of the callers' patience from which a frame shows congestion. Callers
+	// with a deadline below the target leave too soon to keep a window full (TestMildOverloadWithShortDeadline).
+	nearlyLateShare = 0.75
+)
+
+// congestion tells a lack of capacity from jitter. The delay alone can't: where syncs vary, the usual
+// commit takes several times as long as the fastest one, at any load. But the backlog of a slow sync
+// is gone with the next one, and that of an overload persists (TestSlowSyncsAreNoOverload).
+type congestion struct{ lasted time.Duration }
+
+func (c congestion) persists() bool { return c.lasted >= persistentAfter }
+
+// noteCongestion accounts for the time since the last update.
+func (w *Window) noteCongestion(now consensus.Instant) {
+	c, elapsed, patience := &w.congestion, time.Duration(now-w.now), w.overload.waited
+	nearlyLate := patience > 0 && w.held > 0 && time.Duration(now-w.frames[w.head].at) > scaled(patience, nearlyLateShare)
+	if w.waiting || nearlyLate {
+		c.lasted = min(c.lasted+elapsed, 2*persistentAfter)
+	} else {
+		c.lasted -= breakWeight * min(elapsed, c.lasted/breakWeight)
+	}
+}
