@@ -24,8 +24,8 @@
 //
 // role.go has the parameters of each role, and limits.go the limits that no rule can cross. The rules are
 // in window.go, the size; latency.go, the latency without a backlog; probe.go, how a full window
-// measures that; meter.go, the capacity; congestion.go and overload.go, the evidence of overload.
-// pipeline/admit.go describes the whole path.
+// measures that; meter.go, the capacity; congestion.go and overload.go, the evidence of overload;
+// sharing.go, bulk writes beside other groups. pipeline/admit.go describes the whole path.
 //
 // # Changing a rule
 //

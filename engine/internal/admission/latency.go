@@ -73,19 +73,15 @@ func (w *Window) NoteTrip(d time.Duration) {
 	w.path.trip.note(d, backlog)
 	w.limitDistance(&w.path.trip, before, d, w.held, w.others)
 	w.usual.noteTrip(d, w.now)
+	w.recentTrip, _ = w.UsualTimes()
 }
 
 // NoteCall records what a call of the state machine takes whatever its size.
 func (w *Window) NoteCall(d time.Duration) { w.path.call = d }
 
-// NoteOthers records how many bytes the other groups of the host have on its links and its disk.
-// yields says that this group has bulk writes waiting, and so gives way to those bytes.
-func (w *Window) NoteOthers(bytes int, yields bool) { w.others, w.yields = bytes, yields }
-
 // SharePath takes these times from a window that contains this one's frames.
 func (w *Window) SharePath(whole *Window) {
-	w.path = whole.path
-	w.NoteOthers(whole.others, whole.yields)
+	w.path, w.sharing = whole.path, whole.sharing
 }
 
 // Trip returns the round trip to a quorum, 0 if unknown.
@@ -107,7 +103,7 @@ func (w *Window) Latency() time.Duration {
 
 // wantedTarget returns [Window.Target] before its limit.
 func (w *Window) wantedTarget() time.Duration {
-	target := w.Latency() + max(queueTime, queuePaths*w.distance())
+	target := w.Latency() + max(queueTime, queuePaths*w.distance(), w.sharedQueueTime())
 	target *= w.parameters().targets
 	grouped := w.Latency() + w.groupCommitTime()
 	target = max(target, grouped)

@@ -35,6 +35,7 @@ func TestLimitsHoldForAnyEvents(t *testing.T) {
 				applied = committed
 			case 3:
 				w.NoteTrip(someTime())
+				w.NoteFlush(someTime())
 			case 4:
 				w.NoteDeparture(pipeline.Departure{Entries: 4, Waited: someTime(), Admitted: true})
 			}
@@ -74,6 +75,41 @@ func TestProbeBehindDrainingGroups(t *testing.T) {
 			t.Errorf("behind %d bytes, the path went from %v to %v, want it longer: %v", others, before, after, wantLonger)
 		}
 	}
+}
+
+// TestBulkDoubtsOneSlowCommit: it may have waited behind a leader on another host.
+func TestBulkDoubtsOneSlowCommit(t *testing.T) {
+	t.Parallel()
+	const slow = 300 * time.Millisecond
+	for name, c := range map[string]struct {
+		bulk, wantBelieved bool
+		commits            int
+		flush              time.Duration
+	}{
+		"once":           {bulk: true, commits: 1},
+		"every time":     {bulk: true, commits: 8, wantBelieved: true},
+		"on a slow disk": {bulk: true, commits: 1, flush: slow, wantBelieved: true},
+		"other writes":   {commits: 1, wantBelieved: true},
+	} {
+		var w Window
+		commitIn(&w, time.Millisecond)
+		w.NoteOthers(0, c.bulk)
+		for range 50 {
+			w.NoteFlush(c.flush)
+		}
+		for range c.commits {
+			commitIn(&w, slow)
+		}
+		if c.wantBelieved && w.Latency() != slow || !c.wantBelieved && w.Target()-w.Latency() != queueTime {
+			t.Errorf("%s: a path of %v and a target of %v, want the slow commit believed: %v", name, w.Latency(), w.Target(), c.wantBelieved)
+		}
+	}
+}
+
+// commitIn passes a small frame through an empty window.
+func commitIn(w *Window, d time.Duration) {
+	w.Append(Frame{Last: w.last + 1, Entries: 1, Bytes: 100})
+	w.Update(w.now.Add(d), w.last, w.last, false)
 }
 
 // TestRefusalsDoNotLowerTheCapacity: with less work admitted, less is done, which proves nothing.

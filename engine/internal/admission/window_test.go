@@ -45,6 +45,7 @@ func (p *model) run(d time.Duration) (rate float64, slowest time.Duration) {
 			p.sent, p.applied = p.sent[1:], p.applied+1
 		}
 		p.NoteOthers(p.twins*p.held+int(p.others.Seconds()*p.bytesPerSecond), true)
+		p.NoteFlush(p.fixed)
 		p.measure()
 		p.Update(p.now, p.applied, p.applied, true)
 		for p.Room() > 0 {

@@ -32,6 +32,9 @@ func (d *diskWatch) takeProgress() (seq uint64, news bool) {
 	if seq == d.flushed && others == d.others {
 		return seq, false
 	}
+	if seq > d.flushed {
+		d.r.admitting.window.NoteFlush(time.Duration(d.r.now - d.waiting))
+	}
 	d.flushed, d.others, d.waiting = seq, others, d.r.now
 	return seq, true
 }
