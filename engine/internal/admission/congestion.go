@@ -19,18 +19,26 @@ const (
 
 // congestion tells a lack of capacity from jitter. The delay alone can't: where syncs vary, the usual
 // commit takes several times as long as the fastest one, at any load. But the backlog of a slow sync
-// is gone with the next one, and that of an overload persists (TestSlowSyncsAreNoOverload).
+// is soon gone, and that of an overload persists (TestSlowSyncsAreNoOverload). So does that of a long stall.
 type congestion struct{ lasted time.Duration }
 
 func (c congestion) persists() bool { return c.lasted >= persistentAfter }
 
 // noteCongestion accounts for the time since the last update.
 func (w *Window) noteCongestion(now consensus.Instant) {
-	c, elapsed, patience := &w.congestion, time.Duration(now-w.now), w.overload.waited
-	nearlyLate := patience > 0 && w.held > 0 && time.Duration(now-w.frames[w.head].at) > scaled(patience, nearlyLateShare)
-	if w.waiting || nearlyLate {
+	c, elapsed := &w.congestion, time.Duration(now-w.now)
+	if w.waiting || w.isNearlyLate(now) {
 		c.lasted = min(c.lasted+elapsed, 2*persistentAfter)
 	} else {
 		c.lasted -= breakWeight * min(elapsed, c.lasted/breakWeight)
 	}
+}
+
+// isNearlyLate compares the oldest frame with the patience of the callers that have left recently.
+func (w *Window) isNearlyLate(now consensus.Instant) bool {
+	o := &w.overload
+	if o.waited == 0 || w.held == 0 || now > max(o.until, o.wastedAt).Add(shedTimeMin) {
+		return false
+	}
+	return time.Duration(now-w.frames[w.head].at) > scaled(o.waited, nearlyLateShare)
 }

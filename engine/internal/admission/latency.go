@@ -107,7 +107,7 @@ func (w *Window) wantedTarget() time.Duration {
 	target *= w.parameters().targets
 	grouped := w.Latency() + w.groupCommitTime()
 	target = max(target, grouped)
-	if o := &w.overload; w.parameters().heedsPatience && o.waited > 0 && w.now < o.until.Add(forgetAfter) {
+	if o := &w.overload; w.parameters().heedsPatience && o.waited > 0 && o.shedWithin(forgetAfter, w.now) {
 		target = min(target, max(queueTime, scaled(o.waited, patienceShare)))
 		// If the path is a slow disk, that would lower its capacity and so prolong the overload.
 		if grouped <= scaled(o.waited, groupedPatienceShare) {

@@ -20,10 +20,10 @@ const (
 
 // overload is the state of a standing overload. The zero value means none.
 type overload struct {
-	// since is when the first evidence came, and until is when shedding ends without more of it.
+	// since is when shedding began, and until is when it ends without more evidence.
 	since, until consensus.Instant
-	// countsAll voids [Frame].UntilCommit. It outlasts the shedding until no call waits, or each trial
-	// would let the whole line into the log.
+	// countsAll voids [Frame].UntilCommit as soon as work is wasted. It outlasts the shedding until no
+	// call waits, or each trial would let the whole line into the log.
 	countsAll bool
 	// wastedAt is when enough work was last wasted, with or without congestion.
 	wastedAt consensus.Instant
@@ -33,9 +33,9 @@ type overload struct {
 	waited time.Duration
 }
 
-// isRecent reports whether load is being shed, or a trial without shedding has just begun.
-func (o *overload) isRecent(now consensus.Instant) bool {
-	return o.until > 0 && now < o.until.Add(shedTimeMin)
+// shedWithin reports whether load is being shed, or was less than d ago.
+func (o *overload) shedWithin(d time.Duration, now consensus.Instant) bool {
+	return o.until > 0 && now < o.until.Add(d)
 }
 
 // waste sums up the callers that left after their admission, from the first of them on.

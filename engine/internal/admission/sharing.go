@@ -26,7 +26,8 @@ type sharing struct {
 	// recentTrip is the usual round trip, and flush the mean time of a flush on this node. Unlike a
 	// [path], both may include any group's backlog.
 	recentTrip, flush time.Duration
-	// idleFlush is the mean of those flushes that met no backlog of this host's leaders.
+	// idleFlush is the mean of those flushes that met no backlog of this host's leaders. It misses
+	// a disk that becomes slower during bulk writes; only a probe finds that.
 	idleFlush time.Duration
 }
 
@@ -47,6 +48,10 @@ func (w *Window) NoteFlush(d time.Duration) {
 		w.idleFlush = smoothed(w.idleFlush, d)
 	}
 }
+
+// KeepFlushes takes the times of the disk from the window that this one replaces. A new leader on a
+// crowded host may never see an idle disk.
+func (w *Window) KeepFlushes(old *Window) { w.flush, w.idleFlush = old.flush, old.idleFlush }
 
 // smoothed returns a moving average that starts at its first sample.
 func smoothed(mean, sample time.Duration) time.Duration {

@@ -22,6 +22,7 @@ func (r *Replica) idle() consensus.Idle {
 		return consensus.Idle{}
 	}
 	idle := r.core.Idle()
-	idle.Flush = idle.Flush && r.commits.HoldsNothing() && r.admitting.waitReason() != waitDisk
+	// The window of bulk writes depends on how long flushes take.
+	idle.Flush = idle.Flush && r.commits.HoldsNothing() && r.admitting.waitReason() != waitDisk && !r.admitting.bulkWaits
 	return idle
 }

@@ -14,6 +14,7 @@ type diskWatch struct {
 	submitted, flushed uint64            // Seq of the newest write, and up to which the core knows all to be durable
 	others             uint64            // how often the log did other work first, as far as the core knows
 	waiting            consensus.Instant // when the log last completed a flush, or got the first write to flush
+	unwatched          bool              // a flush does not wake the member, so its time is unknown
 	stalled            bool
 	since              consensus.Instant
 }
@@ -32,7 +33,7 @@ func (d *diskWatch) takeProgress() (seq uint64, news bool) {
 	if seq == d.flushed && others == d.others {
 		return seq, false
 	}
-	if seq > d.flushed {
+	if seq > d.flushed && !d.unwatched {
 		d.r.admitting.window.NoteFlush(time.Duration(d.r.now - d.waiting))
 	}
 	d.flushed, d.others, d.waiting = seq, others, d.r.now

@@ -1,0 +1,66 @@
+package admission
+
+import (
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// phase is a time in which a frame is appended every 10 ms, and each takes 80 ms.
+type phase struct {
+	lasts time.Duration
+	// full says that proposals wait for room. If patience is set, each caller leaves after that time.
+	full     bool
+	patience time.Duration
+}
+
+func (p phase) run(w *Window) {
+	const step, inFlight = 10 * time.Millisecond, codec.Index(8)
+	for range p.lasts / step {
+		if p.patience > 0 {
+			w.NoteDeparture(pipeline.Departure{Entries: 1, Waited: p.patience, Admitted: true})
+		}
+		done := max(w.last, inFlight) - inFlight
+		w.Update(w.now.Add(step), done, done, p.full)
+		w.Append(Frame{Last: w.last + 1, Entries: 1, Bytes: 8000})
+	}
+}
+
+func TestSheddingNeedsWasteAndLastingCongestion(t *testing.T) {
+	t.Parallel()
+	const ms, long = time.Millisecond, time.Second
+	burst := phase{lasts: 400 * ms, full: true, patience: long}
+	for name, c := range map[string]struct {
+		phases []phase
+		want   bool
+	}{
+		"waste alone":                {[]phase{{lasts: long, patience: long}}, false},
+		"congestion alone":           {[]phase{{lasts: long, full: true}}, false},
+		"separate bursts":            {[]phase{burst, {lasts: 200 * ms}, burst}, false},
+		"a short break":              {[]phase{burst, {lasts: 10 * ms}, burst}, true},
+		"impatient callers":          {[]phase{{lasts: long, patience: 50 * ms}}, true},
+		"impatient callers long ago": {[]phase{{lasts: 200 * ms, patience: 50 * ms}, {lasts: time.Minute}, burst}, false},
+	} {
+		var w Window
+		for _, p := range c.phases {
+			p.run(&w)
+		}
+		if got := w.overload.shedWithin(0, w.now); got != c.want {
+			t.Errorf("%s: shedding is %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestRoomForJitterReturnsAfterATrial(t *testing.T) {
+	t.Parallel()
+	var w Window
+	phase{lasts: time.Second, full: true, patience: time.Second}.run(&w)
+	if (phase{lasts: shedTimeMin + time.Second}).run(&w); w.jitterBytes() > 0 {
+		t.Errorf("room for %d bytes during the trial, want none", w.jitterBytes())
+	}
+	if (phase{lasts: shedTimeMin}).run(&w); w.jitterBytes() == 0 {
+		t.Error("no room after the trial")
+	}
+}
