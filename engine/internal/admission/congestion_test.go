@@ -63,4 +63,16 @@ func TestRoomForJitterReturnsAfterATrial(t *testing.T) {
 	if (phase{lasts: shedTimeMin}).run(&w); w.jitterBytes() == 0 {
 		t.Error("no room after the trial")
 	}
+	if w.NoteOthers(w.jitterBytes(), false); w.jitterBytes() > 0 {
+		t.Errorf("room for %d bytes that other groups have taken, want none", w.jitterBytes())
+	}
+}
+
+func TestNewOverloadProbesItsPath(t *testing.T) {
+	t.Parallel()
+	var w Window
+	phase{lasts: time.Second, patience: 50 * time.Millisecond}.run(&w)
+	if (phase{lasts: 2 * probePeriodMin}).run(&w); w.probe.notBefore == 0 {
+		t.Error("no probe has begun")
+	}
 }

@@ -112,13 +112,15 @@ func (w *Window) judgeDepartures() {
 // shed starts or extends the shedding.
 func (w *Window) shed() {
 	o, now := &w.overload, w.now
-	if now > o.until {
-		// Refusals are about to drain the window. A probe would also leave the path idle (TestAboveCapacity).
-		w.probe.fullFor = 0
-	}
 	// A trial shows its waste only once the callers that it let in have run out of time.
-	if o.until == 0 || now > o.until.Add(shedTimeMin+o.waited) {
+	isNew := !o.shedWithin(shedTimeMin+o.waited, now)
+	if isNew {
 		o.since = now
+	}
+	if now > o.until {
+		// The path may only have grown, and refusals keep the window from filling for a probe. So each
+		// overload gets one (TestLongerPathIsNoOverload). Its trials get none, although they fill the window.
+		w.probe.wanted, w.probe.fullFor = isNew, 0
 	}
 	o.until = now.Add(max(shedTimeMin, min(2*time.Duration(now-o.since), 10*shedTimeMin)))
 }

@@ -142,6 +142,26 @@ func TestSlowSyncsAreNoOverload(t *testing.T) {
 	}
 }
 
+// TestLongerPathIsNoOverload: the window of a follower is nearly full after the change, but never for
+// long enough to probe. Some orders of arrivals start refusals, which must end.
+func TestLongerPathIsNoOverload(t *testing.T) {
+	c := scenario{
+		Before: site.Spec{RoundTrip: 25 * ms, SyncTime: 12 * ms, Jitter: 0.05, Recycled: true}, Nodes: 3, Groups: 1, LeaderHosts: 1,
+		Call: "Submit", At: "follower", PerSecond: 60, Size: 24000, Deadline: 550 * ms,
+		Settled: changeTime + recoveryTime, End: 16 * time.Second,
+	}
+	c.After = c.Before
+	c.After.RoundTrip = 210 * ms
+	var all outcome
+	for range 5 {
+		all.writes = append(all.writes, c.run(t, nil).writes...)
+		c.End += ms // which gives other arrivals
+	}
+	if t.Logf("%.1f %% of the writes fail", 100*all.failing()); all.failing() > 0.01 {
+		t.Error("want at most one in a hundred")
+	}
+}
+
 // checkAgainstControl fails if admission costs more than one write in a hundred.
 func (c scenario) checkAgainstControl(t *testing.T) {
 	const excessMax, runsMax = 0.01, 6
