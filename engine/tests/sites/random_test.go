@@ -188,7 +188,7 @@ func (c scenario) checkAgainstControl(t *testing.T) {
 // TestAboveCapacity offers random sites more than they can carry.
 func TestAboveCapacity(t *testing.T) {
 	var sum, sites float64
-	eachSeed(t, byForm(4, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
+	eachSeed(t, byForm(2, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
 		c, used := drawSite(d), oneOf(d, 1.5, 2, 3)
 		c.PerSecond = 200
 		c.drawLimit(d, used)
