@@ -81,5 +81,5 @@ var outOfReach = []bugList{
 	{"The bug acts only in runs outside the promise.", `
 		ack_beyond_ignored learner_sets_no_floor`},
 	{"No run within the bounds needs the rule that the bug removes.", `
-		restored_helps_resume snapshot_drops_tail witness_cannot_ask`},
+		hello_proves_logs restored_helps_resume snapshot_drops_tail witness_cannot_ask`},
 }

@@ -1,0 +1,75 @@
+package replica
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/control"
+)
+
+// hearNewEpoch gives a member the Hello that a peer sends after a start, or after its log was replaced.
+func (m *member) hearNewEpoch(peer *member) {
+	epoch := m.book.Epoch(peer.id)
+	epoch.Number++
+	m.receiveFrom(peer.id, control.Hello{Epoch: epoch, LastLog: peer.Status().LastLog})
+}
+
+// TestHelloDoesNotProveEqualLogs: a Hello arrives between a digest that differs and a message that
+// would commit the entry. That must wait until the digests match.
+func TestHelloDoesNotProveEqualLogs(t *testing.T) {
+	for _, kind := range []codec.MessageKind{codec.MessageAppend, codec.MessageHeartbeat, codec.MessageAppendReply} {
+		t.Run(fmt.Sprint(kind), func(t *testing.T) {
+			g, leader, follower := led(t, 3)
+			g.pass(2 * timeout)
+			entry := leader.Status().LastLog
+			entry.Index++
+			receiver, sender := leader, follower
+			if kind == codec.MessageAppend || kind == codec.MessageHeartbeat {
+				receiver, sender = follower, leader
+			}
+
+			// Both get the entry, but the receiver hears nothing that would commit it.
+			var withheld codec.Packet
+			g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+				m := &p.Message
+				commits := p.Node == receiver.id && max(m.Log.Index, m.Commit) >= entry.Index
+				if commits && from == sender.id && m.Kind == kind && m.Log == entry && !control.Is(m) {
+					withheld = *p
+				}
+				return commits
+			}
+			leader.mail.Asks = []Ask{Barrier{&answers{}}}
+			g.pass(timeout / 5)
+			if kind == codec.MessageAppend {
+				g.submit(leader, "y")
+			}
+			g.until("the message is sent", func() bool { return withheld.Message.Kind == kind })
+			withheld.Node = sender.id
+			commitsIt := func() bool {
+				receiver.mail.Packets = append(receiver.mail.Packets, withheld)
+				receiver.round()
+				return receiver.Status().Commit >= entry.Index
+			}
+
+			g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
+			receiver.tell(sender, entry, true)
+			receiver.hearNewEpoch(sender)
+			if commitsIt() {
+				t.Fatalf("%v is committed, although its digests differ", entry)
+			}
+			receiver.tell(sender, codec.LogID{Leader: entry.Leader, Index: entry.Index - 1}, false)
+			if commitsIt() {
+				t.Fatalf("%v is committed, although only the entry before it matches", entry)
+			}
+
+			// The receiver asks for the digest by itself.
+			g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return !control.Is(&p.Message) }
+			commitsIt()
+			g.pass(timeout / 10)
+			if !commitsIt() {
+				t.Errorf("%v is not committed, although the logs match now", entry)
+			}
+		})
+	}
+}
