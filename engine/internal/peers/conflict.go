@@ -52,7 +52,7 @@ func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bo
 	t.member.Notice(event.PeerOtherCluster{Peer: p.id, Err: err, Repeated: !isNew})
 	if kind == Diverged {
 		p.conflict.divergedAt = divergedAt
-		p.digest.suspect.add(divergedAt.Index)
+		p.digest.suspicion.noteDiffered(divergedAt.Index)
 	}
 	return isNew
 }

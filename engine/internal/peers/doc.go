@@ -42,7 +42,7 @@
 //  5. Equal log IDs mean equal logs (digest.go). Two nodes that hold the same entry with different digests have diverged. They
 //     ignore each other until one of the logs is replaced. A node answers each packet that it ignores for this reason with its
 //     digest. The sender then finds the difference too, or replies with a digest that shows that the logs match again.
-//     Without such a digest, entries that once differed are neither committed nor counted on that peer's word (suspect.go).
+//     A peer that only reports a new epoch stays suspect until a digest matches, or turns out to be incomparable (suspect.go).
 //  6. Committed entries stay (admit.go). A node ignores a leader whose log contradicts an entry that is committed here.
 //  7. A disk that was restored from an older copy is detected if a running node remembers more about it (hello.go): a later
 //     epoch, or, as its leader, more entries.

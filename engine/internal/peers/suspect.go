@@ -10,52 +10,68 @@ import "github.com/millrace/millrace/codec"
 //	control stream                    Hello, ends the conflict
 //
 // The follower would then commit its own entries in place of the leader's. Likewise, a leader would
-// count an acknowledgement of other entries. So the entries stay suspect until digests are compared again.
+// count an acknowledgement of other entries, and a candidate the vote of a witness. So the peer's log
+// stays suspect until digests are compared again.
 
-// suspectRange spans the indexes at which a peer's log was found to differ. Only the zero value is empty.
-type suspectRange struct{ after, last codec.Index }
-
-func (r suspectRange) isEmpty() bool { return r.last == 0 }
+// suspicion says which part of a peer's log may still differ. The zero value means none.
+type suspicion struct {
+	// The logs differed somewhere up to differed, and have since matched up to matched.
+	matched, differed codec.Index
+}
 
 // taints reports whether the logs may differ up to an index, even though they have the same log ID there.
-func (r suspectRange) taints(index codec.Index) bool { return !r.isEmpty() && index > r.after }
+func (s *suspicion) taints(index codec.Index) bool { return s.differed > 0 && index > s.matched }
 
-func (r *suspectRange) add(index codec.Index) {
-	if r.isEmpty() {
-		r.after = index
-	}
-	r.set(min(r.after, index-1), max(r.last, index))
+func (s *suspicion) noteDiffered(index codec.Index) { *s = suspicion{differed: max(s.differed, index)} }
+
+func (s *suspicion) noteMatched(index codec.Index) {
+	s.matched = max(s.matched, index)
+	s.endIfSettled()
 }
 
-func (r *suspectRange) clearUpTo(index codec.Index) { r.set(max(r.after, index), r.last) }
-
-func (r *suspectRange) clearAfter(index codec.Index) { r.set(r.after, min(r.last, index)) }
-
-func (r *suspectRange) set(after, last codec.Index) {
-	if after >= last {
-		after, last = 0, 0
-	}
-	r.after, r.last = after, last
+// noteReplaced records that this node's entries after an index are gone.
+func (s *suspicion) noteReplaced(after codec.Index) {
+	s.differed = min(s.differed, after)
+	s.endIfSettled()
 }
 
-// reliesOnSuspect reports whether a message would make the core take both logs for equal, where they
-// last differed. It is false if no digest could settle that, or the peer would be refused for ever.
+func (s *suspicion) endIfSettled() {
+	if s.matched >= s.differed {
+		*s = suspicion{}
+	}
+}
+
+// reliesOnSuspect reports whether a message would make the core take a suspect log for equal to its own.
+// It is false if this log has no sums there, since no answer could settle that.
 func (t *Table) reliesOnSuspect(p *peer, m *codec.Message) bool {
-	h := &t.history
-	if !p.digest.suspect.taints(m.Log.Index) || !matchesLogs(m.Kind) || !t.core.Holds(m.Log) {
+	h, s := &t.history, &p.digest.suspicion
+	if s.differed == 0 || !h.hasDigests() {
 		return false
 	}
-	if !h.hasDigests() || t.isWitness(p.id) {
-		return false
-	}
-	return isKnown(h.at(m.Log)) || h.splitsFrame(m.Log.Index)
+	entry := t.assumedEqual(p, m)
+	return s.taints(entry.Index) && t.core.Holds(entry) && (isKnown(h.at(entry)) || h.splitsFrame(entry.Index))
 }
 
-// matchesLogs reports whether the core commits or counts entries by the log ID in such a message.
-func matchesLogs(kind codec.MessageKind) bool {
-	switch kind {
-	case codec.MessageAppend, codec.MessageAppendReply, codec.MessageHeartbeat, codec.MessageSnapshot:
-		return true
+// assumedEqual returns the entry up to which a message needs both logs to be equal, zero for none.
+func (t *Table) assumedEqual(p *peer, m *codec.Message) codec.LogID {
+	ok := m.Status == codec.StatusOK
+	switch {
+	case t.isWitness(p.id): // it sends digests only before its votes
+		if m.Kind == codec.MessageVoteReply && ok && m.Stamp != t.reportNonce() && !t.core.Leads() {
+			return p.digest.entry
+		}
+	case m.Kind == codec.MessageRead && t.core.Leads():
+		return t.lastCommitted()
+	case m.Kind == codec.MessageAppendReply && ok, isFromLeader(m.Kind):
+		return m.Log
 	}
-	return false
+	return codec.LogID{}
+}
+
+// askForProof requests the digest that would admit a refused message. A peer that has lost its digests
+// can't answer. It stays refused, since its log may well be unchanged.
+func (t *Table) askForProof(p *peer, m *codec.Message) {
+	if !t.isWitness(p.id) { // it would not answer, and might repeat this digest as its leader's
+		t.SendDigest(p.id, t.assumedEqual(p, m))
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
@@ -71,5 +72,54 @@ func TestHelloDoesNotProveEqualLogs(t *testing.T) {
 				t.Errorf("%v is not committed, although the logs match now", entry)
 			}
 		})
+	}
+}
+
+// TestSuspectPeerGetsNoReadIndex: it would answer the read from another state.
+func TestSuspectPeerGetsNoReadIndex(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	g.pass(2 * timeout)
+	granted, digestsPass := false, false
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		if control.Is(&p.Message) {
+			return from == follower.id && !digestsPass
+		}
+		granted = granted || (p.Message.Kind == codec.MessageReadReply && p.Message.Status == codec.StatusOK)
+		return false
+	}
+	read := func() {
+		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: follower.id, Message: codec.Message{
+			Kind: codec.MessageRead, Group: 1, Mode: codec.SeveralLeadersPerTerm, Vote: leader.Status().Vote, Stream: 7, Stamp: int64(g.now),
+		}})
+		g.pass(timeout / 5)
+	}
+	leader.tell(follower, leader.Status().LastLog, true)
+	leader.hearNewEpoch(follower)
+	if read(); granted {
+		t.Fatal("the read is granted, although the digests differ")
+	}
+	digestsPass = true
+	read() // asks for the digest
+	if read(); !granted {
+		t.Error("the read is refused, although the logs match now")
+	}
+}
+
+// TestRestartedWitnessElectsNoDivergedNode: the witness has lost the digest, but the candidate has seen it.
+func TestRestartedWitnessElectsNoDivergedNode(t *testing.T) {
+	g := newGroup(t, 3)
+	witness := g.members[3]
+	witness.witness = true
+	witness.restart(func(*codec.LogState) {})
+	g, leader, _ := g.lead()
+	other := g.members[3-leader.id]
+	g.submit(leader, "x")
+	g.pass(timeout / 5)
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
+	other.restart(func(state *codec.LogState) { state.Checksums[len(state.Checksums)-1]++ })
+	g.until("the difference is found", func() bool { return other.divergedFrom(witness) })
+	witness.restart(func(*codec.LogState) {})
+	if g.pass(20 * timeout); other.Status().Role == consensus.Leader {
+		t.Error("a node whose log diverged was elected by a witness")
 	}
 }
