@@ -62,7 +62,7 @@ func (n *node) namedInSnapshot(id codec.NodeID) (named codec.Node, usable bool) 
 	}
 	info, ok := n.snaps.Store().Newest()
 	named, _ = info.Base.Membership.Membership.Node(id)
-	return named, ok && !origin.BeforeElections(info.Base.ID) && !n.snaps.rotten[info.Base.ID]
+	return named, ok && !origin.IsLeaderless(info.Base.ID) && !n.snaps.rotten[info.Base.ID]
 }
 
 // isFlawless reports whether no operation has failed in this life.
