@@ -184,17 +184,23 @@ func TestDivergenceEndsWithReplacedLog(t *testing.T) {
 	}
 }
 
+// ledWithWitness returns two ordinary members and a witness that have committed a write.
+func ledWithWitness(t *testing.T) (g *group, leader, other, witness *member) {
+	t.Helper()
+	g = newGroup(t, 3)
+	witness = g.members[3]
+	witness.witness = true
+	witness.restart(func(*codec.LogState) {})
+	_, leader, _ = g.lead()
+	g.submit(leader, "x")
+	g.pass(timeout / 5)
+	return g, leader, g.members[3-leader.id], witness
+}
+
 // TestWitnessElectsNoDivergedNode: it has no entries to compare, and the log of the node that diverged is longer than its own.
 func TestWitnessElectsNoDivergedNode(t *testing.T) {
 	for _, diverged := range []bool{false, true} {
-		g := newGroup(t, 3)
-		witness := g.members[3]
-		witness.witness = true
-		witness.restart(func(*codec.LogState) {})
-		g, leader, _ := g.lead()
-		other := g.members[3-leader.id]
-		g.submit(leader, "x")
-		g.pass(timeout / 5)
+		g, leader, other, _ := ledWithWitness(t)
 		other.restart(func(state *codec.LogState) {
 			if diverged {
 				state.Checksums[len(state.Checksums)-1]++

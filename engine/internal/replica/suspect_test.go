@@ -107,14 +107,7 @@ func TestSuspectPeerGetsNoReadIndex(t *testing.T) {
 
 // TestRestartedWitnessElectsNoDivergedNode: the witness has lost the digest, but the candidate has seen it.
 func TestRestartedWitnessElectsNoDivergedNode(t *testing.T) {
-	g := newGroup(t, 3)
-	witness := g.members[3]
-	witness.witness = true
-	witness.restart(func(*codec.LogState) {})
-	g, leader, _ := g.lead()
-	other := g.members[3-leader.id]
-	g.submit(leader, "x")
-	g.pass(timeout / 5)
+	g, leader, other, witness := ledWithWitness(t)
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
 	other.restart(func(state *codec.LogState) { state.Checksums[len(state.Checksums)-1]++ })
 	g.until("the difference is found", func() bool { return other.divergedFrom(witness) })
