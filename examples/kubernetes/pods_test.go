@@ -60,8 +60,11 @@ func newPods(t *testing.T) *pods {
 	if out, err := buildOnce(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for range podsMax {
-		p.peers, p.http = append(p.peers, loopback.Address(t)), append(p.http, loopback.Address(t))
+	// The command finds the other pods by the distance between a pod's two ports, so that must not vary.
+	first := loopback.Ports(t, 2*podsMax)
+	for pod := range podsMax {
+		p.peers = append(p.peers, fmt.Sprint("127.0.0.1:", first+2*pod))
+		p.http = append(p.http, fmt.Sprint("127.0.0.1:", first+2*pod+1))
 	}
 	t.Cleanup(func() {
 		for i := range p.running {
