@@ -142,9 +142,14 @@ func TestWritesAfterLostOnes(t *testing.T) {
 				c := relayCluster(t, nil)
 				leader, follower := c.Follower()
 				s := &stream{t: t, node: follower}
-				c.Cables.Silent.Store(silent)
+				// Only the third write may reveal the break. Once the follower knows of it, it holds
+				// writes back, and they are not lost.
+				c.Cables.Silent.Store(true)
 				c.Cables.Part([]codec.NodeID{leader.NodeID()}, []codec.NodeID{follower.NodeID()})
-				s.write(3)
+				s.write(2)
+				synctest.Wait()
+				c.Cables.Silent.Store(silent)
+				s.write(1)
 				time.Sleep(20 * time.Millisecond)
 				c.Cables.Heal()
 				began := time.Now()
