@@ -65,13 +65,13 @@ func requestsBesideBulk(s *stage) {
 	leader := s.start(1)
 	request := site.Submit(leader, engine.Proposal{Data: row}).Timeout(time.Second)
 	site.Arrive(capacity*7/10, 2*time.Second, request).Wait()
-	imported := s.sendBulk(leader, 4*capacity)
+	bulk := s.sendBulk(leader, 4*capacity)
 	load := site.Arrive(capacity*7/10, 15*time.Second, request)
-	took := await(time.Minute, func() bool { return imported.all.Load() == 4*capacity })
+	took := await(time.Minute, func() bool { return bulk.all.Load() == 4*capacity })
 	requests := load.Wait()
 	s.failures("failed requests", requests, 5)
 	s.wait("bulk writes", took, 20*time.Second) // 13.3 s with all of the rest
-	s.mistakes("failed rows", imported.failed.Load())
+	s.mistakes("failed rows", bulk.failed.Load())
 }
 
 // bulkAfterCheapWrites: a burst of cheap writes says nothing about the cost of later bulk writes.

@@ -74,7 +74,7 @@ func TestEveryCallFollowsEarlierAsynchronousWrites(t *testing.T) {
 	})
 }
 
-func TestRestoreFollowsAnImport(t *testing.T) {
+func TestRestoreFollowsBulkWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
