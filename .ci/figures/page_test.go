@@ -30,6 +30,7 @@ func TestFillKeepsTheText(t *testing.T) {
 	for i, own := range []string{label(millrace, false), label(millrace, true), label("dragonboat-tan", false), label("etcd", false)} {
 		d.Sets["service"][own] = series{rate: {float64(1 + i)}}
 	}
+	d.Sets[busyService] = d.Sets["service"]
 	got, err := fill("before\n<!-- figures: service -->\nold\n<!-- end -->\nafter\n", d)
 	if err != nil || !strings.HasPrefix(got, "before\n") || !strings.HasSuffix(got, "<!-- end -->\nafter\n") ||
 		strings.Contains(got, "old") || !strings.Contains(got, "relative to etcd/raft | 0.25 (") {
@@ -123,12 +124,12 @@ func TestRepetitionsAreBounded(t *testing.T) {
 }
 
 func TestChooseKeepsTheOrderAndBoundsTheRounds(t *testing.T) {
-	chosen, err := choose([]string{"service", "on-disk", "readme"}, 7)
+	chosen, err := choose([]string{"settings", "on-disk", "readme"}, 7)
 	var got []string
 	for _, s := range chosen {
 		got = append(got, fmt.Sprint(s.name, " ", s.rounds))
 	}
-	if want := []string{"service 6", "on-disk 7", "million 6", "in-flight 7", "slow-syncs 7", "fixed-rates 7", "settings 6", "compression 6"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"settings 6", "on-disk 7", "million 6", "in-flight 7", "busy-service 7", "slow-syncs 7", "fixed-rates 7", "compression 6"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v, want %q", got, err, want)
 	}
 	if _, err := choose([]string{"service", "nothing"}, 0); err == nil || !strings.Contains(err.Error(), `"nothing"`) {

@@ -43,7 +43,10 @@ const (
 	inTmpfs     = " --out /dev/shm/millrace"
 	independent = "peers three-zones --clients 1024" + libraries + inTmpfs
 	many        = "run durable" + briefAndFull
+	forwarding  = "peers service --peer etcd,dragonboat-tan"
 )
+
+const busyService = "busy-service"
 
 // The set of idle groups is a test of the engine, not a command of the suite.
 const (
@@ -72,6 +75,8 @@ func byTarget(r *result.Result) string { return r.Target }
 
 func byClients(r *result.Result) string { return label(r.Target, r.Clients) }
 
+func bySessions(r *result.Result) string { return label(r.Target, r.Sessions) }
+
 // withRelease returns the target, and for openraft also its version, from which its title is made.
 func withRelease(r *result.Result) string {
 	if r.Target != openraft {
@@ -92,7 +97,9 @@ var sets = []set{
 		func(r *result.Result) string { return label(r.Target, r.Payload) }},
 	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 5s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
-	{"service", 6, each("peers service --peer etcd,dragonboat-tan"), func(r *result.Result) string { return label(r.Target, r.Sessions) }},
+	{"service", 6, each(forwarding), bySessions},
+	// With the profile's 256 clients, the other libraries leave the cores idle so often that their rounds are never quiet.
+	{busyService, 8, each(forwarding + " --clients 2048"), bySessions},
 	{"compression", 6, each(many + " --content json --payload 128,4KiB --compression none,s2,zstd --clients 256"),
 		func(r *result.Result) string { return label(r.Payload, cmp.Or(r.Compression, setting.CompressionNone)) }},
 	// The measured time is long enough to have a snapshot in it.
@@ -126,7 +133,7 @@ var sets = []set{
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "in-flight", "service", "slow-syncs", "fixed-rates", "settings", "compression"},
+	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression"},
 }
 
 // setNamed returns nil for an unknown name.

@@ -71,7 +71,7 @@ func million(d *data) string {
 // The columns of the README's comparison. Few waiting clients on a real disk are not among them:
 // their idle cores halt, which a virtual machine counts as CPU steal, so those rounds are rarely quiet.
 var (
-	asService  = column{"as a service", "service", func(target string) string { return label(target, false) }}
+	asService  = column{"as a service, 2,048 clients", busyService, func(target string) string { return label(target, false) }}
 	deep       = pipelined("4,096 writes in flight", 128)
 	cloudDisks = column{"256 waiting clients, simulated cloud disks", "slow-syncs", func(target string) string { return label(target, time.Millisecond) }}
 	zones      = column{"20,000 write/s, simulated zones", "fixed-rates", func(target string) string { return label(target, 20_000) }}
@@ -94,8 +94,8 @@ func headline(d *data) string {
 // components describes the libraries that Millrace is built on.
 func components(d *data) string {
 	effect := func(own string) string { return d.spread("settings", own, "many", rate) }
-	compressed := func(kind, figure string) string {
-		return d.ratios("compression", label(4<<10, kind), label(4<<10, setting.CompressionNone), figure).format(twoDecimals)
+	shrunk := func(kind string) string {
+		return d.ratios("compression", label(4<<10, kind), label(4<<10, setting.CompressionNone), diskBytes).format(twoDecimals)
 	}
 	t := newTextTable("library", "job", "setting, and the suite's flag", "relative throughput", "default")
 	t.row("tidwall/wal", "writes the log's files", "`Config.WALBackend`, `--wal-backend tidwall`", effect("many tidwall"),
@@ -103,11 +103,12 @@ func components(d *data) string {
 	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet`", effect("many gnet"),
 		"No: it saves memory with hundreds of peers, but has no TLS, and occupies a processor while idle.")
 	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd`",
-		fmt.Sprintf("S2 %s, zstd %s; the log shrinks to %s and %s of its size", compressed("s2", rate), compressed("zstd", rate), compressed("s2", diskBytes), compressed("zstd", diskBytes)),
+		fmt.Sprintf("S2 %s, zstd %s; the log shrinks to %s and %s of its size",
+			d.compressedRate(4<<10, "s2"), d.compressedRate(4<<10, "zstd"), shrunk("s2"), shrunk("zstd")),
 		"No: it pays only for data that compresses.")
 	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` feeds it the stages of writes; `--stages off` disables that",
 		d.spread("settings", "many", "many without stages", rate)+", for timing and recording each stage",
-		"In the suite. Your program doesn't link it.")
+		"In the suite, for accurate tails. Your program doesn't link it.")
 	return d.withNotes(t)
 }
 
@@ -172,32 +173,44 @@ func onDisk(d *data) string {
 }
 
 func service(d *data) string {
-	const set = "service"
-	t := newTable("library", "write/s", "p50", "p99", "CPU time per write")
+	const few = "service"
+	t := newTable("library", "256 clients, write/s", "p50", "p99", "CPU time per write", "2,048 clients, write/s", "p99")
 	row := func(title, own string) {
-		t.row(title, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99), d.micros(set, own, cpu))
+		t.row(title, d.count(few, own), d.time(few, own, p50), d.time(few, own, p99), d.micros(few, own, cpu),
+			d.count(busyService, own), d.time(busyService, own, p99))
 	}
 	row(titles[millrace], label(millrace, false))
 	row(titles[millrace]+" with sessions and TLS", label(millrace, true))
 	for _, peer := range forwarders {
 		row(titles[peer], label(peer, false))
 	}
-	across(t, "Millrace relative to etcd/raft", []string{rate, p50, p99, cpu}, func(figure string) string {
+	relative := func(set, figure string) string {
 		return d.spread(set, label(millrace, false), label("etcd", false), figure)
-	})
+	}
+	t.row("Millrace relative to etcd/raft", relative(few, rate), relative(few, p50), relative(few, p99), relative(few, cpu),
+		relative(busyService, rate), relative(busyService, p99))
 	return t.String()
+}
+
+// compressedRate returns the throughput relative to that without compression. Both pages print it.
+func (d *data) compressedRate(payloadBytes int, kind string) string {
+	if kind == setting.CompressionNone {
+		return "1"
+	}
+	return d.spread("compression", label(payloadBytes, kind), label(payloadBytes, setting.CompressionNone), rate)
 }
 
 func compression(d *data) string {
 	const set = "compression"
-	t := newTable("writes", "write/s", "CPU time", "bytes on disk", "bytes sent")
+	t := newTable("writes", "write/s", "relative", "CPU time", "bytes on disk", "bytes sent")
 	for _, payload := range []struct {
 		title string
 		bytes int
 	}{{"128 bytes", 128}, {"4 KiB", 4 << 10}} {
 		for _, kind := range [][2]string{{payload.title, setting.CompressionNone}, {"with S2", "s2"}, {"with zstd", "zstd"}} {
 			own := label(payload.bytes, kind[1])
-			t.row(kind[0], d.count(set, own), d.micros(set, own, cpu), d.number(set, own, diskBytes), d.number(set, own, wireBytes))
+			t.row(kind[0], d.count(set, own), d.compressedRate(payload.bytes, kind[1]),
+				d.micros(set, own, cpu), d.number(set, own, diskBytes), d.number(set, own, wireBytes))
 		}
 	}
 	return t.String()
