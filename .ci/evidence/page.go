@@ -281,7 +281,7 @@ func (o *output) bugs() string {
 	for _, name := range missedBug.FindAllStringSubmatch(o.text, -1) {
 		fmt.Fprintf(&b, "It did not find `%s`.\n", name[1])
 	}
-	b.WriteString(o.plantedPackages())
+	b.WriteString("\n" + o.plantedPackages()) // too long for the summary, which takes the first paragraph
 	b.WriteString("\n| planted in | bugs found | seeds needed, median | seeds needed, maximum |\n|---|--:|--:|---|\n")
 	for _, part := range slices.Sorted(maps.Keys(parts)) {
 		all := parts[part]
