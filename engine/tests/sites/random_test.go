@@ -187,7 +187,10 @@ func (c scenario) checkAgainstControl(t *testing.T) {
 
 // TestAboveCapacity offers random sites more than they can carry.
 func TestAboveCapacity(t *testing.T) {
-	var sum, sites float64
+	// With a distant follower, one run answers anything from half of the capacity to all of it.
+	// A sample of two sites needs several runs of each to estimate their average.
+	runsPerSite := byForm(4, 1, 1, 1)
+	var sum, runs float64
 	eachSeed(t, byForm(2, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
 		c, used := drawSite(d), oneOf(d, 1.5, 2, 3)
 		c.PerSecond = 200
@@ -195,12 +198,15 @@ func TestAboveCapacity(t *testing.T) {
 		c.Before = c.After
 		c.Deadline = max(oneOf(d, 400*ms, time.Second, 2*time.Second), 3*c.singleWrite())
 		c.Settled, c.End = recoveryTime, 2*recoveryTime
-		got := c.run(t, nil)
-		share := used * (1 - got.failing())
-		t.Logf("%+v\n%.2f of the capacity: %v", c, share, got)
-		sum, sites = sum+share, sites+1
+		t.Logf("%+v", c)
+		for range runsPerSite {
+			got := c.run(t, nil)
+			share := used * (1 - got.failing())
+			t.Logf("%.2f of the capacity: %v", share, got)
+			sum, runs = sum+share, runs+1
+		}
 	})
-	if t.Logf("%.2f of the capacity is answered in time", sum/sites); sum/sites < 0.78 {
+	if t.Logf("%.2f of the capacity is answered in time", sum/runs); sum/runs < 0.78 {
 		t.Error("want about 0.8 on average")
 	}
 }
