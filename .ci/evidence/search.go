@@ -49,6 +49,7 @@ func (o *output) scenarios() string {
 		return ""
 	}
 	return fmt.Sprintf(`The search completed %d of its %s scenarios without a fault (commit %s). They have %s states, and their times add up to %s.
+
 It dropped %s steps whose fault a replay without merging did not confirm.
 
 [The limits of the search](../../docs/evidence.md#search) explain the last two columns.
