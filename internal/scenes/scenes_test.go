@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	baseFlag    = flag.String("scenes.base", "", `the commit to compare with, or "released" for 0.6, 0.9, 0.10 and 0.11`)
+	baseFlag    = flag.String("scenes.base", "", `the commit to compare with, or "released" for 0.6 and 0.9 to 0.12`)
 	subjectFlag = flag.String("scenes.subject", "", "the commit to judge instead of the checkout")
 	playFlag    = flag.String("scenes.play", "", "the scene that this process plays for TestScenes, in its working directory")
 )
