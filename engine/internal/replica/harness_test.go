@@ -46,7 +46,7 @@ type member struct {
 	slow       bool // it applies nothing
 	forgetful  bool // its state machine keeps nothing
 	odd        bool // its state machine differs from the others'
-	told       bool // something was applied since it asked
+	told       bool // the applier or a job has asked for a round
 	notices    []event.Notice
 	reads      []ReadAnswer
 	machine    *pipeline.Applier
@@ -171,7 +171,7 @@ func (m *member) start(change func(*codec.LogState)) {
 	}
 	m.Replica, err = New(cfg, state, m.g.now, Parts{Log: m, Transport: lanes{m: m}, Intake: m.proposed, Peers: book, Snapshots: noSnapshots{},
 		WallClock: func() int64 { return 1_800_000_000_000 + int64(m.g.now)/1e6 },
-		Post:      func(change func(*Mail)) bool { change(&m.mail); return true }})
+		Post:      func(change func(*Mail)) bool { change(&m.mail); m.told = true; return true }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,14 +23,20 @@ func (m *member) countReads(step ReadStep) (n int) {
 	return n
 }
 
-// Reads that wait for a stuck state machine are kept only for callers that still wait. Those get
-// their answer as soon as it goes on.
-func TestAbandonedReadsDontPileUp(t *testing.T) {
-	g, leader, follower := led(t, 3)
+// ledWithStuckFollower returns a group whose follower does not apply the newest entry.
+func ledWithStuckFollower(t *testing.T) (g *group, leader, follower *member) {
+	g, leader, follower = led(t, 3)
 	g.pass(timeout)
 	follower.slow = true
 	leader.mail.Asks = []Ask{Barrier{Caller: &answers{}}}
 	g.pass(timeout)
+	return g, leader, follower
+}
+
+// Reads that wait for a stuck state machine are kept only for callers that still wait. Those get
+// their answer as soon as it goes on.
+func TestAbandonedReadsDontPileUp(t *testing.T) {
+	g, _, follower := ledWithStuckFollower(t)
 	const reads = 8 * applyingMax
 	patient := &reader{waits: true}
 	for i := range reads {
@@ -55,6 +61,45 @@ func TestAbandonedReadsDontPileUp(t *testing.T) {
 	follower.round()
 	if !slices.Contains(follower.reads, ReadAnswer{Caller: patient, Step: ReadApplied}) {
 		t.Error("the caller that still waits gets no answer")
+	}
+}
+
+// Abandoned reads prove how fresh the state is, so some of each period must reach their index.
+func TestAbandonedReadsLeaveASample(t *testing.T) {
+	g, _, follower := ledWithStuckFollower(t)
+	callers := make([]*reader, 8*applyingMax)
+	for i := range callers {
+		callers[i] = &reader{}
+		follower.mail.Reads = append(follower.mail.Reads, Read{Caller: callers[i]})
+		g.pass(time.Millisecond)
+	}
+	follower.machine.Pump()
+	follower.round()
+	applied := func(c *reader) bool { return slices.Contains(follower.reads, ReadAnswer{Caller: c, Step: ReadApplied}) }
+	for period := range slices.Chunk(callers[applyingMax:], applyingMax/4) {
+		if !slices.ContainsFunc(period, applied) {
+			t.Fatalf("all %d reads from number %d on were dropped", len(period), slices.Index(callers, period[0]))
+		}
+	}
+}
+
+// However many reads wait, none waits for the entries behind it.
+func TestManyReadsWaitForNoLaterEntry(t *testing.T) {
+	g, leader, follower := ledWithStuckFollower(t)
+	for range 2 {
+		for range applyingMax {
+			follower.mail.Reads = append(follower.mail.Reads, Read{Caller: &reader{waits: true}})
+			g.pass(time.Millisecond)
+		}
+		g.pass(timeout)
+		leader.mail.Asks = []Ask{Barrier{Caller: &answers{}}}
+		g.pass(timeout)
+	}
+	for follower.machine.PumpOne() && follower.machine.Applied() < follower.Status().Commit {
+		follower.round()
+	}
+	if got := follower.countReads(ReadApplied); got != applyingMax {
+		t.Errorf("%d of the last %d reads were answered before the entry behind them", got, applyingMax)
 	}
 }
 

@@ -41,6 +41,7 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 		// wait for ever.
 		r.proposals.loseUpTo(out.Install.ID.Index)
 		r.apply.continueAfter(out.Install.ID.Index)
+		r.reads.noteInstalled()
 		r.applyWatch.noteInstall(r.apply.to)
 		r.snapshots.Install(out.Install)
 	}
