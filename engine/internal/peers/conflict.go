@@ -53,6 +53,7 @@ func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bo
 	if kind == Diverged {
 		p.conflict.divergedAt = divergedAt
 		p.digest.suspicion.noteDiffered(divergedAt.Index)
+		p.digest.unproven = nil
 	}
 	return isNew
 }

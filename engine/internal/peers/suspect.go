@@ -1,6 +1,10 @@
 package peers
 
-import "github.com/millrace/millrace/codec"
+import (
+	"slices"
+
+	"github.com/millrace/millrace/codec"
+)
 
 // Rule 5, after a conflict has ended without proof. A Hello with a new epoch ends it, since the peer's
 // log may have been replaced. But Hellos are not ordered with entries, so one can arrive between a
@@ -73,5 +77,33 @@ func (t *Table) assumedEqual(p *peer, m *codec.Message) codec.LogID {
 func (t *Table) askForProof(p *peer, m *codec.Message) {
 	if !t.isWitness(p.id) { // it would not answer, and might repeat this digest as its leader's
 		t.SendDigest(p.id, t.assumedEqual(p, m))
+	}
+}
+
+// keepUnproven keeps a refused acknowledgement until its digest arrives. The peer does not repeat it,
+// so without it each window of entries would end in a timeout.
+func (t *Table) keepUnproven(p *peer, in *codec.Packet) {
+	if in.Message.Kind != codec.MessageAppendReply {
+		return
+	}
+	d := &p.digest
+	if len(d.unproven) > t.cfg.WindowFramesMax {
+		d.unproven = d.unproven[1:] // a later acknowledgement includes it
+	}
+	d.unproven = append(d.unproven, *in)
+}
+
+// releaseProven passes the acknowledgements that are no longer suspect to [Table.TakeHeld]. They are
+// then judged by all rules again.
+func (t *Table) releaseProven(p *peer) {
+	d := &p.digest
+	d.unproven = slices.DeleteFunc(d.unproven, func(ack codec.Packet) bool {
+		if d.suspicion.taints(ack.Message.Log.Index) {
+			return false
+		}
+		return t.hold(&ack, ruleNone)
+	})
+	if len(d.unproven) == 0 {
+		d.unproven = nil
 	}
 }

@@ -116,3 +116,40 @@ func TestRestartedWitnessElectsNoDivergedNode(t *testing.T) {
 		t.Error("a node whose log diverged was elected by a witness")
 	}
 }
+
+// TestSuspectAcknowledgementWaitsForItsDigest: the peer sends it only once, so it must count as soon
+// as the digests match, unless it may be about other entries.
+func TestSuspectAcknowledgementWaitsForItsDigest(t *testing.T) {
+	for _, meanwhile := range []string{"nothing", "a difference", "a new epoch"} {
+		t.Run(meanwhile, func(t *testing.T) {
+			g, leader, follower := led(t, 3)
+			g.pass(2 * timeout)
+			var ack codec.Packet
+			g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+				if from == follower.id && p.Message.Kind == codec.MessageAppendReply {
+					ack = codec.Packet{Node: from, Message: p.Message}
+				}
+				return p.Node == leader.id
+			}
+			leader.mail.Asks = []Ask{Barrier{&answers{}}}
+			g.pass(timeout / 5)
+			entry := leader.Status().LastLog
+			leader.tell(follower, entry, true)
+			leader.hearNewEpoch(follower)
+			leader.mail.Packets = append(leader.mail.Packets, ack)
+			leader.round()
+
+			switch meanwhile {
+			case "a difference":
+				leader.tell(follower, entry, true)
+			case "a new epoch":
+				leader.hearNewEpoch(follower)
+			}
+			leader.tell(follower, entry, false)
+			leader.round()
+			if got, want := leader.Status().Commit == entry.Index, meanwhile == "nothing"; got != want {
+				t.Errorf("committed: %v, want %v", got, want)
+			}
+		})
+	}
+}
