@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/internal/share"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // unflushedBytesMax is what one group's leader may propose before the log has made it durable. Writes of other groups wait for that, on
@@ -17,8 +18,8 @@ const uncommittedStep = 4 << 10
 
 // Limits are the limits in bytes that the groups of a host share. A group may hold as much of each as is still free.
 type Limits struct {
-	intake, receive, unapplied, forwarded, taken, uncommitted *share.Limit
-	writes                                                    atomic.Uint64
+	intake, receive, unapplied, forwarded, taken, uncommitted, unpacked *share.Limit
+	writes                                                              atomic.Uint64
 }
 
 // NewLimits returns limits in bytes. That for forwarded proposals applies to those that this host forwarded, and, separately, to those that
@@ -27,6 +28,7 @@ func NewLimits(intake, receive, unapplied, forward int) *Limits {
 	return &Limits{
 		intake: share.NewLimit(intake), receive: share.NewLimit(receive), unapplied: share.NewLimit(unapplied),
 		forwarded: share.NewLimit(forward), taken: share.NewLimit(forward), uncommitted: share.NewSum(uncommittedStep),
+		unpacked: share.NewLimit(pipeline.UnpackedBytesMax),
 	}
 }
 
@@ -41,13 +43,13 @@ type Parts struct {
 func (l *Limits) Group() Parts {
 	return Parts{l.intake.Part(), l.receive.Part(), replica.Shared{
 		Unapplied: l.unapplied.Part(), Forwarded: l.forwarded.Part(), Taken: l.taken.Part(), UnflushedBytesMax: unflushedBytesMax,
-		Uncommitted: l.uncommitted.Part(), Writes: &l.writes,
+		Uncommitted: l.uncommitted.Part(), Unpacked: l.unpacked.Part(), Writes: &l.writes,
 	}}
 }
 
 // GiveBack gives back everything that the group holds, for a member that ends without a last round.
 func (p *Parts) GiveBack() {
-	for _, part := range []*share.Part{p.Intake, p.Receive, p.Unapplied, p.Forwarded, p.Taken, p.Uncommitted} {
+	for _, part := range []*share.Part{p.Intake, p.Receive, p.Unapplied, p.Forwarded, p.Taken, p.Uncommitted, p.Unpacked} {
 		part.Add(-part.Held())
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestCompressedProposalCountsInBothForms until it is committed.
-func TestCompressedProposalCountsInBothForms(t *testing.T) {
+// Compression must not leave less room for proposals.
+func TestCompressedProposalCountsOnce(t *testing.T) {
 	g, leader, _ := led(t, 3)
 	leader.cfg.Compression = codec.CompressionS2
 	a := &answers{}
@@ -17,7 +17,7 @@ func TestCompressedProposalCountsInBothForms(t *testing.T) {
 	}
 	leader.round()
 	f := leader.proposals.open[0].frame
-	if want := len(f.Bytes()) + codec.FrameHeaderSize + f.BodySize() + pipeline.EntryOverhead; leader.proposals.bytes != want {
+	if want := codec.FrameHeaderSize + f.BodySize() + pipeline.EntryOverhead; leader.proposals.bytes != want {
 		t.Errorf("%d bytes are counted, want %d", leader.proposals.bytes, want)
 	}
 	g.until("an answer", func() bool { return len(a.errs) == 1 })

@@ -64,8 +64,10 @@ func (r *Replica) Newest() (*consensus.Input, *consensus.Output) { return &r.in,
 // Status returns the core's status after the newest step.
 func (r *Replica) Status() *consensus.Status { return &r.status }
 
-// UnappliedPart returns [Shared].Unapplied, in which the applier's queue counts too.
-func (r *Replica) UnappliedPart() *share.Part { return r.cfg.Shared.Unapplied }
+// ApplierParts returns the parts of [Shared] in which the applier counts its memory.
+func (r *Replica) ApplierParts() (unapplied, unpacked *share.Part) {
+	return r.cfg.Shared.Unapplied, r.cfg.Shared.Unpacked
+}
 
 // Now returns the time of the newest round.
 func (r *Replica) Now() consensus.Instant { return r.now }
