@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/pipeline/session"
 )
 
 // Life has the parts of a member from [Life.Start] to [Life.Close]. Each field is set by the step
@@ -34,6 +35,8 @@ type Config struct {
 	Snapshots snapshots.Config      // the storage adds where the files are
 	Machine   pipeline.StateMachine // nil for a witness
 	ApplyTime func(time.Duration)   // may be nil
+	// ResultDropped may be nil; see [pipeline.ApplierEvents].
+	ResultDropped func(id session.ID, serial uint64, data []byte)
 
 	Storage   *storage.Storage
 	Registry  *identity.Registry

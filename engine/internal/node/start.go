@@ -228,9 +228,10 @@ func (s *starting) startApplier() (err error) {
 		manual = func() time.Duration { return 0 }
 	}
 	s.Applier, err = s.Snapshots.Start(s.cfg.Machine, s.Member, &s.found.Snapshot, &s.found.Log, manual, pipeline.ApplierEvents{
-		Room:   func() { driver.Post(func(*replica.Mail) {}) },
-		Failed: driver.ApplierFailed,
-		Took:   s.cfg.ApplyTime,
+		Room:          func() { driver.Post(func(*replica.Mail) {}) },
+		Failed:        driver.ApplierFailed,
+		Took:          s.cfg.ApplyTime,
+		ResultDropped: s.cfg.ResultDropped,
 	})
 	if err == nil && s.cfg.Idle {
 		s.Applier.Cut() // otherwise closing it would apply what waits
