@@ -1,12 +1,10 @@
 package scenes
 
 import (
-	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,9 +21,6 @@ var (
 	subjectFlag = flag.String("scenes.subject", "", "the commit to judge instead of the checkout")
 	playFlag    = flag.String("scenes.play", "", "the scene that this process plays for TestScenes, in its working directory")
 )
-
-// outcomesFile is where a scene's process leaves its outcomes, in its working directory.
-const outcomesFile = "outcomes.json"
 
 func TestMain(m *testing.M) {
 	testenv.Prepare()
@@ -85,30 +80,13 @@ func TestNewestReleaseIsABase(t *testing.T) {
 // build returns this test program with the engine of a commit.
 func build(t *testing.T, checkout, commit string) string {
 	overlay := release.Overlay(t, checkout, commit, "internal/scenes", "internal/release", "internal/site", "internal/testenv")
-	program := filepath.Join(t.TempDir(), "scenes.exe") // Windows needs the suffix
-	release.Command(t, checkout, nil, "go", "test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", program, "./internal/scenes")
-	return program
+	return release.BuildTest(t, checkout, overlay, "./internal/scenes")
 }
 
 // play runs a scene in a process of its own. It returns no outcomes if that version skips the scene.
 func play(t *testing.T, program, name string) (outcomes []outcome, log string) {
-	c := exec.CommandContext(t.Context(), program, "-test.run=^TestPlay$", "-test.v", "-test.timeout=10m", "-scenes.play="+name)
-	// With one processor, runs differ less from each other and from machine to machine.
-	c.Dir, c.Env = t.TempDir(), append(os.Environ(), "GOMAXPROCS=1")
-	// The process exits without a cleanup, so its temporary files go where this test deletes them.
-	c.Env = append(c.Env, "TMPDIR="+c.Dir, "TMP="+c.Dir, "GOTMPDIR="+c.Dir)
-	out, err := c.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", program, err, out)
-	}
-	text, err := os.ReadFile(filepath.Join(c.Dir, outcomesFile))
-	if err == nil {
-		err = json.Unmarshal(text, &outcomes)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return outcomes, string(out)
+	log = release.Play(t, program, "-scenes.play="+name, &outcomes)
+	return outcomes, log
 }
 
 // judge logs each outcome beside those of the bases, and fails the test for each problem.
@@ -141,17 +119,7 @@ func TestPlay(t *testing.T) {
 		// Heartbeats keep virtual time going, so synctest would not notice a call that never returns.
 		time.AfterFunc(10*time.Minute, func() { panic("the scene has not ended after ten virtual minutes") })
 		s := newStage(t)
-		// The process exits instead of closing its nodes: a version that fails a scene may never
-		// finish its backlog, or leave a caller blocked, and its outcomes are still needed.
-		defer func() {
-			if t.Failed() {
-				os.Exit(1)
-			}
-			text, err := json.Marshal(s.outcomes)
-			s.must(err)
-			s.must(os.WriteFile(outcomesFile, text, 0o600))
-			os.Exit(0)
-		}()
+		defer release.Exit(t, &s.outcomes)
 		scenes[*playFlag](s)
 	})
 }
