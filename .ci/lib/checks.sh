@@ -163,14 +163,18 @@ upgrades() {
     fi
 }
 
-# scenes compares what programs see with released versions and with the present code.
-scenes() {
+# against_releases FOLDER [FLAG...] runs tests that compare the present code with released versions.
+against_releases() {
     if git cat-file -e "$(grep -v '^#' .ci/released | tail -n 1)^{commit}" 2>/dev/null; then
-        go_test internal/scenes -scenes.base released
+        go_test "$@"
     else
-        left_out "scenes (no history; git fetch --unshallow)"
+        left_out "$1 against releases (no history; git fetch --unshallow)"
     fi
 }
+
+scenes() { against_releases internal/scenes -scenes.base released; }
+
+compared_sites() { against_releases engine/tests/sites -timeout 1h -run '^TestAgainstReleases$' -sites.base released; }
 
 # certified_hash tests snapshots in a build whose SHA-256 has fewer methods.
 certified_hash() { GOFIPS140=v1.0.0 go_test wal/snapshot; }

@@ -87,6 +87,7 @@ func (t *tree) moduleChecks() (checks []check) {
 // The paths that start the comparisons with releases, besides the code that those import.
 var (
 	sceneSources   = []string{"{codec,engine,netio,pipeline,wal,internal/scenes}/", releasedList}
+	siteSources    = []string{"{engine/tests/sites,internal/release,internal/site}/", releasedList}
 	upgradeSources = []string{"{cluster_benchmark/upgrade,internal/release}/", releasedList}
 )
 
@@ -105,6 +106,7 @@ func (t *tree) engineChecks() []check {
 	return []check{
 		{name: "upgrades", command: "upgrades", watched: anyOf(engine, below(upgradeSources...))},
 		{name: "scenes", command: "scenes", watched: anyOf(t.importsOf("internal/scenes"), below(sceneSources...))},
+		{name: "sites against releases", command: "compared_sites", watched: anyOf(engine, below(siteSources...))},
 		{name: "many sites", command: "many_sites", watched: below(flowSources...)},
 		{name: "invariants", command: "invariants", watched: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica"))},
 		{name: "planted bugs", command: "planted", watched: filesOf("engine/simulation")},

@@ -26,7 +26,7 @@ func TestChecksFollowTheirFiles(t *testing.T) {
 		"a test of an import": {"codec/new_test.go", "package codec", []string{"scenes", "tests as 386"}},
 		"a nested module":     {"examples/events/go.sum", "", []string{"module examples/events"}},
 		"a workflow":          {".github/workflows/new.yml", "", []string{"GitHub workflows"}},
-		"dependencies":        {"go.mod", "", []string{"scenes", "upgrades", "fault injection with groups", "module examples/events"}},
+		"dependencies":        {"go.mod", "", []string{"scenes", "upgrades", "sites against releases", "fault injection with groups", "module examples/events"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -89,6 +89,8 @@ func TestWatchesOfThisRepository(t *testing.T) {
 	for name, c := range map[string]struct{ started, notStarted string }{
 		"scenes": {"{engine,engine/internal/replica,pipeline,netio,wal,codec,internal/share,internal/scenes,internal/release}/a.go",
 			"{netio/README.md,examples/kv/a.go}"},
+		"sites against releases": {"{engine/sessionpool,engine/internal/replica/reads,pipeline/a,wal/a,internal/site/a,internal/release/a,engine/tests/sites/a_test}.go",
+			"{engine/a_test,examples/kv/a}.go"},
 		"many sites": {"{engine/internal/admission/a,engine/internal/replica/relay,engine/consensus/window,pipeline/admit,wal/gather,internal/site/a,engine/tests/sites/a_test}.go",
 			"{engine/internal/replica/reads,engine/consensus/election,pipeline/intake_test,wal/a}.go"},
 		"upgrades":                {"{engine/a.go,.ci/released}", "engine/a_test.go"},
@@ -147,9 +149,9 @@ func TestBase(t *testing.T) {
 	s.commit()
 
 	// origin/main is HEAD, so the release is the base. The list of releases has changed since then,
-	// which starts the scenes and the upgrades.
+	// which starts the comparisons with releases.
 	fresh := s.clone()
-	fresh.wantChosen("", "Rust", "scenes", "upgrades")
+	fresh.wantChosen("", "Rust", "scenes", "upgrades", "sites against releases")
 	fresh.wantChosen(rust)
 	fresh.wantChosen(rust+"~", "Rust")
 
@@ -166,7 +168,7 @@ func TestBase(t *testing.T) {
 	newest := s.commit()
 	s.write(releasedList, s.release+"\n"+newest+"\n")
 	s.commit()
-	s.wantChosen("", "scenes", "upgrades")
+	s.wantChosen("", "scenes", "upgrades", "sites against releases")
 }
 
 func TestUnknownBase(t *testing.T) {

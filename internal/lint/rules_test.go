@@ -145,6 +145,7 @@ var sleepFiles = map[string]string{
 	"engine/tests/lifetime/lifetime_test.go":              "lets hosts come to rest, in virtual time",
 	"engine/tests/sites/capacity_test.go":                 "changes a site under load, in virtual time",
 	"engine/tests/sites/scenario_test.go":                 "changes a site under load, in virtual time",
+	"engine/tests/sites/clients_test.go":                  "gathers calls into bursts, in virtual time",
 	"engine/tests/writes/forward_batch_test.go":           "lets a window shrink, in virtual time",
 	"engine/tests/sites/cost_test.go":                     "watches a peer catch up, in virtual time",
 	"engine/tests/writes/handover_test.go":                "lets a leadership age, in virtual time",

@@ -52,6 +52,12 @@ type Load struct {
 // Arrive starts calls at random moments for a time, whether or not earlier ones have ended, as
 // independent users do. The moments depend only on the arguments.
 func Arrive(perSecond float64, d time.Duration, c Call) *Load {
+	return ArriveInCrowds(perSecond, 1, d, c)
+}
+
+// ArriveInCrowds is like [Arrive], but starts size calls at each moment. perSecond counts the calls.
+func ArriveInCrowds(perSecond float64, size int, d time.Duration, c Call) *Load {
+	perSecond /= float64(size)
 	l := &Load{began: time.Now()}
 	random := rand.New(rand.NewPCG(math.Float64bits(perSecond), uint64(d)))
 	gap := func() time.Duration { return time.Duration(random.ExpFloat64() * float64(time.Second) / perSecond) }
@@ -59,7 +65,9 @@ func Arrive(perSecond float64, d time.Duration, c Call) *Load {
 	l.running.Go(func() {
 		for at := gap(); at < d; at += gap() {
 			time.Sleep(at - time.Since(l.began))
-			l.start(c)
+			for range size {
+				l.start(c)
+			}
 		}
 	})
 	return l

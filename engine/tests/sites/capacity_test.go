@@ -1,7 +1,6 @@
 package sites
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -10,11 +9,6 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/site"
-)
-
-const (
-	us = time.Microsecond
-	ms = time.Millisecond
 )
 
 // origin is a site before its change. Its capacity is low, because each write costs real time.
@@ -130,22 +124,6 @@ func offerHalf(t *testing.T, c change, size int, role string) {
 	t.Logf("%.0f writes a second: p50 %v, slowest %v", rate, writes.Quantile(0.5).Round(ms), writes.Quantile(1).Round(ms))
 	if failed := writes.Failed(); len(failed) > 0 {
 		t.Errorf("%d of %d writes fail, the first with: %v", len(failed), len(writes), failed[0].Err)
-	}
-}
-
-// submitAsync returns a call that waits for its callback until its context ends.
-func submitAsync(r *engine.Raft, p engine.Proposal) site.Call {
-	return func(ctx context.Context) error {
-		answer := make(chan error, 1)
-		if err := r.SubmitAsync(ctx, p, func(_ engine.Result, err error) { answer <- err }); err != nil {
-			return err
-		}
-		select {
-		case err := <-answer:
-			return err
-		case <-ctx.Done():
-			return ctx.Err()
-		}
 	}
 }
 

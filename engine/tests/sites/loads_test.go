@@ -168,23 +168,6 @@ func (x trial) groupLeaders(hosts int) []*engine.Raft {
 	return spreadLeaders(x.t, x.StartGroups(3, groups), hosts)
 }
 
-// spreadLeaders lets the first hosts lead the groups in turn.
-func spreadLeaders(t *testing.T, groups [][]*engine.Raft, hosts int) (leaders []*engine.Raft) {
-	for g, members := range groups {
-		leader := members[g%hosts]
-		if leader != members[0] {
-			if err := members[0].TransferLeadership(t.Context(), leader.NodeID()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := site.Read(leader)(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		leaders = append(leaders, leader)
-	}
-	return leaders
-}
-
 // readsAt measures linearizable reads on a node, beside writes at the leader.
 func readsAt(node int, perSecond float64) func(trial) latency {
 	return func(x trial) latency {

@@ -3,7 +3,6 @@ package sites
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -13,8 +12,12 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
+)
+
+const (
+	us = time.Microsecond
+	ms = time.Millisecond
 )
 
 // scenario is a site, a load on it, and the events during that load. Its fields are exported so that
@@ -26,7 +29,8 @@ type scenario struct {
 	Nodes, Groups int
 	// LeaderHosts is how many machines lead groups. The last one never does.
 	LeaderHosts int
-	// LastNode is "far", "slow", "dead" or empty. No quorum needs that node.
+	// LastNode is "far", "slow", "dead", "behind" or empty. No quorum needs that node. One that is
+	// behind has paused its state machine for lagTime.
 	LastNode string
 
 	// Paused is the part that stands still for Pause at each of PausesAt: "disk", "link" or "apply".
@@ -34,12 +38,16 @@ type scenario struct {
 	Pause    time.Duration
 	PausesAt []time.Duration
 
-	// Call is "Submit", "SubmitAsync", "session", "Propose" or "ProposeBatch". At is "leader",
-	// "follower" or "any".
+	// Call is "Submit", "SubmitAsync", "session", "pool", "Propose", "ProposeBatch" or "committed",
+	// which answers at the commit. At is "leader", "follower", "last", "any" but the last, or "all".
 	Call, At  string
 	PerSecond float64
 	Size      int
 	Deadline  time.Duration
+	// Crowd, if not 0, is the number of calls that reach a node at the same moment.
+	Crowd int
+	// RandomShare is the share of each write that can't be compressed.
+	RandomShare float64
 	// Hot is the share of the writes that is reserved for the first group.
 	Hot float64
 	// Period, if not 0, gathers the writes into one burst in each such time.
@@ -49,19 +57,31 @@ type scenario struct {
 	BulkGroups, BulkSize int
 	Unmarked             bool
 
-	// Only the writes between Settled and End count.
+	// Read is "linearizable", "lease", "stale" or empty. ReadAt is like At.
+	Read, ReadAt   string
+	ReadsPerSecond float64
+	ReadDeadline   time.Duration
+
+	// Compression and UnappliedBytesMax are the nodes' settings.
+	Compression       engine.Compression
+	UnappliedBytesMax int
+
+	// Only the calls between Settled and End count.
 	Settled, End time.Duration
 }
 
 const (
 	changeTime = time.Second
+	lagTime    = 3 * time.Second
 	// bulkStagger is the time between the starts of bulk writes, so that each meets the others' backlog.
 	bulkStagger = 2 * time.Second
 )
 
-// outcome describes a run of a scenario. Only writes leaves out the time before Settled.
+// outcome describes a run of a scenario. Only calls and usage include the time before Settled.
 type outcome struct {
-	writes    site.Results
+	writes, reads site.Results
+	// writesAt has the outcomes of the writes by the node that was called.
+	writesAt  map[engine.NodeID]tally
 	calls     int
 	usage     site.Usage
 	bulkBytes int64
@@ -76,6 +96,7 @@ func (o outcome) String() string {
 	text := fmt.Sprintf("%.1f %% fail, p50 %v, slowest %v, caught up in %v; per write %.2f syncs of %.0f B, %.2f sends of %.0f B",
 		100*o.failing(), o.writes.Quantile(0.5).Round(ms), o.writes.Quantile(1).Round(ms), o.catchUp.Round(ms),
 		each(o.usage.Syncs), each(o.usage.DiskBytes), each(o.usage.Sends), each(o.usage.SentBytes))
+	text += fmt.Sprintf("; %.1f %% unknown", 100*tallyOf(o.writes).unknown())
 	if failed := o.writes.Failed(); len(failed) > 0 {
 		text += fmt.Sprint("; ", failed[len(failed)/2].Err)
 	}
@@ -85,16 +106,9 @@ func (o outcome) String() string {
 // run runs the scenario in virtual time. adjust changes each node's configuration, and may be nil.
 func (c scenario) run(t *testing.T, adjust func(*engine.Config)) (o outcome) {
 	synctest.Test(t, func(t *testing.T) {
-		s := site.New(t, c.Before)
-		s.Adjust = adjust
+		s := c.newSite(t, adjust)
 		groups := c.start(t, s)
-		write, before := c.writeTo(t, groups), s.Usage()
-
-		load := site.Arrive(c.PerSecond, c.End, write)
-		awaitBulk := c.startBulk(t, groups)
-		c.disturb(t, s)
-		all := load.Wait()
-		o = outcome{writes: all.From(c.Settled), calls: len(all), bulkBytes: awaitBulk(), usage: s.Usage().Since(before)}
+		o = c.load(t, s, groups)
 
 		last, ended := groups[0][c.Nodes-1], time.Now()
 		if c.LastNode == "dead" {
@@ -106,6 +120,42 @@ func (c scenario) run(t *testing.T, adjust func(*engine.Config)) (o outcome) {
 		o.catchUp = time.Since(ended)
 	})
 	return o
+}
+
+// load makes the scenario's calls, and returns when all have ended.
+func (c scenario) load(t *testing.T, s *site.Site, groups [][]*engine.Raft) (o outcome) {
+	o.writesAt = map[engine.NodeID]tally{}
+	write := c.writeTo(t, groups, o.writesAt)
+	before := s.Usage()
+
+	writes := site.ArriveInCrowds(c.PerSecond, max(1, c.Crowd), c.End, write)
+	reads := &site.Load{}
+	if c.Read != "" {
+		reads = site.Arrive(c.ReadsPerSecond, c.End, c.spread(groups, c.ReadAt, 1, c.readAt))
+	}
+	awaitBulk := c.startBulk(t, groups)
+	c.disturb(t, s)
+
+	all := writes.Wait()
+	o.writes, o.calls = all.From(c.Settled), len(all)
+	o.reads = reads.Wait().From(c.Settled)
+	o.bulkBytes = awaitBulk()
+	o.usage = s.Usage().Since(before)
+	return o
+}
+
+// newSite returns the site without nodes. adjust is as for [scenario.run].
+func (c scenario) newSite(t *testing.T, adjust func(*engine.Config)) *site.Site {
+	s := site.New(t, c.Before)
+	s.Adjust = func(cfg *engine.Config) {
+		cfg.Compression = c.Compression
+		cfg.UnappliedBytesMax = c.UnappliedBytesMax
+		cfg.LeaseReads = c.Read == "lease"
+		if adjust != nil {
+			adjust(cfg)
+		}
+	}
+	return s
 }
 
 // start returns the members of each group.
@@ -129,6 +179,8 @@ func (c scenario) disturb(t *testing.T, s *site.Site) {
 		spec.RoundTrip += 120 * ms
 	case "slow":
 		spec.SyncTime += 60 * ms
+	case "behind":
+		last.Cost.Stall(lagTime)
 	case "dead":
 		if err := last.Close(); err != nil {
 			t.Error(err)
@@ -150,56 +202,6 @@ func (c scenario) disturb(t *testing.T, s *site.Site) {
 			}
 		}
 	}
-}
-
-// writeTo returns a call that chooses a group and a node, and writes there.
-func (c scenario) writeTo(t *testing.T, groups [][]*engine.Raft) site.Call {
-	calls := make([][]site.Call, len(groups))
-	for g, members := range groups {
-		leader, near := g%c.LeaderHosts, members[:c.Nodes-1]
-		nodes := map[string][]*engine.Raft{"leader": {near[leader]}, "follower": {near[(leader+1)%len(near)]}, "any": near}
-		for _, r := range nodes[c.At] {
-			calls[g] = append(calls[g], c.callAt(t, r).Timeout(c.Deadline))
-		}
-	}
-	began := time.Now()
-	var count atomic.Uint64
-	return func(ctx context.Context) error {
-		d := newDice(count.Add(1))
-		group := oneOf(d, calls...)
-		if d.Float64() < c.Hot {
-			group = calls[0]
-		}
-		if c.Period > 0 {
-			<-time.After(c.Period - time.Since(began)%c.Period)
-		}
-		return oneOf(d, group...)(ctx)
-	}
-}
-
-func (c scenario) callAt(t *testing.T, r *engine.Raft) site.Call {
-	p := engine.Proposal{Data: make([]byte, c.Size), Forward: true}
-	switch c.Call {
-	case "SubmitAsync":
-		return submitAsync(r, p)
-	case "Propose":
-		return func(ctx context.Context) error { return testbed.Err(r.Propose(ctx, p.Data)) }
-	case "ProposeBatch":
-		return func(ctx context.Context) error { return testbed.Err(r.ProposeBatch(ctx, [][]byte{p.Data})) }
-	case "session":
-		session, err := r.OpenSession(t.Context(), engine.Forwarding())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return func(ctx context.Context) error {
-			_, err := session.Propose(ctx, p.Data)
-			if open, is := errors.AsType[*engine.OpenCommandError](err); is {
-				return errors.Join(err, session.GiveUp(open.Serial))
-			}
-			return err
-		}
-	}
-	return site.Submit(r, p)
 }
 
 // startBulk starts the bulk writes. Its result waits for their end, and returns the bytes that were
@@ -234,3 +236,20 @@ func (c scenario) startBulk(t *testing.T, groups [][]*engine.Raft) (await func()
 func newDice(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0x517e5)) }
 
 func oneOf[T any](d *rand.Rand, values ...T) T { return values[d.IntN(len(values))] }
+
+// spreadLeaders lets the first hosts lead the groups in turn.
+func spreadLeaders(t *testing.T, groups [][]*engine.Raft, hosts int) (leaders []*engine.Raft) {
+	for g, members := range groups {
+		leader := members[g%hosts]
+		if leader != members[0] {
+			if err := members[0].TransferLeadership(t.Context(), leader.NodeID()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := site.Read(leader)(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		leaders = append(leaders, leader)
+	}
+	return leaders
+}
