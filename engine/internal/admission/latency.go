@@ -34,6 +34,8 @@ type path struct {
 	// trip is the round trip of a heartbeat to a quorum. commit is the rest of the time from an
 	// append to its commit, mostly a quorum's syncs. On a follower, it is the time until a result.
 	trip, commit stage
+	// shortest is the lowest commit so far. On a follower, newer ones may include the leader's queue.
+	shortest time.Duration
 	// call is what a call of the state machine takes whatever its size.
 	call time.Duration
 	// behindOthers is how long a frame waits for the backlog of other groups. No rule multiplies
