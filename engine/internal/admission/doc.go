@@ -15,7 +15,8 @@
 //
 //   - The window never stops all writes: an empty one has room.
 //   - Whatever its rules conclude, the target is at least 1.5 times the path, the window keeps the path
-//     full, and the backlog of another group on the host does not count as distance.
+//     full, and the backlog of another group on the host does not count as distance. For an overloaded
+//     relay whose leader is below level 5, that is the shortest path that it has measured.
 //   - It shrinks only on evidence: a frame that takes much longer than the path.
 //   - It refuses nothing. [Window.Allowance] allows refusals only after congestion has persisted, and
 //     a good part of the work was for callers that had left.
