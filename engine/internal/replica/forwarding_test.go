@@ -302,3 +302,22 @@ func TestPartlyCommittedFrameIsNotRead(t *testing.T) {
 		}
 	}
 }
+
+// TestLoneForwarderWaitsForNoOthers: that holds from its first call, and again once others have left.
+func TestLoneForwarderWaitsForNoOthers(t *testing.T) {
+	w := newForwarder(t)
+	for _, want := range []bool{false, true} {
+		w.call(1, 10)
+		if got := w.ForwardsForMany(); got != want {
+			t.Fatalf("with %d calls in flight, it waits for others: %v", len(w.unanswered), got)
+		}
+	}
+	w.reply(0, nil)
+	for range singlesMin {
+		w.reply(0, nil)
+		w.call(1, 10)
+	}
+	if w.ForwardsForMany() {
+		t.Error("it still waits for others")
+	}
+}
