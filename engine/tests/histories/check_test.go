@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/anishathalye/porcupine"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/replica"
 )
 
 // check examines a complete history, after its nodes were closed.
@@ -22,6 +24,8 @@ func (h *history) check() {
 	defer h.mu.Unlock()
 	for _, c := range h.calls {
 		h.checkError(c)
+		h.checkRefusal(c)
+		h.checkPrompt(c)
 		h.checkResults(c)
 		h.checkCommitted(c)
 		h.checkLogged(c)
@@ -29,6 +33,7 @@ func (h *history) check() {
 	for _, w := range h.writes {
 		h.checkFate(w)
 	}
+	h.noteWaitingReads()
 	h.checkSequence()
 	h.checkOrder()
 	h.checkLinearizable()
@@ -57,10 +62,85 @@ func (h *history) checkError(c *call) {
 	case engine.ClassBroken:
 		isAllowed = c.member.lostPower.Load()
 	case engine.ClassDone:
-		isAllowed = false // the results are too small for a session to drop them
+		isAllowed = h.checkLostResult(c)
 	}
 	if !isAllowed {
 		h.failf("%v has an unexpected error of class %q", c, engine.ClassOf(c.err))
+	}
+}
+
+// checkLostResult checks the entry that an [engine.AppliedError] names, and reports whether a limit
+// explains the error.
+func (h *history) checkLostResult(c *call) bool {
+	applied, isApplied := errors.AsType[*engine.AppliedError](c.err)
+	if !isApplied || len(c.writes) != 1 {
+		return false
+	}
+	w := c.writes[0]
+	if w.position == 0 || applied.LogID != w.id {
+		h.failf("%v names entry %v, but was applied as %v", c, applied.LogID, w.id)
+	}
+	if applied.Session == 0 {
+		h.saw("result too large for a message")
+		return c.options.Forward && w.resultSize > answerBytesMax
+	}
+	h.saw("result too large for its session")
+	return w.sessionBytes != nil && w.sessionBytes.Load() > sessionBytesMax
+}
+
+// checkRefusal checks that a call was not refused for the options of another.
+func (h *history) checkRefusal(c *call) {
+	switch err := c.err.(type) {
+	case *engine.LeadershipError:
+		if want := c.options.IfLeader; want.IsZero() || err.Want != want {
+			h.failf("%v was refused for a condition other than its IfLeader %v", c, want)
+		}
+	case *engine.OverloadError:
+		if !c.isAsync && err.Left > max(1, c.timeout) {
+			h.failf("%v was refused for a deadline beyond its timeout of %v", c, c.timeout)
+		}
+	}
+}
+
+// checkPrompt finds answers that a healthy cluster has lost. Under faults, they pass for unknown
+// outcomes. Commands of sessions are retried, so their time says nothing about one answer.
+func (h *history) checkPrompt(c *call) {
+	if crowd := c.client.crowd; crowd == nil || !crowd.isUndisturbed || c.writes[0].sessionBytes != nil {
+		return
+	}
+	if c.took() >= forwardTimeout {
+		h.failf("%v got no timely answer, although there was no fault", c)
+	}
+	if is[*engine.UnknownError](c.err) && c.took() < slices.Min(c.client.crowd.lives) && !isResultDropped(c.err) {
+		h.failf("%v has an unknown outcome, although there was no fault", c)
+	}
+}
+
+// isResultDropped reports whether a leader had more results for a peer than ForwardBytesMax. Only
+// the text of the error says so.
+func isResultDropped(err error) bool {
+	cause, found := errors.AsType[*engine.ForwardError](err)
+	return found && strings.Contains(cause.Text, "dropped")
+}
+
+// noteWaitingReads looks for a read that stayed unconfirmed while more rounds began on its member
+// than that keeps open.
+func (h *history) noteWaitingReads() {
+	const roundsMax = 2 * replica.QuestionsMax
+	reads := map[*member][]*call{}
+	for _, c := range h.calls {
+		if c.name != "ReadIndex" && c.name != "EnsureLinearizable" && c.name != "LeaseRead" {
+			continue
+		}
+		earlier := reads[c.member]
+		if len(earlier) > 0 && earlier[len(earlier)-1].began.time.Equal(c.began.time) {
+			continue // they may share a round
+		}
+		if len(earlier) >= roundsMax {
+			oldest := earlier[len(earlier)-roundsMax]
+			h.sawIf(oldest.name == "ReadIndex" && oldest.ended.step > c.began.step, "read rounds piled up unconfirmed")
+		}
+		reads[c.member] = append(earlier, c)
 	}
 }
 
@@ -77,8 +157,10 @@ func (h *history) checkResults(c *call) {
 		switch result := c.results[i]; {
 		case w.position == 0:
 			h.failf("lost write: %v was never applied", c)
-		case result.LogID != w.id || !bytes.Equal(result.Data, encode(w.position)):
-			h.failf("%v returned %v, but was applied as %v at position %d", c, result, w.id, w.position)
+		case result.LogID != w.id:
+			h.failf("%v returned %v, but was applied as %v", c, result.LogID, w.id)
+		case !bytes.Equal(result.Data, resultAt(w.position, w.resultSize)):
+			h.failf("%v returned %d bytes (%.16x), want %d (%.16x)", c, len(result.Data), result.Data, w.resultSize, resultAt(w.position, w.resultSize))
 		case !c.options.Forward && c.countAtEnd < w.position:
 			h.failf("%v returned before its node had applied it", c)
 		case w.appliedAt.Before(c.began.time):
@@ -118,6 +200,9 @@ func (h *history) checkFate(w *write) {
 		if isUnknown {
 			h.saw("unknown write lost")
 		}
+		if isUnknown && len(c.writes) == 1 && h.wasApplied(unknown.LogID) {
+			h.failf("%v names entry %v, which is another write", c, unknown.LogID)
+		}
 		return
 	}
 	if !slices.ContainsFunc(w.calls, func(c *call) bool { return engine.FateOf(c.err) != engine.FateNotDone }) {
@@ -129,10 +214,17 @@ func (h *history) checkFate(w *write) {
 	// In a session, another attempt may have been the one that took effect.
 	if isUnknown && !is[*engine.OpenCommandError](c.err) {
 		h.saw("unknown write applied")
+		h.sawIf(c.wasInBatch && isResultDropped(c.err), "results of a batch dropped")
+		h.sawIf(c.wasInBatch && !unknown.LogID.IsZero(), "unknown write of a batch named its entry")
 		if len(c.writes) == 1 && !unknown.LogID.IsZero() && unknown.LogID != w.id {
 			h.failf("%v names entry %v, but was applied as %v", c, unknown.LogID, w.id)
 		}
 	}
+}
+
+func (h *history) wasApplied(id engine.LogID) bool {
+	i, found := slices.BinarySearchFunc(h.applied, id.Index, func(w *write, index engine.Index) int { return cmp.Compare(w.id.Index, index) })
+	return found && h.applied[i].id == id
 }
 
 func (h *history) checkSequence() {

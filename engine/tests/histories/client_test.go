@@ -2,11 +2,13 @@ package histories
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 )
 
@@ -42,6 +44,15 @@ type client struct {
 	// leadership is the one that the client last saw, for conditional writes.
 	leadership engine.LeaderID
 	session    engine.SessionState
+	// sessionBytes adds up the results that share a session's cache. It is nil outside of such a step.
+	sessionBytes *atomic.Int64
+	// crowd is nil unless the client is part of a crowd.
+	crowd *liveCrowd
+}
+
+func (c *cluster) newClient(g *group) *client {
+	c.clients++
+	return &client{group: g, id: c.clients, random: rand.New(rand.NewPCG(c.random.Uint64(), 0)), roundTrip: c.spec.RoundTrip}
 }
 
 // startClients returns a function that stops the clients, and checks that all their calls return.
@@ -50,10 +61,8 @@ func (c *cluster) startClients() (stop func()) {
 	var running atomic.Int32
 	start := func(clients int, gap time.Duration, step func(*client)) {
 		for i := range clients {
-			one := &client{
-				group: c.groups[i%len(c.groups)], id: int(running.Add(1)),
-				random: rand.New(rand.NewPCG(c.random.Uint64(), 0)), roundTrip: c.spec.RoundTrip,
-			}
+			one := c.newClient(c.groups[i%len(c.groups)])
+			running.Add(1)
 			// Goroutine: a client; ends after stop, which waits for it.
 			go func() {
 				defer running.Add(-1)
@@ -75,13 +84,18 @@ func (c *cluster) startClients() (stop func()) {
 		}
 	})
 	// This one never waits, so each node has forwarded writes under way when a connection breaks.
-	start(1, 10*time.Millisecond, func(one *client) { one.step(action{"stream", anywhere, (*client).stream}) })
+	start(1, 10*time.Millisecond, func(one *client) { one.step(streamWrite) })
 	return func() {
 		cancel()
-		for _, g := range c.groups {
-			if !c.eventually(func() bool { return running.Load() == 0 && len(g.openCalls()) == 0 }) {
-				c.failf("no answer %v after the last fault: %v", patience, g.openCalls())
-			}
+		c.awaitAnswers(&running)
+	}
+}
+
+// awaitAnswers checks that the running clients end, and that all calls return.
+func (c *cluster) awaitAnswers(running *atomic.Int32) {
+	for _, g := range c.groups {
+		if !c.eventually(func() bool { return running.Load() == 0 && len(g.openCalls()) == 0 }) {
+			c.failf("no answer %v after the last fault: %v", patience, g.openCalls())
 		}
 	}
 }
@@ -99,6 +113,9 @@ func (c *client) oneIn(n int) bool { return c.random.IntN(n) == 0 }
 
 // context returns a context that has a deadline, will be canceled, or never ends, and its lifetime.
 func (c *client) context() (context.Context, time.Duration) {
+	if c.crowd != nil {
+		return c.contextInCrowd()
+	}
 	if c.oneIn(8) {
 		return context.Background(), 10 * patience
 	}
@@ -106,9 +123,30 @@ func (c *client) context() (context.Context, time.Duration) {
 	if c.oneIn(2) {
 		return c.timeout(life), life
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	time.AfterFunc(life, cancel)
+	return canceledAfter(life), life
+}
+
+func (c *client) contextInCrowd() (ctx context.Context, life time.Duration) {
+	switch life = oneOf(c.random, c.crowd.lives...); {
+	case life == patience:
+		ctx, life = context.Background(), 10*patience
+	case c.oneIn(4):
+		ctx = canceledAfter(life)
+	default:
+		// Deadlines that differ a little may still share a batch.
+		life += oneOf(c.random, 0, life/8)
+		ctx = c.timeout(life)
+	}
+	if c.crowd.isTraced && c.oneIn(16) {
+		ctx = context.WithValue(ctx, tracedKey{}, true)
+	}
 	return ctx, life
+}
+
+func canceledAfter(d time.Duration) context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	time.AfterFunc(d, cancel)
+	return ctx
 }
 
 func (c *client) timeout(d time.Duration) context.Context {
@@ -129,10 +167,20 @@ func (c *client) newCall(p engine.Proposal, writes ...*write) *call {
 // block records a blocking call, which must not outlast its context.
 func (c *client) block(made *call, fn func(context.Context) outcome) *call {
 	ctx, life := c.context()
+	made.timeout = codec.NoTimeout
+	if _, has := ctx.Deadline(); has {
+		made.timeout = life
+	}
 	c.begin(made)
 	c.end(made, fn(ctx))
-	if made.ended.time.Sub(made.began.time) > life {
+	if made.took() > life {
 		c.failf("%v outlasted its context of %v", made, life)
+	}
+	// The error of one caller's context must not reach another caller.
+	isCanceled := errors.Is(made.err, context.Canceled) && ctx.Err() != context.Canceled
+	isEarly := errors.Is(made.err, context.DeadlineExceeded) && made.took() < min(made.timeout, forwardTimeout)
+	if isCanceled || isEarly {
+		c.failf("%v did not wait for its context of %v", made, life)
 	}
 	return made
 }

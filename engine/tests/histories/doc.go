@@ -13,12 +13,21 @@
 //	go test ./engine/tests/histories -histories.seeds 500
 //	go test ./engine/tests/histories -histories.first 17 -histories.seeds 1 -count 20 -v
 //
+// A seed of TestHistories has two parts. First a few clients call all nodes, and meet each fault
+// once. Then crowds of up to 1,200 clients call one node, so that forwarded calls share batches and
+// read rounds pile up. They also meet faults that outlast their deadlines, or come in series.
+//
+// A test fails if one of its events never happens. When the engine gets a limit at which it takes
+// another path, let a crowd cross it, and add the event to allEvents. With -v, a test prints how
+// often each event happened.
+//
 // The membership never changes, and the state machine is in memory.
 //
 // # Reading order
 //
 // histories_test.go runs the seeds. cluster_test.go has the nodes, state_test.go their state
 // machine, and faults_test.go the faults. client_test.go makes the calls of writes_test.go,
-// sessions_test.go, pool_test.go and reads_test.go. history_test.go records them, and check_test.go
-// has the checks at the end of a run. close_test.go tests faults that the histories found.
+// sessions_test.go, pool_test.go and reads_test.go, and crowds_test.go makes many at once.
+// history_test.go records them, messages_test.go sees how they are forwarded, and check_test.go has
+// the checks at the end of a run. close_test.go tests faults that the histories found.
 package histories

@@ -37,6 +37,9 @@ func TestMain(m *testing.M) { testbed.Main(m) }
 
 // workload is the part of a test that all its seeds share.
 type workload struct {
+	// parts run one after the other, on the same cluster.
+	parts []func(*cluster)
+	// actions are those of the clients of [cluster.meetFaults].
 	actions []action
 	// sessionsMax is 0 for the default.
 	sessionsMax int
@@ -45,12 +48,13 @@ type workload struct {
 }
 
 func TestHistories(t *testing.T) {
-	runSeeds(t, usualSeeds(), workload{actions: actions, events: allEvents()})
+	parts := []func(*cluster){(*cluster).meetFaults, (*cluster).meetCrowds}
+	runSeeds(t, usualSeeds(), workload{parts: parts, actions: actions, events: allEvents()})
 }
 
 func runSeeds(t *testing.T, usual uint64, w workload) {
 	seen := &tally{counts: map[string]int{}}
-	count := cmp.Or(*seeds, testenv.Pick(usual, 30*usual))
+	count := cmp.Or(*seeds, testenv.Pick(testenv.Sample(usual, 3*usual), 30*usual))
 	var ran uint64
 	try := func(seed uint64) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -66,7 +70,7 @@ func runSeeds(t *testing.T, usual uint64, w workload) {
 	}
 
 	// The scheduler has a say in what a seed shows, so a rare event may need more of them.
-	for i := uint64(0); i < extraSeedsMax && len(seen.missing(w.events)) > 0; i++ {
+	for i := uint64(0); i < extraSeedsMax && !t.Failed() && len(seen.missing(w.events)) > 0; i++ {
 		try(*first + count + i)
 	}
 	for _, event := range slices.Sorted(maps.Keys(seen.counts)) {
@@ -94,12 +98,9 @@ func run(r *trial, seed uint64) {
 	r.t.Cleanup(func() { watchdog.Stop() })
 
 	c := newCluster(r, seed)
-	stopClients := c.startClients()
-	for _, i := range c.random.Perm(len(faults)) {
-		c.wait(electionTimeout)
-		c.inject(faults[i])
+	for _, part := range r.parts {
+		part(c)
 	}
-	stopClients()
 	for _, g := range c.groups {
 		g.settle()
 	}
@@ -114,6 +115,16 @@ func run(r *trial, seed uint64) {
 // eventually reports whether a condition comes true within [patience].
 func (r *trial) eventually(holds func() bool) bool {
 	for began := time.Now(); time.Since(began) < patience; r.pause(10 * time.Millisecond) {
+		if holds() {
+			return true
+		}
+	}
+	return false
+}
+
+// within reports whether a condition comes true within d. It notices that within a millisecond.
+func (r *trial) within(d time.Duration, holds func() bool) bool {
+	for began := time.Now(); time.Since(began) < d; r.pause(time.Millisecond) {
 		if holds() {
 			return true
 		}
@@ -138,6 +149,12 @@ func (t *tally) saw(event string) {
 	t.counts[event]++
 }
 
+func (t *tally) sawIf(happened bool, event string) {
+	if happened {
+		t.saw(event)
+	}
+}
+
 // missing returns those of the events that never happened.
 func (t *tally) missing(events []string) []string {
 	return slices.DeleteFunc(slices.Clone(events), func(event string) bool { return t.counts[event] > 0 })
@@ -150,6 +167,18 @@ func allEvents() []string {
 		"unknown write applied", "unknown write lost", "retry of an applied command", "bulk write overtaken",
 		"*pipeline.BusyError", "*pipeline.OverloadError", "*pipeline.ContextError", "*engine.LagError",
 		"*replica.NotLeaderError", "*replica.LeadershipError", "*replica.QuorumError",
+
+		// Forwarding and serving.
+		"single call with a timeout", "batch of dozens", "full batch", "batch of commands", "batch with a condition",
+		"batch behind asynchronous writes", "batch answered in parts", "trace continued by the leader",
+		"batch failed: busy", "batch failed: other leadership", "batch failed: unknown",
+		"call of a batch failed: overload", "call of a batch failed: result lost", "call of a batch sent again alone",
+		"unknown write of a batch named its entry", "results of a batch dropped", "result too large for a message",
+		// Reads.
+		"read rounds piled up unconfirmed", "read rounds piled up behind Apply",
+		// Sessions.
+		"session full", "result too large for its session", "more calls than the pool has sessions",
+		"answer cut off", "write succeeded after a long fault", "write succeeded after several faults",
 	}
 	for _, a := range actions {
 		events = append(events, a.name+" on a leader")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -23,6 +24,10 @@ type history struct {
 	writes, applied []*write
 	// committed is the highest index that is known to be committed.
 	committed engine.Index
+	// batches has the numbers of the messages that were batches of blocking calls.
+	batches map[uint64]bool
+	// faults counts the faults that have begun.
+	faults atomic.Int64
 }
 
 // moment is the time of an event. Its step is 0 until the event has happened.
@@ -34,7 +39,11 @@ type moment struct {
 // write is a unique command. Only in a session can it have several calls.
 type write struct {
 	number, size int
+	resultSize   int
 	calls        []*call
+	// sessionBytes adds up the results with which this one may share a session's cache, including
+	// itself. It is nil for a write outside of a session.
+	sessionBytes *atomic.Int64
 
 	// position is 0 until a member applies the write. The first one sets the fields below it.
 	position  int
@@ -52,6 +61,12 @@ type call struct {
 	writes  []*write
 	options engine.Proposal
 	isAsync bool
+	// timeout is the time that a blocking call had until its deadline, or codec.NoTimeout.
+	timeout time.Duration
+	// wasInBatch is set once a blocking call has been forwarded together with others.
+	wasInBatch bool
+	// faultsBefore counts the faults that began before the call.
+	faultsBefore int64
 	// committedBefore is an index that was committed before the call began.
 	committedBefore engine.Index
 
@@ -91,16 +106,21 @@ func (c *call) String() string {
 	return fmt.Sprintf("[%s, error: %v]", text, c.err)
 }
 
+func (c *call) took() time.Duration { return c.ended.time.Sub(c.began.time) }
+
 // now needs mu.
 func (h *history) now() moment {
 	h.steps++
 	return moment{h.steps, time.Now()}
 }
 
-func (h *history) newWrite(size int) *write {
+func (h *history) newWrite(size, resultSize int, sessionBytes *atomic.Int64) *write {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	w := &write{number: len(h.writes) + 1, size: size}
+	w := &write{number: len(h.writes) + 1, size: size, resultSize: resultSize, sessionBytes: sessionBytes}
+	if sessionBytes != nil {
+		sessionBytes.Add(int64(resultSize))
+	}
 	h.writes = append(h.writes, w)
 	return w
 }
@@ -109,6 +129,7 @@ func (h *history) begin(c *call) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c.began, c.committedBefore = h.now(), h.committed
+	c.faultsBefore = h.faults.Load()
 	h.calls = append(h.calls, c)
 	for _, w := range c.writes {
 		w.calls = append(w.calls, c)
@@ -124,6 +145,10 @@ func (h *history) end(c *call, o outcome) {
 	}
 	c.ended, c.outcome = h.now(), o
 	c.countAtEnd = c.member.state.count()
+	if c.err == nil && len(c.writes) > 0 {
+		h.sawIf(h.faults.Load() >= c.faultsBefore+2, "write succeeded after several faults")
+		h.sawIf(c.took() > 2*forwardTimeout, "write succeeded after a long fault")
+	}
 	close(c.done)
 }
 
@@ -134,19 +159,28 @@ func (h *history) commit(c *call, id engine.LogID) {
 	h.committed = max(h.committed, id.Index)
 }
 
+// writeOf returns the write that has exactly this data, or nil. It needs mu.
+func (h *history) writeOf(data []byte) *write {
+	number := numberOf(data)
+	if number == 0 || number > uint64(len(h.writes)) || len(data) != h.writes[number-1].size {
+		return nil
+	}
+	return h.writes[number-1]
+}
+
 // apply checks that all members apply the same intact writes in the same order, each of them once.
-func (h *history) apply(node engine.NodeID, position int, e engine.Entry) {
-	number := numberOf(e.Data)
+func (h *history) apply(node engine.NodeID, position int, e engine.Entry) (resultSize int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if number == 0 || number > uint64(len(h.writes)) || len(e.Data) != h.writes[number-1].size {
+	w := h.writeOf(e.Data)
+	if w == nil {
 		h.failf("node %d applies %d bytes at %v that nobody proposed: %.16x", node, len(e.Data), e.ID, e.Data)
-		return
+		return 0
 	}
-	w := h.writes[number-1]
 	if w.position == 0 && position == len(h.applied)+1 {
 		w.position, w.id = position, e.ID
 		w.entryTime, w.appliedAt = e.Time, time.Now()
+		w.calls[0].member.effects.Add(1)
 		h.applied = append(h.applied, w)
 		h.committed = max(h.committed, e.ID.Index)
 	}
@@ -154,6 +188,7 @@ func (h *history) apply(node engine.NodeID, position int, e engine.Entry) {
 		h.failf("node %d applies %v at position %d (%v, %v), but it has position %d of %d (%v, %v)",
 			node, w.calls, position, e.ID, e.Time, w.position, len(h.applied), w.id, w.entryTime)
 	}
+	return w.resultSize
 }
 
 // appliedUntil returns how many writes were applied before the first that meets a condition.

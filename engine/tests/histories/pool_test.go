@@ -1,14 +1,25 @@
 package histories
 
 import (
+	"cmp"
+	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/site"
 )
 
 var poolWrite = action{"SessionPool.Do", anywhere, func(c *client) {
-	made := c.write(c.command(c.next()), c.member.pool.Do)
+	sessions := cmp.Or(c.sessionsMax, 4096) / 5
+	c.sawIf(c.member.inPool.Add(1) > int64(sessions), "more calls than the pool has sessions")
+	defer c.member.inPool.Add(-1)
+
+	// The results of other calls must not cost this one its own.
+	w := c.nextInSession(new(atomic.Int64))
+	made := c.write(c.command(w), c.member.pool.Do)
 	if is[*engine.OpenCommandError](made.err) {
 		c.failf("%v left its command open", made)
 	}
@@ -28,8 +39,56 @@ func TestPoolsUnderEvictions(t *testing.T) {
 		}
 	}}
 	runSeeds(t, layouts, workload{
+		parts:       []func(*cluster){(*cluster).meetFaults},
 		actions:     append(slices.Repeat([]action{poolWrite}, 6), evict),
 		sessionsMax: sessionsMax,
 		events:      []string{"SessionPool.Do on a leader", "SessionPool.Do on a follower", "eviction during a retry", "leader changed"},
 	})
+}
+
+// TestCrowdedPools has far more calls than sessions. Evictions are rare enough that a session
+// survives some faults and not others.
+func TestCrowdedPools(t *testing.T) {
+	runSeeds(t, layouts, workload{
+		parts:       []func(*cluster){(*cluster).crowdPools},
+		sessionsMax: 61, // twelve for each pool
+		events: []string{
+			"more calls than the pool has sessions", "eviction during a retry", "batch of commands", "answer cut off",
+			"call of a batch failed: session expired", "result too large for its session", "write succeeded after several faults",
+		},
+	})
+}
+
+func (c *cluster) crowdPools() {
+	small := crowd{name: "pool", clients: 64, steps: 4, actions: []action{poolWrite}}
+	large := small
+	large.resultSizes = []int{0, 8, 300, sessionBytesMax / 2, sessionBytesMax, sessionBytesMax + 1}
+	for _, f := range []fault{flapping, flapping, series, oneOf(c.random, longSilence, fullLeader, deposal)} {
+		c.meet(small, withEvictions(f))
+	}
+	c.meet(large, flapping)
+	c.meet(large, withEvictions(flapping))
+}
+
+// withEvictions adds evictions of all sessions to a fault, at random moments.
+func withEvictions(f fault) fault {
+	return fault{f.name + " with evictions", func(c *cluster, g *group, m *site.Machine) {
+		ctx, cancel := context.WithCancel(c.t.Context())
+		defer cancel()
+		one := c.newClient(g)
+		evictions := site.Burst(1, func(context.Context) error {
+			for ctx.Err() == nil {
+				c.pause(time.Duration(one.random.Int64N(int64(3 * outage))))
+				leader := g.leader(one.random)
+				site.Burst(c.sessionsMax, func(context.Context) error {
+					_, err := leader.OpenSession(ctx)
+					return err
+				}).Wait()
+			}
+			return nil
+		})
+		f.run(c, g, m)
+		cancel()
+		evictions.Wait()
+	}}
 }

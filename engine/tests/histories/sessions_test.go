@@ -3,6 +3,7 @@ package histories
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/engine"
 )
@@ -15,6 +16,9 @@ func inSession(propose func(*client, *engine.Session) []*call) func(*client) {
 			return
 		}
 		s := c.resume(c.session)
+		// The commands of this step acknowledge all earlier ones, and so have the cache to themselves.
+		c.sessionBytes = new(atomic.Int64)
+		defer func() { c.sessionBytes = nil }()
 		for _, made := range propose(c, s) {
 			open, isOpen := errors.AsType[*engine.OpenCommandError](made.err)
 			if !isOpen {
@@ -31,6 +35,29 @@ func inSession(propose func(*client, *engine.Session) []*call) func(*client) {
 		}
 		c.session = s.State()
 	}
+}
+
+// sharedSessionWrite proposes a command in the session of a crowd, and retries it a few times.
+var sharedSessionWrite = action{"Submit in a shared session", anywhere, func(c *client) {
+	p := c.forwarding()
+	p.Session = c.crowd.session
+	w := c.nextInSession(&c.crowd.sessionBytes)
+	for range 3 {
+		err := c.submit(p, w).err
+		open, isOpen := errors.AsType[*engine.OpenCommandError](err)
+		if !isOpen {
+			c.sawIf(errors.Is(err, engine.ErrBusy) && !is[*engine.BusyError](err) && !is[*engine.OverloadError](err), "session full")
+			return
+		}
+		p.Serial = open.Serial
+	}
+	c.must(p.Session.GiveUp(p.Serial))
+}}
+
+func (c *client) nextInSession(sessionBytes *atomic.Int64) *write {
+	c.sessionBytes = sessionBytes
+	defer func() { c.sessionBytes = nil }()
+	return c.next()
 }
 
 func (c *client) must(err error) {

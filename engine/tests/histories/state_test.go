@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/site"
 )
 
-// state is a state machine that counts writes, and answers each with its position. The history
+// state is a state machine that counts writes, and derives each result from the count. The history
 // knows which write has each position, so the count stands for the whole sequence.
 type state struct {
 	history *history
@@ -26,9 +27,9 @@ func (s *state) Apply(entries []engine.Entry, results []engine.Result) error {
 	s.machine.Cost.SpendApply(len(entries))
 	for i, e := range entries {
 		position := s.count() + 1
-		s.history.apply(s.machine.ID, position, e)
+		size := s.history.apply(s.machine.ID, position, e)
 		s.writes.Add(1)
-		results[i].Data = encode(position)
+		results[i].Data = bytes.Clone(resultAt(position, size))
 	}
 	return nil
 }
@@ -67,3 +68,14 @@ func numberOf(data []byte) uint64 {
 	}
 	return binary.BigEndian.Uint64(data)
 }
+
+// noise has the bytes of all results.
+var noise = func() []byte {
+	data := make([]byte, 2*answerBytesMax)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // never fails
+	return data
+}()
+
+// resultAt returns the result of the write at a position. It has no pattern, so any part that is
+// moved, or taken from another result, differs.
+func resultAt(position, size int) []byte { return noise[position:][:size] }

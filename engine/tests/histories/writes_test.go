@@ -8,6 +8,11 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
+var (
+	forwardedSubmit = action{"forwarded Submit", anywhere, func(c *client) { c.submit(c.forwarding(), c.next()) }}
+	streamWrite     = action{"stream", anywhere, (*client).stream}
+)
+
 var plainWrites = []action{
 	{"Propose", onLeader, func(c *client) { c.write(c.newCall(engine.Proposal{}, c.next()), c.member.Propose) }},
 	{"ProposeBatch", onLeader, (*client).proposeBatch},
@@ -16,7 +21,7 @@ var plainWrites = []action{
 	{"ProposeAsyncContext", onLeader, (*client).proposeAsyncContext},
 	{"Submit", onLeader, func(c *client) { c.submit(c.options(), c.next()) }},
 	{"SubmitAsync", onLeader, func(c *client) { c.submitMany(c.options) }},
-	{"forwarded Submit", anywhere, func(c *client) { c.submit(c.forwarding(), c.next()) }},
+	forwardedSubmit,
 	{"forwarded SubmitAsync", anywhere, func(c *client) { c.submitMany(c.forwarding) }},
 	{"Barrier", onLeader, (*client).barrier},
 }
@@ -34,10 +39,23 @@ var writeActions = append([]action{
 
 // next returns a new write. A few are large, since the intake copies those in another way.
 func (c *client) next() *write {
-	if c.oneIn(300) {
-		return c.newWrite(80 << 10)
+	size := oneOf(c.random, 8, 16, 64, 512)
+	if c.crowd != nil && c.crowd.isUniform {
+		size = oneOf(c.random, 8, 16)
+	} else if c.oneIn(300) {
+		size = 80 << 10
 	}
-	return c.newWrite(oneOf(c.random, 8, 16, 64, 512))
+	return c.newWrite(size, c.resultSize(), c.sessionBytes)
+}
+
+func (c *client) resultSize() int {
+	switch {
+	case c.crowd != nil && c.crowd.resultSizes != nil:
+		return oneOf(c.random, c.crowd.resultSizes...)
+	case c.oneIn(30):
+		return oneOf(c.random, sessionBytesMax/2, sessionBytesMax, sessionBytesMax+1)
+	}
+	return oneOf(c.random, 0, 8, 8, c.random.IntN(32), c.random.IntN(300))
 }
 
 // condition returns a leadership that may be out of date.
@@ -50,7 +68,9 @@ func (c *client) condition() engine.LeaderID {
 
 func (c *client) forwarding() engine.Proposal {
 	p := engine.Proposal{Forward: true}
-	if c.oneIn(8) {
+	if c.crowd != nil {
+		p.IfLeader = oneOf(c.random, c.crowd.conditions...)
+	} else if c.oneIn(8) {
 		p.IfLeader = c.condition()
 	}
 	return p
