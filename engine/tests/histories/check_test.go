@@ -3,6 +3,7 @@ package histories
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -95,6 +96,11 @@ func (h *history) checkRefusal(c *call) {
 		if want := c.options.IfLeader; want.IsZero() || err.Want != want {
 			h.failf("%v was refused for a condition other than its IfLeader %v", c, want)
 		}
+	case *engine.ForwardError:
+		// Only the text says that the leader was asked to withdraw the write.
+		if !c.isAsync && strings.Contains(err.Text, "caller") {
+			h.failf("%v was withdrawn while its caller waited", c)
+		}
 	case *engine.OverloadError:
 		if !c.isAsync && err.Left > max(1, c.timeout) {
 			h.failf("%v was refused for a deadline beyond its timeout of %v", c, c.timeout)
@@ -111,7 +117,8 @@ func (h *history) checkPrompt(c *call) {
 	if c.took() >= forwardTimeout {
 		h.failf("%v got no timely answer, although there was no fault", c)
 	}
-	if is[*engine.UnknownError](c.err) && c.took() < slices.Min(c.client.crowd.lives) && !isResultDropped(c.err) {
+	hasLeft := errors.Is(c.err, context.Canceled) || errors.Is(c.err, context.DeadlineExceeded)
+	if is[*engine.UnknownError](c.err) && !hasLeft && !isResultDropped(c.err) {
 		h.failf("%v has an unknown outcome, although there was no fault", c)
 	}
 }

@@ -128,6 +128,10 @@ func (c *client) context() (context.Context, time.Duration) {
 
 func (c *client) contextInCrowd() (ctx context.Context, life time.Duration) {
 	switch life = oneOf(c.random, c.crowd.lives...); {
+	case life == patience && c.crowd.hasQuitters && c.oneIn(10):
+		// This caller leaves while its batch is under way, which must not affect the others.
+		life = time.Duration(c.random.Int64N(int64(2*c.roundTrip + time.Millisecond)))
+		ctx = canceledAfter(life)
 	case life == patience:
 		ctx, life = context.Background(), 10*patience
 	case c.oneIn(4):

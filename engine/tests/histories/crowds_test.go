@@ -72,8 +72,10 @@ type liveCrowd struct {
 	crowd
 	lives      []time.Duration
 	conditions []engine.LeaderID
-	isTraced   bool
-	// isUndisturbed is set if the crowd meets no fault.
+	// hasQuitters lets some calls without a deadline be canceled almost at once.
+	hasQuitters bool
+	isTraced    bool
+	// isUndisturbed is set if the crowd meets no fault that could lose an answer.
 	isUndisturbed bool
 	// session is shared by all clients, and sessionBytes adds up the results of its commands.
 	session      *engine.Session
@@ -91,7 +93,7 @@ func (c *cluster) meetCrowds() {
 	c.meet(fetchers, noFault)
 	c.meet(streamers, noFault)
 	c.meet(readers, longStall)
-	c.meet(readers, longSilence)
+	c.meet(readers, []fault{longSilence, longLink}[c.seed/layouts%2])
 	c.meet(resting(writers), fullLeader)
 	c.meet(resting(writers), deposal)
 	c.meet(oneOf(c.random, writers, mixture, fetchers), flapping)
@@ -125,7 +127,7 @@ func (c *cluster) meet(kind crowd, f fault) {
 	if c.t.Failed() {
 		return
 	}
-	h.isUndisturbed = f.name == noFault.name
+	h.isUndisturbed = f.name == noFault.name || f.name == asyncWrites.name
 	target := g.follower(c.random)
 	if !kind.isUniform && !kind.rests && c.random.IntN(6) == 0 {
 		target = g.leader(c.random)
@@ -206,6 +208,7 @@ func (c *client) straggle(m *site.Machine) {
 // prepare first waits until all members have recovered from earlier faults.
 func (c *cluster) prepare(g *group, kind crowd) *liveCrowd {
 	h := &liveCrowd{crowd: kind, lives: []time.Duration{patience}, conditions: []engine.LeaderID{{}}, rested: make(chan struct{})}
+	h.hasQuitters = !kind.warmsUp // they would keep batches from filling
 	h.session = g.awaitRecovery()
 	if kind.isUniform {
 		return h

@@ -41,6 +41,7 @@ var (
 	noFault     = fault{"no fault", func(*cluster, *group, *site.Machine) {}}
 	longStall   = fault{"long stall of Apply", (*cluster).stallApply}
 	longSilence = fault{"long silence", (*cluster).longSilence}
+	longLink    = fault{"long link", (*cluster).lengthenLink}
 	fullLeader  = fault{"full leader", (*cluster).fillLeader}
 	slowCatchUp = fault{"slow catch-up", (*cluster).catchUpSlowly}
 	asyncWrites = fault{"asynchronous writes", (*cluster).interpose}
@@ -214,6 +215,12 @@ func (c *cluster) longSilence(_ *group, m *site.Machine) {
 	c.pause(electionTimeout)
 	m.Link.Pause(longOutage)
 	c.pause(longOutage)
+}
+
+// lengthenLink keeps many answers under way, while the leader commits writes that they don't cover.
+func (c *cluster) lengthenLink(g *group, m *site.Machine) {
+	m.Link.Set(oneOf(c.random, electionTimeout/3, 2*electionTimeout/3), 0)
+	c.burden(g, c.leadingMachine(g), 60, wordBytes)
 }
 
 // burden writes to a leader without waiting for the results.
