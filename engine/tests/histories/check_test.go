@@ -85,6 +85,10 @@ func (h *history) checkLostResult(c *call) bool {
 		h.saw("result too large for a message")
 		return c.options.Forward && w.resultSize > answerBytesMax
 	}
+	if c.lagged && w.resultSize <= sessionBytesMax {
+		h.saw("pool on a lagging node lost a result")
+		return true
+	}
 	h.saw("result too large for its session")
 	return w.sessionBytes != nil && w.sessionBytes.Load() > sessionBytesMax
 }

@@ -14,7 +14,7 @@
 //	go test ./engine/tests/histories -histories.first 17 -histories.seeds 1 -count 20 -v
 //
 // A seed of TestHistories has two parts. First a few clients call all nodes, and meet each fault
-// once. Then crowds of up to 1,200 clients call one node, so that forwarded calls share batches and
+// once. Then crowds of 24 to 1,200 clients call one node, so that forwarded calls share batches and
 // read rounds pile up. They also meet faults that outlast their deadlines, or come in series.
 //
 // A test fails if one of its events never happens. When the engine gets a limit at which it takes

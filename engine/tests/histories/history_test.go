@@ -85,6 +85,8 @@ type outcome struct {
 	// count is the state that a linearizable read saw, and nil for other calls.
 	count   *int
 	barrier engine.Index
+	// lagged is set if a pool had no chance to take a lost result from its own node.
+	lagged bool
 	// logged has the numbers of the plain writes that ReadLog returned.
 	logged map[engine.LogID]uint64
 }

@@ -13,13 +13,14 @@ import (
 )
 
 var poolWrite = action{"SessionPool.Do", anywhere, func(c *client) {
-	sessions := cmp.Or(c.sessionsMax, 4096) / 5
+	sessions := max(4, cmp.Or(c.sessionsMax, 4096)/16) // the pool has no more
 	c.sawIf(c.member.inPool.Add(1) > int64(sessions), "more calls than the pool has sessions")
 	defer c.member.inPool.Add(-1)
 
-	// The results of other calls must not cost this one its own.
+	// The results of other calls must not cost this one its own, unless its node lags.
 	w := c.nextInSession(new(atomic.Int64))
-	made := c.write(c.command(w), c.member.pool.Do)
+	made := c.block(c.command(w), func(ctx context.Context) outcome { return c.poolDo(ctx, w) })
+	c.sawIf(isFull(made.err), "pool full")
 	if is[*engine.OpenCommandError](made.err) {
 		c.failf("%v left its command open", made)
 	}
@@ -27,6 +28,20 @@ var poolWrite = action{"SessionPool.Do", anywhere, func(c *client) {
 		c.saw("eviction during a retry")
 	}
 }}
+
+// poolDo also notes whether the node lagged as [engine.SessionPool.Do] describes: it skipped entries
+// with a snapshot, or was still behind when the call could wait no longer.
+func (c *client) poolDo(ctx context.Context, w *write) outcome {
+	state, began := c.member.state, time.Now()
+	restores := state.restores.Load()
+	data := payload(w.number, w.size)
+	defer clear(data)
+	o := single(c.member.pool.Do(ctx, data))
+
+	isOutOfTime := ctx.Err() != nil || time.Since(began) >= forwardTimeout || c.member.isClosing.Load()
+	o.lagged = state.restores.Load() > restores || (isOutOfTime && state.count() < c.appliedCount())
+	return o
+}
 
 // TestPoolsUnderEvictions has seeds of its own, because no session may expire in [TestHistories].
 func TestPoolsUnderEvictions(t *testing.T) {
@@ -51,10 +66,11 @@ func TestPoolsUnderEvictions(t *testing.T) {
 func TestCrowdedPools(t *testing.T) {
 	runSeeds(t, layouts, workload{
 		parts:       []func(*cluster){(*cluster).crowdPools},
-		sessionsMax: 61, // twelve for each pool
+		sessionsMax: 61, // four for each pool
 		events: []string{
 			"more calls than the pool has sessions", "eviction during a retry", "batch of commands", "answer cut off",
-			"call of a batch failed: session expired", "result too large for its session", "write succeeded after several faults",
+			"call of a batch failed: session expired", "call of a batch failed: result lost", "pool full",
+			"write succeeded after several faults",
 		},
 	})
 }
@@ -68,6 +84,10 @@ func (c *cluster) crowdPools() {
 	}
 	c.meet(large, flapping)
 	c.meet(large, withEvictions(flapping))
+	if !hasSmallLimits(c.seed) {
+		// These are more than the windows of all four sessions can hold.
+		c.meet(crowd{name: "stampede", clients: 4400, steps: 1, actions: small.actions, rests: true}, fullLeader)
+	}
 }
 
 // withEvictions adds evictions of all sessions to a fault, at random moments.

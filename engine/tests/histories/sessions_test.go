@@ -46,13 +46,18 @@ var sharedSessionWrite = action{"Submit in a shared session", anywhere, func(c *
 		err := c.submit(p, w).err
 		open, isOpen := errors.AsType[*engine.OpenCommandError](err)
 		if !isOpen {
-			c.sawIf(errors.Is(err, engine.ErrBusy) && !is[*engine.BusyError](err) && !is[*engine.OverloadError](err), "session full")
+			c.sawIf(isFull(err), "session full")
 			return
 		}
 		p.Serial = open.Serial
 	}
 	c.must(p.Session.GiveUp(p.Serial))
 }}
+
+// isFull reports whether a call found no room among the open commands of a session or a pool.
+func isFull(err error) bool {
+	return errors.Is(err, engine.ErrBusy) && !is[*engine.BusyError](err) && !is[*engine.OverloadError](err)
+}
 
 func (c *client) nextInSession(sessionBytes *atomic.Int64) *write {
 	c.sessionBytes = sessionBytes

@@ -19,6 +19,8 @@ type state struct {
 	history *history
 	machine *site.Machine
 	writes  atomic.Int64
+	// restores counts the calls of Restore.
+	restores atomic.Int64
 }
 
 func (s *state) count() int { return int(s.writes.Load()) }
@@ -46,6 +48,7 @@ func (s *state) Restore(r io.Reader) error {
 	s.machine.Cost.SpendApply(10)
 	var count int64
 	_, err := fmt.Fscan(r, &count)
+	s.restores.Add(1)
 	if s.writes.Swap(count) == 0 {
 		s.history.saw("start from a snapshot")
 	} else {
