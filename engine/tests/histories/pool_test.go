@@ -82,12 +82,21 @@ func (c *cluster) crowdPools() {
 	for _, f := range []fault{flapping, flapping, series, oneOf(c.random, longSilence, fullLeader, deposal)} {
 		c.meet(small, withEvictions(f))
 	}
-	c.meet(large, flapping)
+	c.meet(large, withSlowApply(flapping))
 	c.meet(large, withEvictions(flapping))
 	if !hasSmallLimits(c.seed) {
 		// These are more than the windows of all four sessions can hold.
 		c.meet(crowd{name: "stampede", clients: 4400, steps: 1, actions: small.actions, rests: true}, fullLeader)
 	}
+}
+
+// withSlowApply lets the leader's answers reach a node before that has applied their entries.
+func withSlowApply(f fault) fault {
+	return fault{f.name + " with slow Apply", func(c *cluster, g *group, m *site.Machine) {
+		m.Cost.SetCallTime(electionTimeout)
+		defer m.Cost.SetCallTime(0)
+		f.run(c, g, m)
+	}}
 }
 
 // withEvictions adds evictions of all sessions to a fault, at random moments.
