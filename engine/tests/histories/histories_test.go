@@ -54,7 +54,11 @@ func TestHistories(t *testing.T) {
 
 func runSeeds(t *testing.T, usual uint64, w workload) {
 	seen := &tally{counts: map[string]int{}}
-	count := cmp.Or(*seeds, testenv.Pick(testenv.Sample(usual, 3*usual), 30*usual))
+	full := 3 * usual
+	if detectsRaces() {
+		full = usual // each seed takes about ten times as long
+	}
+	count := cmp.Or(*seeds, testenv.Pick(testenv.Sample(usual, full), 30*usual))
 	var ran uint64
 	try := func(seed uint64) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -81,9 +85,13 @@ func runSeeds(t *testing.T, usual uint64, w workload) {
 	}
 }
 
-func usualSeeds() uint64 {
+func detectsRaces() bool {
 	info, ok := debug.ReadBuildInfo()
-	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+func usualSeeds() uint64 {
+	if detectsRaces() {
 		return layouts
 	}
 	return 2 * layouts
