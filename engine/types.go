@@ -177,6 +177,20 @@ type (
 	// method. If the wrapper has a Sync of its own, its StartSync must make the same data durable.
 	BackgroundSyncer = pipeline.BackgroundSyncer
 
+	// SizeEstimator is an [OnDisk] state machine that knows about how large its state is. A leader
+	// keeps up to that much of its log for a member that reboots; see [LogKeep].
+	//
+	//	type SizeEstimator interface {
+	//		OnDisk
+	//		EstimateStateBytes() int64
+	//	}
+	//
+	// EstimateStateBytes returns the approximate size of a snapshot, such as that of the database's
+	// files, or 0 if that is unknown. It is called after each snapshot, on any goroutine, and even
+	// during Apply or Restore. It may read the disk, but the log is purged only after it has returned.
+	// A type that wraps a SizeEstimator should forward the method.
+	SizeEstimator = pipeline.SizeEstimator
+
 	// Adopter is an [OnDisk] state machine that can load the state of another cluster, which
 	// [Import], [ImportState] and [Raft.Restore] require.
 	//

@@ -85,6 +85,14 @@ type BackgroundSyncer interface {
 	StartSync() (wait func() (codec.LogID, error), err error)
 }
 
+// SizeEstimator is an [OnDisk] state machine that knows about how large its state is.
+type SizeEstimator interface {
+	OnDisk
+	// EstimateStateBytes returns the approximate size of a snapshot of the state, or 0 if that is
+	// unknown. The node calls it after each snapshot, on any goroutine, even during other calls.
+	EstimateStateBytes() int64
+}
+
 // Adopter is an [OnDisk] state machine that accepts a state from another cluster's log. Without it, a node with an
 // on-disk state machine can't start from an export, and can't be restored while it runs.
 type Adopter interface {

@@ -45,7 +45,7 @@ const (
 // Pace limits the rate of snapshots while writes wait for the log. The groups of a host share one.
 // It starts no goroutine and reads no clock.
 //
-// Owner: none. mu guards limitedUntil, because the groups' rounds, writers, senders and receivers
+// Owner: none. mu guards the times, because the groups' rounds, writers, senders and receivers
 // run independently of each other.
 type Pace struct {
 	chunkBytes       int
@@ -53,6 +53,7 @@ type Pace struct {
 
 	mu           sync.Mutex
 	limitedUntil time.Time
+	delayedUntil [Receiving + 1]time.Time // end of the newest wait of each flow
 }
 
 // NewPace returns a pace for workers that move up to chunkBytes at a time.
@@ -91,15 +92,29 @@ func (p *Pace) Rate(now time.Time) int64 {
 	return 0
 }
 
+// Delays reports whether the limit has just made a worker of a flow wait.
+func (p *Pace) Delays(f Flow, now time.Time) bool {
+	const recently = 100 * time.Millisecond // longer than the work between two waits
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return now.Before(p.delayedUntil[min(f, Receiving)].Add(recently))
+}
+
+func (p *Pace) noteDelayed(f Flow, until time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.delayedUntil[f] = until
+}
+
 // Throttle returns a throttle for one worker.
 func (p *Pace) Throttle(f Flow) Throttle {
 	switch f {
 	case Writing:
-		return Throttle{limit: p.writing, pace: p}
+		return Throttle{limit: p.writing, pace: p, flow: Writing}
 	case Sending:
-		return Throttle{limit: p.sending, pace: p}
+		return Throttle{limit: p.sending, pace: p, flow: Sending}
 	}
-	return Throttle{limit: NewLimit(RateLimited, p.chunkBytes), pace: p}
+	return Throttle{limit: NewLimit(RateLimited, p.chunkBytes), pace: p, flow: Receiving}
 }
 
 // Throttle holds one writer, sender or receiver to a rate that it may share with others: a fixed
@@ -109,6 +124,7 @@ func (p *Pace) Throttle(f Flow) Throttle {
 type Throttle struct {
 	limit *rate.Limiter
 	pace  *Pace // says when limit applies; nil for always
+	flow  Flow  // of pace
 
 	reserved int       // bytes that the limit has granted
 	allowed  time.Time // when they may be moved
@@ -138,6 +154,9 @@ func (t *Throttle) Wait(now time.Time, bytes int) time.Duration {
 		t.reserved += n
 	}
 	if wait := t.allowed.Sub(now); wait > 0 {
+		if t.pace != nil {
+			t.pace.noteDelayed(t.flow, t.allowed)
+		}
 		return wait
 	}
 	t.reserved -= bytes

@@ -1,6 +1,9 @@
 package simulation
 
-import "github.com/millrace/millrace/codec"
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+)
 
 // standsFor returns the entries covered by a snapshot that replaces a node's log. They must all be committed, its
 // membership must be the one in force there, and the node must move forward.
@@ -48,7 +51,24 @@ func (k *checker) purges(n *node, purge *codec.LogBase) {
 		k.s.violate("node %d purges its log up to %v, its newest snapshot ends at %d", n.id, purge.ID, n.kept())
 	}
 	k.names(n, purge, k.historyOf(n))
+	k.keepsForMembers(n, i)
 	k.s.counts[CountPurges]++
+}
+
+// keepsForMembers checks that a leader's purge forces no snapshot on a member that is within the bound.
+func (k *checker) keepsForMembers(n *node, purged codec.Index) {
+	in, _ := n.member.Newest()
+	if in.Kind != consensus.InputPurge || in.KeptFrom == 0 || n.snaps.healed {
+		return
+	}
+	for _, p := range n.core.Peers(nil) {
+		within := p.Match >= max(1, in.KeptFrom-1, n.ghost.mem.base)
+		gone := n.now >= max(p.LastAnswer, p.Since).Add(consensus.KeptSilenceMax)
+		if within && p.Match < purged && !gone && !p.Lost && !p.Snapshot && !k.s.node(p.Node).witness {
+			k.s.violate("node %d purges up to %d, although it keeps the entries from %d on for members, and node %d has only %d",
+				n.id, purged, in.KeptFrom, p.Node, p.Match)
+		}
+	}
 }
 
 // starts checks that the snapshot from which a node starts contains committed entries. Its state is compared later,

@@ -52,6 +52,11 @@ func (m diskMachine) store(id codec.LogID) {
 	d.states = append(d.states, storedState{effect{m.index, m.hash}, id})
 }
 
+// EstimateStateBytes implements [pipeline.SizeEstimator]. The size is unknown in a third of the runs.
+func (m diskMachine) EstimateStateBytes() int64 {
+	return []int64{0, 20 << 10, 200 << 10}[mix(m.n.s.seed, 0xe571)%3]
+}
+
 // Applied implements [pipeline.OnDisk]. It decides what the end of the last life has left.
 func (m diskMachine) Applied() (codec.LogID, error) {
 	n, kept := m.n, storedState{}

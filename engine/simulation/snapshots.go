@@ -93,13 +93,26 @@ func (n *node) snapshotConfig() snapshots.Config {
 		Policy: snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
 		Kept: snapshotsKept, SentMax: h.snapshotsSent, Compression: h.compression, ChunkBytes: h.pieceBytes, WindowBytes: h.piecesSent * h.pieceBytes,
 		SendRate: sendRate, WriteRate: writeRate, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout,
-		// Every disk counts as nearly full, so that followers skip entries whenever the other rules allow it.
-		LogRoom: func() (int64, bool) { return 0, true },
+		KeepsForMembers: n.keepsForMembers(), LogRoom: n.logRoom,
 	}
 	if !n.isLone() {
 		cfg.Limits = n.host.snapshotLimits(&cfg)
 	}
 	return cfg
+}
+
+// keepsForMembers is true for a third of the nodes, so most clusters that have the rule mix it.
+func (n *node) keepsForMembers() bool {
+	return n.s.trial == nil && mix(n.s.seed, 0x6ee9+uint64(n.id))%3 == 0
+}
+
+// logRoom reports a nearly full disk, so that followers skip entries whenever the other rules allow it.
+// Only a leader has room, for the entries that it keeps for members.
+func (n *node) logRoom() (bytes int64, known bool) {
+	if n.keepsForMembers() && n.status.Role == consensus.Leader {
+		return 1 << 30, true
+	}
+	return 0, true
 }
 
 // snapshotRates returns the rates for sending and writing snapshots. Each is the default in a third of the runs. A tested state machine is

@@ -10,7 +10,7 @@
 // arrive with the next round.
 //
 // The group holds what all jobs share, such as the store and the newest snapshot. Each job has a struct with its own state
-// and methods: [taking], [loading], [sending], [receiving] and [skipping].
+// and methods: [taking], [loading], [sending], [receiving], [skipping] and [keeping].
 //
 // # Reading order
 //
@@ -20,12 +20,14 @@
 //   - policy.go, logsizes.go: when to take a snapshot and what to purge
 //   - ratio.go: the log line for a peer that needs a snapshot because of [Keep].Ratio
 //   - take.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers
+//   - keep.go: how much is kept for a member that is away
 //   - count.go: noticing a state machine that does not flush
 //   - space.go: what the group gives up on a full disk, for package space
 //   - skip.go: skipping entries before a slow state machine lets them fill the disk
 //   - heal.go: purging entries that the log can't read, and replacing unreadable snapshots
 //   - limits.go: what the groups of a host share, with package slots
 //   - send.go, receive.go: sending and receiving; draft.go: sending a snapshot while it is written
+//   - heldback.go: the log line for a transfer that the default rate slows down
 //   - unblock.go: sending the log before the state, if no snapshot can be taken without the peer
 //   - entry.go, collect.go, restore.go: states that are restored into a running cluster through the log
 //   - state.go: progress for status and metrics

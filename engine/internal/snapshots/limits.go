@@ -25,6 +25,7 @@ type Limits struct {
 	Write, Restore, Send, Receive *slots.Slots
 	writeRate, sendRate           *rate.Limiter
 	readRate, freeRate            *rate.Limiter
+	awaitedRate                   *rate.Limiter  // for writing at the rate of sending
 	pace                          *shipment.Pace // for the default rates
 	outgrown                      atomic.Int32   // groups whose log outgrows a snapshot, so that writing has no limit
 	backlogs, backlogBytes        atomic.Int64   // groups with a backlog that they could skip, and the sum of its sizes
@@ -33,11 +34,12 @@ type Limits struct {
 // NewLimits returns the limits for one group, or for several with the same rates.
 func NewLimits(c *Config) *Limits {
 	l := &Limits{
-		writeRate: shipment.NewLimit(c.WriteRate, c.ChunkBytes),
-		sendRate:  shipment.NewLimit(c.SendRate, c.ChunkBytes),
-		readRate:  shipment.NewLimit(c.ReadRate, c.ChunkBytes),
-		freeRate:  rate.NewLimiter(rate.Inf, c.FreeStepBytes),
-		pace:      shipment.NewPace(c.ChunkBytes),
+		writeRate:   shipment.NewLimit(c.WriteRate, c.ChunkBytes),
+		sendRate:    shipment.NewLimit(c.SendRate, c.ChunkBytes),
+		awaitedRate: shipment.NewLimit(c.SendRate, c.ChunkBytes),
+		readRate:    shipment.NewLimit(c.ReadRate, c.ChunkBytes),
+		freeRate:    rate.NewLimiter(rate.Inf, c.FreeStepBytes),
+		pace:        shipment.NewPace(c.ChunkBytes),
 	}
 	if c.WriteRate >= 0 {
 		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.WriteRate, shipment.RateLimited), c.FreeStepBytes)))
@@ -87,11 +89,21 @@ func (g *Group) writeThrottle() shipment.Throttle {
 	return shipment.Fixed(g.limits.writeRate)
 }
 
+// writesAtSendRate reports whether a configured rate of sending replaces the default limit on writing
+// a snapshot, because a peer waits for that. It only ever raises the limit: no other snapshot can be
+// taken meanwhile, and the state machine has to keep the captured state. Any goroutine may call it.
+func (g *Group) writesAtSendRate(run *take) bool {
+	faster := g.cfg.SendRate < 0 || g.cfg.SendRate > shipment.RateLimited
+	return faster && g.cfg.WriteRate == 0 && run.awaited.Load() && g.limits.pace.Rate(g.env.Now()) > 0
+}
+
 // writeRate returns the current limit for writing snapshots in bytes per second, 0 for none.
 func (g *Group) writeRate() int64 {
 	switch {
 	case g.limits.outgrown.Load() > 0 || g.cfg.WriteRate < 0:
 		return 0
+	case g.take.running != nil && g.writesAtSendRate(g.take.running):
+		return int64(max(0, g.cfg.SendRate))
 	case g.cfg.WriteRate == 0:
 		return g.limits.pace.Rate(g.env.Now())
 	}

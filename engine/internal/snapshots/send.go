@@ -58,6 +58,7 @@ type send struct {
 	// unblocks says that the peer gets a base without a state first; see unblock.go.
 	unblocks bool
 	stall    stall
+	heldBack heldBack
 }
 
 func (s *send) stop() {
@@ -122,12 +123,33 @@ func (ss *sending) round() {
 		s.alive = ss.peers[i].LastHeard.Add(g.cfg.ElectionTimeoutMax) > now
 		ss.noteHeld(s)
 		ss.tellProgress(s)
+		ss.noteHeldBack(s)
 		return false
 	})
 	if len(ss.sends) < before {
 		g.purge() // entries that were kept for them
 	}
 	ss.startWaiting()
+	if run := g.take.running; run != nil {
+		run.awaited.Store(slices.ContainsFunc(ss.sends, ss.awaitsWriter))
+	}
+}
+
+// isSending reports whether a transfer is under way.
+func (ss *sending) isSending() bool {
+	return slices.ContainsFunc(ss.sends, func(s *send) bool { return s.sender != nil })
+}
+
+// awaitsWriter reports whether a peer gets the snapshot that is being written, or waits for its end.
+func (ss *sending) awaitsWriter(s *send) bool {
+	if s.sender != nil {
+		return s.draft != nil && s.info.Size == 0
+	}
+	if !s.alive {
+		return false
+	}
+	_, exists := ss.sendable(s)
+	return !exists
 }
 
 // noteHeld gives the slot back once the peer holds the whole file.

@@ -78,6 +78,13 @@ func onDisk(disk *site.Disk, cfg engine.Config) engine.Config {
 // AdmitAll lifts a node's admission windows.
 func AdmitAll(cfg *engine.Config) { setHidden(cfg, "admitAll", true) }
 
+// KeepOnlyForMembers keeps entries for members as if Keep were unset, and no others. With the default,
+// a test would have to write hundreds of megabytes to see a difference.
+func KeepOnlyForMembers(cfg *engine.Config) {
+	cfg.Keep = engine.LogKeep{Entries: -1}
+	setHidden(cfg, "keepsForMembers", true)
+}
+
 // setHidden sets a field that the engine has for tests. An exported setter would become part of its
 // API for good.
 func setHidden(cfg *engine.Config, name string, value any) {

@@ -1,0 +1,104 @@
+package snapshots
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/pipeline"
+)
+
+// keptRecheck is how often a leader tries to purge the entries that it keeps for a member. Without
+// further writes, no snapshot would do that.
+const keptRecheck = 10 * time.Second
+
+// keeping bounds the entries that a leader keeps for a member that lacks them, so that a reboot
+// needs no snapshot. The core decides for which members; see [consensus.Input].KeptFrom.
+//
+// The bound is the size of the state. Beyond it a snapshot is cheaper, and a transfer would need that
+// much disk space anyway.
+//
+// Owner: the member's rounds.
+type keeping struct {
+	g         *Group
+	estimator pipeline.SizeEstimator // nil if the state machine is none
+	// estimate is the size of a state on disk at the newest snapshot, 0 if unknown.
+	estimate int64
+	// spaceBytes is the most that the disk allowed at that time.
+	spaceBytes int64
+	// recheckAt is when to purge again, or [consensus.Never].
+	recheckAt consensus.Instant
+}
+
+func newKeeping(g *Group, sm pipeline.StateMachine) keeping {
+	estimator, _ := sm.(pipeline.SizeEstimator)
+	return keeping{g: g, estimator: estimator, spaceBytes: math.MaxInt64, recheckAt: consensus.Never}
+}
+
+// diskUse is the size of a state on disk, 0 if unknown, and by how much the log can grow.
+type diskUse struct{ stateBytes, roomBytes int64 }
+
+// measure may wait for the disk, so it runs in the job that has written a snapshot.
+func (k *keeping) measure(at codec.Index) (use diskUse) {
+	g := k.g
+	if !g.cfg.KeepsForMembers {
+		return use
+	}
+	use.roomBytes, _ = g.cfg.LogRoom()
+	if k.estimator == nil {
+		return use
+	}
+	err := pipeline.Guard("EstimateStateBytes", at, at, func() error {
+		use.stateBytes = max(0, k.estimator.EstimateStateBytes())
+		return nil
+	})
+	if err != nil {
+		g.env.Post(func() { g.log.Warn("could not estimate the size of the state", "error", err) })
+	}
+	return use
+}
+
+// noteMeasured is called before the purge that follows a snapshot.
+func (k *keeping) noteMeasured(use diskUse) {
+	g := k.g
+	k.estimate = use.stateBytes
+	// The log notices a full disk only in its last hundred megabytes. A database on the same disk may
+	// need more at once, so the kept entries leave as much free as they take.
+	logBytes := g.sizes.total - g.sizes.upTo(g.member.Status().Purged.Index)
+	k.spaceBytes = use.roomBytes/2 + logBytes/2
+}
+
+// firstKept returns the first entry that may be kept for members, 0 for none.
+func (k *keeping) firstKept(s Shortage) codec.Index {
+	g := k.g
+	bytes := min(cmp.Or(k.estimate, g.size()), k.spaceBytes, s.ForPeers)
+	if !g.cfg.KeepsForMembers || s.Urgent || bytes <= 0 {
+		return 0
+	}
+	return g.sizes.behind(g.newest.Base.ID.Index, bytes) + 1
+}
+
+// notePurged plans another purge if entries up to target were kept for a member.
+func (k *keeping) notePurged(target, keptFrom codec.Index) {
+	m := k.g.member
+	k.recheckAt = consensus.Never
+	oldest, exists := m.Core().FrameAt(m.Status().Purged.Index + 1)
+	if keptFrom > 0 && exists && keptFrom <= oldest.First && oldest.Last() <= target {
+		k.recheckAt = m.Now().Add(keptRecheck)
+	}
+}
+
+func (k *keeping) round() {
+	if k.g.member.Now() < k.recheckAt {
+		return
+	}
+	if k.g.send.isSending() {
+		// The peer would lose the entries after its snapshot if it were briefly silent just now.
+		k.recheckAt = k.g.member.Now().Add(keptRecheck)
+		return
+	}
+	k.recheckAt = consensus.Never
+	k.g.purge()
+}
