@@ -3,7 +3,7 @@
 // restart.
 //
 // A state machine embeds a [Store] and adds Apply. It is then an [engine.OnDisk], an
-// [engine.Adopter] and an [engine.StateChecker]:
+// [engine.Adopter], an [engine.SizeEstimator] and an [engine.StateChecker]:
 //
 //	type notes struct{ *pebblestate.Store }
 //
