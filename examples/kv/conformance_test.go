@@ -14,7 +14,7 @@ func TestStoreConforms(t *testing.T) {
 	storagetest.StateMachine(t, storagetest.MachineConfig{
 		New: func(testing.TB) storagetest.MachinePlace {
 			return storagetest.MachinePlace{Open: func() (engine.StateMachine, error) {
-				return &store{values: map[string]string{}}, nil
+				return new(store), nil
 			}}
 		},
 		Command: func(i int) []byte {
@@ -32,7 +32,7 @@ func TestStoreConforms(t *testing.T) {
 			return data
 		},
 		State: func(m engine.StateMachine) (string, error) {
-			state, err := json.Marshal(m.(*store).values) // sorted by key
+			state, err := json.Marshal(m.(*store).all()) // sorted by key
 			return string(state), err
 		},
 	})

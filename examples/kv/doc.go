@@ -7,7 +7,7 @@
 //	server: PUT, GET, DELETE /kv?key=KEY, ...           (server.go)
 //	      | Submit, EnsureLinearizable       ^ get
 //	      v                                  |
-//	engine.Raft -- Apply, Snapshot --> store, a map     (store.go)
+//	engine.Raft -- Apply, Snapshot --> store, a tree    (store.go)
 //	      | TCP
 //	      v
 //	the other nodes

@@ -84,7 +84,7 @@ func serve(ctx context.Context, args []string) error {
 	first := flags.String("init", "", "`nodes` of a new cluster, ID=ADDRESS,...; needed on one of them, once: later, a node that lost its disk may begin an empty cluster while others are down; -join waits for them")
 	join := flags.String("join", "", "`addresses` of all nodes, HOST:PORT,..., instead of -init; the same command then starts every node")
 	expect := flags.Int("expect", 0, "`number` of nodes that form a new cluster, with -join")
-	every := flags.Uint64("snapshot-entries", 10000, "`entries` between two snapshots, and kept in the log for nodes that were away")
+	every := flags.Uint64("snapshot-entries", 10000, "`entries` between two snapshots, and kept in the log for nodes that were away; 0: by size, for a large state")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func serve(ctx context.Context, args []string) error {
 	named, _, _ := net.SplitHostPort(*advertise)  // engine.Open checks it
 	called := strings.FieldsFunc(*names+","+host+","+named, isComma)
 
-	store := &store{values: map[string]string{}}
+	store := new(store)
 	cfg := engine.Config{
 		NodeID: engine.NodeID(*id), ClusterID: *cluster, Dir: *dir, Listen: *listen, Advertise: *advertise, Insecure: *insecure,
 		Join: strings.FieldsFunc(*join, isComma), JoinExpect: *expect, MemberData: *url,

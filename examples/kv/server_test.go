@@ -37,7 +37,7 @@ func startWeb(t *testing.T, electionTimeout time.Duration) *web {
 	w := &web{T: t}
 	var members []engine.Node
 	for id := range engine.NodeID(3) {
-		store := &store{values: map[string]string{}}
+		store := new(store)
 		node, err := engine.Open(engine.Config{
 			NodeID: id + 1, ClusterID: "kv", Dir: filepath.Join(t.TempDir(), "node"), Listen: "127.0.0.1:0",
 			ElectionTimeoutMin: electionTimeout,

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"sync"
+
+	"github.com/tidwall/btree"
 
 	"github.com/millrace/millrace/engine"
 )
@@ -27,9 +28,10 @@ type answer struct {
 }
 
 // store is the state machine: a map that is changed only by committed commands, so that it is the same on all nodes.
+// It is a copy-on-write tree, since cloning a Go map with millions of keys would stop the writes.
 type store struct {
 	mu     sync.RWMutex // requests read while the node applies entries
-	values map[string]string
+	values btree.Map[string, string]
 }
 
 // Apply applies committed entries in order. An error stops the node, because skipping an entry would make it differ
@@ -52,14 +54,14 @@ func (s *store) Apply(entries []engine.Entry, results []engine.Result) error {
 }
 
 func (s *store) apply(c command) answer {
-	old, found := s.values[c.Key]
+	old, found := s.values.Get(c.Key)
 	switch {
 	case c.Op == "swap" && (!found || old != c.Old):
 		return answer{Found: found, Value: old}
 	case c.Op == "delete":
-		delete(s.values, c.Key)
+		s.values.Delete(c.Key)
 	default:
-		s.values[c.Key] = c.Value
+		s.values.Set(c.Key, c.Value)
 	}
 	return answer{true, found, old}
 }
@@ -67,20 +69,23 @@ func (s *store) apply(c command) answer {
 func (s *store) get(key string) (value string, found bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	value, found = s.values[key]
-	return value, found
+	return s.values.Get(key)
 }
 
-// Snapshot copies the map, but not its keys and values, and returns. The copy is written while Apply goes on. It
-// needs no lock, because the node calls Snapshot and Apply from the same goroutine.
-func (s *store) Snapshot() (engine.SnapshotSource, error) { return copied(maps.Clone(s.values)), nil }
+// Snapshot takes constant time, which matters because writes wait for it. The copy shares the nodes
+// of the tree, and Apply copies a shared node before it changes it.
+func (s *store) Snapshot() (engine.SnapshotSource, error) {
+	s.mu.Lock() // Copy also changes the original, to mark its nodes as shared
+	defer s.mu.Unlock()
+	return copied{s.values.Copy()}, nil
+}
 
-// copied is the captured map.
-type copied map[string]string
+// copied is the captured tree.
+type copied struct{ values *btree.Map[string, string] }
 
-// WriteTo writes a JSON array with key and value for each entry.
+// WriteTo writes a JSON array with key and value for each entry, while Apply goes on.
 func (c copied) WriteTo(w io.Writer) (written int64, err error) {
-	for key, value := range c {
+	for key, value := range c.values.Scan {
 		pair, err := json.Marshal([2]string{key, value})
 		if err != nil {
 			return written, err
@@ -96,9 +101,9 @@ func (c copied) WriteTo(w io.Writer) (written int64, err error) {
 
 func (c copied) Close() error { return nil }
 
-// Restore replaces the map with the output of WriteTo.
+// Restore replaces the tree with the output of WriteTo.
 func (s *store) Restore(r io.Reader) error {
-	values := map[string]string{}
+	var values btree.Map[string, string]
 	for d := json.NewDecoder(r); ; {
 		var pair [2]string
 		err := d.Decode(&pair)
@@ -106,9 +111,10 @@ func (s *store) Restore(r io.Reader) error {
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("pair %d: %w", len(values), err)
+			return fmt.Errorf("pair %d: %w", values.Len(), err)
 		}
-		values[pair[0]] = pair[1]
+		// Load is fastest for ascending keys, but also takes the unsorted ones of older snapshots.
+		values.Load(pair[0], pair[1])
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -33,8 +34,10 @@ func (s *store) applyAll(t *testing.T, commands ...command) []answer {
 	return answers
 }
 
+func (s *store) all() map[string]string { return maps.Collect(s.values.Scan) }
+
 func TestCommands(t *testing.T) {
-	s := &store{values: map[string]string{}}
+	s := new(store)
 	for i, c := range []struct {
 		command command
 		want    answer
@@ -58,9 +61,9 @@ func TestCommands(t *testing.T) {
 
 // TestSnapshot: a snapshot contains the map as it was captured, even if commands are applied while it is written.
 func TestSnapshot(t *testing.T) {
-	s := &store{values: map[string]string{}}
+	s := new(store)
 	s.applyAll(t, command{Op: "put", Key: "a", Value: "1"}, command{Op: "put", Key: "b\n\"", Value: "ü\x00"})
-	want := maps.Clone(s.values)
+	want := s.all()
 	source, err := s.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -71,8 +74,8 @@ func TestSnapshot(t *testing.T) {
 		t.Fatalf("%d bytes written, %v; want %d", n, err, file.Len())
 	}
 	bytes := file.String()
-	if err := s.Restore(&file); err != nil || !maps.Equal(s.values, want) {
-		t.Errorf("restored %q, %v; want %q", s.values, err, want)
+	if err := s.Restore(&file); err != nil || !maps.Equal(s.all(), want) {
+		t.Errorf("restored %q, %v; want %q", s.all(), err, want)
 	}
 	if err := s.Restore(strings.NewReader(bytes[:len(bytes)-1])); err == nil {
 		t.Error("an incomplete snapshot is restored")
@@ -83,6 +86,42 @@ func TestSnapshot(t *testing.T) {
 	}
 	if err := source.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// Releases up to 0.12 write the same pairs, but in any order.
+func TestSnapshotKeepsItsFormat(t *testing.T) {
+	const keys, pair = 1000, `["%03d","\u003cü\n"]`
+	var unsorted, sorted, written bytes.Buffer
+	for i := range keys {
+		fmt.Fprintf(&unsorted, pair, i*377%keys)
+		fmt.Fprintf(&sorted, pair, i)
+	}
+	s := new(store)
+	if err := s.Restore(&unsorted); err != nil {
+		t.Fatal(err)
+	}
+	source, err := s.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for key := range s.all() {
+		if got := s.apply(command{Op: "delete", Key: key}); got.Value != "<ü\n" {
+			t.Fatalf("key %s: %+v", key, got)
+		}
+	}
+	if _, err := source.WriteTo(&written); err != nil || written.String() != sorted.String() {
+		t.Errorf("wrote %.60q, %v; want %.60q", &written, err, &sorted)
+	}
+}
+
+func TestSnapshotCopiesNoKeys(t *testing.T) {
+	s := new(store)
+	for i := range 20_000 {
+		s.apply(command{Op: "put", Key: fmt.Sprint(i)})
+	}
+	if n := testing.AllocsPerRun(100, func() { s.Snapshot() }); n > 3 {
+		t.Errorf("%v allocations, want only the handle of the tree", n)
 	}
 }
 

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tidwall/btree"
+
 	"github.com/millrace/millrace/engine"
 )
 
@@ -29,7 +31,7 @@ type shard struct {
 	raft   *engine.Raft
 	pool   *engine.SessionPool
 	mu     sync.Mutex
-	values map[string]string
+	values btree.Map[string, string]
 }
 
 func (s *shard) Apply(entries []engine.Entry, _ []engine.Result) error {
@@ -37,18 +39,29 @@ func (s *shard) Apply(entries []engine.Entry, _ []engine.Result) error {
 	defer s.mu.Unlock()
 	for _, entry := range entries {
 		key, value, _ := strings.Cut(string(entry.Data), "=")
-		s.values[key] = value
+		s.values.Set(key, value)
 	}
 	return nil
 }
 
-// Snapshot copies the state, so that the log needn't keep it, and hosts and backups can get it.
+// Snapshot captures the state, so that the log needn't keep it, and hosts and backups can get it.
+// Writes wait for it, so the state is a copy-on-write tree, whose Copy takes constant time.
 func (s *shard) Snapshot() (engine.SnapshotSource, error) {
-	state, err := json.Marshal(s.values)
-	return saved{bytes.NewReader(state)}, err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return saved{s.values.Copy()}, nil
 }
 
-type saved struct{ io.WriterTo }
+type saved struct{ values *btree.Map[string, string] }
+
+// WriteTo writes one JSON object while Apply continues. See examples/kv for a format that needs less memory.
+func (s saved) WriteTo(w io.Writer) (int64, error) {
+	state, err := json.Marshal(maps.Collect(s.values.Scan))
+	if err != nil {
+		return 0, err
+	}
+	return bytes.NewReader(state).WriteTo(w)
+}
 
 func (saved) Close() error { return nil }
 
@@ -62,9 +75,13 @@ func (s *shard) Restore(r io.Reader) error {
 	if err != nil {
 		return err
 	}
+	var tree btree.Map[string, string]
+	for key, value := range s.adopt(values) {
+		tree.Set(key, value)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.values = s.adopt(values)
+	s.values = tree
 	return nil
 }
 
@@ -171,7 +188,7 @@ func (s *shard) read(ctx context.Context, key string) (value string, found bool,
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	value, found = s.values[key]
+	value, found = s.values.Get(key)
 	return value, found, nil
 }
 

@@ -58,7 +58,7 @@ func (s *store) open(ctx context.Context) error {
 
 // join opens this host's member of a group. It rests until the group's leader adds the host.
 func (s *store) join(ctx context.Context, group engine.GroupID) (err error) {
-	in := &shard{group: group, values: map[string]string{}}
+	in := &shard{group: group}
 	if in.raft, err = s.host.Open(group, engine.GroupConfig{}, in); err == nil {
 		in.pool = engine.NewSessionPool(in.raft)
 		s.shards.Store(group, in)
