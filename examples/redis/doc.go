@@ -17,6 +17,7 @@
 // Read store.go first: it is the state machine of a group. commands.go lists its commands; strings.go, keys.go, hashes.go, lists.go, sets.go
 // and sorted.go execute them. request.go has the entries of the log. client.go splits what clients send over the groups, by slots.go, and joins
 // the answers. server.go, framing.go and outbox.go connect clients. node.go and main.go start it all, and serve command millrace.
+// table.go and paged.go hold the keys.
 //
 // README.md shows how to run it, and says what differs from Redis.
 package main

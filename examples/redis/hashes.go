@@ -47,7 +47,7 @@ func hgetAll(e *execution) {
 	} else {
 		e.array(h.Len())
 	}
-	for _, entry := range h.entries {
+	for entry := range h.entries.all {
 		if e.args[0] != "hvals" {
 			e.bulk(entry.key)
 		}
@@ -144,9 +144,9 @@ func hrandField(e *execution) {
 		if values && e.resp3 {
 			e.array(2)
 		}
-		e.bulk(h.entries[i].key)
+		e.bulk(h.entries.at(i).key)
 		if values {
-			e.bulk(h.entries[i].value)
+			e.bulk(h.entries.at(i).value)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func flush(e *execution) {
 
 func randomKey(e *execution) {
 	for range min(100, e.keys.Len()) { // several tries, since expired keys may remain for a while
-		if entry := e.keys.entries[e.choose(e.keys.Len())]; e.alive(entry.value) != nil {
+		if entry := e.keys.entries.at(e.choose(e.keys.Len())); e.alive(entry.value) != nil {
 			e.bulk(entry.key)
 			return
 		}
@@ -159,7 +159,7 @@ func matches(pattern, text string) bool {
 
 func keysLike(e *execution) {
 	var all []string
-	for _, entry := range e.keys.entries {
+	for entry := range e.keys.entries.all {
 		if matches(e.args[1], entry.key) && e.alive(entry.value) != nil {
 			all = append(all, entry.key)
 		}

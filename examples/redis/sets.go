@@ -33,7 +33,7 @@ func smembers(e *execution) { e.members(read[set](e, e.args[1])) }
 
 func (e *execution) members(s *set) {
 	e.set(s.Len())
-	for _, entry := range s.entries {
+	for entry := range s.entries.all {
 		e.bulk(entry.key)
 	}
 }
@@ -52,12 +52,12 @@ func combine(e *execution) {
 	result := all[0].clone()
 	for _, other := range all[1:] {
 		if name == "sunion" {
-			for _, entry := range other.entries {
+			for entry := range other.entries.all {
 				result.put(entry.key, struct{}{})
 			}
 			continue
 		}
-		for _, entry := range all[0].entries {
+		for entry := range all[0].entries.all {
 			if other.has(entry.key) != (name == "sinter") {
 				result.delete(entry.key)
 			}
@@ -139,7 +139,7 @@ func srandMember(e *execution) {
 		e.null()
 	}
 	for _, i := range chosen {
-		e.bulk(s.entries[i].key)
+		e.bulk(s.entries.at(i).key)
 	}
 }
 
@@ -153,7 +153,7 @@ func spop(e *execution) {
 	s := change[set](e, e.args[1])
 	var members []string
 	for _, i := range e.chooseSome(s.Len(), int64(count)) {
-		members = append(members, s.entries[i].key)
+		members = append(members, s.entries.at(i).key)
 	}
 	if several {
 		e.set(len(members))

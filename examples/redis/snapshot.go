@@ -17,15 +17,16 @@ import (
 type captured struct {
 	clock   int64
 	changes uint64
-	keys    []entry[*item]
+	keys    paged[entry[*item]]
 }
 
-// Snapshot copies the list of keys, but not their values. The first change to a collection copies that; see [item].
+// Snapshot copies neither keys nor values, since writes wait for it. The first change to a page of
+// keys or to a collection copies that; see [paged] and [item].
 func (s *store) Snapshot() (engine.SnapshotSource, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.epoch++
-	return &captured{s.clock, s.changes, slices.Clone(s.keys.entries)}, nil
+	return &captured{s.clock, s.changes, s.keys.entries.share()}, nil
 }
 
 func (c *captured) Close() error { return nil }
@@ -44,7 +45,7 @@ func (c *captured) WriteTo(w io.Writer) (written int64, err error) {
 			written, out = written+int64(n), out[:0]
 		}
 	}
-	for _, entry := range c.keys {
+	for entry := range c.keys.all {
 		i := entry.value
 		for part := range slices.Chunk(elements(i.value), elementsMax) {
 			out = appendCommand(out, append([]string{typeOf(i), entry.key, itoa(i.expires), version(i)}, part...)...)
@@ -61,15 +62,15 @@ func (c *captured) WriteTo(w io.Writer) (written int64, err error) {
 func elements(value any) (all []string) {
 	switch value := value.(type) {
 	case *hash:
-		for _, entry := range value.entries {
+		for entry := range value.entries.all {
 			all = append(all, entry.key, entry.value)
 		}
 	case *set:
-		for _, entry := range value.entries {
+		for entry := range value.entries.all {
 			all = append(all, entry.key)
 		}
 	case *sortedSet:
-		for _, entry := range value.entries {
+		for entry := range value.entries.all {
 			all = append(all, entry.key, strconv.FormatFloat(entry.value, 'g', -1, 64))
 		}
 	case *list:

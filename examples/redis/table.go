@@ -1,13 +1,11 @@
 package main
 
-import "slices"
-
 // table is a map whose entries also have positions. All nodes have them in the same order, since that depends only on what was put and
 // deleted. So they return the fields of a hash in the same order, and choose the same
 // member of a set.
 type table[V any] struct {
 	places  map[string]int // in entries
-	entries []entry[V]
+	entries paged[entry[V]]
 }
 
 type entry[V any] struct {
@@ -16,12 +14,12 @@ type entry[V any] struct {
 }
 
 // Len returns the number of entries.
-func (t *table[V]) Len() int { return len(t.entries) }
+func (t *table[V]) Len() int { return t.entries.length }
 
 func (t *table[V]) get(key string) (value V, found bool) {
 	i, found := t.places[key]
 	if found {
-		value = t.entries[i].value
+		value = t.entries.at(i).value
 	}
 	return value, found
 }
@@ -34,14 +32,14 @@ func (t *table[V]) has(key string) bool {
 // put sets a value, and reports whether the key is new.
 func (t *table[V]) put(key string, value V) bool {
 	if i, found := t.places[key]; found {
-		t.entries[i].value = value
+		t.entries.set(i, entry[V]{t.entries.at(i).key, value}) // the string that places holds too
 		return false
 	}
 	if t.places == nil {
 		t.places = map[string]int{}
 	}
-	t.places[key] = len(t.entries)
-	t.entries = append(t.entries, entry[V]{key, value})
+	t.places[key] = t.entries.length
+	t.entries.push(entry[V]{key, value})
 	return true
 }
 
@@ -51,11 +49,10 @@ func (t *table[V]) delete(key string) bool {
 	if !found {
 		return false
 	}
-	end := len(t.entries) - 1
-	last := t.entries[end]
-	t.entries[i], t.places[last.key] = last, i
-	t.entries[end] = entry[V]{}
-	t.entries = t.entries[:end]
+	last := t.entries.at(t.Len() - 1)
+	t.entries.set(i, last)
+	t.places[last.key] = i
+	t.entries.dropLast()
 	delete(t.places, key)
 	return true
 }
@@ -69,15 +66,17 @@ func (t *table[V]) scan(cursor uint64, count int, visit func(key string, value V
 	}
 	begin := max(0, end-count)
 	for i := end - 1; i >= begin; i-- {
-		visit(t.entries[i].key, t.entries[i].value)
+		visit(t.entries.at(i).key, t.entries.at(i).value)
 	}
 	return uint64(begin)
 }
 
 func (t *table[V]) clone() *table[V] {
-	c := &table[V]{places: make(map[string]int, len(t.entries)), entries: slices.Clone(t.entries)}
-	for i := range c.entries {
-		c.places[c.entries[i].key] = i
+	// Sharing the pages would mark them, while a snapshot may be reading this table.
+	c := &table[V]{places: make(map[string]int, t.Len())}
+	for entry := range t.entries.all {
+		c.places[entry.key] = c.Len()
+		c.entries.push(entry)
 	}
 	return c
 }
