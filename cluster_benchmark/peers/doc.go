@@ -5,6 +5,7 @@
 //	openraft, raft-rs              in Rust, on the crate harness, in one Cargo workspace
 //	dragonboat, etcd, hashicorp    in Go, each a module of its own with its own tests, so that the engine's module carries none of them
 //	events                         a module like those, with this engine and a state on disk: the target millrace-pebble
+//	events/large                   a benchmark of its own, with millions of keys in memory and in pebble
 //	events/state                   its database, which the targets dragonboat-pebble-state and hashicorp-pebble-state share
 //
 // ./bench.sh builds them on demand into bin/peers, those in Rust only where cargo is present; the suite leaves out a target that was not
