@@ -64,6 +64,17 @@
 // A CacheSize or a shared Cache in the options is used as it is. Allow five memtables for each store
 // that uses it, and add the room for blocks.
 //
+// # Reading in Apply
+//
+// In a database that is larger than its cache, a Get of a random key decompresses a block on each
+// level that it searches, and costs several times as much as a Set. If Apply needs the old value,
+// raise CacheSize. Bloom filters spare the upper levels:
+//
+//	options.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+//
+// They are off by default, since they must fit into the cache as well: pebble loads a table's
+// whole filter to look up one key.
+//
 // # How it works
 //
 //	Update ---> batch: keys and log ID ---> memtable --- Sync ---> tables ---> Snapshot, Read
