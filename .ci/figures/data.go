@@ -149,6 +149,9 @@ func quietMin(name string) int {
 // enough in which both sides of a ratio were.
 func (d *data) finished(of *set) bool {
 	for _, s := range d.Sets[of.name] {
+		if of.name == largeState && s[rate] == nil {
+			continue // an event, which is measured once
+		}
 		quiet := 0
 		for round := range s.length() {
 			if s.isQuiet(round) {

@@ -20,6 +20,8 @@ func (s *set) measure() (map[string]series, error) {
 	switch {
 	case s.name == idleGroups:
 		return measureIdleGroups(s.rounds)
+	case s.name == largeState:
+		return measureLargeState(s.commands()[0])
 	case s.takesTurns():
 		return s.measureInTurn()
 	}

@@ -129,6 +129,7 @@ var sets = []set{
 	{"overload", 1, each("peers overload --warmup 3s --peer " + inGo), byLoad},
 	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},
 	{idleGroups, 6, nil, nil},
+	{largeState, 6, each(largeSize), nil},
 }
 
 // bundles name several sets at once.
@@ -145,10 +146,13 @@ func setNamed(name string) *set {
 }
 
 // takesTurns reports whether the set's commands make one round each time.
-func (s *set) takesTurns() bool { return s.label == nil }
+func (s *set) takesTurns() bool { return s.label == nil && s.name != largeState }
 
 // keptAwake returns the set with [awakeFlag] in each call.
 func (s set) keptAwake() set {
+	if s.name == largeState {
+		return s // its program has no such flag
+	}
 	s.calls = slices.Clone(s.calls)
 	for i := range s.calls {
 		s.calls[i].arguments += awakeFlag
@@ -174,6 +178,9 @@ func (s *set) method(at origin) method {
 // trial returns the set with one round, which is very short unless a profile needs its own duration.
 func (s set) trial() set {
 	s.rounds, s.calls = 1, slices.Clone(s.calls)
+	if s.name == largeState {
+		s.calls = each(largeTrial)
+	}
 	for i, c := range s.calls {
 		if strings.Contains(c.arguments, "--duration") {
 			s.calls[i].arguments += " --duration 200ms --warmup 100ms"
@@ -186,6 +193,9 @@ func (s set) trial() set {
 func (s *set) commands() (lines []string) {
 	if s.name == idleGroups {
 		return []string{idleCommand}
+	}
+	if s.name == largeState {
+		return []string{label(largeCommand, s.calls[0].arguments, "-rounds", s.rounds)}
 	}
 	for _, c := range s.calls {
 		line := "./bench.sh " + c.arguments

@@ -16,7 +16,7 @@ var tables = map[string]func(*data) string{
 	"million": million, "headline": headline, "histograms": histograms, "components": components,
 	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
 	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, "group-peers": groupPeers,
-	"idle-groups": idle, "settings": settings, "method": methodTable,
+	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "method": methodTable,
 }
 
 const (
