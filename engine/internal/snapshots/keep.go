@@ -28,6 +28,8 @@ type keeping struct {
 	estimate int64
 	// spaceBytes is the most that the disk allowed at that time.
 	spaceBytes int64
+	// bytes is the size of the log before the newest snapshot while that is kept for a member, else 0.
+	bytes int64
 	// recheckAt is when to purge again, or [consensus.Never].
 	recheckAt consensus.Instant
 }
@@ -65,9 +67,10 @@ func (k *keeping) noteMeasured(use diskUse) {
 	g := k.g
 	k.estimate = use.stateBytes
 	// The log notices a full disk only in its last hundred megabytes. A database on the same disk may
-	// need more at once, so the kept entries leave as much free as they take.
+	// need more at once, so the kept entries of all groups leave as much free as they take.
 	logBytes := g.sizes.total - g.sizes.upTo(g.member.Status().Purged.Index)
-	k.spaceBytes = use.roomBytes/2 + logBytes/2
+	others := g.limits.keptBytes.Load() - k.bytes
+	k.spaceBytes = use.roomBytes/2 + (logBytes-others)/2
 }
 
 // firstKept returns the first entry that may be kept for members, 0 for none.
@@ -83,11 +86,24 @@ func (k *keeping) firstKept(s Shortage) codec.Index {
 // notePurged plans another purge if entries up to target were kept for a member.
 func (k *keeping) notePurged(target, keptFrom codec.Index) {
 	m := k.g.member
-	k.recheckAt = consensus.Never
 	oldest, exists := m.Core().FrameAt(m.Status().Purged.Index + 1)
 	if keptFrom > 0 && exists && keptFrom <= oldest.First && oldest.Last() <= target {
 		k.recheckAt = m.Now().Add(keptRecheck)
+		k.share(k.g.marked - k.g.sizes.upTo(oldest.First-1))
+	} else {
+		k.end()
 	}
+}
+
+// share tells the other groups of a host how much this one keeps.
+func (k *keeping) share(bytes int64) {
+	k.g.limits.keptBytes.Add(bytes - k.bytes)
+	k.bytes = bytes
+}
+
+func (k *keeping) end() {
+	k.recheckAt = consensus.Never
+	k.share(0)
 }
 
 func (k *keeping) round() {
@@ -99,6 +115,6 @@ func (k *keeping) round() {
 		k.recheckAt = k.g.member.Now().Add(keptRecheck)
 		return
 	}
-	k.recheckAt = consensus.Never
+	k.end()
 	k.g.purge()
 }

@@ -28,6 +28,7 @@ type Limits struct {
 	awaitedRate                   *rate.Limiter  // for writing at the rate of sending
 	pace                          *shipment.Pace // for the default rates
 	outgrown                      atomic.Int32   // groups whose log outgrows a snapshot, so that writing has no limit
+	keptBytes                     atomic.Int64   // the sum of [keeping].bytes
 	backlogs, backlogBytes        atomic.Int64   // groups with a backlog that they could skip, and the sum of its sizes
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -118,11 +119,7 @@ func TestNoLogIsKeptForAMember(t *testing.T) {
 			cfg.Witness = cfg.NodeID == 3
 		}},
 		"the host's log is too large": {groups: 4, host: engine.HostConfig{LogBytesMax: 512 << 10}},
-		"the disk is nearly full": {adjust: func(cfg *engine.Config) {
-			testbed.KeepOnlyForMembers(cfg)
-			cfg.SnapshotDir, cfg.SnapshotFS = "/snapshots", fixedFree{vfs.NewVolatile(), 10 << 20}
-			cfg.Dir, cfg.Log = "", engine.MemoryLog()
-		}},
+		"the disk is nearly full":     {adjust: withFreeBytes(10 << 20)},
 	} {
 		testbed.RunVirtually(t, name, func(t *testing.T) {
 			c := options.start(t)
@@ -166,4 +163,30 @@ func TestSlowEstimateDelaysNoWrite(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.write(1, 1)
 	})
+}
+
+// The disk has room for the entries of each group, but not for those of all.
+func TestGroupsShareTheRoomForKeptEntries(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		const groups, nearlyFull = 8, wal.SegmentBytesDefault + 32<<20
+		c := large{groups: groups, adjust: withFreeBytes(nearlyFull + 2*stateWrites*largeWriteBytes)}.start(t)
+		c.miss(3, stateWrites/2)
+		keeping := 0
+		for _, r := range c.members[1] {
+			if s := r.Metrics().Snapshots; s.Purged.Index < s.Newest.Index {
+				keeping++
+			}
+		}
+		if keeping == 0 || keeping > groups/2 {
+			t.Errorf("%d of %d groups keep their entries, want up to half", keeping, groups)
+		}
+	})
+}
+
+func withFreeBytes(free int64) func(*engine.Config) {
+	return func(cfg *engine.Config) {
+		testbed.KeepOnlyForMembers(cfg)
+		cfg.SnapshotDir, cfg.SnapshotFS = "/snapshots", fixedFree{vfs.NewVolatile(), free}
+		cfg.Dir, cfg.Log = "", engine.MemoryLog()
+	}
 }
