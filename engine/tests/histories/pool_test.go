@@ -13,7 +13,7 @@ import (
 )
 
 var poolWrite = action{"SessionPool.Do", anywhere, func(c *client) {
-	sessions := max(4, cmp.Or(c.sessionsMax, 4096)/16) // the pool has no more
+	sessions := max(4, cmp.Or(c.sessionsMax, 4096)*3/16) // the pool has no more
 	c.sawIf(c.member.inPool.Add(1) > int64(sessions), "more calls than the pool has sessions")
 	defer c.member.inPool.Add(-1)
 
@@ -32,13 +32,13 @@ var poolWrite = action{"SessionPool.Do", anywhere, func(c *client) {
 // poolDo also notes whether the node lagged as [engine.SessionPool.Do] describes: it skipped entries
 // with a snapshot, or was still behind when the call could wait no longer.
 func (c *client) poolDo(ctx context.Context, w *write) outcome {
-	state, began := c.member.state, time.Now()
+	state := c.member.state
 	restores := state.restores.Load()
 	data := payload(w.number, w.size)
 	defer clear(data)
 	o := single(c.member.pool.Do(ctx, data))
 
-	isOutOfTime := ctx.Err() != nil || time.Since(began) >= forwardTimeout || c.member.isClosing.Load()
+	isOutOfTime := ctx.Err() != nil || c.member.isClosing.Load()
 	o.lagged = state.restores.Load() > restores || (isOutOfTime && state.count() < c.appliedCount())
 	return o
 }
@@ -66,7 +66,7 @@ func TestPoolsUnderEvictions(t *testing.T) {
 func TestCrowdedPools(t *testing.T) {
 	runSeeds(t, layouts, workload{
 		parts:       []func(*cluster){(*cluster).crowdPools},
-		sessionsMax: 61, // four for each pool
+		sessionsMax: 61, // four for each pool, and eleven with large results
 		events: []string{
 			"more calls than the pool has sessions", "eviction during a retry", "batch of commands", "answer cut off",
 			"call of a batch failed: session expired", "call of a batch failed: result lost", "pool full",
@@ -85,7 +85,7 @@ func (c *cluster) crowdPools() {
 	c.meet(large, withSlowApply(flapping))
 	c.meet(large, withEvictions(flapping))
 	if !hasSmallLimits(c.seed) {
-		// These are more than the windows of all four sessions can hold.
+		// These are more than a pool lets run.
 		c.meet(crowd{name: "stampede", clients: 4400, steps: 1, actions: small.actions, rests: true}, fullLeader)
 	}
 }

@@ -133,7 +133,7 @@ func TestAboveCapacityWithAsyncFollower(t *testing.T) { overloadLeaderAndFollowe
 
 // TestAboveCapacityBelowLevel5: such a leader can't refuse late batches, so the follower must hold them back.
 func TestAboveCapacityBelowLevel5(t *testing.T) {
-	overloadLeaderAndFollower(t, func(cfg *engine.Config) { cfg.ProtocolLevel = 4 }, 0.45)
+	overloadLeaderAndFollower(t, func(cfg *engine.Config) { cfg.ProtocolLevel = 4 }, 0.8)
 }
 
 func overloadLeaderAndFollower(t *testing.T, adjust func(*engine.Config), usedMin float64) {
