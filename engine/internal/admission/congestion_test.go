@@ -32,6 +32,7 @@ func TestSheddingNeedsWasteAndLastingCongestion(t *testing.T) {
 	t.Parallel()
 	const ms, long = time.Millisecond, time.Second
 	burst := phase{lasts: 400 * ms, full: true, patience: long}
+	overload := phase{lasts: long, full: true, patience: long}
 	for name, c := range map[string]struct {
 		phases []phase
 		want   bool
@@ -40,6 +41,9 @@ func TestSheddingNeedsWasteAndLastingCongestion(t *testing.T) {
 		"congestion alone":           {[]phase{{lasts: long, full: true}}, false},
 		"separate bursts":            {[]phase{burst, {lasts: 200 * ms}, burst}, false},
 		"a short break":              {[]phase{burst, {lasts: 10 * ms}, burst}, true},
+		"a burst in a trial":         {[]phase{overload, {lasts: shedTimeMin}, burst}, true},
+		"a burst after a trial":      {[]phase{overload, {lasts: 2 * shedTimeMin}, burst}, false},
+		"waste alone in a trial":     {[]phase{overload, {lasts: shedTimeMin}, {lasts: long, patience: long}}, false},
 		"impatient callers":          {[]phase{{lasts: long, patience: 50 * ms}}, true},
 		"impatient callers long ago": {[]phase{{lasts: 200 * ms, patience: 50 * ms}, {lasts: time.Minute}, burst}, false},
 	} {

@@ -14,7 +14,7 @@ const (
 	wasteCallsMin = 4
 	// Shedding stops the waste, and so removes its own evidence. It therefore ends after a time, to
 	// find out whether it is still needed. That time is twice as long as the overload has lasted, from
-	// shedTimeMin up to ten times that. Each trial wastes work until congestion persists again.
+	// shedTimeMin up to ten times that. Each trial wastes about one target time of work.
 	shedTimeMin = 3 * time.Second
 )
 
@@ -96,7 +96,7 @@ func (w *Window) judgeDepartures() {
 		o.patience = pipeline.Patience{}
 	}
 	// Callers with tight deadlines also leave below the capacity, and refusals would not help them.
-	if w.congestion.persists() {
+	if w.congestion.persists() || w.trialHasFailed() {
 		w.shed()
 	}
 	if h := &waste.hungUp; h.calls >= wasteCallsMin && h.isShareOf(waste.applied) {
@@ -107,6 +107,13 @@ func (w *Window) judgeDepartures() {
 		o.patience.Most = max(o.patience.Most, mean)
 	}
 	waste.left = departures{}
+}
+
+// trialHasFailed reports whether the window is full again right after shedding has ended. Waiting for
+// that congestion to persist would leave five times as many outcomes unknown.
+func (w *Window) trialHasFailed() bool {
+	o := &w.overload
+	return w.waiting && w.now > o.until && o.shedWithin(o.waited+persistentAfter, w.now)
 }
 
 // shed starts or extends the shedding.
