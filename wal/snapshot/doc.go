@@ -39,7 +39,7 @@
 //   - Crashes: a file with a final name is complete and durable. It is written under a temporary name, synced, renamed, and
 //     the directory synced. A crash at any time leaves the old snapshots, with or without the new one.
 //   - Integrity: readers verify each chunk before they return its data, and return [io.EOF] only after the hash of the whole
-//     file matched, then or when this store received it. Open verifies headers and footers; [Store.Verify] verifies everything.
+//     file matched, then or when this store received or first read it. Open verifies headers and footers; [Store.Verify] verifies everything.
 //   - Memory: readers, writers and receivers hold a few chunks, however large the state. Only the sessions are read as a
 //     whole. All sizes are checked before memory is allocated.
 //   - Housekeeping: a file that the system refuses to delete, or to rename as damaged, causes a warning and is no longer
