@@ -19,6 +19,8 @@ type pace struct {
 	// fixed is for other goroutines; see [Applier.CallTime].
 	fixed atomic.Int64
 	cut   atomic.Bool
+	// total is for other goroutines too; see [Applier.ApplyTime].
+	total atomic.Int64
 }
 
 const (
@@ -64,6 +66,9 @@ func (p *pace) took(entries int, d time.Duration) {
 // CallTime returns what a call of Apply takes however few its entries are, as for a sync, in whole milliseconds.
 func (a *Applier) CallTime() time.Duration { return time.Duration(a.pace.fixed.Load()) }
 
+// ApplyTime returns the total time of all completed calls of Apply.
+func (a *Applier) ApplyTime() time.Duration { return time.Duration(a.pace.total.Load()) }
+
 // Cut stops applying after the current call of Apply. Callers of later entries get an [UnknownError]: their entries
 // are in the log and will be applied at the next start.
 func (a *Applier) Cut() { a.pace.cut.Store(true) }
@@ -85,6 +90,7 @@ func (a *Applier) give(entries []Entry, results []Result) error {
 		}
 		d := a.clock() - began
 		a.pace.took(n, d)
+		a.pace.total.Add(int64(d))
 		if a.events.Took != nil {
 			a.events.Took(d)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -14,11 +15,18 @@ import (
 // further writes, no snapshot would do that.
 const keptRecheck = 10 * time.Second
 
+// Entries are kept only if applying them took at most replayTransfers times as long as sending the state
+// would, or at most replayTimeMin. The factor allows for writing and loading the snapshot.
+const (
+	replayTransfers = 2
+	replayTimeMin   = 30 * time.Second
+)
+
 // keeping bounds the entries that a leader keeps for a member that lacks them, so that a reboot
 // needs no snapshot. The core decides for which members; see [consensus.Input].KeptFrom.
 //
 // The bound is the size of the state. Beyond it a snapshot is cheaper, and a transfer would need that
-// much disk space anyway.
+// much disk space anyway. If Apply is slow, a snapshot is cheaper sooner; see [keeping.firstReplayed].
 //
 // Owner: the member's rounds.
 type keeping struct {
@@ -32,11 +40,14 @@ type keeping struct {
 	bytes int64
 	// recheckAt is when to purge again, or [consensus.Never].
 	recheckAt consensus.Instant
+	// applyTimes counts microseconds in Apply instead of bytes, and applyTime is the applier's total that it includes.
+	applyTimes logSizes
+	applyTime  time.Duration
 }
 
 func newKeeping(g *Group, sm pipeline.StateMachine) keeping {
 	estimator, _ := sm.(pipeline.SizeEstimator)
-	return keeping{g: g, estimator: estimator, spaceBytes: math.MaxInt64, recheckAt: consensus.Never}
+	return keeping{g: g, estimator: estimator, spaceBytes: math.MaxInt64, recheckAt: consensus.Never, applyTimes: newLogSizes()}
 }
 
 // diskUse is the size of a state on disk, 0 if unknown, and by how much the log can grow.
@@ -80,7 +91,27 @@ func (k *keeping) firstKept(s Shortage) codec.Index {
 	if !g.cfg.KeepsForMembers || s.Urgent || bytes <= 0 {
 		return 0
 	}
-	return g.sizes.behind(g.newest.Base.ID.Index, bytes) + 1
+	return max(g.sizes.behind(g.newest.Base.ID.Index, bytes)+1, k.firstReplayed())
+}
+
+// noteGiven is called with the last entry of each frame that the applier gets. It assigns the time of
+// slightly earlier frames to this one, which is exact enough.
+func (k *keeping) noteGiven(last codec.Index) {
+	spent := min(k.g.applier.ApplyTime()-k.applyTime, time.Minute).Truncate(time.Microsecond) // fits an int32
+	k.applyTime += spent
+	k.applyTimes.add(last, int(spent.Microseconds()))
+}
+
+// firstReplayed returns the first entry from which a member would catch up sooner by the log than by a
+// snapshot, if its state machine is as fast as this node's.
+func (k *keeping) firstReplayed() codec.Index {
+	g := k.g
+	rate := shipment.RateLimited // processors and disks may not reach a higher setting
+	if g.cfg.SendRate > 0 {
+		rate = min(rate, g.cfg.SendRate)
+	}
+	seconds := max(replayTimeMin.Seconds(), replayTransfers*float64(cmp.Or(k.estimate, g.size()))/float64(rate))
+	return k.applyTimes.behind(g.newest.Base.ID.Index, int64(min(seconds*1e6, 1<<62))) + 1
 }
 
 // notePurged plans another purge if entries up to target were kept for a member.

@@ -16,12 +16,14 @@ import (
 
 // hollow is a state on disk that stores only its last entry. Its snapshots are padded with zeros.
 type hollow struct {
-	last     atomic.Pointer[engine.LogID]
-	padding  int
-	estimate func() int64
+	last      atomic.Pointer[engine.LogID]
+	padding   int
+	estimate  func() int64
+	applyTime time.Duration
 }
 
 func (p *hollow) Apply(entries []engine.Entry, _ []engine.Result) error {
+	time.Sleep(p.applyTime)
 	last := entries[len(entries)-1].ID
 	p.last.Store(&last)
 	return nil
@@ -58,9 +60,10 @@ const (
 
 // large is a cluster of three nodes or hosts with [hollow] states. Set its options, then call start.
 type large struct {
-	adjust   func(*engine.Config)
-	padding  int // of the last group
-	estimate func() int64
+	adjust    func(*engine.Config)
+	padding   int // of the last group
+	estimate  func() int64
+	applyTime time.Duration // of each call
 	// groups is 0 for lone nodes.
 	groups int
 	host   engine.HostConfig
@@ -99,7 +102,7 @@ func (c *large) must(err error) {
 
 func (c *large) open(id engine.NodeID) {
 	for len(c.states[id]) < max(1, c.groups) {
-		state := &hollow{estimate: c.estimate}
+		state := &hollow{estimate: c.estimate, applyTime: c.applyTime}
 		if len(c.states[id])+1 >= c.groups {
 			state.padding = c.padding
 		}

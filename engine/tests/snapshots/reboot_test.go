@@ -136,6 +136,19 @@ func TestNoLogIsKeptForAMember(t *testing.T) {
 	})
 }
 
+// Replaying the log would take 50 s. A transfer takes 3 s for the small state, and 30 s for the large one.
+func TestSlowApplyCatchesUpTheFasterWay(t *testing.T) {
+	for stateBytes, want := range map[int64]uint64{100e6: 1, 1e9: 0} {
+		testbed.RunVirtually(t, fmt.Sprint(stateBytes), func(t *testing.T) {
+			c := large{applyTime: time.Second / 2, estimate: func() int64 { return stateBytes }}.start(t)
+			c.miss(3, 100)
+			if installed := c.rejoin(3); installed != want {
+				t.Errorf("%d snapshots were installed, want %d", installed, want)
+			}
+		})
+	}
+}
+
 func TestLastFullSnapshotStandsForTheEstimate(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c := large{padding: stateWrites * largeWriteBytes, estimate: func() int64 { return 0 }}.start(t)
