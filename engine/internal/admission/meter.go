@@ -24,7 +24,7 @@ type meter struct {
 	path time.Duration
 	// rates are those of the last two intervals; 0 for one without a backlog, which shows only the demand.
 	rates [2]float64
-	// capacity is what carried was after the newest two such intervals, 0 for none. It outlasts the backlog.
+	// capacity is the higher rate of the newest two intervals with a backlog, 0 for none. It outlasts the backlog.
 	capacity float64
 	// best is the interval with the highest rate in the last forgetAfter or so, with or without a backlog.
 	best sample
@@ -78,7 +78,7 @@ func (m *meter) measure(now consensus.Instant, interval, path time.Duration) {
 		m.rates[1] = rate
 	}
 	if m.rates[0] > 0 && m.rates[1] > 0 {
-		m.capacity = m.carried
+		m.capacity = max(m.rates[0], m.rates[1]) // one interval may contain a stall
 	}
 	m.since, m.bytes, m.backlogged = now, 0, false
 }
