@@ -81,7 +81,8 @@
 //     disk.
 //   - Every queue is bounded in bytes, by a field of [Config].
 //   - [Raft.ChangeMembership] returns once the new membership is committed and applied here. A new
-//     voter can't delay commits, since it remains a learner until it has caught up.
+//     voter's backlog can't delay commits: it remains a learner until that takes about a heartbeat
+//     interval, or no longer shrinks. A quorum that needs a slow voter still commits at its pace.
 //   - A leadership transfer loses no accepted write: the next leader commits what is in the log,
 //     and a write that was still waiting is rejected with an error that names that leader.
 //

@@ -187,7 +187,7 @@ type PeerMetrics struct {
 	Match         Index         // last entry known to be durable there
 	Next          Index         // next entry to send
 	Streaming     bool          // false while looking for the last common entry
-	CaughtUp      bool          // everything was sent, no acknowledgement is overdue, and ApplyBehind is false
+	CaughtUp      bool          // everything was sent, no acknowledgement is overdue, a learner's backlog is short, and ApplyBehind is false
 	InflightBytes int           // sent, not yet acknowledged
 	WindowBytes   int           // current limit for InflightBytes, which adapts to the peer
 	Lost          bool          // the peer lost entries that it had acknowledged, and receives nothing from this leader

@@ -37,7 +37,7 @@ var treatments = map[treatment]map[string]string{
 		"Core":         "cfg rng now due out events told malformed waitingSince resumeAt resumeWait ended members before",
 		"election":     "timeout deadline unanswered witness witnessLog",
 		"leadership":   "matches matchesScratch answered answeredScratch heartbeatAt maintainAt quorumDue heldAtEnd",
-		"progress":     "window ackTime sentCommit missedCommit",
+		"progress":     "window catchUp ackTime sentCommit missedCommit",
 		"memberRecord": "membership",
 		"Table":        "cfg core store member untrusted",
 		"history":      "core",

@@ -1,0 +1,85 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/site"
+)
+
+func changeWithin(t *testing.T, d time.Duration, leader *engine.Raft, change engine.Change) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	if _, err := leader.ChangeMembership(ctx, change); err != nil {
+		t.Error(err)
+	}
+}
+
+// The second voter is part of every quorum. Its backlog fits into the window, and takes 6 s on its link.
+func TestNewVoterDelaysNoCommit(t *testing.T) {
+	for _, way := range []string{"new", "promotes itself", "old learner", "old learner that was cut off"} {
+		for _, writeBytes := range []int{10, 25_000} { // the latter take half of the link
+			testbed.RunVirtually(t, fmt.Sprint(way, ",", writeBytes), func(t *testing.T) {
+				s := site.New(t, testbed.Nearby)
+				leader, m := s.Start(1)[0], s.Machine(2)
+				m.Link.Set(time.Millisecond, site.MB)
+				m.Open(&site.Counter{Cost: &site.Cost{}})
+				node := m.Member()
+				change := engine.AddVoter(node)
+				switch way {
+				case "new":
+				case "promotes itself":
+					node.Promote = true
+					change = engine.AddLearner(node)
+				default:
+					changeWithin(t, time.Second, leader, engine.AddLearner(node))
+					<-time.After(5 * time.Second)
+				}
+				if way == "old learner that was cut off" {
+					m.Link.Cut()
+				}
+				for range 120 {
+					if _, err := leader.Propose(t.Context(), make([]byte, 50_000)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				m.Link.Heal()
+
+				load := site.Arrive(20, 30*time.Second, site.Submit(leader, engine.Proposal{Data: make([]byte, writeBytes)}))
+				changeWithin(t, 30*time.Second, leader, change)
+				writes := load.Wait()
+				if slowest := writes.Quantile(1); slowest > 400*time.Millisecond || len(writes.Failed()) > 0 {
+					t.Errorf("the slowest write took %v, and %d failed", slowest, len(writes.Failed()))
+				}
+				if !leader.Metrics().Peers[0].Voter {
+					t.Error("node 2 is still a learner")
+				}
+			})
+		}
+	}
+}
+
+// Such a learner always has hundreds of kilobytes in flight.
+func TestDistantLearnerIsPromotedUnderLoad(t *testing.T) {
+	for name, spec := range map[string]site.Spec{
+		"far":       {RoundTrip: 300 * time.Millisecond},
+		"slow disk": {RoundTrip: time.Millisecond, SyncTime: 200 * time.Millisecond},
+	} {
+		testbed.RunVirtually(t, name, func(t *testing.T) {
+			s := site.New(t, testbed.Nearby)
+			leader, m := s.Start(3)[0], s.Machine(4)
+			m.Open(&site.Counter{Cost: &site.Cost{}})
+			defer site.Arrive(100, 10*time.Second, site.Submit(leader, engine.Proposal{Data: make([]byte, 20_000)})).Wait()
+			changeWithin(t, time.Second, leader, engine.AddLearner(m.Member()))
+			<-time.After(time.Second)
+			m.Change(spec)
+			<-time.After(3 * time.Second)
+			changeWithin(t, 3*time.Second, leader, engine.AddVoter(m.Member()))
+		})
+	}
+}
