@@ -49,28 +49,6 @@ func ParseCompression(name string) (Compression, error) {
 	return 0, fmt.Errorf("compression %s, want none, s2 or zstd", brief.Quote(name))
 }
 
-// The zstd coders are created on first use, since most processes never compress. They start no goroutines, and EncodeAll and
-// DecodeAll are safe for concurrent use. Frames have their own checksum, so that of zstd is disabled. Single segments always
-// state the uncompressed size, which [Decompress] checks before it allocates memory, and the decoder never exceeds the
-// capacity of its output buffer.
-var (
-	zstdEncoder = sync.OnceValue(func() *zstd.Encoder {
-		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false),
-			zstd.WithSingleSegment(true))
-		if err != nil {
-			panic("BUG: zstd encoder options: " + err.Error())
-		}
-		return e
-	})
-	zstdDecoder = sync.OnceValue(func() *zstd.Decoder {
-		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true))
-		if err != nil {
-			panic("BUG: zstd decoder options: " + err.Error())
-		}
-		return d
-	})
-)
-
 // compressScratch holds buffers for compression. The result is copied to a buffer of its exact size, because logs keep
 // frames in memory for a long time and count only their length.
 var compressScratch = sync.Pool{New: func() any { return new([]byte) }}
@@ -99,7 +77,7 @@ func Compress(dst, src []byte, c Compression) []byte {
 		dst = slices.Grow(dst, s2.MaxEncodedLen(len(src)))
 		return dst[:n+len(s2.Encode(dst[n:cap(dst)], src))]
 	case CompressionZstd:
-		return zstdEncoder().EncodeAll(src, dst)
+		return compressZstd(dst, src)
 	}
 	panic(fmt.Sprintf("BUG: compression %d", uint8(c)))
 }
@@ -164,5 +142,5 @@ func unpack(dst, stored []byte, c Compression) ([]byte, error) {
 	if c == CompressionS2 {
 		return s2.Decode(dst, stored)
 	}
-	return zstdDecoder().DecodeAll(stored, dst)
+	return decompressZstd(dst, stored)
 }
