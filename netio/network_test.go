@@ -60,6 +60,21 @@ func TestInprocHandsOverDirectly(t *testing.T) {
 	}
 }
 
+// TestInprocKeepsOrderAcrossRestarts is TestNewerConnectionReplacesTheOlder for this transport.
+func TestInprocKeepsOrderAcrossRestarts(t *testing.T) {
+	t.Parallel()
+	n, got := NewNetwork(), newSink()
+	join(t, n, 2, got)
+	old := join(t, n, 1, newSink())
+	old.Send(codec.LaneControl, []codec.Packet{heartbeat(2, 1)})
+	if err := old.Close(); err != nil {
+		t.Fatal(err)
+	}
+	join(t, n, 1, newSink()).Send(codec.LaneControl, []codec.Packet{heartbeat(2, 3)})
+	old.Send(codec.LaneControl, []codec.Packet{heartbeat(2, 2)})
+	same(t, got.received(), []codec.Packet{heartbeat(0, 1), heartbeat(0, 3)}, 1)
+}
+
 // TestInprocPeersMeetBeforeTheFirstPacket: handshakes take place in SetPeers, as over TCP.
 func TestInprocPeersMeetBeforeTheFirstPacket(t *testing.T) {
 	t.Parallel()

@@ -203,6 +203,9 @@ type Transport interface {
 	// Packets of one stream arrive in order, unchanged and at most once. Packets may be lost if the connection ends:
 	// the sender then gets Link.Down, or the peer notices the end of the connection.
 	//
+	// That order holds across connections and restarts: once a newer connection has delivered a packet, an older one
+	// of that stream must deliver no more. Otherwise a node could take a peer's former protocol level for its current one.
+	//
 	// The caller may reuse the slice after the call. Frames are shared, and must not change until they are sent.
 	Send(lane codec.Lane, packets []codec.Packet)
 	// Addr returns the address at which peers reach this node. It is known once Start has returned.

@@ -278,6 +278,9 @@ func (n *node) reaches(peer codec.NodeID) codec.Index {
 
 // sends records an append and checks that it fits in the window.
 func (k *checker) sends(n *node, q *consensus.Send) {
+	if q.Message.Kind == codec.MessageAppend || q.Message.Kind == codec.MessageHeartbeat {
+		n.streams[q.Message.Stream] = true
+	}
 	if q.Message.Kind != codec.MessageAppend {
 		return
 	}

@@ -42,7 +42,7 @@ var errChecked = errors.New("the log is not what the node had written")
 // begin takes the steps of a member's start. After an error the node has not started; see [node.failedToStart].
 func (n *node) begin() error {
 	n.life++
-	n.thisLife = thisLife{armed: consensus.Never, machine: machine{n: n}, pipes: map[codec.NodeID]*pipe{}}
+	n.thisLife = thisLife{armed: consensus.Never, machine: machine{n: n}, pipes: map[codec.NodeID]*pipe{}, streams: map[uint64]bool{}}
 	n.transport = n.network.Group(n.s.id)
 	d := &driver{n: n, life: n.life, hostLife: n.host.life, hadDamage: n.snapshotDamaged}
 	if err := n.current.Start(n.config(), d); err != nil {

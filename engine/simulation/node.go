@@ -77,6 +77,7 @@ type thisLife struct {
 	order    callOrder
 
 	pipes                  map[codec.NodeID]*pipe // data in flight while it leads
+	streams                map[uint64]bool        // on which it has sent appends or heartbeats
 	transferred            codec.LeaderID         // campaign requested by its leader
 	reported               uint64                 // write up to which its log reported everything durable
 	writtenSeq, flushedSeq uint64                 // newest write, and newest known to be durable
