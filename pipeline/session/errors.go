@@ -8,7 +8,7 @@ import (
 )
 
 // ErrTaken is the answer to a registration with an id that the table already holds. It has no effect; the client
-// registers with another id.
+// registers with another id. Nodes recognize this error by its text, which must not change.
 var ErrTaken = errors.New("another session has this id; register with a new one")
 
 // ExpiredError is the answer to a command or close of a session that the table doesn't hold: it was closed, evicted,

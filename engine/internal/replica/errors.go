@@ -41,6 +41,8 @@ var ErrTransferEnded = errors.New("the target refused or did not take over in ti
 var (
 	ErrLaneBroke     = errors.New("the connection to the leader broke")
 	ErrLeaderChanged = errors.New("the leader changed before it answered")
+
+	// Don't reword these two: peers of every release recognize them by their text.
 	errAnswerDropped = errors.New("too many results were waiting to be sent, so the one for this proposal was dropped")
 	errCallerLeft    = errors.New("the caller has stopped waiting")
 )
