@@ -14,7 +14,8 @@
 //	go run ./.ci/evidence search -parallel 2
 //	go run ./.ci/evidence search-planted
 //
-// A step saves the output of its command in this folder, in place of the previous one, with the command and the commit. The page's tables are made from
+// A step saves the output of its command in this folder, in place of the previous one, with the command and the commit,
+// even if that fails. The page's tables are made from
 // these files alone. Without a step, the program lists the commands, and fails if the page has other figures than the files.
 // It then rewrites the page, so outputs from several clones can be copied together. The step log-disks needs root.
 //

@@ -17,6 +17,8 @@ const (
 	page   = "docs/evidence.md"
 	// detailsPage has the tables that are too long for the manual.
 	detailsPage = folder + "/README.md"
+	// failedMark follows the output of a command that has failed.
+	failedMark = "\nthe command failed: "
 )
 
 // step is a command whose output is evidence.
@@ -68,13 +70,18 @@ func run(args []string) error {
 			if err := s.run(args[1:]); err != nil {
 				return err
 			}
-			return update(true)
+			o, err := s.output()
+			if err == nil && o.failed() {
+				err = fmt.Errorf("the step %s has failed, and the page now says so", s.name)
+			}
+			return errors.Join(err, update(true))
 		}
 	}
 	return fmt.Errorf("there is no step %q; go run ./%s lists them", args[0], folder)
 }
 
-// run saves the output of the command if that succeeds. Planted bugs that the simulator has missed are a result, too.
+// run saves the output of the command. It does so after a failure too, or the page would keep showing
+// an older run that passed.
 func (s *step) run(more []string) error {
 	commit, err := tested()
 	if err != nil {
@@ -85,8 +92,13 @@ func (s *step) run(more []string) error {
 	c := exec.Command(words[0], words[1:]...)
 	var out bytes.Buffer
 	c.Stdout, c.Stderr = io.MultiWriter(os.Stdout, &out), os.Stderr
-	if err := c.Run(); err != nil && (s.name != "planted" || !errors.As(err, new(*exec.ExitError))) {
+	err = c.Run()
+	exit, ran := errors.AsType[*exec.ExitError](err)
+	switch {
+	case err != nil && (!ran || !exit.Exited()):
 		return fmt.Errorf("%s: %w; the page stays as it is", command, err)
+	case err != nil && s.name != "planted": // its section names the bugs that were missed
+		fmt.Fprintf(&out, "%s%v\n", failedMark, err)
 	}
 	if now, err := tested(); err != nil || now != commit {
 		return fmt.Errorf("the code changed from commit %s to %s during the run: %w", commit, now, err)

@@ -65,6 +65,8 @@ func (s *step) output() (*output, error) {
 	return &output{command: lines[0], commit: strings.TrimPrefix(lines[1], "commit "), text: lines[2]}, nil
 }
 
+func (o *output) failed() bool { return strings.Contains(o.text, failedMark) }
+
 // find returns what the pattern's group matches. There must be some.
 func (o *output) find(pattern string) (found []string) {
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(o.text, -1) {
@@ -139,7 +141,12 @@ func hours(h float64) string {
 
 // show returns the step's line, or its section.
 func (s *step) show(o *output) (string, error) {
-	if s.figures == nil {
+	switch {
+	case o.failed() && s.figures == nil:
+		return fmt.Sprintf("The step %q **failed** (commit %s).\n\nSee `%s.txt`.\n", s.title, o.commit, s.name), nil
+	case o.failed():
+		return fmt.Sprintf("| %s | [**failed**](../%s/%s.txt) | | | | | | %s |\n", s.title, folder, s.name, o.commit), nil
+	case s.figures == nil:
 		return sections[s.name](o), o.missing
 	}
 	return fmt.Sprintf("| %s | %s | %s |\n", s.title, strings.Join(s.figures(o), " | "), o.commit), o.missing
