@@ -308,7 +308,8 @@ func inVirtualTime(f *ast.File) map[ast.Node]bool {
 			continue
 		}
 		called[types.ExprString(call.Fun)] = true
-		if isCall(f, n, "testing/synctest", "Test") || isCall(f, n, modulePath+"/engine/internal/testbed", "Virtually") {
+		if isCall(f, n, "testing/synctest", "Test") || isCall(f, n, modulePath+"/engine/internal/testbed", "Virtually") ||
+			isCall(f, n, modulePath+"/engine/internal/testbed", "Watched") {
 			functions[call.Args[1]] = true
 			passed[types.ExprString(call.Args[1])] = true
 		}

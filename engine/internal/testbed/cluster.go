@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -343,20 +342,6 @@ func EachKind(t *testing.T, test func(t *testing.T, o Options)) {
 			test(t, Options{Nodes: 3, TCP: true, RealDisk: true})
 		})
 	}
-}
-
-// RunVirtually runs a subtest as [Virtually] does.
-func RunVirtually(t *testing.T, name string, test func(t *testing.T)) {
-	t.Helper()
-	t.Run(name, func(t *testing.T) { Virtually(t, test) })
-}
-
-// Virtually runs a test beside others in virtual time, where no timeout ends because the machine is busy.
-// It can't use real sockets.
-func Virtually(t *testing.T, test func(t *testing.T)) {
-	t.Helper()
-	t.Parallel()
-	synctest.Test(t, test)
 }
 
 // AwaitAcks waits until every peer of a leader has acknowledged all entries.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -20,7 +20,7 @@ func TestPowerCutOfANewNode(t *testing.T) {
 	cuts := 0
 	for step := 1; ; step++ {
 		cut := false
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			g := newGrid(seed)
 			var err error
 			cut, err = g.newNodeWithCut(t.Context(), step)

@@ -7,11 +7,11 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
@@ -364,7 +364,7 @@ func (g *grid) hasAllEffects() bool {
 func TestPowerCut(t *testing.T) {
 	logSyncs(t)
 	seed := newSeed(t)
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		g := newGrid(seed)
 		g.underLoad(t, seed, func(ctx context.Context) error {
 			// A few rounds may lack one of the effects by chance, so more follow until each has occurred.
@@ -389,7 +389,7 @@ func TestPowerCut(t *testing.T) {
 // TestCheckerNoticesDisksThatLie tests the checker: disks that only claim to sync lose acknowledged puts.
 func TestCheckerNoticesDisksThatLie(t *testing.T) {
 	seed := newSeed(t)
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		g := newGrid(seed)
 		g.underLoad(t, seed, func(ctx context.Context) error {
 			for _, d := range g.disks {

@@ -8,11 +8,11 @@ import (
 	"fmt"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -136,7 +136,7 @@ const (
 func cutWithSnapshots(t *testing.T, place statePlace) {
 	logSyncs(t)
 	seed := newSeed(t)
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		g := newGrid(seed)
 		g.keeps, g.policy, g.kept = true, engine.SnapshotPolicy{Entries: 40}, engine.LogKeep{Entries: 10}
 		g.onDisk = place == onDisk
@@ -170,7 +170,7 @@ func TestPowerCutAtEachStepOfAnInstall(t *testing.T) {
 	}
 	for step := 1; ; step += stride {
 		cut := false
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			var err error
 			if cut, err = installWithCut(t.Context(), seed, step); err != nil {
 				t.Fatalf("seed %d, cut before operation %d: %v", seed, step, err)
@@ -299,7 +299,7 @@ func cutAtEachStepOfASnapshot(t *testing.T, place statePlace) {
 	cuts := 0
 	for step := 1; ; step++ {
 		cut := false
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			var err error
 			if cut, err = snapshotWithCut(t.Context(), seed, step, place); err != nil {
 				t.Fatalf("seed %d, cut before operation %d: %v", seed, step, err)

@@ -5,17 +5,17 @@ import (
 	"errors"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
 // A host whose log fails closes itself, perhaps while its program closes it too. If the second call
 // waited for a mutex, virtual time would stop, and this test would hang.
 func TestSecondCloseWaitsInVirtualTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		s := site.New(t, site.Spec{SyncTime: time.Millisecond})
 		node := s.Start(1)[0]
 		host := s.Machine(2).OpenHost(engine.HostConfig{})
@@ -33,7 +33,7 @@ func TestSecondCloseWaitsInVirtualTime(t *testing.T) {
 
 func TestRequestKeepsItsDeadlineWhileCloseWaitsForApply(t *testing.T) {
 	const deadline = 10 * time.Second
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		s := site.New(t, site.Spec{})
 		node := s.Start(1)[0]
 		s.Machine(1).Cost.Stall(time.Minute)

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine/internal/testbed"
@@ -63,7 +62,7 @@ func runSeeds(t *testing.T, usual uint64, w workload) {
 	try := func(seed uint64) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran++
-			synctest.Test(t, func(t *testing.T) { run(&trial{t: t, tally: seen, workload: w, pause: time.Sleep}, seed) })
+			testbed.Watched(t, func(t *testing.T) { run(&trial{t: t, tally: seen, workload: w, pause: time.Sleep}, seed) })
 		})
 	}
 	for i := range count {
@@ -98,13 +97,6 @@ func usualSeeds() uint64 {
 }
 
 func run(r *trial, seed uint64) {
-	// Heartbeats keep virtual time going, so synctest can't tell that Open or Close hangs.
-	watchdog := time.AfterFunc(10*patience, func() {
-		debug.SetTraceback("all")
-		panic(fmt.Sprintf("BUG: seed %d hangs", seed))
-	})
-	r.t.Cleanup(func() { watchdog.Stop() })
-
 	c := newCluster(r, seed)
 	for _, part := range r.parts {
 		part(c)

@@ -29,7 +29,7 @@ func (s lateStarter) Applied() (engine.LogID, error) {
 // Otherwise the group would start on a closed log, and nothing would ever stop it.
 func TestHostCloseWaitsForOpen(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		host := site.New(t, site.Spec{}).Machine(1).OpenHost(engine.HostConfig{})
 		closed := make(chan error, 1)
 		sm := lateStarter{testbed.NewDiskRegister(&testbed.RegisterDisk{}), func() {
@@ -57,7 +57,7 @@ func TestHostCloseWaitsForOpen(t *testing.T) {
 // A state machine fails while two calls of Close wait for it. Both return its error.
 func TestEveryHostCloseWaitsForItsGroups(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		var ended atomic.Bool
 		host, groups := openSoleHost(t, engine.MemoryLog(), &testbed.Blob{Applying: func(engine.Entry) error {
 			time.Sleep(time.Second)

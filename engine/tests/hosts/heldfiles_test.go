@@ -50,7 +50,7 @@ func formAndWrite(t *testing.T, n *engine.Raft) {
 // the state machine.
 func TestCloseWhileASnapshotIsHeld(t *testing.T) {
 	for _, refusal := range []error{syscall.EBUSY, syscall.EMFILE} {
-		synctest.Test(t, func(t *testing.T) { closeWhileRefused(t, refusal) })
+		testbed.Watched(t, func(t *testing.T) { closeWhileRefused(t, refusal) })
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -87,7 +86,7 @@ func TestNewGroupAfterRestoreAndReplacement(t *testing.T) {
 	for _, first := range []string{"restore", "replacement"} {
 		t.Run(first+" first", func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				testNewGroupAfter(t, first, func() { time.Sleep(10 * time.Second) })
 			})
 		})

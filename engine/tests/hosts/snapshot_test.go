@@ -91,7 +91,7 @@ func soleHost(t *testing.T, cfg engine.HostConfig) (h *engine.Host, open func(en
 
 // A host writes a few snapshots at a time. State machines that block don't keep out the others.
 func TestSnapshotsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		_, open := soleHost(t, engine.HostConfig{})
 		var all writers
 		release := make(chan struct{})

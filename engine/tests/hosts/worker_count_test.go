@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -15,7 +16,7 @@ func TestHostHasTheGivenNumberOfWorkers(t *testing.T) {
 	t.Parallel()
 	const groups = 3
 	for workers, want := range map[int]time.Duration{1: groups * time.Second, groups: time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			s := site.New(t, site.Spec{})
 			host := s.Machine(1).OpenHost(engine.HostConfig{Workers: workers})
 			var members []*engine.Raft

@@ -42,7 +42,7 @@ func openSoleHost(t *testing.T, log engine.Log, sms ...engine.StateMachine) (*en
 // take time, which nothing else does.
 func TestEveryCallWakesItsGroup(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		_, groups := openSoleHost(t, testbed.OpenFileLog(t, engine.Config{NodeID: 1, ClusterID: "sole", Dir: t.TempDir()}),
 			testbed.NewRegister())
 		lone := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
@@ -84,7 +84,7 @@ func (l hookedLog) Close() error { return errors.Join(l.closing(), l.Log.Close()
 // A host completes the accepted writes of all groups, then closes its log, and returns the error of that.
 func TestHostClosesItsLogLast(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		answers, broken := make(chan error, 2), errors.New("broken")
 		log := hookedLog{engine.MemoryLog(), func() error {
 			if len(answers) != cap(answers) {

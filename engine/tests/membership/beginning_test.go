@@ -625,7 +625,7 @@ func testOnlyVoterPutBack(t *testing.T) {
 // acknowledged since. It tells the node, which catches up, so that the entry outlives the leader.
 func TestRunningCopyPutBack(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		o := newOperator(t)
 		o.begin("backup")
 		leader, err := o.nodes[1].WaitLeader(t.Context())

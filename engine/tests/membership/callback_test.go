@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -107,7 +106,7 @@ func TestLeaderCallbacksAlternate(t *testing.T) {
 
 // TestLeadershipEndsWhileStartRuns: the context of start is canceled at once, and stop is called after start has returned.
 func TestLeadershipEndsWhileStartRuns(t *testing.T) {
-	synctest.Test(t, testLeadershipEndsWhileStartRuns)
+	testbed.Watched(t, testLeadershipEndsWhileStartRuns)
 }
 
 func testLeadershipEndsWhileStartRuns(t *testing.T) {
@@ -139,7 +138,7 @@ func testLeadershipEndsWhileStartRuns(t *testing.T) {
 
 // TestLeadershipThatCameAndWentIsLeftOut: a leadership that begins and ends while a function runs gets no calls.
 func TestLeadershipThatCameAndWentIsLeftOut(t *testing.T) {
-	synctest.Test(t, testLeadershipThatCameAndWentIsLeftOut)
+	testbed.Watched(t, testLeadershipThatCameAndWentIsLeftOut)
 }
 
 func testLeadershipThatCameAndWentIsLeftOut(t *testing.T) {

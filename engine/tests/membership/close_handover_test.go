@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -45,7 +44,7 @@ func TestCloseHandsOver(t *testing.T) {
 // their leadership, and don't wait.
 func TestClosingAClusterTakesNoTimeout(t *testing.T) {
 	for _, voters := range []int{1, 2, 3, 5} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			c := testbed.Start(t, testbed.Options{Nodes: voters, Memory: true})
 			c.Propose("x")
 			c.Agree(1)
@@ -69,7 +68,7 @@ func TestClosingAClusterTakesNoTimeout(t *testing.T) {
 
 // TestCloseWhileTheNextLeaderIsAwaited: CloseTimeout limits the wait, and callers learn the known outcome.
 func TestCloseWhileTheNextLeaderIsAwaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
 			testbed.NoElections(cfg)
 			cfg.CloseTimeout = 300 * time.Millisecond

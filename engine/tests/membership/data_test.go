@@ -29,7 +29,7 @@ func withData(cfg *engine.Config) { cfg.MemberData = fmt.Sprint("name ", cfg.Nod
 // TestMemberData: it reaches all nodes and their errors, follows the configuration, and outlasts other changes and snapshots.
 func TestMemberData(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 			testbed.ManualSnapshots(cfg)
 			withData(cfg)
@@ -71,7 +71,7 @@ func memberOf(r *engine.Raft, id codec.NodeID) engine.Node {
 // TestMemberDataWaitsForTheLevel: one older node keeps it out of the membership, however it is set, and can't return afterwards.
 func TestMemberDataWaitsForTheLevel(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
 			withData(cfg)
 			if cfg.NodeID == 3 {
@@ -115,7 +115,7 @@ func TestMemberDataWaitsForTheLevel(t *testing.T) {
 
 func TestDataInMembershipsOfTheProgram(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, First: func(nodes []codec.Node) codec.Membership {
 			m := engine.NewMembership(nodes...)
 			m.Nodes[1].Data = "second"
@@ -136,7 +136,7 @@ func TestDataInMembershipsOfTheProgram(t *testing.T) {
 // TestFirstDataComesWithANewVoter: the level rises with the entry that makes it a learner.
 func TestFirstDataComesWithANewVoter(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 2})
 		c.Propose("x")
 		third := c.Add(3)
@@ -149,7 +149,7 @@ func TestFirstDataComesWithANewVoter(t *testing.T) {
 // TestWithdrawnDataKeepsTheWayBack: a request that had to wait is forgotten with its setting.
 func TestWithdrawnDataKeepsTheWayBack(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
 			switch cfg.NodeID {
 			case 2:
@@ -178,7 +178,7 @@ func TestWithdrawnDataKeepsTheWayBack(t *testing.T) {
 // starts must not start again.
 func TestOnlyOnLeaderUpdateReportsNewData(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
 		leader, follower := c.Follower()
 		changes, updates := make(chan string, 10), make(chan string, 10)
@@ -206,7 +206,7 @@ func TestOnlyOnLeaderUpdateReportsNewData(t *testing.T) {
 // TestOnLeaderChangeWaitsForData: each node names the first leader once, with its data.
 func TestOnLeaderChangeWaitsForData(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.New(t, testbed.Options{Nodes: 3, Memory: true, Adjust: withData})
 		named := make(chan engine.Node, 100)
 		for id := codec.NodeID(1); id <= 3; id++ {
@@ -237,7 +237,7 @@ func TestOnLeaderChangeWaitsForData(t *testing.T) {
 // TestOnLeaderChangeNamesALeaderWithoutData: the wait is bounded, and the old leader's job ends before it.
 func TestOnLeaderChangeNamesALeaderWithoutData(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) {
 			if cfg.NodeID == 1 {
 				withData(cfg)

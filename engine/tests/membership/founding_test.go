@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -70,7 +69,7 @@ func refusesAnothers(c *testbed.Cluster, others int) {
 
 // TestLearnerOfAnotherCluster receives nothing from any leader. Nothing waits for a learner, so it remains one until it is removed.
 func TestLearnerOfAnotherCluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
 		c.Propose("0")
 		c.Agree(1)
@@ -274,7 +273,7 @@ func TestInitializeAsksThePeers(t *testing.T) {
 
 // TestInitializeWithoutThePeers waits for them no longer than an election takes.
 func TestInitializeWithoutThePeers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.New(t, testbed.Options{Memory: true})
 		one, two := c.Add(1), c.Add(2)
 		c.Close(2)

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -63,7 +62,7 @@ func TestWhatTheNextLeaderCommitsIsAnswered(t *testing.T) {
 func TestWhatNoNextLeaderHasIsUnknown(t *testing.T) {
 	for _, heal := range []bool{true, false} {
 		t.Run(fmt.Sprint("heal=", heal), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { noNextLeader(t, heal) })
+			testbed.Watched(t, func(t *testing.T) { noNextLeader(t, heal) })
 		})
 	}
 }

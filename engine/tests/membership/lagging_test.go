@@ -2,7 +2,6 @@ package membership
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -13,7 +12,7 @@ import (
 // TestLaggingMemberHearsALeaderItDoesNotKnow, however many other unknown nodes connected before.
 func TestLaggingMemberHearsALeaderItDoesNotKnow(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, testLaggingMemberHearsALeaderItDoesNotKnow)
+	testbed.Watched(t, testLaggingMemberHearsALeaderItDoesNotKnow)
 }
 
 func testLaggingMemberHearsALeaderItDoesNotKnow(t *testing.T) {

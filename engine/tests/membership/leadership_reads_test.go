@@ -3,7 +3,6 @@ package membership
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -14,7 +13,7 @@ import (
 
 // TestHungLeaderStepsAsideWhileOthersRead: reads send heartbeats, which must not postpone the leader's checks between heartbeats.
 func TestHungLeaderStepsAsideWhileOthersRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		hangs := map[codec.NodeID]*atomic.Pointer[chan struct{}]{1: {}, 2: {}, 3: {}}
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: testbed.ShortTimeouts, Machine: func(id codec.NodeID) (engine.StateMachine, *testbed.Register) {
 			r := testbed.NewRegister()

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -147,7 +146,7 @@ func TestJoinAndTLSOverConnectionsOfTheProgram(t *testing.T) {
 // TestFastFailoverOverConnectionsOfTheProgram: a refused connection shows that the leader has ended.
 func TestFastFailoverOverConnectionsOfTheProgram(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		j, network := onPipes(t, func(cfg *engine.Config) {
 			cfg.Insecure, cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = true, 10*time.Second, 11*time.Second
 		})

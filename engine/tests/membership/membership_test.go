@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -395,7 +394,7 @@ func TestChangeWhoseContextEnds(t *testing.T) {
 }
 
 // TestChangeWhoseLeaderIsDeposed: the caller gets an unknown outcome.
-func TestChangeWhoseLeaderIsDeposed(t *testing.T) { synctest.Test(t, testChangeWhoseLeaderIsDeposed) }
+func TestChangeWhoseLeaderIsDeposed(t *testing.T) { testbed.Watched(t, testChangeWhoseLeaderIsDeposed) }
 
 func testChangeWhoseLeaderIsDeposed(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Cables: true})
@@ -409,7 +408,7 @@ func testChangeWhoseLeaderIsDeposed(t *testing.T) {
 	}
 }
 
-func TestChangeRefusals(t *testing.T) { synctest.Test(t, testChangeRefusals) }
+func TestChangeRefusals(t *testing.T) { testbed.Watched(t, testChangeRefusals) }
 
 func testChangeRefusals(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
@@ -476,7 +475,7 @@ func testChangeRefusals(t *testing.T) {
 
 // TestSecondChangeIsRefusedWhileOneIsOpen: there can be only one at a time.
 func TestSecondChangeIsRefusedWhileOneIsOpen(t *testing.T) {
-	synctest.Test(t, testSecondChangeIsRefusedWhileOneIsOpen)
+	testbed.Watched(t, testSecondChangeIsRefusedWhileOneIsOpen)
 }
 
 func testSecondChangeIsRefusedWhileOneIsOpen(t *testing.T) {
@@ -505,7 +504,7 @@ func testSecondChangeIsRefusedWhileOneIsOpen(t *testing.T) {
 
 // TestSeveralConfigsAreNamedAsAWhole: with two configs, an edit of the voters is ambiguous.
 func TestSeveralConfigsAreNamedAsAWhole(t *testing.T) {
-	synctest.Test(t, testSeveralConfigsAreNamedAsAWhole)
+	testbed.Watched(t, testSeveralConfigsAreNamedAsAWhole)
 }
 
 func testSeveralConfigsAreNamedAsAWhole(t *testing.T) {

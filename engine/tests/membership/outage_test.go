@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -16,7 +15,7 @@ import (
 )
 
 // The edits of a call are made again when a voter is staged.
-func TestReplaceVotersIsMadeTwice(t *testing.T) { synctest.Test(t, testReplaceVotersIsMadeTwice) }
+func TestReplaceVotersIsMadeTwice(t *testing.T) { testbed.Watched(t, testReplaceVotersIsMadeTwice) }
 
 func testReplaceVotersIsMadeTwice(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
@@ -87,7 +86,7 @@ func TestSetNodeWithoutItsAddress(t *testing.T) {
 
 // SetNode with another incarnation than the member's.
 func TestSetNodeCantChangeTheIncarnation(t *testing.T) {
-	synctest.Test(t, testSetNodeCantChangeTheIncarnation)
+	testbed.Watched(t, testSetNodeCantChangeTheIncarnation)
 }
 
 func testSetNodeCantChangeTheIncarnation(t *testing.T) {

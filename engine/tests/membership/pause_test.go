@@ -5,7 +5,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -56,7 +55,7 @@ func TestPauseShorterThanTheElectionTimeoutFailsNothing(t *testing.T) {
 	for _, kind := range []string{"node", "host", "own transport"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				var pause gate
 				network := &pipes{listeners: map[string]*pipeListener{}}
 				leader := openPausing(t, kind, network, engine.Node{ID: 1, Address: "one.invalid:1"}, &pause)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -25,7 +24,7 @@ func TestRemovedNodeIsTold(t *testing.T) {
 					continue // there is no quorum to remove it
 				}
 				t.Run(fmt.Sprintf("of %d, learner=%v, away=%v", nodes, learner, away), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { testRemoved(t, nodes, learner, away) })
+					testbed.Watched(t, func(t *testing.T) { testRemoved(t, nodes, learner, away) })
 				})
 			}
 		}
@@ -34,7 +33,7 @@ func TestRemovedNodeIsTold(t *testing.T) {
 
 // TestRemovedLeaderIsTold, though it has committed its removal itself, and learns nothing new from the others.
 func TestRemovedLeaderIsTold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Cables: true})
 		c.Propose("x")
 		c.Agree(1)
@@ -95,7 +94,7 @@ func testRemovedNode(t *testing.T, c *testbed.Cluster, id engine.NodeID, away bo
 func TestClientsWhileNodesAreRemoved(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		t.Run(fmt.Sprintf("leads=%v", leads), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Away: time.Millisecond})
 				for i := range 3 {
 					leaver := c.Leader()

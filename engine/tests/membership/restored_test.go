@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -45,7 +44,7 @@ func askReady(t *testing.T, node *engine.Raft) error {
 // A rolling restart must not go on to the next node while this one can't replace it in a quorum.
 func TestRestoredNodeIsNotReadyBeforeTheVotersHaveReported(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Cables: true})
 		others := c.Others(c.Leader().NodeID())
 		back, third := others[0], others[1]
@@ -65,7 +64,7 @@ func TestRestoredNodeIsNotReadyBeforeTheVotersHaveReported(t *testing.T) {
 // The copy names a voter that is gone. Only a snapshot can tell the node of its successor.
 func TestNodeRestoredToBeforeAReplacementRecovers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Machine: testbed.KeptMachine, Adjust: testbed.ManualSnapshots})
 		others := c.Others(c.Leader().NodeID())
 		back, replaced := others[0], others[1]

@@ -2,17 +2,17 @@ package membership
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
 // TestNewLearnerIsNotCalledSilent because of the time before it was added.
 func TestNewLearnerIsNotCalledSilent(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := heardCluster(t)
 		time.Sleep(5 * time.Minute)
 		leader := c.Leader()

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -50,7 +49,7 @@ func holdUp(t *testing.T, r *engine.Raft, d time.Duration) {
 
 // TestPauseOfAFollowerIsTold: the leader logs it once, and the follower itself when it continues.
 func TestPauseOfAFollowerIsTold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, logs := heardCluster(t)
 		leader, follower := c.Follower()
 		holdUp(t, follower, time.Minute)
@@ -68,7 +67,7 @@ func TestPauseOfAFollowerIsTold(t *testing.T) {
 
 // TestPauseOfALeaderIsTold: its successor logs it, and the leader itself.
 func TestPauseOfALeaderIsTold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, logs := heardCluster(t)
 		leader := c.Leader()
 		holdUp(t, leader, time.Minute)
@@ -86,7 +85,7 @@ func TestPauseOfALeaderIsTold(t *testing.T) {
 
 // TestMissingQuorumIsTold: the remaining node logs it at growing intervals, with the missing voters, and then that it is over.
 func TestMissingQuorumIsTold(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, logs := heardCluster(t)
 		c.Close(2)
 		c.Close(3)
@@ -103,7 +102,7 @@ func TestMissingQuorumIsTold(t *testing.T) {
 
 // TestTransferIsNoSilence: a leader that transfers its leadership or closes is not reported as silent.
 func TestTransferIsNoSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, logs := heardCluster(t)
 		leader := c.Leader()
 		if err := leader.TransferLeadership(t.Context(), 0); err != nil {
@@ -123,7 +122,7 @@ func TestTransferIsNoSilence(t *testing.T) {
 
 // TestDeadLeaderIsNone: if the quorum was lost with the leader, WaitLeader waits until there is a leader again.
 func TestDeadLeaderIsNone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { testbed.ShortTimeouts(cfg); cfg.NoTransferOnClose = true }})
 		c.Propose("x")
 		c.Agree(1)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -14,7 +13,7 @@ import (
 // TestWitnessAheadIsNamed: only the closed leader has the entries that the witness has acknowledged.
 func TestWitnessAheadIsNamed(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.WithWitness(testbed.Options{Nodes: 3, Cables: true}))
 		c.Cables.Part([]codec.NodeID{2}, []codec.NodeID{1, 3})
 		c.Propose("missed")

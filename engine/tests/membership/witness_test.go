@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -184,7 +183,7 @@ func TestWitnessCantBeInitialized(t *testing.T) {
 // it, continues to run, and can be added correctly.
 func TestWitnessIsAddedAsOne(t *testing.T) {
 	for _, witness := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) {
 				testbed.ShortTimeouts(cfg)
 				cfg.Witness = cfg.NodeID == 4 && witness

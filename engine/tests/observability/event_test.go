@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -88,7 +87,7 @@ func TestEventsOfALeaderThatIsCutOff(t *testing.T) {
 }
 
 // TestElectionLost: a candidate gets no votes.
-func TestElectionLost(t *testing.T) { synctest.Test(t, testElectionLost) }
+func TestElectionLost(t *testing.T) { testbed.Watched(t, testElectionLost) }
 
 func testElectionLost(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
@@ -107,7 +106,7 @@ func testElectionLost(t *testing.T) {
 }
 
 // TestEventsOfADisk: a disk hangs, recovers, hangs until the leader steps down, and fails.
-func TestEventsOfADisk(t *testing.T) { synctest.Test(t, testEventsOfADisk) }
+func TestEventsOfADisk(t *testing.T) { testbed.Watched(t, testEventsOfADisk) }
 
 func testEventsOfADisk(t *testing.T) {
 	o, logs := testbed.StallingLogs(testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { cfg.DiskStallTimeout = 500 * time.Millisecond }})

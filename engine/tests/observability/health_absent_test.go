@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -19,7 +18,7 @@ func TestReadyNamesSilentVoters(t *testing.T) {
 	t.Parallel()
 	for _, leads := range []bool{true, false} {
 		t.Run(fmt.Sprintf("leads=%v", leads), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := testbed.Start(t, testbed.Options{Nodes: 5, Adjust: func(cfg *engine.Config) { testbed.ShortTimeouts(cfg); cfg.NoTransferOnClose = true }})
 				c.Propose("x")
 				c.Agree(1)
@@ -64,7 +63,7 @@ func TestReadyNamesSilentVoters(t *testing.T) {
 
 // TestReadyNamesVotersThatHang: their connections stay open, but they answer no request for a vote.
 func TestReadyNamesVotersThatHang(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 5, Cables: true, Adjust: testbed.ShortTimeouts})
 		c.Propose("x")
 		c.Agree(1)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -37,7 +36,7 @@ func wantHealth(t *testing.T, state string, r *engine.Raft, is error, as any) {
 
 // TestHealthThroughALife: from a new node to one that has ended.
 func TestHealthThroughALife(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		o := testbed.WithWitness(testbed.Options{Nodes: 3, Memory: true})
 		c := testbed.Start(t, o)
 		c.Propose("x")
@@ -82,7 +81,7 @@ func TestHealthThroughALife(t *testing.T) {
 
 // TestHealthWithoutAnAnswer: the leader is known but silent.
 func TestHealthWithoutAnAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
 		leader := c.Leader().NodeID()
 		follower := c.Others(leader)[0]
@@ -96,7 +95,7 @@ func TestHealthWithoutAnAnswer(t *testing.T) {
 
 // TestHealthOfADiskThatHangs: the node is alive, since a restart repairs no disk.
 func TestHealthOfADiskThatHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.OnSlowDisks(testbed.Options{Nodes: 3}))
 		follower := c.Others(c.Leader().NodeID())[0]
 		c.Disk(follower).Stall()
@@ -109,7 +108,7 @@ func TestHealthOfADiskThatHangs(t *testing.T) {
 
 // TestHealthOfAStateMachine: one that is behind, and one that fails and stops its node.
 func TestHealthOfAStateMachine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		held := make(chan error)
 		c := testbed.New(t, testbed.Options{Memory: true, Machine: func(codec.NodeID) (engine.StateMachine, *testbed.Register) {
 			return &testbed.Blob{Applying: func(engine.Entry) error { return <-held }}, testbed.NewRegister()

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -56,7 +55,7 @@ func (s *stuck) Apply([]engine.Entry, []engine.Result) error {
 
 // TestCloseSaysWhatItWaitsFor, at growing intervals.
 func TestCloseSaysWhatItWaitsFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		var lines testbed.LogLines
 		sm := &stuck{began: make(chan struct{}), free: make(chan struct{})}
 		r := testbed.OpenAlone(t, sm, func(cfg *engine.Config) {
@@ -84,7 +83,7 @@ func TestCloseSaysWhatItWaitsFor(t *testing.T) {
 // TestCloseOfALeaderThatIsCutOff: the log names the peer that is to lead, or the missing answers.
 func TestCloseOfALeaderThatIsCutOff(t *testing.T) {
 	for awaits, unanswered := range map[string]int{"take over the leadership": 0, "accepted proposals": 1} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			var lines testbed.LogLines
 			c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
 				cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 4*time.Second, 8*time.Second

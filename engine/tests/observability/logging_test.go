@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -92,7 +91,7 @@ func TestLogsAndErrorsHoldNoValues(t *testing.T) {
 }
 
 // TestSlowInspectIsLogged, since it blocks the node.
-func TestSlowInspectIsLogged(t *testing.T) { synctest.Test(t, testSlowInspectIsLogged) }
+func TestSlowInspectIsLogged(t *testing.T) { testbed.Watched(t, testSlowInspectIsLogged) }
 
 func testSlowInspectIsLogged(t *testing.T) {
 	var lines testbed.LogLines

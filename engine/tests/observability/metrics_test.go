@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -135,7 +134,7 @@ func TestMetricsOfAStateMachineThatIsBehind(t *testing.T) {
 
 // TestRefusedProposalsAreCounted by the cause that the caller's error names.
 func TestRefusedProposalsAreCounted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) {
 			testbed.ShortTimeouts(cfg)
 			cfg.ProposalBytesMax, cfg.ForwardBytesMax = 1000, 1
@@ -170,7 +169,7 @@ func TestRefusedProposalsAreCounted(t *testing.T) {
 // TestSilenceBeginsWithTheLeadership: a peer that has never answered this leader is not shown as silent since the start of the node.
 func TestSilenceBeginsWithTheLeadership(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
 		time.Sleep(3 * time.Minute)
 		first := c.Leader()
@@ -194,7 +193,7 @@ func TestSilenceBeginsWithTheLeadership(t *testing.T) {
 
 // TestLeaderHeard: a follower that is cut off still knows its leader, but reports that it does not hear it.
 func TestLeaderHeard(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
 		leader := c.Leader().NodeID()
 		away := c.Others(leader)[0]

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -73,7 +72,7 @@ func TestStages(t *testing.T) {
 
 // TestStagesAddUp: if only the network takes time, the sum of intake, quorum, apply and answer is the latency.
 func TestStagesAddUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const puts, away = 20, 10 * time.Millisecond
 		o := testbed.Options{Nodes: 3, Memory: true, Away: away}
 		books := testbed.StageBooks(&o)

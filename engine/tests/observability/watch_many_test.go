@@ -39,7 +39,7 @@ func proposeMany(t *testing.T, r *engine.Raft, entries int) {
 
 // TestEveryWatcherSeesTheLastValue, also among many, and if others leave while they are woken.
 func TestEveryWatcherSeesTheLastValue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const watchers = 100
 		r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -70,7 +70,7 @@ func TestEveryWatcherSeesTheLastValue(t *testing.T) {
 
 // TestWaitIsPrompt: a call returns in the instant in which its condition becomes true.
 func TestWaitIsPrompt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -92,7 +92,7 @@ func TestChangingSites(t *testing.T) {
 						continue
 					}
 					t.Run(name, func(t *testing.T) {
-						synctest.Test(t, func(t *testing.T) { offerHalf(t, c, size, role) })
+						testbed.Watched(t, func(t *testing.T) { offerHalf(t, c, size, role) })
 					})
 				}
 			}
@@ -137,7 +137,7 @@ func TestAboveCapacityBelowLevel5(t *testing.T) {
 }
 
 func overloadLeaderAndFollower(t *testing.T, adjust func(*engine.Config), usedMin float64) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const perSecond, settled, end = 200, 20 * time.Second, time.Minute
 		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond})
 		s.Adjust = adjust
@@ -156,7 +156,7 @@ func overloadLeaderAndFollower(t *testing.T, adjust func(*engine.Config), usedMi
 // TestAboveCapacityWithDistantFollower: the leader must leave time for the way to that follower,
 // which is longer than the way to its quorum.
 func TestAboveCapacityWithDistantFollower(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const perSecond, settled, end = 100, 15 * time.Second, 40 * time.Second
 		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond})
 		s.Machine(2).Link.Set(300*ms, 0)
@@ -172,7 +172,7 @@ func TestAboveCapacityWithDistantFollower(t *testing.T) {
 // TestAboveCapacityWithLateCallbacks: they wait for the follower's state machine, which is as slow
 // as the leader's and so never catches up.
 func TestAboveCapacityWithLateCallbacks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const perSecond, settled, end = 100, 15 * time.Second, time.Minute
 		nodes := site.New(t, site.Spec{RoundTrip: 170 * ms, SyncTime: ms, ApplyTime: time.Second / perSecond}).Start(3)
 		write := submitAsync(nodes[1], engine.Proposal{Data: make([]byte, 1000), Forward: true})
@@ -182,4 +182,37 @@ func TestAboveCapacityWithLateCallbacks(t *testing.T) {
 			t.Error("want at least 0.8")
 		}
 	})
+}
+
+// TestCatchUpWithSlowSyncs pins a limit in Operations, and its remedy. A frame that has just missed a sync
+// waits for two. If that adds over a quarter of the election timeout, the leader takes it for a queue on the link.
+// A window that has shrunk to a few frames then stays there, and each sync carries only one or two.
+func TestCatchUpWithSlowSyncs(t *testing.T) {
+	const linkRate, size = 4 * site.MB, 140 << 10
+	for timeout, shareMin := range map[time.Duration]float64{time.Second: 0.07, 4 * time.Second: 0.4} {
+		testbed.RunVirtually(t, fmt.Sprint(timeout), func(t *testing.T) {
+			s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, Recycled: true})
+			s.Adjust = func(cfg *engine.Config) { cfg.ElectionTimeoutMin = timeout }
+			nodes := s.Start(3)
+			write := site.Submit(nodes[0], engine.Proposal{Data: make([]byte, size)})
+			catchUp := func(writes int) (bytesPerSecond float64) {
+				began := time.Now()
+				for _, call := range append(slices.Repeat([]site.Call{write}, writes), site.Read(nodes[2])) {
+					if err := call(t.Context()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				return float64(writes*size) / time.Since(began).Seconds()
+			}
+			s.Machine(3).Link.Set(ms, linkRate/8) // which shrinks the window
+			for range 30 {
+				catchUp(8)
+			}
+			s.Machine(3).Change(site.Spec{RoundTrip: ms, SyncTime: 420 * ms, SyncTail: 0.3, LinkRate: linkRate, Recycled: true})
+			share := catchUp(250) / linkRate
+			if t.Logf("it catches up at %.2f of its link", share); share < shareMin {
+				t.Errorf("want at least %v", shareMin)
+			}
+		})
+	}
 }

@@ -2,10 +2,10 @@ package sites
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -42,7 +42,7 @@ func TestCostPerWrite(t *testing.T) {
 		{"groups", specOf(ms, ms), anyGroup(3), 10_000, writeCost{0.29, 3.16, 740, 1320}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				s := site.New(t, c.spec)
 				call, _ := c.start(trial{s, t, c.spec})
 				d := time.Duration(writes / c.perSecond * float64(time.Second))
@@ -170,7 +170,7 @@ func TestFarPeerCatchesUp(t *testing.T) {
 		{"explicit bytes", newLearner, func(cfg *engine.Config) { cfg.WindowBytesMax = 512 << 10 }, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				spec := specOf(100*us, 50*us)
 				s := site.New(t, spec)
 				s.Adjust = c.adjust

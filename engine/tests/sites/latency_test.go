@@ -5,10 +5,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -24,6 +24,15 @@ func behindASync(s site.Spec) float64 { return 1.05 + 0.8*float64(s.SyncTime)/fl
 
 // atOnce is the limit for calls that need not wait for others.
 func atOnce(site.Spec) float64 { return 1.15 }
+
+// behindAFrameGap is the limit beside a slow follower. The leader spaces its frames so that this one's
+// window suffices, which shows if a commit takes about as long as that gap. Operations states the limit.
+func behindAFrameGap(s site.Spec) float64 {
+	if s.Latency() < 500*us {
+		return 1.25
+	}
+	return atOnce(s)
+}
 
 // turnaround is the time that a waiting client takes between two calls.
 const turnaround = 5 * us
@@ -44,7 +53,7 @@ var variants = []load{
 	{"five nodes", waiting(64, turnaround, fiveNodes), atOnce},
 	{"witness", waiting(64, turnaround, withWitness), atOnce},
 	{"dead follower", waiting(64, turnaround, deadFollower), atOnce},
-	{"slow follower", waiting(64, turnaround, slowFollower), atOnce},
+	{"slow follower", waiting(64, turnaround, slowFollower), behindAFrameGap},
 	{"small segments", waiting(64, turnaround, smallSegments), atOnce},
 	{"session", waiting(64, turnaround, inSession), atOnce},
 	{"state on disk", waiting(64, turnaround, stateOnDisk), atOnce},
@@ -58,7 +67,7 @@ func specOf(trip, sync time.Duration) site.Spec {
 }
 
 func (l load) check(t *testing.T, spec site.Spec) (got latency) {
-	synctest.Test(t, func(t *testing.T) { got = l.run(trial{site.New(t, spec), t, spec}) })
+	testbed.Watched(t, func(t *testing.T) { got = l.run(trial{site.New(t, spec), t, spec}) })
 	if limit := l.limit(spec); got.p50 > limit || got.p50 < 0.9 {
 		t.Errorf("%s, round trip %v, sync %v: the median is %.2f times the least, want 0.9 to %.2f",
 			l.name, spec.RoundTrip, spec.SyncTime, got.p50, limit)
@@ -128,7 +137,7 @@ func TestGroupsShareSyncs(t *testing.T) {
 
 // The quorum is near, so the leader could make more frames than fit on the way to the third node.
 func TestDistantFollowerKeepsUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const trip = 40 * ms
 		s := site.New(t, specOf(ms, 50*us))
 		s.Adjust = func(cfg *engine.Config) { cfg.WindowFramesMax = 128 }
@@ -140,4 +149,18 @@ func TestDistantFollowerKeepsUp(t *testing.T) {
 			t.Errorf("it was %v behind, want two round trips at most: %v", time.Since(began), err)
 		}
 	})
+}
+
+// The loads of TestLatency end before the slow follower's window has filled.
+func TestSlowFollowerBesideAFastQuorum(t *testing.T) {
+	run := func(x trial) latency {
+		call, least := slowFollower(x)
+		return x.measure(site.Repeat(64, turnaround, 400*ms, call), 400*ms, least)
+	}
+	t.Log(load{"slow follower", run, func(site.Spec) float64 { return 1.7 }}.check(t, specOf(300*us, 50*us)))
+	withMoreFrames := func(x trial) latency {
+		x.Adjust = func(cfg *engine.Config) { cfg.WindowFramesMax = 16384 }
+		return run(x)
+	}
+	t.Log(load{"with more frames", withMoreFrames, behindAFrameGap}.check(t, specOf(300*us, 50*us)))
 }

@@ -3,9 +3,11 @@ package sites
 import (
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
@@ -16,6 +18,25 @@ const (
 	// slackMin is by how much the guide asks a deadline to exceed the time of a single write.
 	slackMin = 100 * ms
 )
+
+// run runs the scenario in virtual time. adjust changes each node's configuration, and may be nil.
+func (c scenario) run(t *testing.T, adjust func(*engine.Config)) (o outcome) {
+	testbed.Watched(t, func(t *testing.T) {
+		s := c.newSite(t, adjust)
+		groups := c.start(t, s)
+		o = c.load(t, s, groups)
+
+		last, ended := groups[0][c.Nodes-1], time.Now()
+		if c.LastNode == "dead" {
+			last = groups[0][c.Nodes-2]
+		}
+		if err := site.Read(last).Timeout(time.Minute)(t.Context()); err != nil {
+			t.Errorf("node %d does not catch up: %v", last.NodeID(), err)
+		}
+		o.catchUp = time.Since(ended)
+	})
+	return o
+}
 
 // eachSeed runs a test for so many seeds. To repeat one, add -sites.seed N -run 'Test.../^N$'.
 func eachSeed(t *testing.T, seeds int, test func(*testing.T, *rand.Rand)) {
@@ -110,7 +131,31 @@ func drawBelowCapacity(d *rand.Rand) scenario {
 
 // TestBelowCapacity compares random sites with their controls, which have no admission window.
 func TestBelowCapacity(t *testing.T) {
-	eachSeed(t, byForm(3, 10, 100, 600), func(t *testing.T, d *rand.Rand) { drawBelowCapacity(d).checkAgainstControl(t) })
+	eachSeed(t, byForm(3, 10, 100, 600), func(t *testing.T, d *rand.Rand) {
+		if c := drawBelowCapacity(d); path.Base(t.Name()) == lateProbeSeed {
+			c.checkLateProbe(t)
+		} else {
+			c.checkAgainstControl(t)
+		}
+	})
+}
+
+// lateProbeSeed shows a limit in Operations. Its path grows to just below the window's target, so that no
+// frame is late, and only a periodic probe finds out, after recoveryTime. A probe drains the window. The
+// writes that wait meanwhile take two paths, which exceeds their deadline, and refusals may follow.
+const lateProbeSeed = "256"
+
+// checkLateProbe pins the size of that limit in a single run, and its remedy.
+func (c scenario) checkLateProbe(t *testing.T) {
+	c.End = c.Settled + 20*time.Second
+	lost := float64(len(c.run(t, nil).writes.Failed())) / c.PerSecond
+	if t.Logf("the writes of %.1f s fail", lost); lost > 5 {
+		t.Error("want at most 5 s")
+	}
+	c.Deadline = 4 * c.singleWrite()
+	if got := c.run(t, nil); got.failing() > 0 {
+		t.Errorf("with a deadline of four writes: %v, want no failure", got)
+	}
 }
 
 // TestRefusalsEndAfterPauses: the path takes more than half of the deadline, and is nearly idle.

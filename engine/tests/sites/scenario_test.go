@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -101,25 +100,6 @@ func (o outcome) String() string {
 		text += fmt.Sprint("; ", failed[len(failed)/2].Err)
 	}
 	return text
-}
-
-// run runs the scenario in virtual time. adjust changes each node's configuration, and may be nil.
-func (c scenario) run(t *testing.T, adjust func(*engine.Config)) (o outcome) {
-	synctest.Test(t, func(t *testing.T) {
-		s := c.newSite(t, adjust)
-		groups := c.start(t, s)
-		o = c.load(t, s, groups)
-
-		last, ended := groups[0][c.Nodes-1], time.Now()
-		if c.LastNode == "dead" {
-			last = groups[0][c.Nodes-2]
-		}
-		if err := site.Read(last).Timeout(time.Minute)(t.Context()); err != nil {
-			t.Errorf("node %d does not catch up: %v", last.NodeID(), err)
-		}
-		o.catchUp = time.Since(ended)
-	})
-	return o
 }
 
 // load makes the scenario's calls, and returns when all have ended.

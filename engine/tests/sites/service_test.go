@@ -173,8 +173,8 @@ func drawIngesting(d *rand.Rand) scenario {
 // TestServicesBelowCapacity needs no release. Its control has no admission window, and calls Submit
 // instead of the pool. Only the kinds of service that leave ample capacity can match that.
 func TestServicesBelowCapacity(t *testing.T) {
-	// The process shares its zstd coders, and they have channels. If a run in virtual time created
-	// them, synctest would forbid their use in the next run.
+	// The process shares its zstd decoder, which has a channel. If a run in virtual time created
+	// it, synctest would forbid its use in the next run.
 	packed := codec.Compress(nil, []byte{0}, codec.CompressionZstd)
 	if _, err := codec.Decompress(nil, packed, codec.CompressionZstd, 1); err != nil {
 		t.Fatal(err)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -104,7 +103,7 @@ func TestNodeWithAnotherStateMachineStops(t *testing.T) {
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
 		for _, leads := range []bool{false, true} {
 			t.Run(fmt.Sprint("leads=", leads), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				testbed.Watched(t, func(t *testing.T) {
 					others := &sync.Map{}
 					odd := codec.NodeID(2)
 					if leads {
@@ -138,7 +137,7 @@ func TestNodeWithAnotherStateMachineStops(t *testing.T) {
 // TestTwoNodesThatDifferGoOn: it is unknown which of them is right, and each logs that once.
 func TestTwoNodesThatDifferGoOn(t *testing.T) {
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			others := &sync.Map{}
 			others.Store(codec.NodeID(2), true)
 			c := testbed.Start(t, versions(testbed.Options{Nodes: 2, Memory: true}, by, others))

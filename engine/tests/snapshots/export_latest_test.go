@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -16,7 +15,7 @@ import (
 
 // TestExportLatest: a follower that has missed entries includes them, or writes nothing while it can't get them.
 func TestExportLatest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		o, _ := testbed.Kept(testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: testbed.Still})
 		c := testbed.Start(t, o)
 		c.Propose("x")

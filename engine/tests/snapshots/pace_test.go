@@ -3,7 +3,6 @@ package snapshots
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -42,7 +41,7 @@ func testSnapshotsKeepUpWithTheLog(t *testing.T) {
 // and ends soon after them.
 func TestDefaultRateFollowsWaitingWrites(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		o, _ := testbed.Kept(testbed.Options{Nodes: 3, Memory: true, Away: 10 * time.Millisecond})
 		c := testbed.Start(t, o)
 		limit := func() int64 { return c.Leader().Metrics().Snapshots.WriteBytesPerSecond }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -229,7 +228,7 @@ type errorReader struct{ err error }
 
 func (e errorReader) Read([]byte) (int, error) { return 0, e.err }
 
-func TestRestoreRefusals(t *testing.T) { synctest.Test(t, testRestoreRefusals) }
+func TestRestoreRefusals(t *testing.T) { testbed.Watched(t, testRestoreRefusals) }
 
 func testRestoreRefusals(t *testing.T) {
 	plain := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})

@@ -3,7 +3,6 @@ package snapshots
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -17,7 +16,7 @@ func TestLogBytesMaxHoldsASlowHost(t *testing.T) {
 	for _, groups := range []int{1, 4} {
 		t.Run(fmt.Sprint(groups, " groups"), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				const limit = 2 << 20
 				h := startSlowHost(t, groups, func(cfg *engine.HostConfig) { cfg.LogBytesMax = limit })
 				for _, sm := range h.machines {
@@ -35,7 +34,7 @@ func TestLogBytesMaxHoldsASlowHost(t *testing.T) {
 // Restore would only leave the same backlog again.
 func TestHostWithSlowRestoreCatchesUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		h := startSlowHost(t, 1, func(cfg *engine.HostConfig) { cfg.LogBytesMax = 2 << 20 })
 		sm := h.machines[0]
 		sm.RestoreCost(15 * time.Second)
@@ -56,7 +55,7 @@ func TestSlowGroupsShareTheDisk(t *testing.T) {
 	for paused, wantSkip := range map[int]bool{1: false, groups: true} {
 		t.Run(fmt.Sprint(paused, " paused"), func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				h := startSlowHost(t, groups, func(cfg *engine.HostConfig) {
 					cfg.Keep.Bytes = 64 << 10
 					giveRoom(&cfg.Config, 3<<20)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -22,7 +21,7 @@ func TestSlowStateMachineSkipsAhead(t *testing.T) {
 	for _, kind := range []string{"slow", "hangs", "level 1"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				const seconds, perSecond, slow = 40, 100, 3
 				machines := map[engine.NodeID]*padded{}
 				c := testbed.Start(t, testbed.Options{
@@ -94,7 +93,7 @@ func TestPausedFollowerGetsEveryEntry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c, follower := startPadded(t, adjust)
 				follower.Pause(20 * time.Second)
 				writeFor(c, 20*time.Second)
@@ -111,7 +110,7 @@ func TestPausedFollowerGetsEveryEntry(t *testing.T) {
 // on a small disk. Neither is a slow Apply that is still the faster way.
 func TestFollowerWithSlowRestoreCatchesUp(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, follower := startPadded(t, func(cfg *engine.Config) { giveRoom(cfg, 0) })
 		follower.RestoreCost(20 * time.Second)
 		follower.Pause(6 * time.Second)

@@ -208,7 +208,7 @@ func testSnapshotThatFails(t *testing.T) {
 }
 
 // TestSnapshotIsTriedAgain by the policy, without a call, after a pause.
-func TestSnapshotIsTriedAgain(t *testing.T) { synctest.Test(t, testSnapshotIsTriedAgain) }
+func TestSnapshotIsTriedAgain(t *testing.T) { testbed.Watched(t, testSnapshotIsTriedAgain) }
 
 func testSnapshotIsTriedAgain(t *testing.T) {
 	o, machines := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: func(cfg *engine.Config) { testbed.ManualSnapshots(cfg); cfg.Snapshot.Entries = 10 }})

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -235,7 +234,7 @@ func TestWriteCallsBehaveAlike(t *testing.T) {
 					continue // commands with an unknown outcome would fill the session
 				}
 				t.Run(fmt.Sprintf("%s/%+v/%s", call.name, at, name), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) {
+					testbed.Watched(t, func(t *testing.T) {
 						c := startSlowCluster(t, func(*engine.Config) {})
 						x := &trialOfCall{c, call, c.leader, engine.Proposal{Data: []byte("x"), Forward: true}}
 						if at.follower {

@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -22,7 +21,7 @@ func TestAllocationsOfTheGuidesCalls(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for name, client := range guideClients {
 		for _, at := range [][]engine.NodeID{{1}, {2}, {1, 2, 3}} {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				const clients, rounds = 256, 20
 				c := testbed.Start(t, testbed.Options{Nodes: 3, Blind: true, Away: 2 * time.Millisecond, SyncTime: time.Millisecond})
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

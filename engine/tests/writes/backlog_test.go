@@ -52,7 +52,7 @@ func startBacklog(t *testing.T, leader *engine.Raft, bulk bool) *backlog {
 
 func TestEveryCallFollowsEarlierAsynchronousWrites(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		leader, ctx := c.Leader(), t.Context()
 		session, written := testbed.OpenSession(t, leader), 0
@@ -76,7 +76,7 @@ func TestEveryCallFollowsEarlierAsynchronousWrites(t *testing.T) {
 
 func TestRestoreFollowsBulkWrites(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		b := startBacklog(t, c.Leader(), true)
 		if _, err := c.Leader().Restore(t.Context(), bytes.NewReader(testbed.ForeignState(t, "restored"))); err != nil {
@@ -91,7 +91,7 @@ func TestRestoreFollowsBulkWrites(t *testing.T) {
 
 func TestCommittedDoesNotWaitForTheStateMachine(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{Away: time.Millisecond})
 		leader, began := c.Leader(), time.Now()
 		var calls sync.WaitGroup
@@ -120,7 +120,7 @@ func (fail failsLater) Apply([]engine.Entry, []engine.Result) error {
 
 func TestFailureAnswersEveryWaitingCall(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		fail := make(failsLater)
 		r := testbed.OpenAlone(t, fail, func(cfg *engine.Config) { cfg.IntakeBytesMax, cfg.UnappliedBytesMax = 1<<20, 1<<20 })
 		var calls sync.WaitGroup
@@ -146,7 +146,7 @@ func TestFailureAnswersEveryWaitingCall(t *testing.T) {
 
 func TestSubmitAsyncLeavesWithItsContext(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		leader := c.Leader()
 		startBacklog(t, leader, false)
@@ -171,7 +171,7 @@ func TestSubmitAsyncLeavesWithItsContext(t *testing.T) {
 // TestCallbacksThatEndTheirGoroutine: each does so, as t.Fatal would, both with a result and with an error.
 func TestCallbacksThatEndTheirGoroutine(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		leader := c.Leader()
 		var answers sync.WaitGroup

@@ -3,7 +3,6 @@ package writes
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -21,7 +20,7 @@ func (s sluggish) Apply(entries []engine.Entry, _ []engine.Result) error {
 // TestCloseLeavesToTheNextStartWhatIsNotApplied: Close must not take much longer than CloseTimeout, or the process manager
 // kills the node.
 func TestCloseLeavesToTheNextStartWhatIsNotApplied(t *testing.T) {
-	synctest.Test(t, testCloseLeavesToTheNextStartWhatIsNotApplied)
+	testbed.Watched(t, testCloseLeavesToTheNextStartWhatIsNotApplied)
 }
 
 func testCloseLeavesToTheNextStartWhatIsNotApplied(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -24,7 +23,7 @@ func (l unsealedLog) Close() error {
 
 func TestEveryCloseReturnsTheErrorOfTheLog(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		broken := errors.New("broken")
 		r := testbed.OpenAlone(t, testbed.NewRegister(), func(cfg *engine.Config) {
 			cfg.Log = unsealedLog{cfg.Log, broken}
@@ -42,7 +41,7 @@ func TestEveryCloseReturnsTheErrorOfTheLog(t *testing.T) {
 func TestCloseWaitsForTheProgram(t *testing.T) {
 	t.Parallel()
 	for _, slow := range []string{"Apply", "ProposeAsync", "OnLeaderChange"} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			var running atomic.Bool
 			run := func(name string) {
 				if name == slow {

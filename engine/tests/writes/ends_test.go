@@ -16,7 +16,9 @@ import (
 )
 
 // TestInitializeWhoseCallerLeaves: it may still take effect, and does here.
-func TestInitializeWhoseCallerLeaves(t *testing.T) { synctest.Test(t, testInitializeWhoseCallerLeaves) }
+func TestInitializeWhoseCallerLeaves(t *testing.T) {
+	testbed.Watched(t, testInitializeWhoseCallerLeaves)
+}
 
 func testInitializeWhoseCallerLeaves(t *testing.T) {
 	log := &testbed.StallingLog{Log: engine.MemoryLog(), Stalled: true}
@@ -41,7 +43,7 @@ func testInitializeWhoseCallerLeaves(t *testing.T) {
 
 // TestWhatANodeThatFailsHadNotTaken: proposals that had not reached the log certainly had no effect; the others may have.
 func TestWhatANodeThatFailsHadNotTaken(t *testing.T) {
-	synctest.Test(t, testWhatANodeThatFailsHadNotTaken)
+	testbed.Watched(t, testWhatANodeThatFailsHadNotTaken)
 }
 
 func testWhatANodeThatFailsHadNotTaken(t *testing.T) {
@@ -87,7 +89,7 @@ func testWhatANodeThatFailsHadNotTaken(t *testing.T) {
 }
 
 // TestCallsDuringAHandover wait for the end of the transfer, and then name the next leader.
-func TestCallsDuringAHandover(t *testing.T) { synctest.Test(t, testCallsDuringAHandover) }
+func TestCallsDuringAHandover(t *testing.T) { testbed.Watched(t, testCallsDuringAHandover) }
 
 func testCallsDuringAHandover(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: testbed.NoElections})
@@ -132,7 +134,7 @@ func testCallsDuringAHandover(t *testing.T) {
 
 // TestWaitForALearnerEndsWithTheLeadership: only a leader knows the progress of others.
 func TestWaitForALearnerEndsWithTheLeadership(t *testing.T) {
-	synctest.Test(t, testWaitForALearnerEndsWithTheLeadership)
+	testbed.Watched(t, testWaitForALearnerEndsWithTheLeadership)
 }
 
 func testWaitForALearnerEndsWithTheLeadership(t *testing.T) {
@@ -153,7 +155,7 @@ func testWaitForALearnerEndsWithTheLeadership(t *testing.T) {
 
 // TestLeaseThatRunsOutWhileItIsRead: the result is discarded, and read again.
 func TestLeaseThatRunsOutWhileItIsRead(t *testing.T) {
-	synctest.Test(t, testLeaseThatRunsOutWhileItIsRead)
+	testbed.Watched(t, testLeaseThatRunsOutWhileItIsRead)
 }
 
 func testLeaseThatRunsOutWhileItIsRead(t *testing.T) {

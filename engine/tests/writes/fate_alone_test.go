@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -58,7 +57,7 @@ func TestFatesOfCommands(t *testing.T) {
 }
 
 // TestFatesWhileBusy: outcomes while the loop or the state machine is blocked.
-func TestFatesWhileBusy(t *testing.T) { synctest.Test(t, testFatesWhileBusy) }
+func TestFatesWhileBusy(t *testing.T) { testbed.Watched(t, testFatesWhileBusy) }
 
 func testFatesWhileBusy(t *testing.T) {
 	sm := newGatedRegister()
@@ -114,7 +113,7 @@ func testFatesWhileBusy(t *testing.T) {
 }
 
 // TestFatesOfStates: outcomes of snapshots, purges, exports and restores.
-func TestFatesOfStates(t *testing.T) { synctest.Test(t, testFatesOfStates) }
+func TestFatesOfStates(t *testing.T) { testbed.Watched(t, testFatesOfStates) }
 
 func testFatesOfStates(t *testing.T) {
 	sm := &testbed.KeptRegister{Register: testbed.Register{Changed: make(chan struct{})}}

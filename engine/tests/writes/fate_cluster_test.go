@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -60,7 +59,7 @@ func provoke(c *testbed.Cluster, provocations ...provocation) {
 }
 
 // TestRefusedCallsLeaveNoTrace: after an error with the outcome "not done", no node has changed.
-func TestRefusedCallsLeaveNoTrace(t *testing.T) { synctest.Test(t, testRefusedCallsLeaveNoTrace) }
+func TestRefusedCallsLeaveNoTrace(t *testing.T) { testbed.Watched(t, testRefusedCallsLeaveNoTrace) }
 
 func testRefusedCallsLeaveNoTrace(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
@@ -143,7 +142,7 @@ func testRefusedCallsLeaveNoTrace(t *testing.T) {
 }
 
 // TestCallsThatWaitAndEnd: outcomes of calls that can't complete, on a leader that is cut off.
-func TestCallsThatWaitAndEnd(t *testing.T) { synctest.Test(t, testCallsThatWaitAndEnd) }
+func TestCallsThatWaitAndEnd(t *testing.T) { testbed.Watched(t, testCallsThatWaitAndEnd) }
 
 func testCallsThatWaitAndEnd(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: testbed.NoElections})
@@ -204,7 +203,7 @@ func testCallsThatWaitAndEnd(t *testing.T) {
 func TestUnknownMayBeEither(t *testing.T) {
 	for _, another := range []bool{false, true} {
 		t.Run(fmt.Sprintf("another leader: %v", another), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { unknownMayBeEither(t, another) })
+			testbed.Watched(t, func(t *testing.T) { unknownMayBeEither(t, another) })
 		})
 	}
 }

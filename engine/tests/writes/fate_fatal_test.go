@@ -4,7 +4,6 @@ import (
 	"io"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -15,7 +14,7 @@ import (
 
 // TestLeaderThatLeavesTakesNothing: a leader that waits for the commit of its own removal is no longer a voter.
 func TestLeaderThatLeavesTakesNothing(t *testing.T) {
-	synctest.Test(t, testLeaderThatLeavesTakesNothing)
+	testbed.Watched(t, testLeaderThatLeavesTakesNothing)
 }
 
 func testLeaderThatLeavesTakesNothing(t *testing.T) {

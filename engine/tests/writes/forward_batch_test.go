@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -131,7 +132,7 @@ func TestBlockingCallsAtAFollower(t *testing.T) {
 	} {
 		for _, level := range []codec.Level{codec.Level4, codec.Level5} {
 			t.Run(fmt.Sprint(name, ", level ", level), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				testbed.Watched(t, func(t *testing.T) {
 					c := crowdAtFollower{level: level}
 					c.slowCluster = startSlowCluster(t, func(cfg *engine.Config) {
 						cfg.IntakeBytesMax, cfg.ForwardBytesMax = 1<<20, 1<<20

@@ -57,7 +57,7 @@ func TestStrangersProposeNothing(t *testing.T) {
 
 // TestCloseWaitsForForwardedProposals, which another node is about to answer.
 func TestCloseWaitsForForwardedProposals(t *testing.T) {
-	synctest.Test(t, testCloseWaitsForForwardedProposals)
+	testbed.Watched(t, testCloseWaitsForForwardedProposals)
 }
 
 func testCloseWaitsForForwardedProposals(t *testing.T) {
@@ -78,7 +78,9 @@ func testCloseWaitsForForwardedProposals(t *testing.T) {
 }
 
 // TestDoGoesOnWhenItsLeaderCloses: a closing leader refuses the command, and the next one answers it.
-func TestDoGoesOnWhenItsLeaderCloses(t *testing.T) { synctest.Test(t, testDoGoesOnWhenItsLeaderCloses) }
+func TestDoGoesOnWhenItsLeaderCloses(t *testing.T) {
+	testbed.Watched(t, testDoGoesOnWhenItsLeaderCloses)
+}
 
 func testDoGoesOnWhenItsLeaderCloses(t *testing.T) {
 	c, open, entered := gatedCluster(t)
@@ -118,7 +120,7 @@ func testDoGoesOnWhenItsLeaderCloses(t *testing.T) {
 // TestDeposedLeaderRefusesWhatWaitsForItsDisk: proposals that wait for room are refused once the leadership is lost, even if
 // the disk does not recover and no election wakes the loop.
 func TestDeposedLeaderRefusesWhatWaitsForItsDisk(t *testing.T) {
-	synctest.Test(t, testDeposedLeaderRefusesWhatWaitsForItsDisk)
+	testbed.Watched(t, testDeposedLeaderRefusesWhatWaitsForItsDisk)
 }
 
 func testDeposedLeaderRefusesWhatWaitsForItsDisk(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -124,7 +123,7 @@ func TestLostAnswerIsUnknown(t *testing.T) {
 }
 
 func TestForwarderNoticesThatItsLeaderIsGone(t *testing.T) {
-	synctest.Test(t, testForwarderNoticesThatItsLeaderIsGone)
+	testbed.Watched(t, testForwarderNoticesThatItsLeaderIsGone)
 }
 
 func testForwarderNoticesThatItsLeaderIsGone(t *testing.T) {
@@ -143,7 +142,7 @@ func testForwarderNoticesThatItsLeaderIsGone(t *testing.T) {
 	}
 }
 
-func TestForwarderThatCloses(t *testing.T) { synctest.Test(t, testForwarderThatCloses) }
+func TestForwarderThatCloses(t *testing.T) { testbed.Watched(t, testForwarderThatCloses) }
 
 func testForwarderThatCloses(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -27,7 +26,7 @@ func eachHandOver(t *testing.T, names []string, test func(t *testing.T, handOver
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				test(t, func(ctx context.Context, c *testbed.Cluster) {
 					if err := ways[name](ctx, c.Nodes[1]); err != nil {
 						t.Fatal(err)
@@ -125,7 +124,7 @@ func TestHandOverServesABacklogWithinItsCallersTime(t *testing.T) {
 // TestTransferLeavesAStateMachineThatHangs: its backlog would never end, and nothing else limits the wait.
 func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) { cfg.DiskStallTimeout = -1 }})
 		machines[1].Pause(time.Minute)
 		r := writeRows(t, c.Nodes[1], 2*capacity, false)
@@ -139,7 +138,7 @@ func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
 
 func TestFailedTransferLeavesBulkWritesAlone(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		c.Close(2)
 		leader := c.Nodes[1]
@@ -160,7 +159,7 @@ func TestFailedTransferLeavesBulkWritesAlone(t *testing.T) {
 // TestLoneNodeAppendsBulkWritesBeforeItCloses: no other leader would wait behind it.
 func TestLoneNodeAppendsBulkWritesBeforeItCloses(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		machine := testbed.NewCostly()
 		node := testbed.OpenAlone(t, machine, func(*engine.Config) {})
 		machine.Cost(time.Second / capacity)
@@ -183,7 +182,7 @@ func TestLoneNodeAppendsBulkWritesBeforeItCloses(t *testing.T) {
 // TestCloseAsksOneBusyVoterAtATime: both have a backlog, and would otherwise campaign when it ends.
 func TestCloseAsksOneBusyVoterAtATime(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{Away: 10 * time.Millisecond})
 		for _, id := range c.Others(1) {
 			machines[id].Pause(330 * time.Millisecond)
@@ -205,7 +204,7 @@ func TestCloseAsksOneBusyVoterAtATime(t *testing.T) {
 // TestTransferLeavesAHungStateMachineAtOnce: no write is served while the transfer waits.
 func TestTransferLeavesAHungStateMachineAtOnce(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) { cfg.DiskStallTimeout = -1 }})
 		machines[2].Cost(0)
 		machines[3].Cost(0)
@@ -224,7 +223,7 @@ func TestTransferLeavesAHungStateMachineAtOnce(t *testing.T) {
 // TestCancelledTransferDoesNotHappenMuchLater: its caller was told that node 1 leads, and can't stop it.
 func TestCancelledTransferDoesNotHappenMuchLater(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{})
 		for _, m := range machines {
 			m.Cost(20 * time.Millisecond)
@@ -262,7 +261,7 @@ func TestTransferGoesAtThePaceOfAFasterTarget(t *testing.T) {
 	t.Parallel()
 	const backlog = 40 * time.Second
 	for _, factor := range []time.Duration{3, 100} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			c, machines := startCostly(t, testbed.Options{})
 			for _, id := range c.Others(1) {
 				machines[id].Cost(time.Second / capacity / factor)
@@ -280,7 +279,7 @@ func TestTransferGoesAtThePaceOfAFasterTarget(t *testing.T) {
 // TestSecondTransferKeepsAcceptedWrites: the first target has let the leader fall far behind.
 func TestSecondTransferKeepsAcceptedWrites(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{})
 		machines[2].Cost(time.Second / capacity / 10)
 		r := writeRows(t, c.Nodes[1], 20*capacity, false)

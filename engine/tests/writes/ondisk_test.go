@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -43,7 +42,7 @@ func testOnDiskIsGivenOnlyWhatItLacks(t *testing.T) {
 
 // TestOnDiskWaitsForItsOwnLog: an entry that others have committed is not applied to an on-disk state machine before this
 // node's log has it durably.
-func TestOnDiskWaitsForItsOwnLog(t *testing.T) { synctest.Test(t, testOnDiskWaitsForItsOwnLog) }
+func TestOnDiskWaitsForItsOwnLog(t *testing.T) { testbed.Watched(t, testOnDiskWaitsForItsOwnLog) }
 
 func testOnDiskWaitsForItsOwnLog(t *testing.T) {
 	logs := map[codec.NodeID]*testbed.StallingLog{}

@@ -145,7 +145,7 @@ func onPaths(t *testing.T, paths []string, test pathTest) {
 	for _, path := range paths {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				var o testbed.Options
 				if path == "far" {
 					o.Away = 100 * time.Millisecond
@@ -305,7 +305,7 @@ func TestWorkersWithEnoughTimeRecoverFromAPause(t *testing.T) {
 
 func TestBulkWritesDoNotHoldUpOthers(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		leader, follower := c.Follower()
 		const rows = 10 * capacity
@@ -348,7 +348,7 @@ func TestBulkWritesDoNotHoldUpOthers(t *testing.T) {
 func TestBulkTakesWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	for percent, want := range map[int]struct{ answered, bulk int }{70: {70, 25}, 200: {85, 3}} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			const seconds = 10
 			c, machines := startCostly(t, testbed.Options{})
 			var bulk atomic.Int64
@@ -376,7 +376,7 @@ func TestBulkTakesWhatIsLeft(t *testing.T) {
 // not let it into the log either.
 func TestBulkWritesStartSmall(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{})
 		leader := c.Leader()
 		write := func(each time.Duration, p engine.Proposal) {
@@ -403,7 +403,7 @@ func TestBulkWritesStartSmall(t *testing.T) {
 func TestCommitHookDoesNotHideAnOverload(t *testing.T) {
 	t.Parallel()
 	for _, call := range []string{"blocking", "asynchronous", "hangs up"} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			c, machines := startCostly(t, testbed.Options{Blind: true})
 			leader := c.Leader()
 			write := func(ctx context.Context, data []byte) error {
@@ -442,7 +442,7 @@ func TestCommitHookDoesNotHideAnOverload(t *testing.T) {
 // TestLeavingAtTheCommitIsNoOverload: such a server answers its client from the hook, which ends the request.
 func TestLeavingAtTheCommitIsNoOverload(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{Away: time.Millisecond})
 		leader := c.Leader()
 		o := offer(t, func(ctx context.Context, data []byte) error {
@@ -464,7 +464,7 @@ func TestFixedCostsDoNotShrinkTheWindow(t *testing.T) {
 	const clients, seconds = 500, 10
 	for _, c := range []struct{ call, away time.Duration }{{110 * time.Millisecond, 0}, {300 * time.Millisecond, 0}, {0, 300 * time.Millisecond}} {
 		for _, at := range []codec.NodeID{1, 2} {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				cluster, machines := startCostly(t, testbed.Options{Blind: true, Away: c.away})
 				for _, m := range machines {
 					m.Cost(0)
@@ -498,7 +498,7 @@ func TestFixedCostsDoNotShrinkTheWindow(t *testing.T) {
 func TestForwardedWritesWaitInOrder(t *testing.T) {
 	t.Parallel()
 	for _, leaderLimit := range []int{2000, 1000} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) {
 				cfg.ForwardBytesMax = 2000
 				if cfg.NodeID == 1 {
@@ -529,7 +529,7 @@ func TestForwardedWritesWaitInOrder(t *testing.T) {
 // TestCancelledForwardIsNotAppended: the leader drops it from its line, although it has no deadline.
 func TestCancelledForwardIsNotAppended(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, machines := startCostly(t, testbed.Options{})
 		leader, follower := c.Follower()
 		machines[leader.NodeID()].Pause(2 * time.Second)
@@ -553,7 +553,7 @@ func TestCancelledForwardIsNotAppended(t *testing.T) {
 // TestCloseAnswersCallsInLine: they were accepted, so Close waits for them as for those in the log.
 func TestCloseAnswersCallsInLine(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
 		leader := c.Leader()
 		var calls sync.WaitGroup

@@ -45,7 +45,7 @@ func TestClusterAppliesWhatItAcknowledges(t *testing.T) {
 	})
 }
 
-func TestResultsAreTheStateMachines(t *testing.T) { synctest.Test(t, testResultsAreTheStateMachines) }
+func TestResultsAreTheStateMachines(t *testing.T) { testbed.Watched(t, testResultsAreTheStateMachines) }
 
 func testResultsAreTheStateMachines(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
@@ -103,7 +103,7 @@ func testFollowerNamesTheLeader(t *testing.T) {
 // TestWaitLeaderTellsWhereTheLeaderIs, also on nodes that hear it before they have the membership: those of a new cluster, and
 // an added one.
 func TestWaitLeaderTellsWhereTheLeaderIs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.New(t, testbed.Options{Memory: true})
 		told := make(chan codec.Node, 8)
 		await := func(id codec.NodeID) codec.Node {
@@ -228,7 +228,7 @@ func testNodeThatWasAwayCatchesUp(t *testing.T) {
 }
 
 func TestDeposedLeaderTellsThatItDoesNotKnow(t *testing.T) {
-	synctest.Test(t, testDeposedLeaderTellsThatItDoesNotKnow)
+	testbed.Watched(t, testDeposedLeaderTellsThatItDoesNotKnow)
 }
 
 func testDeposedLeaderTellsThatItDoesNotKnow(t *testing.T) {
@@ -264,7 +264,7 @@ func testDeposedLeaderTellsThatItDoesNotKnow(t *testing.T) {
 }
 
 func TestContextEndsWhileTheQuorumIsAway(t *testing.T) {
-	synctest.Test(t, testContextEndsWhileTheQuorumIsAway)
+	testbed.Watched(t, testContextEndsWhileTheQuorumIsAway)
 }
 
 func testContextEndsWhileTheQuorumIsAway(t *testing.T) {
@@ -331,7 +331,7 @@ func TestCloseAnswersEveryone(t *testing.T) {
 }
 
 // TestCloseWaitsForWhatItTook: Close waits for accepted proposals, even without a limit.
-func TestCloseWaitsForWhatItTook(t *testing.T) { synctest.Test(t, testCloseWaitsForWhatItTook) }
+func TestCloseWaitsForWhatItTook(t *testing.T) { testbed.Watched(t, testCloseWaitsForWhatItTook) }
 
 func testCloseWaitsForWhatItTook(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) { cfg.CloseTimeout = math.MaxInt64 }})
@@ -352,7 +352,7 @@ func testCloseWaitsForWhatItTook(t *testing.T) {
 }
 
 func TestStateMachineErrorStopsTheNode(t *testing.T) {
-	synctest.Test(t, testStateMachineErrorStopsTheNode)
+	testbed.Watched(t, testStateMachineErrorStopsTheNode)
 }
 
 func testStateMachineErrorStopsTheNode(t *testing.T) {
@@ -422,7 +422,7 @@ func TestBothVoteModes(t *testing.T) {
 	}
 }
 
-func TestFullBoundsBlockAndRecover(t *testing.T) { synctest.Test(t, testFullBoundsBlockAndRecover) }
+func TestFullBoundsBlockAndRecover(t *testing.T) { testbed.Watched(t, testFullBoundsBlockAndRecover) }
 
 func testFullBoundsBlockAndRecover(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) {
@@ -445,7 +445,7 @@ func testFullBoundsBlockAndRecover(t *testing.T) {
 	c.Agree(1600)
 }
 
-func TestBusyWhenNobodyCommits(t *testing.T) { synctest.Test(t, testBusyWhenNobodyCommits) }
+func TestBusyWhenNobodyCommits(t *testing.T) { testbed.Watched(t, testBusyWhenNobodyCommits) }
 
 func testBusyWhenNobodyCommits(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) {

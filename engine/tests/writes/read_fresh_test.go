@@ -97,7 +97,7 @@ func eachFreshRead(t *testing.T, test func(t *testing.T, leader *engine.Raft, re
 	t.Parallel()
 	for name, read := range freshReads {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := startDistant(t)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
@@ -145,7 +145,7 @@ func TestReadWaitsForACommittedEntry(t *testing.T) {
 // The age of the state counts from the request for an index, and only once that index is applied.
 func TestAgeOfAStaleRead(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := startDistant(t)
 		leader, follower := c.Follower()
 		read := func(maxAge time.Duration) (took time.Duration) {
@@ -181,7 +181,7 @@ func TestAgeOfAStaleRead(t *testing.T) {
 func TestLeaseReadAcrossATransfer(t *testing.T) {
 	t.Parallel()
 	for _, before := range []string{"x", "late"} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			c := startDistant(t)
 			old, next := c.Follower()
 			<-startWrite(t, old, before)
@@ -207,7 +207,7 @@ func TestLeaseReadAcrossATransfer(t *testing.T) {
 // Other reads ask a quorum even if the leader has a lease, and a LeaseRead waits beside them.
 func TestOnlyLeaseReadsTrustTheLease(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := startDistant(t)
 		leader := c.Leader()
 		<-startWrite(t, leader, "late")
@@ -236,7 +236,7 @@ func TestOnlyLeaseReadsTrustTheLease(t *testing.T) {
 func TestReadOfAnEntryThatFails(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"EnsureLinearizable", "ReadStale", "LeaseRead"} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			sm := testbed.NewRegister()
 			sm.Fail = errors.New("broken")
 			r := testbed.OpenAlone(t, lateRegister{sm}, func(cfg *engine.Config) { cfg.LeaseReads = true })
@@ -255,7 +255,7 @@ func TestReadOfAnEntryThatFails(t *testing.T) {
 func TestReadOfAnEntryThatCloseLeaves(t *testing.T) {
 	t.Parallel()
 	for name, read := range freshReads {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			sm := testbed.NewRegister()
 			r := testbed.OpenAlone(t, lateRegister{sm}, func(cfg *engine.Config) {
 				cfg.LeaseReads, cfg.CloseTimeout = true, lateApply/2
@@ -291,7 +291,7 @@ func TestLeaseEndsWithTheContextAndTheNode(t *testing.T) {
 // A lease ends in time even if the leader's loop is held up, and can't step down.
 func TestLeaseEndsWithoutTheLoop(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := startDistant(t)
 		old, release := c.Leader(), make(chan struct{})
 		defer close(release)

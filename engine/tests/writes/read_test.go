@@ -143,7 +143,7 @@ func proposeAmong(c *testbed.Cluster, ids []codec.NodeID, data string) engine.Re
 // TestReadsEndWithTheirContext, and each error says what was missing.
 func TestReadsEndWithTheirContext(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: testbed.LongTimeouts})
 		c.Propose("x")
 		c.Agree(1)
@@ -274,7 +274,7 @@ func testReadRefusals(t *testing.T) {
 }
 
 // TestReadsOfANodeThatEnds return an error.
-func TestReadsOfANodeThatEnds(t *testing.T) { synctest.Test(t, testReadsOfANodeThatEnds) }
+func TestReadsOfANodeThatEnds(t *testing.T) { testbed.Watched(t, testReadsOfANodeThatEnds) }
 
 func testReadsOfANodeThatEnds(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -60,7 +59,7 @@ func TestReadLogReturnsWhatIsCommitted(t *testing.T) {
 // TestReadLogLeavesOutWhatIsNotCommitted: an uncommitted entry needs a leader without followers, since a batch in one frame is
 // committed as a whole.
 func TestReadLogLeavesOutWhatIsNotCommitted(t *testing.T) {
-	synctest.Test(t, testReadLogLeavesOutWhatIsNotCommitted)
+	testbed.Watched(t, testReadLogLeavesOutWhatIsNotCommitted)
 }
 
 func testReadLogLeavesOutWhatIsNotCommitted(t *testing.T) {

@@ -3,10 +3,10 @@ package writes
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -35,7 +35,7 @@ func relayedWrite(r *engine.Raft, size int) site.Call {
 
 // TestOverloadedLeaderOfLevel4: it can't refuse late batches, so a follower must not keep its queue full.
 func TestOverloadedLeaderOfLevel4(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const perSecond, settled, end = 200, 20 * time.Second, time.Minute
 		nodes := siteOfLevel4(t, site.Spec{RoundTrip: time.Millisecond, SyncTime: time.Millisecond, ApplyTime: time.Second / perSecond}).Start(3)
 		direct := site.Arrive(1.25*perSecond, end, site.Submit(nodes[0], engine.Proposal{Data: make([]byte, 1000)}).Timeout(time.Second))
@@ -56,7 +56,7 @@ func TestDistantLeaderOfLevel4(t *testing.T) {
 	near := site.Spec{RoundTrip: time.Millisecond, SyncTime: far.SyncTime}
 	for name, first := range map[string]site.Spec{"always": far, "after a change": near} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				s := siteOfLevel4(t, first)
 				load := site.Arrive(150, 35*time.Second, relayedWrite(s.Start(3)[1], 2000).Timeout(500*time.Millisecond))
 				<-time.After(3 * time.Second)

@@ -76,7 +76,7 @@ func relayCluster(t *testing.T, adjust func(*engine.Config)) *testbed.Cluster {
 func TestFollowerPipelines(t *testing.T) {
 	for name, inSession := range map[string]bool{"plain": false, "session": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := relayCluster(t, nil)
 				leader, follower := c.Follower()
 				s := &stream{t: t, node: follower}
@@ -109,7 +109,7 @@ func TestFollowerPipelines(t *testing.T) {
 func TestPipelineSurvivesTransfers(t *testing.T) {
 	for _, level := range []engine.Level{codec.Level1, codec.Level3, codec.Level4} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := relayCluster(t, func(cfg *engine.Config) { cfg.ProtocolLevel = level })
 				leader, follower := c.Follower()
 				third := c.Nodes[c.Others(leader.NodeID(), follower.NodeID())[0]]
@@ -138,7 +138,7 @@ func TestPipelineSurvivesTransfers(t *testing.T) {
 func TestWritesAfterLostOnes(t *testing.T) {
 	for name, silent := range map[string]bool{"broken link": false, "dropped packets": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := relayCluster(t, nil)
 				leader, follower := c.Follower()
 				s := &stream{t: t, node: follower}
@@ -171,7 +171,7 @@ func TestWritesAfterLostOnes(t *testing.T) {
 
 // TestLateBatchMeetsALaterLeadership of the node that it was sent to, after a later write has succeeded elsewhere.
 func TestLateBatchMeetsALaterLeadership(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, nil)
 		leader, follower := c.Follower()
 		third := c.Nodes[c.Others(leader.NodeID(), follower.NodeID())[0]]
@@ -195,7 +195,7 @@ func TestLateBatchMeetsALaterLeadership(t *testing.T) {
 }
 
 func TestPipelineWithoutALeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, nil)
 		_, follower := c.Follower()
 		for _, id := range c.Others(follower.NodeID()) {
@@ -215,7 +215,7 @@ func TestPipelineWithoutALeader(t *testing.T) {
 func TestPipelineIsBounded(t *testing.T) {
 	for _, hangs := range []string{"leader", "follower"} {
 		t.Run(hangs, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				gates := map[codec.NodeID]chan struct{}{}
 				c := testbed.Start(t, testbed.Options{
 					Nodes: 3, Memory: true,
@@ -249,7 +249,7 @@ func TestPipelineIsBounded(t *testing.T) {
 
 // TestCanceledWriteLeavesTheFollowersLine, and later ones go on.
 func TestCanceledWriteLeavesTheFollowersLine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, func(cfg *engine.Config) { cfg.ForwardBytesMax = 1 })
 		_, follower := c.Follower()
 		s := &stream{t: t, node: follower}
@@ -284,7 +284,7 @@ func (repeater) Apply(entries []engine.Entry, results []engine.Result) error {
 
 // TestLargeResultsOfABatch need several messages.
 func TestLargeResultsOfABatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{
 			Nodes: 3, Memory: true, Away: 10 * time.Millisecond,
 			Adjust:  func(cfg *engine.Config) { cfg.ProposalBytesMax = 1 << 10 },
@@ -311,7 +311,7 @@ func TestLargeResultsOfABatch(t *testing.T) {
 
 // TestLargeResultsLimitThePipeline, so that they fit the leader's queue for the follower.
 func TestLargeResultsLimitThePipeline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{
 			Nodes: 3, Memory: true, Away: 10 * time.Millisecond,
 			Adjust:  func(cfg *engine.Config) { cfg.ForwardBytesMax = 3 << 20 },
@@ -334,7 +334,7 @@ func TestLargeResultsLimitThePipeline(t *testing.T) {
 
 // TestBurstAtAFollowerOfASlowLeader takes four times ForwardTimeout.
 func TestBurstAtAFollowerOfASlowLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{
 			Nodes: 3, Memory: true,
 			Machine: func(codec.NodeID) (engine.StateMachine, *testbed.Register) {
@@ -352,7 +352,7 @@ func TestBurstAtAFollowerOfASlowLeader(t *testing.T) {
 
 // TestBarrierFollowsForwardedWrites that were on their way when their node became the leader.
 func TestBarrierFollowsForwardedWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, nil)
 		leader, follower := c.Follower()
 		deliver := c.Cables.Delay(follower.NodeID(), leader.NodeID())
@@ -370,7 +370,7 @@ func TestBarrierFollowsForwardedWrites(t *testing.T) {
 }
 
 func TestCloseWaitsForThePipeline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, func(cfg *engine.Config) { cfg.ForwardBytesMax = 16 << 10 })
 		_, follower := c.Follower()
 		s := &stream{t: t, node: follower}
@@ -382,7 +382,7 @@ func TestCloseWaitsForThePipeline(t *testing.T) {
 
 // TestFullLeaderMakesNoHoles, although it has less room than the follower may use.
 func TestFullLeaderMakesNoHoles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := startSlowCluster(t, func(cfg *engine.Config) { cfg.ForwardBytesMax = 1 << (10 * cfg.NodeID) })
 		if err := c.leader.TransferLeadership(t.Context(), 1); err != nil && c.leader.NodeID() != 1 {
 			t.Fatal(err)
@@ -425,7 +425,7 @@ func (s *stream) wasApplied(entries []string) {
 // TestWritesOfABatchLeaveAlone while the others wait on, also for the next leader.
 func TestWritesOfABatchLeaveAlone(t *testing.T) {
 	for after := 2400 * time.Millisecond; after < 4*time.Second; after += 300 * time.Millisecond {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			c := startSlowCluster(t, func(*engine.Config) {})
 			c.costs[c.third.NodeID()].Cost(2 * time.Millisecond)
 			c.fill()
@@ -458,7 +458,7 @@ func TestWritesOfABatchLeaveAlone(t *testing.T) {
 
 // TestReconnectWaitsForTheLevel: later batches could overtake a write in the message for old leaders.
 func TestReconnectWaitsForTheLevel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, nil)
 		leader, follower := c.Follower()
 		s := &stream{t: t, node: follower}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -138,7 +137,7 @@ func TestOpenCommandGoesOnAtTheNextLeader(t *testing.T) {
 	}
 }
 
-func TestEvictedSessionIsAnError(t *testing.T) { synctest.Test(t, testEvictedSessionIsAnError) }
+func TestEvictedSessionIsAnError(t *testing.T) { testbed.Watched(t, testEvictedSessionIsAnError) }
 
 func testEvictedSessionIsAnError(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Adjust: func(cfg *engine.Config) { cfg.SessionsMax = 2 }})
@@ -348,7 +347,7 @@ func testOnDiskRetryIsAppliedOnce(t *testing.T) {
 }
 
 // TestDoRepeatsWhatIsUnknown: a leader loses its leadership and regains it, and then answers the command that Do has repeated.
-func TestDoRepeatsWhatIsUnknown(t *testing.T) { synctest.Test(t, testDoRepeatsWhatIsUnknown) }
+func TestDoRepeatsWhatIsUnknown(t *testing.T) { testbed.Watched(t, testDoRepeatsWhatIsUnknown) }
 
 func testDoRepeatsWhatIsUnknown(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) { cfg.Switches.NoElections = true }})
@@ -385,7 +384,7 @@ func testDoRepeatsWhatIsUnknown(t *testing.T) {
 // TestProposeOnceWhileTheFirstCallHangs: the first node is cut off with the command in its log. The client asks another node,
 // and both calls return the same answer.
 func TestProposeOnceWhileTheFirstCallHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
 		old := c.Leader()
 		session, others := testbed.OpenSession(t, old), c.Others(old.NodeID())

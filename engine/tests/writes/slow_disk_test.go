@@ -3,7 +3,6 @@ package writes
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -16,7 +15,7 @@ import (
 // while the disk makes progress. A disk that does nothing ends it.
 func TestSlowDiskIsNoStalledDisk(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.OnSlowDisks(testbed.Options{Nodes: 3}))
 		leader := c.Leader()
 		vote, began := leader.Metrics().Vote, time.Now()
@@ -63,7 +62,7 @@ func stepsDownWhenItHangs(t *testing.T, c *testbed.Cluster, leader *engine.Raft)
 // TestLeaderWaitsForOtherGroupsOfItsLog: a log syncs its groups one after the other. A leader must not step down because
 // another group's writes come first.
 func TestLeaderWaitsForOtherGroupsOfItsLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.OnSlowDisks(testbed.Options{Nodes: 3}))
 		leader := c.Leader()
 		vote, began := leader.Metrics().Vote, time.Now()

@@ -44,7 +44,7 @@ func eachSubmitPath(t *testing.T, test func(*testing.T, *testbed.Cluster, submit
 	for i := range 8 {
 		path, inSession := submitPath{async: i&1 != 0, forward: i&2 != 0}, i&4 != 0
 		t.Run(fmt.Sprintf("async=%v,forward=%v,session=%v", path.async, path.forward, inSession), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := startDistant(t)
 				path.node = c.Leader()
 				if path.forward {
@@ -132,7 +132,7 @@ func TestCloseOnEveryPath(t *testing.T) {
 func TestAcceptedAsyncWritesStay(t *testing.T) {
 	t.Parallel()
 	for _, trace := range []*engine.CallTrace{nil, {}} {
-		synctest.Test(t, func(t *testing.T) {
+		testbed.Watched(t, func(t *testing.T) {
 			sm := testbed.NewRegister()
 			r := testbed.OpenAlone(t, lateRegister{sm}, func(cfg *engine.Config) {
 				cfg.UnappliedBytesMax = 1 << 20

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -87,7 +86,7 @@ func TestCommitIsNoticedBeforeItIsApplied(t *testing.T) {
 // TestNoNoticeOfWhatIsNotCommitted: a leader without a quorum calls no Committed function, nor does it for entries that another
 // leader replaced.
 func TestNoNoticeOfWhatIsNotCommitted(t *testing.T) {
-	synctest.Test(t, testNoNoticeOfWhatIsNotCommitted)
+	testbed.Watched(t, testNoNoticeOfWhatIsNotCommitted)
 }
 
 func testNoNoticeOfWhatIsNotCommitted(t *testing.T) {
@@ -111,7 +110,7 @@ func testNoNoticeOfWhatIsNotCommitted(t *testing.T) {
 	c.Once(4)
 }
 
-func TestSubmitWithAnEndedContext(t *testing.T) { synctest.Test(t, testSubmitWithAnEndedContext) }
+func TestSubmitWithAnEndedContext(t *testing.T) { testbed.Watched(t, testSubmitWithAnEndedContext) }
 
 func testSubmitWithAnEndedContext(t *testing.T) {
 	sm := newGatedRegister()

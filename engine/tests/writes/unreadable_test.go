@@ -5,7 +5,6 @@ import (
 	"math"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -50,8 +49,8 @@ func (g *blindGroup) ReadFrame(index codec.Index, done func(codec.Frame, error))
 // TestLogThatCantBeRead: ReadLog returns the error, and a peer that needs such an entry catches up all the same. The leader
 // sends it a snapshot or, if its state machine takes none, hands over to a node that can read its log.
 func TestLogThatCantBeRead(t *testing.T) {
-	t.Run("snapshots", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testLogThatCantBeRead(t, true) }) })
-	t.Run("none", func(t *testing.T) { synctest.Test(t, func(t *testing.T) { testLogThatCantBeRead(t, false) }) })
+	t.Run("snapshots", func(t *testing.T) { testbed.Watched(t, func(t *testing.T) { testLogThatCantBeRead(t, true) }) })
+	t.Run("none", func(t *testing.T) { testbed.Watched(t, func(t *testing.T) { testLogThatCantBeRead(t, false) }) })
 }
 
 func testLogThatCantBeRead(t *testing.T, snapshots bool) {

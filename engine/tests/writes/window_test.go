@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -65,7 +64,7 @@ func submitRows(t *testing.T, r *engine.Raft, n int, bulk bool) *atomic.Int64 {
 // TestSlowSyncsOfFollowersDoNotShrinkTheWindow: a smaller backlog would not make their syncs any faster.
 func TestSlowSyncsOfFollowersDoNotShrinkTheWindow(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, setSyncs := startWithSyncs(t)
 		setSyncs(time.Millisecond, 250*time.Millisecond)
 		got := writesPerSecond(t, c.Nodes[1], 200, 15*time.Second, 10*time.Second)
@@ -78,7 +77,7 @@ func TestSlowSyncsOfFollowersDoNotShrinkTheWindow(t *testing.T) {
 // TestWindowLearnsThatAllDisksBecameSlower: the clients never pause, so no sync is without a backlog.
 func TestWindowLearnsThatAllDisksBecameSlower(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c, setSyncs := startWithSyncs(t)
 		setSyncs(200*time.Millisecond, 200*time.Millisecond)
 		got := writesPerSecond(t, c.Nodes[1], 200, 15*time.Second, 30*time.Second)
@@ -91,7 +90,7 @@ func TestWindowLearnsThatAllDisksBecameSlower(t *testing.T) {
 // TestBulkGetsItsSixteenthOfALargeWindow: the guide promises that share whatever the capacity is.
 func TestBulkGetsItsSixteenthOfALargeWindow(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const perSecond, seconds = 5000, 6
 		c, machines := startCostly(t, testbed.Options{Blind: true, Away: time.Millisecond})
 		for _, m := range machines {
@@ -115,7 +114,7 @@ func TestWindowDoesNotTakeItsOwnWritesForASlowSync(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{600_000, 1_000_000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				o := testbed.OnSlowDisks(testbed.Options{Nodes: 3, Blind: true})
 				leader := testbed.Start(t, o).Nodes[1]
 				time.Sleep(time.Second)
@@ -142,7 +141,7 @@ func TestLargeBulkRowsStayOutOfASlowLog(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{600_000, 1_000_000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				o := testbed.OnSlowDisks(testbed.Options{Nodes: 3, Blind: true})
 				leader := testbed.Start(t, o).Nodes[1]
 				time.Sleep(time.Second)
@@ -171,7 +170,7 @@ func TestLargeBulkRowsStayOutOfASlowLog(t *testing.T) {
 // TestFirstForwardedBurstTakesOneJourney: a follower does not yet know how far away its leader is.
 func TestFirstForwardedBurstTakesOneJourney(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		const away = 200 * time.Millisecond
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Blind: true, Away: away})
 		time.Sleep(time.Second)

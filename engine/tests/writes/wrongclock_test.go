@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -79,7 +78,7 @@ func TestMonotonicClocksThatLeap(t *testing.T) {
 		"all the nodes by a month": {[]engine.NodeID{1, 2, 3}, month, month},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
 				c := startLeaping(t, func(engine.NodeID) time.Duration { return 2 * decade })
 				time.Sleep(time.Second)
 				for _, id := range test.nodes {
@@ -97,7 +96,7 @@ func TestMonotonicClocksThatLeap(t *testing.T) {
 // TestLeaderWithoutEntryTimeKeepsTheTime: that happens while the setting is rolled out.
 func TestLeaderWithoutEntryTimeKeepsTheTime(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := startLeaping(t, func(id engine.NodeID) time.Duration {
 			return map[engine.NodeID]time.Duration{1: time.Second, 2: -1, 3: -1}[id]
 		})
@@ -113,7 +112,7 @@ func TestLeaderWithoutEntryTimeKeepsTheTime(t *testing.T) {
 // TestTicksAmongEntriesThatApplyNeverSees: sessions are opened more often than ticks are due.
 func TestTicksAmongEntriesThatApplyNeverSees(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		c := startLeaping(t, func(engine.NodeID) time.Duration { return time.Second })
 		leader := c.Leader()
 		for range 50 {
