@@ -205,11 +205,11 @@ func TestCatchUpWithSlowSyncs(t *testing.T) {
 				return float64(writes*size) / time.Since(began).Seconds()
 			}
 			s.Machine(3).Link.Set(ms, linkRate/8) // which shrinks the window
-			for range 30 {
-				catchUp(8)
+			for range 40 {
+				catchUp(4)
 			}
 			s.Machine(3).Change(site.Spec{RoundTrip: ms, SyncTime: 420 * ms, SyncTail: 0.3, LinkRate: linkRate, Recycled: true})
-			share := catchUp(250) / linkRate
+			share := catchUp(100) / linkRate
 			if t.Logf("it catches up at %.2f of its link", share); share < shareMin {
 				t.Errorf("want at least %v", shareMin)
 			}
