@@ -62,7 +62,7 @@ func TestConfigRefusals(t *testing.T) {
 		change change
 		says   string
 	}{
-		{"NodeID", func(c *Config) { c.NodeID = 0 }, "NodeID is 0, want a number above 0"},
+		{"NodeID", func(c *Config) { c.NodeID, c.Dir, c.Log = 0, "", MemoryLog() }, "NodeID is 0, want a number above 0 when a Log or a Transport is given"},
 		{"JoinExpect", func(c *Config) { c.JoinExpect = 3 }, "JoinExpect is 3, want 0 without Join, or the addresses of the nodes in Join"},
 		{"JoinExpect", func(c *Config) { c.Join, c.JoinExpect = []string{listen}, 65 }, "JoinExpect is 65, want 0 to 64"},
 		{"JoinAsLearner", func(c *Config) { c.JoinAsLearner = true }, "JoinAsLearner is true, want false without Join, or the addresses of the nodes in Join"},

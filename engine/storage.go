@@ -60,10 +60,16 @@ func (c *Config) dataFS() vfs.FS {
 // repairsItself reports whether the configuration lets a node replace itself.
 func (c *Config) repairsItself() bool { return c.NodeID == 0 && len(c.Join) > 0 }
 
+// generatesID reports whether the node's ID comes from its directory. A program's own log or transport
+// was made for a given ID.
+func (c *Config) generatesID() bool {
+	return c.repairsItself() || (c.NodeID == 0 && c.Log == nil && c.Transport == nil)
+}
+
 // checked returns the complete configuration before the directory is read, so that a start which
 // fails for its arguments changes no file. A node without an ID gets a temporary one.
 func (c Config) checked() (Config, error) {
-	if c.repairsItself() {
+	if c.generatesID() {
 		if err := c.checkJoin(); err != nil {
 			return c, err
 		}

@@ -27,7 +27,7 @@ func TLS(cfg engine.Config) (*tls.Config, error) {
 	if cfg.TLS == nil {
 		return nil, &engine.ConfigError{Field: "TLS", Value: "nil", Want: "the certificates of the node"}
 	}
-	node := cmp.Or(cfg.NodeID, 1) // a node that generates its ID, for Config.Join, has a certificate for any node
+	node := cmp.Or(cfg.NodeID, 1) // a node that generates its ID has a certificate for any node
 	own, err := trust.Open(sourceOf(*cfg.TLS), cfg.ClusterID, node, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, fmt.Errorf("setting TLS: %w", err)

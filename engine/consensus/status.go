@@ -163,6 +163,9 @@ func (c *Core) Vote() codec.Vote { return c.vote }
 // Leads reports whether this node is the leader.
 func (c *Core) Leads() bool { return c.role == Leader }
 
+// LeaderHeardAt returns when this node last accepted a message from a leader, 0 if it never has.
+func (c *Core) LeaderHeardAt() Instant { return c.election.heardAt }
+
 // HearsLeader reports whether this node leads or has heard its leader within ElectionTimeoutMin before now. If not,
 // entries may be committed of which it won't hear.
 func (c *Core) HearsLeader(now Instant) bool { return c.role == Leader || now < c.election.leaseEnd }

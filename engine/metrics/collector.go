@@ -33,11 +33,11 @@ type Collector struct {
 	vitals vitals
 }
 
-// NewCollector returns a collector for the node that will be opened with cfg, whose ClusterID must be set, and NodeID or Join.
+// NewCollector returns a collector for the node that will be opened with cfg, whose ClusterID must be set.
 // It adds itself to cfg.Observers. It also turns on the tracing of some proposals; to avoid that, set cfg.Stages to
 // nil afterwards. If the configuration is copied for other nodes, each of them needs a collector of its own.
 //
-// A node with Join may generate its ID when it is opened. Its collector has no series before it is
+// A node without a NodeID generates one when it is opened. Its collector has no series before it is
 // attached.
 func NewCollector(cfg *engine.Config) *Collector {
 	c := &Collector{drawn: observeDrawn(cfg)}
@@ -60,7 +60,7 @@ type drawnTimes struct {
 // observeDrawn makes the node that will be opened with cfg fill histograms for the ID that it
 // generates. It returns nil, and does nothing, if the ID is fixed.
 func observeDrawn(cfg *engine.Config) *drawnTimes {
-	if cfg.NodeID != 0 || len(cfg.Join) == 0 {
+	if cfg.NodeID != 0 {
 		return nil
 	}
 	d := &drawnTimes{byID: map[engine.NodeID]times{}}

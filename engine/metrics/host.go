@@ -26,7 +26,7 @@ type HostCollector struct {
 }
 
 // NewHostCollector returns a collector for the host that will be opened with cfg, whose ClusterID
-// must be set, and NodeID or Join. busiestMax is how many groups may have series of their own; 10
+// must be set. busiestMax is how many groups may have series of their own; 10
 // are enough to find the source of the load. As [NewCollector] does, it adds itself to
 // cfg.Observers and turns on the tracing of some proposals. If the host generates its ID, the
 // collector has no series before it is attached.
