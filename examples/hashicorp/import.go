@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc64"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,7 +52,8 @@ type Snapshots interface {
 // all of them take effect. See [engine.ImportState] for the rest.
 //
 // To verify the program's snapshots, Import restores one into a second FSM and compares the digests.
-// It opens no port, although cfg has the node's addresses.
+// It opens no port, although cfg has the node's addresses. If Listen has no host, set Advertise, or
+// the first leader has no address until a second node joins.
 func Import(cfg engine.Config, p Program, dirs ...string) error {
 	var nodes []Stores
 	for _, dir := range dirs {
@@ -131,7 +133,24 @@ func ImportStores(cfg engine.Config, p Program, nodes ...Stores) error {
 	if err != nil {
 		return err
 	}
-	return engine.ImportState(cfg, second, bufio.NewReader(io.NewSectionReader(file, 0, size)), engine.Index(applied), "")
+	return engine.ImportState(cfg, second, bufio.NewReader(io.NewSectionReader(file, 0, size)), engine.Index(applied), ownAddress(cfg))
+}
+
+// ownAddress returns where peers reach the node. It is "" if that is known only once the node listens;
+// the membership then gets the address with its second member.
+func ownAddress(cfg engine.Config) string {
+	listen := cfg.Listen
+	if cfg.Listener != nil {
+		listen = cfg.Listener.Addr().String()
+	}
+	host, port, _ := net.SplitHostPort(cmp.Or(cfg.Advertise, listen)) // ImportState reports invalid ones
+	if port == "0" {
+		_, port, _ = net.SplitHostPort(listen)
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() || port == "" || port == "0" {
+		return ""
+	}
+	return net.JoinHostPort(host, port)
 }
 
 // proof is an empty state machine whose Restore fails unless it arrives at the expected state. The
