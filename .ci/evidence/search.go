@@ -52,7 +52,7 @@ func (o *output) scenarios() string {
 
 It dropped %s steps whose fault a replay without merging did not confirm.
 
-[The limits of the search](../../docs/evidence.md#search) explain the last two columns.
+[The limits of the search](#limits-of-the-search) explain the last two columns.
 
 | scenario | cluster | bounds | states | depth | states outside the promise | states that need an operator |
 |---|---|---|--:|--:|--:|--:|

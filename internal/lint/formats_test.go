@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// formats lists the constants with the versions of each format in docs/compatibility.md, ending with the newest one, which is
+// formats lists the constants with the versions of each format in codec/FORMATS.md, ending with the newest one, which is
 // written. Each new version gets a new constant.
 var formats = map[string][]string{
 	"data directory":            {"wal/identity.go: formatVersion"},
@@ -50,7 +50,7 @@ var passing = []string{
 	"cluster_benchmark/measure/request.go: RequestSchema",
 }
 
-// TestTableOfFormats compares the table in docs/compatibility.md with the versions in the code.
+// TestTableOfFormats compares the table in codec/FORMATS.md with the versions in the code.
 func TestTableOfFormats(t *testing.T) {
 	versions := versionConstants(module(t))
 	file, _, _ := strings.Cut(pebbleStateMagic, ":")
@@ -64,9 +64,9 @@ func TestTableOfFormats(t *testing.T) {
 		delete(versions, name)
 	}
 	row := regexp.MustCompile(`(?m)^\| (.+?) \| .+? \| ([0-9]+(?: or [0-9]+)*) \| ([0-9, ]+) \|$`)
-	rows := row.FindAllStringSubmatch(readText(t, "docs/compatibility.md"), -1)
+	rows := row.FindAllStringSubmatch(readText(t, "codec/FORMATS.md"), -1)
 	if len(rows) != len(formats) {
-		t.Errorf("the table in docs/compatibility.md has %d formats, want %d", len(rows), len(formats))
+		t.Errorf("the table in codec/FORMATS.md has %d formats, want %d", len(rows), len(formats))
 	}
 	for _, cells := range rows {
 		format, written, read := cells[1], cells[2], strings.Split(cells[3], ", ")
@@ -80,11 +80,11 @@ func TestTableOfFormats(t *testing.T) {
 			newest = known[max(0, len(known)-1):]
 		}
 		if len(known) == 0 || written != strings.Join(newest, " or ") || !slices.Equal(read, known) {
-			t.Errorf("docs/compatibility.md: %s is written as version %s and read as %q, but the code has %q", format, written, read, known)
+			t.Errorf("codec/FORMATS.md: %s is written as version %s and read as %q, but the code has %q", format, written, read, known)
 		}
 	}
 	for name, value := range versions {
-		t.Errorf("%s = %s: docs/compatibility.md has no such version; add its format there and to formats", name, value)
+		t.Errorf("%s = %s: codec/FORMATS.md has no such version; add its format there and to formats", name, value)
 	}
 }
 
