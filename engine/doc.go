@@ -23,6 +23,7 @@
 //   - [Raft.WaitLeader] waits until the cluster has a leader.
 //   - [Raft.Submit] writes, and returns the state machine's result. With [Proposal].Forward it
 //     works on any node.
+//   - [SessionPool] retries writes across leader changes, and none takes effect twice.
 //   - [Raft.EnsureLinearizable] makes the next read on this node see every earlier write.
 //   - [ClassOf] says what to do about an error: retry, ask the leader, or give up.
 //   - [Snapshotter] is a state machine that can be saved. Without it, the log grows forever.

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/pipeline/session"
 )
 
-// forwardCall is a blocking call on its way through the leader. One that ends with a result is used
-// again, so that forwarding allocates nothing. After an error the member may still refer to it.
+// forwardCall is a blocking write that is forwarded to the leader. It is pooled after a success, to
+// avoid allocations. It is not pooled after an error, since the replica may still refer to it.
 type forwardCall struct {
 	*caller
 	sending
@@ -94,22 +94,24 @@ func timeLeft(ctx context.Context) time.Duration {
 	return 0
 }
 
-// sending says whether a forwarded proposal may have reached a leader. The caller and the loop both
-// decide about it.
+// sending records whether a forwarded proposal may have reached a leader. The loop's claim races
+// with the caller's withdraw, and the winner decides whether a canceled write certainly had no
+// effect or has an unknown outcome.
 type sending struct{ state atomic.Int32 }
 
 const (
 	notSent   = iota // it waits for a leader, or was refused
 	maybeSent        // a leader may have it
-	withdrawn        // the caller left before that
+	withdrawn        // the caller gave up while no leader had it
 )
 
 func (s *sending) claim() bool    { return s.state.CompareAndSwap(notSent, maybeSent) }
 func (s *sending) release()       { s.state.CompareAndSwap(maybeSent, notSent) }
 func (s *sending) withdraw() bool { return s.state.CompareAndSwap(notSent, withdrawn) }
 
-// awaitForward waits for the answer, the end of the context, or the timeout. A node that ends
-// answers all such calls, so they need not all wait on one more channel, and contend for its lock.
+// awaitForward waits for the response, the end of ctx, or the timeout. It does not select on
+// r.stopped, since all callers would contend for that channel's lock. A stopping node responds to
+// every forwarded call instead.
 func (r *Raft) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan time.Time) (Result, error) {
 	var ended *ContextError
 	select {
@@ -126,7 +128,7 @@ func (r *Raft) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan 
 	return Result{}, r.abandonForward(c, ended)
 }
 
-// abandonForward tells the member that a caller has left, and returns the caller's error.
+// abandonForward tells the replica that the caller has given up, and returns the caller's error.
 func (r *Raft) abandonForward(c *forwardCall, ended *ContextError) error {
 	var cause error = ended
 	defer r.box.PostMember(func(m *replica.Mail) { m.Abandon(&c.request, cause) })

@@ -40,7 +40,8 @@ func TestIntervalAcrossRestarts(t *testing.T) {
 			testbed.Put(t, r, []byte("x"))
 			return r
 		}
-		// age lets so much time pass for the files whose names end so, while the node is closed.
+		// age makes the files whose names end in suffix older by the given duration, while the node is
+		// closed.
 		age := func(r *engine.Raft, suffix string, by time.Duration) {
 			t.Helper()
 			if err := r.Close(); err != nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/millrace/millrace/internal/blocks"
 )
 
-// CommitStage passes writes to the log and holds back every packet that promises durability until the log has synced
-// the writes it depends on.
+// CommitStage passes writes to the log and holds back every packet that promises durability until
+// the log has synced the writes it depends on. The held packets correspond to msgsAfterAppend in
+// etcd/raft.
 type CommitStage struct {
 	log       GroupLog
 	submitted uint64 // Seq of the newest write
@@ -67,8 +68,9 @@ func (s *CommitStage) Flushed(seq uint64) {
 // UnflushedBytes returns the size of the submitted frames that are not yet durable.
 func (s *CommitStage) UnflushedBytes() int { return s.bytes }
 
-// Release calls send for each held packet whose writes are durable, in order. A later append reply to the same peer
-// on the same stream covers an earlier one, so only the last of a run is sent: one reply for each group commit.
+// Release calls send for each held packet whose writes are durable, in order. A later append reply
+// to the same peer on the same stream covers an earlier one, so only the last of a run is sent: one
+// reply for each group commit.
 func (s *CommitStage) Release(send func(codec.Lane, codec.Packet)) {
 	n := 0
 	for n < len(s.held) && s.held[n].seq <= s.flushed {
@@ -87,8 +89,8 @@ func (s *CommitStage) Release(send func(codec.Lane, codec.Packet)) {
 	s.held = blocks.Trim(s.held[:rest])
 }
 
-// supersededBy reports whether the next reply to the same peer covers p. Stopping at that one keeps the search linear
-// on a follower, whose replies all go to one leader.
+// supersededBy reports whether the next reply to the same peer covers p. Stopping at that one keeps
+// the search linear on a follower, whose replies all go to one leader.
 func supersededBy(later []heldPacket, p *codec.Packet) bool {
 	if p.Message.Kind != codec.MessageAppendReply || p.Message.Status != codec.StatusOK {
 		return false

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// Ticket is a call that waits in line for admission.
+// Ticket is a call's place in an admission queue, and the handle by which it is canceled.
 //
 //	needsMemory --the intake has space--> copying --> ready --the allowance has room--> admitted
 //	     '------------- its caller leaves, or it is refused ------------> gone <-----------'
 //
-// Successive asynchronous proposals that can't leave share one ticket, a run, and are encoded into
-// its batches at once. Bulk writes therefore cost no more per entry than without a backlog.
+// Successive asynchronous proposals that can't be canceled share one ticket, a run, and are encoded
+// into its batches at once. Bulk writes therefore cost no more per entry than without a backlog.
 //
 // Owner: none; the lock of its [Intake] guards it.
 type Ticket struct {
@@ -29,7 +29,7 @@ type Ticket struct {
 	// datas are the call's entries. A large call and a run have built batches instead.
 	datas   [][]byte
 	batches filling
-	// counted is what the ticket counts for in the intake's bytes; 0 if the data is its caller's.
+	// counted is the memory charged to the intake for the ticket; 0 while the caller owns the data.
 	counted int
 	// granted is closed when the ticket stops needing memory. It is nil if it never did.
 	granted chan struct{}
@@ -37,16 +37,18 @@ type Ticket struct {
 	passed int
 	// turnOnly is set if its caller keeps the data; see [Intake.EnqueueTurn].
 	turnOnly bool
-	// answered is set once a caller that waits elsewhere has its answer, and committed to when the
-	// caller was told of the commit.
+	// answered is set once a call of [Intake.Enqueue] has its response. committed is the time of the
+	// Committed callback, nil before it.
 	answered  atomic.Bool
 	committed atomic.Pointer[time.Time]
 }
 
-// leavesAtCommitMax is how soon a caller leaves if the commit was all that it waited for.
+// leavesAtCommitMax is the time after the commit within which a cancellation is taken to mean that
+// the caller wanted only the commit.
 const leavesAtCommitMax = 100 * time.Millisecond
 
-// wasServed reports whether an admitted caller that leaves now has what it came for. The lock is held.
+// wasServed reports whether an admitted call that is canceled now has delivered its result, or the
+// commit that its caller waited for. Such a cancellation is no sign of overload. The lock is held.
 func (in *Intake) wasServed(t *Ticket) bool {
 	now, at := in.cfg.Now(), t.committed.Load()
 	switch {
@@ -55,8 +57,8 @@ func (in *Intake) wasServed(t *Ticket) bool {
 	case at == nil, now.Sub(*at) > leavesAtCommitMax, !t.deadline.IsZero() && !now.Before(t.deadline):
 		return false
 	}
-	// While others leave the line, a call is admitted just before its caller gives up, and so that
-	// follows the commit by chance.
+	// While other callers give up in the queue, calls are admitted just before they would give up
+	// too. A cancellation right after the commit is then a coincidence.
 	return now.Sub(in.leftLineAt) > leavesAtCommitMax
 }
 
@@ -73,7 +75,8 @@ const (
 func (t *Ticket) isRun() bool   { return t.ctx == nil }
 func (t *Ticket) isReady() bool { return t != nil && t.state == ready }
 
-// ended returns an error if the ticket's caller has left. Its goroutine may not have noticed yet.
+// ended returns an error if the ticket's caller has canceled or timed out. Its goroutine may not
+// have noticed yet.
 func (t *Ticket) ended(now time.Time) error {
 	switch {
 	case t.ctx.Err() != nil:
@@ -88,7 +91,7 @@ func (t *Ticket) ended(now time.Time) error {
 
 const waitsForRoom = "room for a proposal"
 
-// line is a list of tickets in their order of arrival.
+// line is an admission queue: a doubly linked list of tickets, oldest first.
 type line struct {
 	first, last *Ticket
 	// needsMemory is the first ticket in that state.
@@ -174,8 +177,8 @@ func (l *line) skipToNeedy(t *Ticket) {
 	l.needsMemory = t
 }
 
-// Line describes the calls that wait for admission, and those that did. It leaves out the
-// asynchronous proposals that can't leave.
+// Line describes the calls that wait for admission, and those that did. It excludes the
+// asynchronous proposals that can't be canceled.
 type Line struct {
 	Calls    int           // that wait now
 	Oldest   time.Duration // how long the first of them has waited, apart from bulk proposals
@@ -200,8 +203,8 @@ func (in *Intake) Line() Line {
 	return state
 }
 
-// Withdraw says that the caller of a ticket has left. If its call still waits for admission, it is
-// taken out of the line and answered with err, and Withdraw returns true.
+// Withdraw cancels a ticket. If its call still waits for admission, Withdraw dequeues it, fails it
+// with err and returns true. An admitted call goes on, and may be recorded as a [Departure].
 func (in *Intake) Withdraw(t *Ticket, err error) bool {
 	in.mu.Lock()
 	defer in.unlock()
@@ -221,7 +224,7 @@ func (in *Intake) Withdraw(t *Ticket, err error) bool {
 	return true
 }
 
-// withdraw ends a waiting ticket whose caller has left, or is about to. The lock is held.
+// withdraw ends a waiting ticket whose caller has given up, or is about to. The lock is held.
 func (in *Intake) withdraw(t *Ticket, err error) {
 	if t.state == needsMemory {
 		in.refused.Full += uint64(t.entries.count)
@@ -236,9 +239,9 @@ func (in *Intake) withdraw(t *Ticket, err error) {
 	in.grantMemory()
 }
 
-// noteDeparture records that a ticket's caller has left. The lock is held.
+// noteDeparture records for overload detection that a caller has given up. The lock is held.
 func (in *Intake) noteDeparture(t *Ticket) {
-	if !in.allowed || t.entries.bulk { // bulk waits for long by design, which says nothing of others
+	if !in.allowed || t.entries.bulk { // long waits are normal for bulk writes, and no sign of overload
 		return
 	}
 	now := in.cfg.Now()
@@ -255,8 +258,8 @@ func (in *Intake) noteDeparture(t *Ticket) {
 	in.departed.Store(true)
 }
 
-// refuse ends a waiting ticket with an error. A run must still be copying, so that its only
-// proposal has not been accepted. The lock is held.
+// refuse fails a queued ticket with err. A run may be refused only while it is copying: it then has
+// a single proposal, to whose caller [Intake.enterAsync] returns the error. The lock is held.
 func (in *Intake) refuse(t *Ticket, err error) {
 	if t.state == needsMemory && t.granted != nil {
 		close(t.granted)

@@ -41,7 +41,7 @@ func answerEntries(t *testing.T, batches []*Batch) (datas [][]byte) {
 	return datas
 }
 
-// lineUp starts a blocking call with an entry of so many letters, and waits until it is blocked.
+// lineUp starts a blocking call with an entry of size letters, and waits until it is blocked.
 func lineUp(ctx context.Context, in *Intake, letter string, size int) <-chan error {
 	done := make(chan error, 1)
 	go func() {

@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// pace limits the entries in one call of Apply by time. Between two calls of a slow state machine callers get their
-// answers, and the node can close.
+// pace sizes the calls of Apply by their duration. With a slow state machine, smaller calls let
+// callers get their results sooner, and let the node close between two calls.
 type pace struct {
 	// off is set if there is no clock to judge calls by. Frames are then never split.
 	off  bool
 	most int // entries for the next call; 0 before the first one
-	// single and before are how long the last two calls with one entry took, or a faster call since.
-	// perEntry says that two entries took much longer, so that the cost is not one of the call, such as a sync.
+	// single and before are the durations of the last two single-entry calls; any faster call lowers
+	// single. perEntry is set if two entries took much longer than one, which shows that the cost is
+	// per entry rather than per call, as a sync would be.
 	single, before time.Duration
 	perEntry       bool
 	// fixed is for other goroutines; see [Applier.CallTime].
@@ -24,7 +25,7 @@ type pace struct {
 }
 
 const (
-	// callTimeMax is the aim for the duration of one call, judged by the calls before.
+	// callTimeMax is the target duration of one call.
 	callTimeMax = 100 * time.Millisecond
 	// entriesAtFirst is the size of the first call. Fast state machines get full batches a few calls later.
 	entriesAtFirst = 64
@@ -63,14 +64,14 @@ func (p *pace) took(entries int, d time.Duration) {
 	}
 }
 
-// CallTime returns what a call of Apply takes however few its entries are, as for a sync, in whole milliseconds.
+// CallTime returns the fixed cost of a call of Apply, such as a sync, in whole milliseconds.
 func (a *Applier) CallTime() time.Duration { return time.Duration(a.pace.fixed.Load()) }
 
 // ApplyTime returns the total time of all completed calls of Apply.
 func (a *Applier) ApplyTime() time.Duration { return time.Duration(a.pace.total.Load()) }
 
-// Cut stops applying after the current call of Apply. Callers of later entries get an [UnknownError]: their entries
-// are in the log and will be applied at the next start.
+// Cut stops applying after the current call of Apply. Callers of later entries get an
+// [UnknownError]: their entries are in the log and will be applied at the next start.
 func (a *Applier) Cut() { a.pace.cut.Store(true) }
 
 // give passes entries to the state machine, in several calls if it is slow.

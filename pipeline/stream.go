@@ -19,8 +19,9 @@ type ColdFrame struct {
 	truncations uint64 // number of truncations when the log still held it
 }
 
-// StreamStage passes packets to the transport. A packet whose frame is no longer in the log's memory waits until that
-// is read, and so does everything behind it on that peer's append stream, to keep the order.
+// StreamStage passes packets to the transport. A packet whose frame is no longer in the log's
+// memory waits until that is read, and so does everything behind it on that peer's append stream,
+// to keep the order.
 //
 // Owner: the group's loop.
 type StreamStage struct {
@@ -36,8 +37,8 @@ type StreamStage struct {
 	truncations uint64
 }
 
-// Connected reports whether a packet to the node would be sent now, if the transport has a method of this name.
-// Otherwise it returns true.
+// Connected reports whether a packet to the node would be sent now, if the transport has a method
+// of this name. Otherwise it returns true.
 func (s *StreamStage) Connected(id codec.NodeID) bool {
 	t, knows := s.transport.(interface {
 		Connected(codec.NodeID, codec.Lane) bool
@@ -45,10 +46,10 @@ func (s *StreamStage) Connected(id codec.NodeID) bool {
 	return !knows || t.Connected(id, codec.LaneAppend)
 }
 
-// coldStream is one peer's append stream behind a frame that is being read.
+// coldStream queues a peer's append messages while the frame of the first is read from disk.
 type coldStream struct {
 	ticket  uint64
-	packets []streamPacket // the first one waits for the ticket
+	packets []streamPacket // the first waits for the read that ticket identifies
 	data    int            // bytes of their [codec.Data], without frames
 }
 
@@ -59,8 +60,8 @@ type streamPacket struct {
 	truncations uint64
 }
 
-// NewStreamStage returns a stage that takes frames from log. log calls loaded once for each frame it was asked to
-// read, on any goroutine; the loop then calls [StreamStage.Loaded].
+// NewStreamStage returns a stage that takes frames from log. log calls loaded once for each frame
+// it was asked to read, on any goroutine; the loop then calls [StreamStage.Loaded].
 func NewStreamStage(log GroupLog, transport Transport, loaded func(ColdFrame)) *StreamStage {
 	return &StreamStage{log: log, transport: transport, loaded: loaded, waiting: map[codec.NodeID]*coldStream{}}
 }
@@ -72,9 +73,9 @@ func (s *StreamStage) Wrote(f codec.Frame) {
 	}
 }
 
-// Send queues a packet, which must not carry a frame yet. meta describes the frame to send with it, if any. A witness
-// gets only the frame's header, which is made from meta and never read from the log. Nothing is sent before
-// [StreamStage.Flush].
+// Send queues a packet, which must not carry a frame yet. meta describes the frame to send with it,
+// if any. A witness gets only the frame's header, which is made from meta and never read from the
+// log. Nothing is sent before [StreamStage.Flush].
 func (s *StreamStage) Send(lane codec.Lane, p codec.Packet, meta codec.FrameMeta) {
 	if lane != codec.LaneAppend {
 		s.out[lane] = append(s.out[lane], p)
@@ -89,8 +90,8 @@ func (s *StreamStage) Send(lane codec.Lane, p codec.Packet, meta codec.FrameMeta
 	s.sendAppend(sp)
 }
 
-// sendAppend queues the packet with its frame. It returns false if the packets behind it can't follow, because the
-// frame must be read first or no longer exists.
+// sendAppend queues the packet with its frame. It returns false if the packets behind it can't
+// follow, because the frame must be read first or no longer exists.
 func (s *StreamStage) sendAppend(sp streamPacket) bool {
 	switch p, meta := &sp.packet, &sp.meta; {
 	case meta.IsZero():
@@ -115,7 +116,8 @@ func (s *StreamStage) sendAppend(sp streamPacket) bool {
 	return true
 }
 
-// describes reports whether f is the frame that meta describes. Another one may have replaced it in the log.
+// describes reports whether f is the frame that meta describes. Another one may have replaced it in
+// the log.
 func describes(meta *codec.FrameMeta, f codec.Frame) bool {
 	m := f.Meta()
 	return m.Leader == meta.Leader && m.First == meta.First && m.Count == meta.Count
@@ -150,8 +152,8 @@ func (s *StreamStage) Truncated() { s.truncations++ }
 // Truncations returns how often the log was truncated.
 func (s *StreamStage) Truncations() uint64 { return s.truncations }
 
-// Loaded continues the stream that waited for the frame, if it still does. It returns the error of a read that should
-// have succeeded: the log lost a frame.
+// Loaded continues the stream that waited for the frame, if it still does. It returns the error of
+// a read that should have succeeded: the log lost a frame.
 func (s *StreamStage) Loaded(cold ColdFrame) error {
 	if cold.Err != nil && cold.truncations == s.truncations {
 		return cold.Err

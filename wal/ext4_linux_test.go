@@ -308,7 +308,7 @@ func TestXFSFullBeforeADirectWrite(t *testing.T) {
 	}
 }
 
-// allocate creates a file with blocks for so many bytes.
+// allocate creates a file with blocks for the given number of bytes.
 func allocate(name string, bytes int64) error {
 	f, err := os.Create(name)
 	if err != nil {

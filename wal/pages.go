@@ -25,8 +25,8 @@ func (p *pages) load(f vfs.File, end int) error {
 	return nil
 }
 
-// around returns the pages that put records at an offset, followed by at least so many zeros, and where they begin.
-// They are valid until the next call of any method.
+// around returns the pages that put records at an offset, followed by at least the given number of
+// zeros, and where they begin. They are valid until the next call of any method.
 func (p *pages) around(records []byte, offset, zeros int) (whole []byte, at int) {
 	head := offset % pageBytes
 	size := (head + len(records) + zeros + pageBytes - 1) / pageBytes * pageBytes

@@ -7,8 +7,9 @@ import (
 	"github.com/millrace/millrace/internal/blocks"
 )
 
-// recent is the view that a group's loop has of its log: the bounds, and the newest frames, in memory. Only the [catalog]
-// knows where older frames are stored, so the loop does not need to follow them when they are moved.
+// recent is the view that a group's loop has of its log: the bounds, and the newest frames, in
+// memory. Only the [catalog] knows where older frames are stored, so the loop does not need to
+// follow them when they are moved.
 //
 // Owner: the group's loop.
 //
@@ -30,7 +31,8 @@ const (
 	endedByClose   = "closed"
 )
 
-// recentFrame is a frame in memory. Its frame is zero if the log was truncated within it and it could not be cut.
+// recentFrame is a frame in memory. Its frame is zero if the log was truncated within it and it
+// could not be cut.
 type recentFrame struct {
 	first codec.Index
 	order uint64 // position of its record among all submitted ones
@@ -56,8 +58,8 @@ func (x *recent) frame(i codec.Index) (codec.Frame, bool) {
 	return f, !f.IsZero()
 }
 
-// end returns the last entry that can share a frame with entry i, which is not in memory. Anything after that in the stored
-// frame was truncated.
+// end returns the last entry that can share a frame with entry i, which is not in memory. Anything
+// after that in the stored frame was truncated.
 func (x *recent) end(i codec.Index) codec.Index {
 	if next := x.find(i) + 1; next < x.frames.Len() {
 		return x.frames.At(next).first - 1
@@ -98,8 +100,9 @@ func (x *recent) purge(to codec.LogID) {
 	x.base = to
 }
 
-// truncate removes all entries after an index, and cuts the frame that contains it. If that frame's body does not
-// decompress, it returns an error that wraps [codec.ErrCorrupt] and drops the frame from memory.
+// truncate removes all entries after an index, and cuts the frame that contains it. If that frame's
+// body does not decompress, it returns an error that wraps [codec.ErrCorrupt] and drops the frame
+// from memory.
 func (x *recent) truncate(to codec.Index) error {
 	keep := x.find(to) + 1
 	for i := keep; i < x.frames.Len(); i++ {
@@ -121,8 +124,8 @@ func (x *recent) truncate(to codec.Index) error {
 	return err
 }
 
-// apply applies a checked write whose first record has the given order. If truncate fails, apply still does the rest and
-// returns that error.
+// apply applies a checked write whose first record has the given order. If truncate fails, apply
+// still does the rest and returns that error.
 func (x *recent) apply(w *codec.LogWrite, meta codec.FrameMeta, order uint64) (err error) {
 	if w.HasVote {
 		order++

@@ -96,7 +96,7 @@ func TestFewSeriesComeAndGo(t *testing.T) {
 		m.Open = len(m.Groups)
 		return m
 	}
-	// pass lets groups work for so many milliseconds a second, and checks the choice.
+	// pass lets each group work for loads[group] milliseconds a second, and checks the choice.
 	pass := func(what string, passed time.Duration, loads map[engine.GroupID]int, want ...engine.GroupID) {
 		t.Helper()
 		for id, load := range loads {

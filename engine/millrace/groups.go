@@ -32,9 +32,10 @@ func (c *cluster) acceptsAll(to *cobra.Command) {
 	f.Value, f.Usage = groupOrAll{f.Value, &c.every}, "`ID` of the group, if the program has several, or all to process each group in turn"
 }
 
-// eachGroup does something in the group that was named, or with --group all in each one that has any of the members, or in all if none are given.
-// At least so many of the members must exist. A group that fails doesn't keep the others from being done; those without a leader come last. What was
-// done is skipped or confirmed when the command is repeated.
+// eachGroup does something in the group that was named, or with --group all in each one that has
+// any of the members, or in all if none are given. least is the minimum number of the members that
+// must exist. A group that fails doesn't keep the others from being done; those without a leader
+// come last. What was done is skipped or confirmed when the command is repeated.
 func (c *cluster) eachGroup(ctx context.Context, members []string, least int, work func() error) error {
 	if !c.every {
 		return work()

@@ -364,7 +364,8 @@ func newTable(columns ...any) table.Writer {
 	return t
 }
 
-// writeTable prints a table. On a terminal, the column state is broken into lines that fit beside the others, which take so much.
+// writeTable prints a table. On a terminal, the column state is broken into lines that fit beside
+// the other columns, whose total width is others.
 func writeTable(w io.Writer, t table.Writer, others int, columns ...table.ColumnConfig) {
 	if width := widthOf(w); width > 0 {
 		columns = append(columns, table.ColumnConfig{Name: "state", WidthMax: max(20, width-others), WidthMaxEnforcer: text.WrapSoft})

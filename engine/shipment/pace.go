@@ -142,7 +142,8 @@ func (t *Throttle) StepBytes(most int) int {
 	return int(min(float64(most), max(stepBytesMin, float64(t.limit.Limit())*stepTime.Seconds())))
 }
 
-// Wait returns 0 if the worker may move so many bytes now. Otherwise it returns when to ask again.
+// Wait returns 0 if the worker may move the given number of bytes now. Otherwise it returns when to
+// ask again.
 func (t *Throttle) Wait(now time.Time, bytes int) time.Duration {
 	if t.limit == nil || (t.pace != nil && t.pace.Rate(now) == 0) {
 		t.reserved = 0

@@ -22,8 +22,8 @@ func (s *cluster) addGroup() {
 	s.groups = append(s.groups, &run{cluster: s, id: id, seed: seed, shape: h})
 }
 
-// drawSubset draws another membership with as many voters and learners, on a subset of so many hosts, or of more if
-// they are too few.
+// drawSubset draws another membership with as many voters and learners, on a subset of the given
+// number of hosts, or of more if they are too few.
 func drawSubset(r *rand.Rand, m *codec.Membership, hosts int) codec.Membership {
 	order := r.Perm(max(hosts, len(m.Nodes)))[:len(m.Nodes)]
 	slices.Sort(order)

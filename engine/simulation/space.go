@@ -61,7 +61,7 @@ func (f *faults) fill(r *rand.Rand, n *node, until int64) {
 	}
 }
 
-// take returns an error if a filled disk has no room for so many more bytes.
+// take returns an error if a filled disk has no room for the given number of additional bytes.
 func (d *disk) take(op, name string, bytes int64) error {
 	if bytes <= 0 || d.used()+bytes <= d.capacity {
 		return nil

@@ -94,7 +94,7 @@ type subject struct {
 
 // stateOrigin is a line of the history about a snapshot that a node loaded, or a restart.
 type stateOrigin struct {
-	after, shown int // it follows so many steps, and refers to so many
+	after, shown int // the number of steps that it follows, and that it refers to
 	text         string
 }
 
@@ -131,8 +131,9 @@ func usersFrames(stack string) string {
 
 func (t *trial) hides(number uint64) bool { return t.Only != nil && !t.Only[number] }
 
-// step records what follows after so many steps, unless another node has applied it before. A repeated run that applies something else is given
-// up: its snapshots may contain the time and differ in length, which changes how long they take to send.
+// step records the step at position after, unless another node has applied it before. A repeated
+// run that applies something else is given up: its snapshots may contain the time and differ in
+// length, which changes how long they take to send.
 func (t *trial) step(after int, id codec.LogID, number uint64, at time.Time, command []byte) {
 	if after == len(t.steps) {
 		text := fmt.Sprintf("%.200s", command)
@@ -337,8 +338,8 @@ func (x *subject) loads(from *saved) {
 	x.origins = append(slices.Clone(from.origins), stateOrigin{from.steps, from.written, text})
 }
 
-// found ends the run with an error that shows what led to it: the commands, and the snapshots through which the states came. what is about the
-// state after so many steps.
+// found ends the run with an error that shows what led to it: the commands, and the snapshots
+// through which the states came. what is about the state after the given number of steps.
 func (t *trial) found(e *TestedError, steps int, what string, states ...*subject) {
 	if t.s.over() {
 		return

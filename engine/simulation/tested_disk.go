@@ -156,7 +156,7 @@ func (x *subject) checkSync(restored bool) error {
 	return x.breaks(finding, x.steps, "Sync returns %s, want %s", x.t.describe(got), x.t.describe(x.told))
 }
 
-// breaks ends the run with a finding about the state after so many steps.
+// breaks ends the run with a finding about the state after the given number of steps.
 func (x *subject) breaks(finding Finding, steps int, format string, args ...any) error {
 	what := &reply{x, x.t.now(), fmt.Sprintf(format, args...)}
 	x.t.found(&TestedError{Finding: finding}, steps, what.String(), x)

@@ -221,8 +221,9 @@ func (c *clusters) repeats(seed uint64, found *simulation.TestedError) bool {
 	return true
 }
 
-// shorten leaves out the commands that a failure does not need: all, half of them, and so on down to single ones. It needs them if so many
-// runs without them pass.
+// shorten leaves out the commands that a failure does not need: all, half of them, and so on down
+// to single ones. tries is the number of runs that must pass without them before they count as
+// needed.
 func (c *clusters) shorten(seed uint64, found *simulation.TestedError, tries int) *simulation.TestedError {
 	for n := len(found.Numbers); n > 0; n /= 2 {
 		for from := 0; from < len(found.Numbers); {

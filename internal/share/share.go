@@ -24,7 +24,7 @@ func NewLimit(max int) *Limit {
 	return &Limit{max: int64(max), step: min(stepMax, int64(max)/stepsMin+1)}
 }
 
-// NewSum returns a Limit that only adds up its parts, in steps of so many bytes.
+// NewSum returns a Limit that only adds up its parts, in units of step bytes.
 func NewSum(step int) *Limit { return &Limit{max: math.MaxInt, step: int64(step)} }
 
 // Held returns the bytes that the groups hold, each rounded to steps. It is 0 if they hold nothing.

@@ -17,7 +17,7 @@ import (
 //	others delay=D                    other groups keep a backlog of that time
 //	stall for=D                       stops the slowest stage
 //	run for=D                         callers always have more to write
-//	burst after=D kB=N                a pause, and then so much at once
+//	burst after=D kB=N                a pause of D, and then N kB at once
 //	leave calls=N left=D              admitted callers give up after a second
 //	refuse                            [Window.Forget] for all frames
 func TestTraces(t *testing.T) {

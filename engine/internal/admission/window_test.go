@@ -20,7 +20,8 @@ type model struct {
 	groups bool
 	// bloated makes heartbeats wait behind the frames. entry, if not 0, is the size of every call.
 	bloated bool
-	// others is the backlog of other groups on the host. Beside that, so many twins hold as much as this one.
+	// others is the backlog of other groups on the host. twins is the number of further groups that
+	// each hold as much as this one.
 	others       time.Duration
 	twins, entry int
 
@@ -177,7 +178,7 @@ func (p model) followChanges(t *testing.T) {
 	}
 }
 
-// burst offers so many bytes at once after a pause, and returns how long they took.
+// burst offers the given bytes at once after a pause, and returns how long they took.
 func (p *model) burst(pause time.Duration, bytes int) time.Duration {
 	p.begin()
 	p.Update(p.now, p.applied, p.applied, false)
@@ -210,7 +211,8 @@ func TestBurstsOnALongLink(t *testing.T) {
 	}
 }
 
-// leave lets so many admitted callers leave after a second, with so much time left, and runs until that is judged.
+// leave simulates admitted callers that give up after a second, and runs until the window has
+// evaluated that. calls is their number, and left the time until their deadline.
 func (p *model) leave(calls int, left time.Duration) {
 	for range calls {
 		p.NoteDeparture(pipeline.Departure{Entries: 1, Waited: time.Second, Left: left, Admitted: true})

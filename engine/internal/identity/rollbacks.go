@@ -37,7 +37,8 @@ func (b *Book) Rollbacks() (count uint64, pending bool) {
 	return count, count != b.handled.Load()
 }
 
-// SaveHandled stores that this group has handled so many rollbacks. Save its floor first.
+// SaveHandled stores count, the number of rollbacks that this group has handled. Save its floor
+// first.
 func (b *Book) SaveHandled(count uint64) {
 	b.handled.Store(count)
 	b.write(b.registry.self, &rollbacksRecord{count}, ignored)

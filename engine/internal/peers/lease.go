@@ -12,7 +12,7 @@ import (
 // other until it is told otherwise:
 //
 //	leader                                         follower
-//	  |-- LeaseTerms: I rely on you for so long -->  elects no other before that; with 0, it may when the leader's process ends
+//	  |-- LeaseTerms: I rely on you for time T --->  elects no other before that; with 0, it may when the leader's process ends
 //	  |<-- LeaseAck: kept -------------------------  only now does the lease count this follower
 //
 // A follower that restarts has forgotten the terms, and so keeps the lease.

@@ -5,7 +5,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// Wakes reports whether one of the packets needs a round of a member that is idle in this way.
+// Wakes reports whether any of the packets must wake the loop, given the messages that idle defers.
 func Wakes(idle consensus.Idle, packets []codec.Packet) bool {
 	for i := range packets {
 		if !idle.Ignores(&packets[i].Message) {
@@ -15,8 +15,8 @@ func Wakes(idle consensus.Idle, packets []codec.Packet) bool {
 	return false
 }
 
-// idle returns what needs no round of its own; see [Work].Idle. The core knows that for itself. Requests wait for peers
-// and for the disk too, and so may proposals.
+// idle returns the events that need not wake the loop; see [Work].Idle. It narrows the core's
+// answer, since pending requests and proposals may also wait for acknowledgements or flushes.
 func (r *Replica) idle() consensus.Idle {
 	if r.status.Role != consensus.Leader || r.failure != nil || len(r.requests.open) > 0 || r.shutdown.draining || r.status.Blocked {
 		return consensus.Idle{}

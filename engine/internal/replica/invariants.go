@@ -22,7 +22,7 @@ func (r *Replica) checkInvariants() {
 	r.checkCostly()
 }
 
-// plausible reports whether so many items, none of which is free, can add up to so many bytes.
+// plausible reports whether bytes can be the total size of the items, each of at least one byte.
 func plausible(bytes, items int) bool { return bytes >= items && (items > 0 || bytes == 0) }
 
 func (r *Replica) broken(format string, args ...any) {

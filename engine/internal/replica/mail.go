@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Mail is everything that happened since the last round. The caller may reuse it after the round; see [Mail.Reset].
+// Mail is the input of a round: all events since the previous one. The caller may reuse it after
+// the round; see [Mail.Reset].
 type Mail struct {
 	Failure error // stops the member
 	Packets []codec.Packet
@@ -45,8 +46,9 @@ func (m *Mail) Reset() {
 	m.Relayed, m.RelayedAt = 0, 0
 }
 
-// Deliver adds packets until the mail holds bytesMax bytes of them, and returns how many it dropped. The last one may
-// exceed that: if a packet larger than bytesMax had to find the mail empty, heartbeats could keep it out forever.
+// Deliver adds packets until the mail holds bytesMax bytes of them, and returns how many it
+// dropped. The last one may exceed that: if a packet larger than bytesMax had to find the mail
+// empty, heartbeats could keep it out forever.
 func (m *Mail) Deliver(packets []codec.Packet, bytes *int, bytesMax int) (dropped int) {
 	for i := range packets {
 		if *bytes >= bytesMax {
@@ -73,12 +75,13 @@ type ColdFrame struct {
 
 // Caller waits for an answer.
 type Caller interface {
-	// Answer is called at the end of a round or by the applier. Only the first call counts. It must not block.
+	// Answer is called at the end of a round or by the applier. Only the first call counts. It must
+	// not block.
 	Answer(pipeline.Result, error)
 }
 
-// Read asks for an index: a node that has applied everything up to it sees everything committed before the request.
-// [Work].Reads has the answer.
+// Read asks for an index: a node that has applied everything up to it sees everything committed
+// before the request. [Work].Reads has the answer.
 type Read struct {
 	Caller any
 	Lease  bool // the leader's lease is enough
@@ -99,7 +102,8 @@ type Command struct {
 	Input  consensus.Input
 }
 
-// Initialize writes a membership as the first entry of an empty log. It is answered once that is durable.
+// Initialize writes a membership as the first entry of an empty log. It is answered once that is
+// durable.
 type Initialize struct {
 	Caller     Caller
 	Membership *codec.Membership
@@ -164,13 +168,28 @@ func (c Choice) of(equal []codec.NodeID) codec.NodeID {
 // Barrier appends a blank entry, and is answered when that is applied here.
 type Barrier struct{ Caller Caller }
 
-// Forward proposes an entry through the leader, wherever that is. The replica owns it from then on, or
-// until it has answered with a result.
+// Forward proposes an entry through the leader, wherever that is. The replica owns it once it is
+// posted. The caller may reuse it after a successful result, but not after an error.
+//
+// cost and deadline are set on arrival. The other unexported fields depend on the call's state in
+// [forwarding]:
+//
+//	waits for asynchronous writes   after; links, in forwarding.behind
+//	waits for the window            turn
+//	gathered for this round         no further field
+//	waits for a leader              message, entry and dispatch.number; dispatch.under is zero
+//	in flight                       message, entry and all of dispatch
+//	rejected, waits for a retry     wasRefused; links, in forwarding.refused
+//	in this node's own intake       ticket, if the intake returned one; turn is nil
+//
+// Only links and message are cleared when their state ends. patience starts when a known leader
+// first proves unusable, and abandoned may be set in any state.
 type Forward struct {
 	Caller   Caller
 	Proposal pipeline.Proposal
-	// Claim, if not nil, is called before the proposal is sent or goes to this node's own intake. False means that the caller has stopped
-	// waiting and was told that the proposal did not happen. Release is called when a peer or the intake has refused it.
+	// Claim, if not nil, is called before the proposal is sent or goes to this node's own intake.
+	// False means that the caller has stopped waiting and was told that the proposal did not happen.
+	// Release is called when a peer or the intake has refused it.
 	Claim   func() bool
 	Release func()
 	Parent  TraceParent // the caller's span, if the leader should trace the proposal too; else zero
@@ -180,7 +199,7 @@ type Forward struct {
 	Timeout time.Duration
 
 	cost     int
-	after    pipeline.Mark    // the writes in this node's intake that come before it
+	after    pipeline.Mark    // the asynchronous writes before this mark go first
 	deadline timer            // of the caller
 	turn     *pipeline.Ticket // if it had to wait in line to be sent
 	ticket   *pipeline.Ticket // while it may wait in this node's own intake
@@ -188,12 +207,13 @@ type Forward struct {
 	dispatch
 	message    *sentCalls // while it is among the sent ones
 	entry      uint64     // its position in that message
-	wasRefused bool       // it then travels alone
-	patience   timer      // see [upstream.route]
+	wasRefused bool       // set for a retry, which is never batched
+	patience   timer      // limits the wait for a usable leader; see [upstream.route]
 	abandoned  error      // what the caller was told when it stopped waiting; nil while it waits
 }
 
-// Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet, it is taken back.
+// Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet,
+// it is taken back.
 func (m *Mail) Abandon(f *Forward, cause error) {
 	if i := slices.Index(m.Asks, Ask(f)); i >= 0 {
 		m.Asks = slices.Delete(m.Asks, i, i+1)
@@ -222,13 +242,15 @@ type abandonForward struct {
 	cause   error
 }
 
-// Cancel ends the wait of another caller, which is answered with the cause and the outcome as far as it is known.
+// Cancel ends the wait of another caller, which is answered with the cause and the outcome as far
+// as it is known.
 type Cancel struct {
 	Caller Caller
 	Cause  error
 }
 
-// Close ends the member: a leader transfers its leadership first, and earlier requests may finish within the timeout.
+// Close ends the member: a leader transfers its leadership first, and earlier requests may finish
+// within the timeout.
 type Close struct {
 	Timeout time.Duration
 	Choose  Choice

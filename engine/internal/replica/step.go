@@ -26,8 +26,9 @@ func (r *Replica) step(inputFrame codec.Frame) {
 	}
 }
 
-// handleOutput does what the newest step asked for. The core sees only the header of the frame in
-// its input, so inputFrame has the entries, if there were any.
+// handleOutput carries out the output of the last step, like handling a Ready in etcd/raft. The
+// core sees only the header of the frame in its input, so inputFrame has the entries, if there were
+// any.
 func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	out := &r.out
 	r.deadline = out.Deadline
@@ -50,8 +51,8 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	}
 	for i := range out.Now {
 		s := &out.Now[i]
-		// The table withholds a leader's messages from a peer that may belong to another cluster
-		// or is too old. To the core that is a lost message, which it repeats.
+		// The peer table withholds a leader's messages from a peer that may belong to another cluster
+		// or is too old. To the core that is a lost message, which it resends.
 		if r.table.Outgoing(s) {
 			r.streams.Send(s.Lane, codec.Packet{Node: s.To, Message: s.Message}, s.Frame)
 		}
@@ -74,15 +75,15 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	}
 }
 
-// write submits a step's writes. It returns false if the frame can't be built; the member has failed then, and none of
-// the step's messages may be sent.
+// write submits a step's writes. It returns false if the frame can't be built; the member has
+// failed then, and none of the step's messages may be sent.
 func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 	lw := &r.logWrite
 	if err := logWriteTo(lw, w, inputFrame); err != nil {
 		r.Fail(err)
 		return false
 	}
-	// Other entries will take the indexes of those that are cut off. A proposal that stayed open
+	// Other entries will take the indexes of those that are truncated. A proposal that stayed pending
 	// would be matched with one of them when that is committed.
 	if w.HasTruncate {
 		r.streams.Truncated()
@@ -96,9 +97,9 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 	r.proposals.delay.noteWrite()
 	r.levels.noteFrame(&w.Frame)
 	r.admitting.uncommitted.add(&w.Frame)
-	// The table saves the cluster's fingerprint before a purge or a jump can remove the first
-	// membership, from which it is derived. It extends the digest of the log right after the
-	// write, because the messages of this step may need it.
+	// The peer table saves the cluster's fingerprint before compaction (Purge) or a reset to a
+	// snapshot (Jump) can remove the first membership, from which it is derived. It extends the
+	// digest of the log right after the write, because the messages of this step may need it.
 	r.table.BeforeWrite(w)
 	r.commits.Submit(lw)
 	r.streams.Wrote(lw.Frame)
@@ -110,6 +111,7 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 	return true
 }
 
+// noteFlushed tells the core and the commit stage how far the log is durable.
 func (r *Replica) noteFlushed() {
 	seq, news := r.disk.takeProgress()
 	if !news {
@@ -126,7 +128,7 @@ func (r *Replica) noteFlushed() {
 	r.requests.flushed(seq)
 }
 
-// noteEvents does what follows from the changes that the step made.
+// noteEvents refreshes the cached status, and handles the events of the last step.
 func (r *Replica) noteEvents() {
 	r.core.StatusTo(&r.status)
 	for i := range r.out.Events {
@@ -173,7 +175,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 	}
 }
 
-// noteRole returns why this leader stepped down by itself, nil if it did not.
+// noteRole handles a role change. If a leader stepped down by itself, it returns the reason.
 func (r *Replica) noteRole(e *consensus.Event) (cause error) {
 	r.admitting.resetWindows()
 	if e.Before == consensus.Leader {
@@ -182,8 +184,9 @@ func (r *Replica) noteRole(e *consensus.Event) (cause error) {
 		r.table.StoreHeld()
 		cause = r.endedBy(r.status.Ended)
 		r.proposals.noteLostLeadership(cause)
-		// After a transfer the successor has the open proposals and is about to commit them, so
-		// their callers can still get results. Otherwise nobody may ever tell this node.
+		// After a transfer the successor has the pending proposals and is about to commit them, so
+		// their callers can still get results. Otherwise this node may never learn the outcome, so it
+		// reports that as unknown now.
 		if e.Blocked {
 			r.proposals.awaitLeader()
 		} else {
@@ -220,7 +223,8 @@ func (r *Replica) reportLost() {
 	}
 }
 
-// ReadMembership decodes the membership in a frame. Errors wrap [codec.ErrCorrupt] or [codec.ErrVersion].
+// ReadMembership decodes the membership in a frame. Errors wrap [codec.ErrCorrupt] or
+// [codec.ErrVersion].
 func ReadMembership(f codec.Frame) (codec.Membership, error) {
 	entries, err := f.AppendEntries(nil)
 	if err != nil {

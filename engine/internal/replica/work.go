@@ -15,7 +15,8 @@ type Work struct {
 	Reads   []ReadAnswer
 	// Deadline is the latest time for the next round.
 	Deadline consensus.Instant
-	// Idle is what needs no round of its own until then. It must still be in the mail of the next one.
+	// Idle describes the events that need not wake the loop before Deadline. They must still be
+	// delivered in the next round's mail.
 	Idle consensus.Idle
 }
 
@@ -82,7 +83,8 @@ func (a *Answer) Give(applier *pipeline.Applier) {
 	})
 }
 
-// ReadAnswer reports the progress of a read: first that it is confirmed, then that its index is applied here.
+// ReadAnswer reports the progress of a read: first that it is confirmed, then that its index is
+// applied here.
 type ReadAnswer struct {
 	Caller any
 	Step   ReadStep

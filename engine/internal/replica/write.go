@@ -23,8 +23,8 @@ func logWriteTo(out *codec.LogWrite, w *consensus.Write, inputFrame codec.Frame)
 	return nil
 }
 
-// frameOf returns the frame of a write: the one that came, or its tail if the log already holds the start; else the
-// leader's own blank entry or membership.
+// frameOf returns the frame to append: inputFrame, or its suffix if the log already holds the
+// start. For an entry that the core created, it builds a no-op or membership frame.
 func frameOf(w *consensus.Write, inputFrame codec.Frame) (codec.Frame, error) {
 	meta := w.Frame
 	if brings(inputFrame, &meta) {
@@ -48,8 +48,8 @@ func frameOf(w *consensus.Write, inputFrame codec.Frame) (codec.Frame, error) {
 	return f, err
 }
 
-// brings reports whether the frame that came holds a write's entries. It need not: a leader that refuses a deposed
-// leader's append may append an entry of its own in the same step.
+// brings reports whether inputFrame holds a write's entries. It need not: a leader that refuses a
+// deposed leader's append may append an entry of its own in the same step.
 func brings(inputFrame codec.Frame, meta *codec.FrameMeta) bool {
 	if inputFrame.IsZero() {
 		return false

@@ -44,7 +44,7 @@ func (s *logSizes) at(index codec.Index) int {
 // upTo returns the size of all frames that were added up to an entry.
 func (s *logSizes) upTo(index codec.Index) int64 { return s.samples[s.at(index)].total }
 
-// behind returns the first entry after which, up to end, there are at most so many bytes.
+// behind returns the first entry after which, up to end, the total size is at most bytes.
 func (s *logSizes) behind(end codec.Index, bytes int64) codec.Index {
 	last := s.at(end)
 	from := s.samples[last].total - bytes

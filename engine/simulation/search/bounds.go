@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// bound names a class of steps of which a run may take only so many.
+// bound names a class of steps of which a run may take only a limited number.
 type bound uint8
 
 const (

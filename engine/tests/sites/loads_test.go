@@ -148,7 +148,7 @@ func stateOnDisk(x trial) (site.Call, time.Duration) {
 	return write(leader), x.spec.Latency()
 }
 
-// anyGroup writes to one of 16 groups, whose leaders are on so many hosts.
+// anyGroup writes to one of 16 groups, whose leaders are on the given number of hosts.
 func anyGroup(hosts int) setup {
 	return func(x trial) (site.Call, time.Duration) {
 		var writes []site.Call

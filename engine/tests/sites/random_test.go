@@ -38,7 +38,8 @@ func (c scenario) run(t *testing.T, adjust func(*engine.Config)) (o outcome) {
 	return o
 }
 
-// eachSeed runs a test for so many seeds. To repeat one, add -sites.seed N -run 'Test.../^N$'.
+// eachSeed runs a test for the given number of seeds. To repeat one, add -sites.seed N -run
+// 'Test.../^N$'.
 func eachSeed(t *testing.T, seeds int, test func(*testing.T, *rand.Rand)) {
 	for seed := *seedFlag; seed < *seedFlag+uint64(seeds); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, newDice(seed)) })
@@ -63,7 +64,8 @@ func drawSite(d *rand.Rand) scenario {
 	return c
 }
 
-// narrow lets a link, a disk or the state machine carry only so many writes of a size in a second.
+// narrow lets a link, a disk or the state machine carry only perSecond writes of size bytes each
+// second.
 func (c *scenario) narrow(part string, perSecond float64, size int) {
 	bytes := perSecond * float64(size+headerBytes)
 	switch part {

@@ -157,7 +157,8 @@ func writeFor(c *testbed.Cluster, d time.Duration) {
 	}
 }
 
-// giveRoom puts a node on a disk that always has so many bytes left until it is nearly full.
+// giveRoom puts a node on a disk that always has the given number of bytes left until it is nearly
+// full.
 func giveRoom(cfg *engine.Config, bytes int64) {
 	const nearlyFull = 36 << 20
 	cfg.SnapshotDir, cfg.SnapshotFS = "snapshots", fixedFree{vfs.NewMem(), nearlyFull + bytes}

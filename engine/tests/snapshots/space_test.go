@@ -17,7 +17,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// quota is a file system for snapshots on which a node's whole directory may take up only so many bytes.
+// quota is a file system for snapshots on which a node's whole directory may take up only a limited
+// number of bytes.
 type quota struct {
 	vfs.OS
 	dir   string

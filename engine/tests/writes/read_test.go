@@ -312,8 +312,8 @@ func testReadsOfANodeThatEnds(t *testing.T) {
 	}
 }
 
-// A node without a quorum takes only so many rounds of reads. Its member never learns of the later
-// ones, which must end with the node all the same.
+// A node without a quorum takes only a limited number of rounds of reads. Its member never learns
+// of the later ones, which must end with the node all the same.
 func TestCloseEndsReadsThatWereNotTaken(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
