@@ -17,5 +17,5 @@
 // -awake passes --awake to the suite. That helps on a busy host, and harms on a quiet one that limits the machine's processor time.
 //
 // sets.go has the commands, and measure.go runs them. data.go is the file, tables.go has the tables, picture.go the histograms, and page.go puts them into the pages.
-// large.go has the set and the table of a large state.
+// large.go has the set and the table of a large state, and losses.go the table of loads on which Millrace is slower.
 package main

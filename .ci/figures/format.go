@@ -10,7 +10,10 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-const noValue = "no valid run"
+const (
+	noValue     = "no valid run"
+	notMeasured = "–"
+)
 
 // table is a table in Markdown. Its first column is text, and the others are numbers.
 type table struct{ strings.Builder }

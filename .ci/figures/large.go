@@ -67,7 +67,7 @@ func readLargeState(lines []byte) (map[string]series, error) {
 
 func largeStateTable(d *data) string {
 	states := []string{"memory", "pebble", "pebble-reading"}
-	t := newTable("4 million keys, commit "+d.Methods[largeState].Commit, "B-tree", "pebble", "pebble, reading old values")
+	t := newTable("4 million keys", "B-tree", "pebble", "pebble, reading old values")
 	timeOf := func(event, figure string) func(string) string {
 		return func(state string) string { return d.time(largeState, label(state, event), figure) }
 	}

@@ -69,8 +69,11 @@ func (d *data) render(name string) string {
 			text += "\n" + remark + "\n"
 		}
 	}
-	if slices.Contains(inREADME, name) {
-		return text
+	if name == "histograms" {
+		return text // the table above the picture has the same sets
+	}
+	if len(d.used) > 0 && name != "losses" { // whose rows name their commits
+		text += d.commits()
 	}
 	if slices.ContainsFunc(d.machines(d.used), func(machine string) bool { return machine != d.usualMachine() }) {
 		text += d.measuredOn()
@@ -78,13 +81,12 @@ func (d *data) render(name string) string {
 	return text
 }
 
-// inREADME has the blocks that stand on a page without the [legend].
-var inREADME = []string{"million", "headline", "histograms", "components"}
-
 // legend says once what holds for the tables of a page.
 func legend(d *data) string {
-	return fmt.Sprintf("Tables that name no machine were measured on %s.\n%s marks a figure that includes [disturbed rounds](#method).\n", d.usualMachine(), disturbedMark)
+	return fmt.Sprintf("Measured on %s, unless noted.\n%s\n", d.usualMachine(), disturbedNote)
 }
+
+const disturbedNote = disturbedMark + " Includes rounds disturbed by other load."
 
 // usualMachine returns the machine that measured the most sets.
 func (d *data) usualMachine() (usual string) {
@@ -99,15 +101,17 @@ func (d *data) usualMachine() (usual string) {
 	return usual
 }
 
-// withNotes returns a table that needs no [legend].
-func (d *data) withNotes(t *table) string {
-	if strings.Contains(t.String(), disturbedMark) {
-		return t.String() + d.measuredOn() + disturbedNote + "\n"
+// commits returns a paragraph that names the commits of the current table.
+func (d *data) commits() string {
+	var all []string
+	for _, set := range d.used {
+		all = including(all, d.Methods[set].Commit)
 	}
-	return t.String() + d.measuredOn()
+	if len(all) == 1 {
+		return "\nCommit " + all[0] + ".\n"
+	}
+	return "\nCommits " + strings.Join(all, ", ") + ".\n"
 }
-
-const disturbedNote = disturbedMark + " Includes rounds disturbed by other load."
 
 // measuredOn returns a paragraph that names the machines of the current table.
 func (d *data) measuredOn() string {

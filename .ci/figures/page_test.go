@@ -83,7 +83,8 @@ func TestSetsKeepTheirMethodUntilTheyAreMeasuredAgain(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{"method", "| `old command` | c0ffee | 2 |"}, {"method", "Machine 2 is virtual: old machine"}, {"method", "--rounds 8` | decade | 1 |"},
-		{"on-disk", "state in pebble | 1 |"}, {"on-disk", "An old driver."}, {"on-disk", "Measured on old machine."}, {"legend", "measured on new machine."},
+		{"on-disk", "state in pebble | 1 |"}, {"on-disk", "An old driver."}, {"on-disk", "Measured on old machine."}, {"legend", "Measured on new machine,"},
+		{"on-disk", "Commit c0ffee."},
 		{"compression", "Not measured yet: `go run ./.ci/figures compression`"},
 	} {
 		if text := d.render(c[0]); !strings.Contains(text, c[1]) || d.missing != nil {

@@ -97,6 +97,9 @@ var sets = []set{
 		func(r *result.Result) string { return label(r.Target, r.Payload) }},
 	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 5s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
+	{"deployed", 8, each("peers one-in-flight --processes --connections 0 --clients 256" + andRust + brief), byClients},
+	{"fast-disk", 8, each("peers one-in-flight --clients 1" + andRust + inTmpfs + briefAndLight), byClients},
+	{"large-writes", 8, each("peers one-in-flight --clients 64 --payload 64KiB" + andRust + briefAndFull), byClients},
 	{"service", 6, each(forwarding), bySessions},
 	// With the profile's 256 clients, the other libraries leave the cores idle so often that their rounds are never quiet.
 	{busyService, 8, each(forwarding + " --clients 2048"), bySessions},

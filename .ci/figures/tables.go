@@ -16,7 +16,7 @@ var tables = map[string]func(*data) string{
 	"million": million, "headline": headline, "histograms": histograms, "components": components,
 	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
 	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, "group-peers": groupPeers,
-	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "method": methodTable,
+	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses, "method": methodTable,
 }
 
 const (
@@ -65,7 +65,7 @@ func million(d *data) string {
 		own := part.Row()
 		t.row(own, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
 	}
-	return d.withNotes(t)
+	return t.String()
 }
 
 // The columns of the README's comparison. Few waiting clients on a real disk are not among them:
@@ -82,13 +82,16 @@ func headline(d *data) string {
 	t := newTable("durable writes per second", deep.title, asService.title, cloudDisks.title, "p99 at "+zones.title)
 	for _, target := range targets {
 		count := func(load column) string { return d.count(load.set, load.series(target)) }
-		served := "–"
+		served := notMeasured
 		if target == millrace || slices.Contains(forwarders, target) {
 			served = count(asService)
 		}
+		if target == millrace {
+			served += "<br>with sessions and TLS: " + d.count(busyService, label(millrace, true))
+		}
 		t.row(titles[target], count(deep), served, count(cloudDisks), d.time(zones.set, zones.series(target), p99))
 	}
-	return d.withNotes(t)
+	return t.String()
 }
 
 // components describes the libraries that Millrace is built on.
@@ -102,14 +105,14 @@ func components(d *data) string {
 		"No: the built-in writer copies less.")
 	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet`", effect("many gnet"),
 		"No: it saves memory with hundreds of peers, but has no TLS, and occupies a processor while idle.")
-	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd`",
+	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd --content json`",
 		fmt.Sprintf("S2 %s, zstd %s; the log shrinks to %s and %s of its size",
 			d.compressedRate(4<<10, "s2"), d.compressedRate(4<<10, "zstd"), shrunk("s2"), shrunk("zstd")),
 		"No: it pays only for data that compresses.")
-	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages` feeds it the stages of writes; `--stages off` disables that",
-		d.spread("settings", "many", "many without stages", rate)+", for timing and recording each stage",
+	t.row("HdrHistogram", "records latencies in the suite", "`Config.Stages`, `--stages`",
+		d.spread("settings", "many", "many without stages", rate)+", for recording the stages of writes",
 		"In the suite, for accurate tails. Your program doesn't link it.")
-	return d.withNotes(t)
+	return t.String()
 }
 
 func librariesTable(d *data) string {
@@ -233,18 +236,17 @@ func fixedRates(d *data) string {
 
 func slowSyncs(d *data) string {
 	const set = "slow-syncs"
-	t := newTable("library", "simulated sync", "write/s", "p50", "p99")
-	rows := func(sync time.Duration, targets ...string) {
-		title := fmt.Sprint(sync.Milliseconds(), " ms")
+	t := newTable("library", "write/s", "p50", "p99")
+	rows := func(sync time.Duration, suffix string, targets ...string) {
 		for _, target := range targets {
 			own := label(target, sync)
-			t.row(titles[target], title, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
+			t.row(titles[target]+suffix, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
 		}
 		relative := func(figure string) string { return d.spread(set, label(millrace, sync), label(rust, sync), figure) }
-		t.row(relativeToRust, title, relative(rate), relative(p50), relative(p99))
+		t.row(relativeToRust, relative(rate), relative(p50), relative(p99))
 	}
-	rows(time.Millisecond, targets...)
-	rows(4*time.Millisecond, millrace, rust)
+	rows(time.Millisecond, "", targets...)
+	rows(4*time.Millisecond, ", 4 ms syncs", millrace, rust)
 	return t.String()
 }
 
@@ -283,17 +285,17 @@ func idle(d *data) string {
 	t.row("CPU use while idle", fmt.Sprintf("%.2f cores per host", value("cores")))
 	t.row("heap", fmt.Sprintf("%.0f KiB per group and host", value("kib")))
 	t.row("time to create them", d.time(idleGroups, millrace, "opening"))
-	t.row("time until all have a leader again after a host is lost", d.time(idleGroups, millrace, "leaders"))
+	t.row("time to replace a lost host's leaders", d.time(idleGroups, millrace, "leaders"))
 	t.row("throughput of one busy group beside 999 idle ones, relative to running alone", d.part(idleGroups, millrace, "kept"))
 	return t.String()
 }
 
 func settings(d *data) string {
-	t := newTable("change", "throughput relative to that without the change")
+	t := newTable("change", "relative throughput")
 	t.row("none: the same command twice, with 4,096 writes in flight", d.spread("settings", "many again", "many", rate))
 	t.row("TLS", d.spread("settings", "many tls", "many", rate))
 	t.row("five nodes on the same cores", d.spread("settings", "many five", "many", rate))
-	t.row("a server with 1,024 client connections uses gnet instead of goroutines", d.spread("connections", label(true, 1024), label(false, 1024), rate))
+	t.row("gnet instead of goroutines, serving 1,024 client connections", d.spread("connections", label(true, 1024), label(false, 1024), rate))
 	t.row("lease reads instead of read index, at nine reads per write", d.spread("reads", "lease", "linearizable", "read_per_s"))
 	t.row("a new node gets a snapshot of 64 MiB, which takes "+d.time("snapshot", millrace, "installed"), d.part("snapshot", millrace, "kept"))
 	return t.String()
