@@ -188,9 +188,6 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		}
 		checks = append(checks, long)
 	}
-	if strings.HasPrefix(folder, peersFolder+"/") {
-		return checks // other libraries, which take long to build
-	}
 	if p.hasTests && !slices.Contains(withoutGoroutines, folder) && !slices.Contains(alwaysRaced, folder) {
 		command := "race " + folder
 		if slices.Contains(inVirtualTime, folder) {
@@ -201,6 +198,8 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 			// writes have an unknown outcome, which fails a run.
 			command += " -parallel 1"
 		}
+		// These checks have no watch. For the suite's adapters, the race detector needs a second
+		// build of each library, which takes minutes.
 		checks = append(checks, check{name: "race " + folder, command: command})
 	}
 	if len(p.fuzzers) > 0 {
