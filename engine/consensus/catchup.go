@@ -20,12 +20,20 @@ type catchUp struct {
 	last   codec.Index
 	bytes  int
 	hasAll bool
-	// shortBytes is the largest backlog that the previous round has shown to be short.
+	// shortBytes is the largest backlog that counts as short.
 	shortBytes int
+	// stalls counts the rounds that have failed to shrink a long backlog.
+	stalls int
 }
 
-// shortBacklogParts is the ratio of the maximum window to a backlog that always counts as short.
-const shortBacklogParts = 256
+const (
+	// shortBacklogParts is the ratio of the maximum window to a backlog that always counts as short.
+	shortBacklogParts = 256
+	// After catchUpStallsMax stalls, waiting gains nothing. One is too few: a burst may have been arriving.
+	catchUpStallsMax = 3
+	// backlogSwing is how much a steady backlog may grow between two acknowledgements of a slow disk.
+	backlogSwing = 3
+)
 
 // noteCatchUp follows an acknowledgement, and starts the next round if that has ended one.
 func (c *Core) noteCatchUp(p *progress) {
@@ -34,13 +42,23 @@ func (c *Core) noteCatchUp(p *progress) {
 		return
 	}
 	allowed, took := p.window.base+c.cfg.HeartbeatInterval, max(1, time.Duration(c.now-ended.began))
-	share := float64(allowed) / float64(took)
-	if ended.hasAll && p.inflightBytes >= ended.bytes-ended.bytes/8 {
-		share = max(share, 1.25) // the backlog no longer shrinks, so waiting would gain nothing
+	done, left := float64(ended.bytes), float64(p.inflightBytes)
+	short, stalls := done*float64(allowed)/float64(took), ended.stalls
+	switch {
+	case left <= short || !ended.hasAll || left > 2*backlogSwing*done:
+		stalls = 0
+	case left >= done*7/8:
+		stalls++
 	}
+	// The result must not flicker, since a change needs all its learners caught up at the same moment.
+	// So it allows for the swing, and fades only over several rounds.
+	if left <= short || stalls >= catchUpStallsMax {
+		short = max(short, backlogSwing*left)
+	}
+	short = max(short, float64(ended.shortBytes)*7/8)
 	p.catchUp = catchUp{
 		began: c.now, last: p.next - 1, bytes: p.inflightBytes, hasAll: p.next > c.log.flushed,
-		shortBytes: int(min(share*float64(ended.bytes), float64(c.cfg.WindowBytesMax))),
+		shortBytes: int(min(short, float64(c.cfg.WindowBytesMax))), stalls: stalls,
 	}
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/millrace/millrace/internal/site"
 )
 
-func changeWithin(t *testing.T, d time.Duration, leader *engine.Raft, change engine.Change) {
+func changeWithin(t *testing.T, d time.Duration, leader *engine.Raft, changes ...engine.Change) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	if _, err := leader.ChangeMembership(ctx, change); err != nil {
+	if _, err := leader.ChangeMembership(ctx, changes...); err != nil {
 		t.Error(err)
 	}
 }
@@ -64,22 +64,24 @@ func TestNewVoterDelaysNoCommit(t *testing.T) {
 	}
 }
 
-// Such a learner always has hundreds of kilobytes in flight.
-func TestDistantLearnerIsPromotedUnderLoad(t *testing.T) {
+// Such learners always have hundreds of kilobytes in flight.
+func TestDistantLearnersArePromotedUnderLoad(t *testing.T) {
 	for name, spec := range map[string]site.Spec{
 		"far":       {RoundTrip: 300 * time.Millisecond},
-		"slow disk": {RoundTrip: time.Millisecond, SyncTime: 200 * time.Millisecond},
+		"slow disk": {RoundTrip: time.Millisecond, SyncTime: 200 * time.Millisecond, SyncTail: 0.2},
 	} {
 		testbed.RunVirtually(t, name, func(t *testing.T) {
 			s := site.New(t, testbed.Nearby)
-			leader, m := s.Start(3)[0], s.Machine(4)
-			m.Open(&site.Counter{Cost: &site.Cost{}})
-			defer site.Arrive(100, 10*time.Second, site.Submit(leader, engine.Proposal{Data: make([]byte, 20_000)})).Wait()
-			changeWithin(t, time.Second, leader, engine.AddLearner(m.Member()))
-			<-time.After(time.Second)
-			m.Change(spec)
-			<-time.After(3 * time.Second)
-			changeWithin(t, 3*time.Second, leader, engine.AddVoter(m.Member()))
+			leader, learners := s.Start(3)[0], []*site.Machine{s.Machine(4), s.Machine(5), s.Machine(6)}
+			defer site.Arrive(100, 14*time.Second, site.Submit(leader, engine.Proposal{Data: make([]byte, 20_000)})).Wait()
+			for _, m := range learners {
+				m.Open(&site.Counter{Cost: &site.Cost{}})
+				changeWithin(t, time.Second, leader, engine.AddLearner(m.Member()))
+				<-time.After(time.Second)
+				m.Change(spec)
+			}
+			<-time.After(4 * time.Second)
+			changeWithin(t, 4*time.Second, leader, engine.Promote(4), engine.Promote(5), engine.Promote(6))
 		})
 	}
 }
