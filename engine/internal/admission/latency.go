@@ -89,6 +89,9 @@ func (w *Window) SharePath(whole *Window) {
 // Trip returns the round trip to a quorum, 0 if unknown.
 func (w *Window) Trip() time.Duration { return w.path.trip.time }
 
+// Shortest returns the lowest time of a commit so far, 0 if unknown.
+func (w *Window) Shortest() time.Duration { return w.path.shortest }
+
 // toCommit returns how long a frame takes until its commit.
 func (p *path) toCommit() time.Duration { return p.trip.time + p.commit.time }
 

@@ -216,3 +216,18 @@ func TestCatchUpWithSlowSyncs(t *testing.T) {
 		})
 	}
 }
+
+// TestHopelessDeadlinesAreNoOverload: some callers of a far follower leave before any answer could be back.
+func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
+		const trip, end = 150 * ms, 10 * time.Second
+		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: 50 * us})
+		s.Machine(3).Link.Set(trip, 0)
+		write := submitAsync(s.Start(3)[2], engine.Proposal{Data: make([]byte, 200), Forward: true})
+		defer site.ArriveInCrowds(1000, 16, end, write.Timeout(60*ms)).Wait()
+		patient := site.ArriveInCrowds(3000, 16, end, write.Timeout(400*ms)).Wait().From(3 * time.Second)
+		if p99 := patient.Quantile(0.99); len(patient.Failed()) > 0 || p99 > trip*4/3 {
+			t.Errorf("%d other writes fail, and their p99 is %v", len(patient.Failed()), p99)
+		}
+	})
+}
