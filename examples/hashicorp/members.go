@@ -33,7 +33,8 @@ type JoinRequest struct {
 // seconds. It returns once the node is a member. A voter gets its vote when it has caught up, however
 // long that takes, and whichever node leads by then.
 //
-// A node that returns with an empty disk has a new ID, and replaces the member with its name.
+// A node that returns with an empty disk has a new ID, and replaces the member with its name once that
+// is silent. So never start a node from a directory that was replaced.
 //
 // Errors wrap [ErrNameInUse], or are those of [engine.Raft.ChangeMembership]. It is safe to try again.
 func AddMember(ctx context.Context, leader *engine.Raft, r JoinRequest) error {
@@ -41,6 +42,10 @@ func AddMember(ctx context.Context, leader *engine.Raft, r JoinRequest) error {
 		return fmt.Errorf("%w: request %+v, want a name, an ID and an address", engine.ErrMembership, r)
 	}
 	return changeMembers(ctx, leader, func(m *engine.Membership) (changes []engine.Change, err error) {
+		n, _ := m.Node(r.ID) // a member keeps its other settings
+		if n.Data != "" && n.Data != r.Name {
+			return nil, fmt.Errorf("%w: node %d asks as %q, want its name %q", engine.ErrMembership, r.ID, r.Name, n.Data)
+		}
 		for _, old := range m.Nodes {
 			if old.Data != r.Name || old.ID == r.ID {
 				continue
@@ -50,8 +55,8 @@ func AddMember(ctx context.Context, leader *engine.Raft, r JoinRequest) error {
 				return nil, fmt.Errorf("node %d can't join as %q, which is node %d at %s: %w", r.ID, r.Name, old.ID, old.Address, ErrNameInUse)
 			}
 			changes = append(changes, engine.Remove(old.ID))
+			n.Promote = n.Promote || old.Promote || m.IsVoter(old.ID)
 		}
-		n, _ := m.Node(r.ID) // a member keeps its other settings
 		n.ID, n.Address, n.Data = r.ID, r.Address, r.Name
 		if m.IsVoter(r.ID) {
 			return append(changes, engine.AddVoter(n)), nil

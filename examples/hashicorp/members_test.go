@@ -143,7 +143,10 @@ func TestNameReturnsWithAnEmptyDisk(t *testing.T) {
 		for _, machine := range []engine.NodeID{2, 4} { // at its address, and at another
 			c.await("a b c")
 			check(t, lost.Close())
-			lost, _ = c.join("b", machine, t.TempDir())
+			var request JoinRequest
+			lost, request = c.open("b", machine, t.TempDir())
+			request.Voter = machine == 2 // the name keeps its vote either way
+			check(t, c.ask(request))
 			until(t, func() error { return lost.Ready(t.Context()) })
 		}
 		c.await("a b c")
@@ -176,9 +179,10 @@ func TestRemoveMember(t *testing.T) {
 		if err := RemoveMember(t.Context(), follower.Raft, "stranger"); !errors.As(err, new(*engine.NotLeaderError)) {
 			t.Errorf("on a follower: got %v, want a NotLeaderError", err)
 		}
-		for _, err := range []error{RemoveMember(t.Context(), c.leader.Raft, ""), c.ask(JoinRequest{Name: "d"})} {
+		renamed := JoinRequest{Name: "d", ID: follower.NodeID(), Address: follower.Addr()}
+		for _, err := range []error{c.ask(renamed), RemoveMember(t.Context(), c.leader.Raft, ""), c.ask(JoinRequest{Name: "d"})} {
 			if !errors.Is(err, engine.ErrMembership) {
-				t.Errorf("an incomplete request: got %v, want ErrMembership", err)
+				t.Errorf("an invalid request: got %v, want ErrMembership", err)
 			}
 		}
 		c.await("a b")
