@@ -241,7 +241,8 @@ func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	if _, err := p.Scenarios(); err != nil {
+	// With rows, the common settings are never measured alone, and each row may complete them.
+	if _, err := p.Scenarios(); err != nil && !p.hasRows {
 		return Plan{}, InFile(file, lines, err)
 	}
 	p.parts = parts
