@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
@@ -30,6 +31,21 @@ func newPlannedResults(plan *setting.Plan, scenarios []setting.Scenario) *planne
 		}
 	}
 	return p
+}
+
+// outlines returns a stand-in for each scenario's results, with the fields that decide the columns of CSV.
+func (p *plannedResults) outlines() (all []result.Result) {
+	for _, s := range p.scenarios {
+		one := result.Result{Key: s}
+		if p.plan.HasRows() {
+			one.Row = p.plan.PartOf(s).Row()
+		}
+		if s.Processes {
+			one.LeaderCPU = 1 // any value says that it will be measured
+		}
+		all = append(all, one)
+	}
+	return all
 }
 
 // fieldOf returns a field of a scenario as its flag has it: embedded clients have 0 connections, remote ones at least 1.

@@ -20,8 +20,8 @@ type format struct {
 	name, wants, about string
 	title              string // precedes the path in the list of written files
 	single             bool   // each file holds one result, else all
-	// writer returns the function that adds results to w. planned has their scenarios.
-	writer func(w io.Writer, planned []result.Key) writeFunc
+	// writer returns the function that adds results to w. planned stands for all that will come.
+	writer func(w io.Writer, planned []result.Result) writeFunc
 }
 
 type writeFunc = func([]result.Result) error
@@ -42,19 +42,23 @@ var formats = []format{
 	}, {
 		name: "benchfmt", wants: wantsFile, title: "Benchmarks: ",
 		about:  "new file for the results in the format of Go benchmarks, for benchstat",
-		writer: func(w io.Writer, _ []result.Key) writeFunc { return result.NewBenchmarkWriter(w).Write },
+		writer: func(w io.Writer, _ []result.Result) writeFunc { return result.NewBenchmarkWriter(w).Write },
 	}, {
 		name: baselineFlag, wants: wantsFile, title: "Baseline: ", writer: each(result.WriteLine),
 	}, {
 		name: "csv", wants: wantsJSON, title: "Table: ",
-		about:  "new file for the results as CSV with units in the header, or - for standard output",
-		writer: func(w io.Writer, planned []result.Key) writeFunc { return result.NewCSVWriter(w, planned).Write },
+		about: "new file for the results as CSV with units in the header, or - for standard output",
+		writer: func(w io.Writer, planned []result.Result) writeFunc {
+			table := result.NewCSVWriter(w, nil)
+			table.Expect(planned)
+			return table.Write
+		},
 	},
 }
 
 // each returns the writer of a format in which results do not depend on each other.
-func each(write func(io.Writer, *result.Result) error) func(io.Writer, []result.Key) writeFunc {
-	return func(w io.Writer, _ []result.Key) writeFunc {
+func each(write func(io.Writer, *result.Result) error) func(io.Writer, []result.Result) writeFunc {
+	return func(w io.Writer, _ []result.Result) writeFunc {
 		return func(results []result.Result) error {
 			for i := range results {
 				if err := write(w, &results[i]); err != nil {
@@ -151,7 +155,7 @@ type stream struct {
 }
 
 // openStream creates the file of a format.
-func (o *output) openStream(f format, path string, planned []result.Key) (*stream, error) {
+func (o *output) openStream(f format, path string, planned []result.Result) (*stream, error) {
 	s := &stream{format: f, path: path}
 	if path == "-" {
 		s.write = f.writer(o.stdout, planned)
@@ -211,11 +215,7 @@ func (o *output) closeStream(s *stream) error {
 
 // writeFile writes a complete file.
 func (o *output) writeFile(f format, path string, results []result.Result) error {
-	var scenarios []result.Key
-	for _, g := range result.Groups(results) {
-		scenarios = append(scenarios, g.Key)
-	}
-	s, err := o.openStream(f, path, scenarios)
+	s, err := o.openStream(f, path, results)
 	if err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func (o *output) writeMore(results []result.Result) (failure error) {
 		}
 		i := slices.IndexFunc(o.streams, func(s *stream) bool { return s.name == f.name })
 		if i < 0 {
-			s, err := o.openStream(f, path, o.planned.scenarios)
+			s, err := o.openStream(f, path, o.planned.outlines())
 			if err != nil {
 				failure = errors.Join(failure, err)
 				continue

@@ -44,3 +44,16 @@ func TestCSV(t *testing.T) {
 		}
 	}
 }
+
+func TestCSVKeepsTheColumnsOfItsHeader(t *testing.T) {
+	var out bytes.Buffer
+	w := NewCSVWriter(&out, []Key{{Processes: true}})
+	for _, r := range []Result{{LeaderCPU: 1}, {}} { // the second round lost its leader
+		if err := w.Write([]Result{r}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if lines, err := csv.NewReader(&out).ReadAll(); err != nil || len(lines) != 3 {
+		t.Errorf("%d lines, want 3: %v", len(lines), err)
+	}
+}

@@ -1,7 +1,7 @@
 package result
 
 import (
-	"bytes"
+	"encoding/csv"
 	"io"
 	"slices"
 )
@@ -9,10 +9,10 @@ import (
 // CSVWriter writes the table of [WriteCSV] in parts, as results are measured.
 type CSVWriter struct {
 	to io.Writer
-	// planned has an empty result for each scenario. The columns depend on the scenarios, so these
-	// precede every part, and their rows are dropped.
+	// planned stands for the results to come, whose columns the header must already have.
 	planned []Result
-	begun   bool
+	// columns is nil until the header is written.
+	columns []string
 }
 
 // NewCSVWriter returns a writer for results of the planned scenarios.
@@ -24,16 +24,15 @@ func NewCSVWriter(w io.Writer, planned []Key) *CSVWriter {
 	return c
 }
 
+// Expect adds the columns that results like these need beyond their scenarios, such as the name of
+// a row. It has no effect after the first [CSVWriter.Write].
+func (c *CSVWriter) Expect(results []Result) { c.planned = append(c.planned, results...) }
+
 // Write writes a line for each result. The first call also writes the header.
 func (c *CSVWriter) Write(results []Result) error {
-	var before, all bytes.Buffer // writing to them can't fail
-	_ = WriteCSV(&before, c.planned)
-	_ = WriteCSV(&all, slices.Concat(c.planned, results))
-	text := all.Bytes()[before.Len():]
-	if !c.begun {
-		header, _ := before.ReadBytes('\n')
-		text, c.begun = append(header, text...), true
+	if c.columns != nil {
+		return csv.NewWriter(c.to).WriteAll(csvLines(c.columns, results)[1:])
 	}
-	_, err := c.to.Write(text)
-	return err
+	c.columns = columnsFor(slices.Concat(c.planned, results))
+	return csv.NewWriter(c.to).WriteAll(csvLines(c.columns, results))
 }

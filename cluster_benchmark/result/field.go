@@ -2,7 +2,6 @@ package result
 
 import (
 	"cmp"
-	"encoding/csv"
 	"fmt"
 	"io"
 	"reflect"
@@ -210,35 +209,41 @@ var compressionColumns = strings.Fields(`content compression disk_bytes_per_put 
 // serviceColumns follow these if a result has sessions, or a GOGC of its own.
 var serviceColumns = strings.Fields(`sessions gogc_set`)
 
-// WriteCSV writes results as CSV: a header, then one line per result.
-func WriteCSV(w io.Writer, results []Result) error {
-	all := columns
-	if slices.ContainsFunc(results, func(r Result) bool { return r.Throttled() || r.Deadline > 0 }) {
-		all = slices.Concat(columns, overloadColumns)
-	}
-	if slices.ContainsFunc(results, func(r Result) bool {
+// optionalColumns has the sets of columns in their order, each with the results that need it.
+var optionalColumns = []struct {
+	names    []string
+	neededBy func(Result) bool
+}{
+	{overloadColumns, func(r Result) bool { return r.Throttled() || r.Deadline > 0 }},
+	{deploymentColumns, func(r Result) bool {
 		return r.Delay > 0 || r.Connections > 0 || r.Embedded || r.Callbacks || r.FrontEnd != "" || r.WALWrites != ""
-	}) {
-		all = slices.Concat(columns, overloadColumns, deploymentColumns)
+	}},
+	{processorColumns, func(r Result) bool { return r.Compute > 0 || r.LeaderCPU > 0 || r.Awake }},
+	{forwardColumns, func(r Result) bool { return r.WriteAt != "" }},
+	{diskColumns, func(r Result) bool { return r.SyncTime > 0 }},
+	{hostColumns, func(r Result) bool { return r.Hosts }},
+	{compressionColumns, func(r Result) bool { return r.AboutBytes() }},
+	{serviceColumns, func(r Result) bool { return r.Sessions || r.GCPercent != 0 }},
+	{[]string{"row"}, func(r Result) bool { return r.Row != "" }},
+}
+
+// columnsFor returns all columns up to the last that a result needs, so that each keeps its position.
+func columnsFor(results []Result) []string {
+	all, needed := slices.Clone(columns), len(columns)
+	for _, set := range optionalColumns {
+		all = append(all, set.names...)
+		if slices.ContainsFunc(results, set.neededBy) {
+			needed = len(all)
+		}
 	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.Compute > 0 || r.LeaderCPU > 0 || r.Awake }) {
-		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns)
-	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.WriteAt != "" }) {
-		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns)
-	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.SyncTime > 0 }) {
-		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns)
-	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.Hosts }) {
-		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns)
-	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.AboutBytes() }) {
-		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns, compressionColumns)
-	}
-	if slices.ContainsFunc(results, func(r Result) bool { return r.Sessions || r.GCPercent != 0 }) {
-		all = slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns, compressionColumns, serviceColumns)
-	}
+	return all[:needed]
+}
+
+// WriteCSV writes results as CSV: a header, then one line per result.
+func WriteCSV(w io.Writer, results []Result) error { return NewCSVWriter(w, nil).Write(results) }
+
+// csvLines returns the header and a line for each result.
+func csvLines(all []string, results []Result) [][]string {
 	lines := make([][]string, len(results)+1)
 	for _, column := range all {
 		name, field, _ := strings.Cut(column, "=")
@@ -247,7 +252,7 @@ func WriteCSV(w io.Writer, results []Result) error {
 			lines[i+1] = append(lines[i+1], cell(results[i].text(cmp.Or(field, name))))
 		}
 	}
-	return csv.NewWriter(w).WriteAll(lines)
+	return lines
 }
 
 // cell puts an apostrophe before text that a spreadsheet would read as a formula, as a user would type it.
