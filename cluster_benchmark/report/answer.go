@@ -135,7 +135,7 @@ func (r *run) latency(name string) string {
 }
 
 // lacksP99 reports whether a run has too few samples for a p99.
-func (r *run) lacksP99() bool { return !figuresNamed("p99")[0].isReached(r.group) }
+func (r *run) lacksP99() bool { return !hasP99(r.group.Rounds...) }
 
 // answerLatency is for pages with histogram files, which have nothing but latencies.
 func (p *page) answerLatency(usable []*run) (string, []*run) {
@@ -340,11 +340,19 @@ func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 	case "":
 		sentence += ", but there is no verdict on its lead"
 	}
-	var others []string
+	var winners []*run
 	for _, runs := range only(scenarios, func(runs []*run) bool { return len(runs) > 1 }) {
 		if other, _, _ := leaders(runs); p.label(other.run) != best {
-			others = append(others, p.label(other.run)+" leads with "+cmp.Or(other.run.Settings, "default settings"))
+			winners = append(winners, other.run)
 		}
+	}
+	var others []string
+	for _, won := range groupBy(winners, p.label) {
+		where := "with " + cmp.Or(won[0].Settings, "default settings")
+		if len(won) > 1 { // settings have commas, so a list of them can't be read
+			where = fmt.Sprintf("in %d of the %d scenarios", len(won), len(scenarios))
+		}
+		others = append(others, p.label(won[0])+" leads "+where)
 	}
 	if len(others) > 0 {
 		sentence += "; " + enumerate(others)
@@ -354,7 +362,8 @@ func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 
 // answerBest is for runs that have no rival. It is about the one with the highest throughput.
 func (p *page) answerBest(usable []*run) string {
-	r := slices.MaxFunc(usable, func(a, b *run) int { return cmp.Compare(a.throughput(), b.throughput()) })
+	byThroughput := func(a, b *run) int { return cmp.Compare(a.throughput(), b.throughput()) }
+	r := slices.MaxFunc(usable, byThroughput)
 	if r.throughput() == 0 {
 		return "No write was answered."
 	}
@@ -373,6 +382,12 @@ func (p *page) answerBest(usable []*run) string {
 			return sentence + "; it did not recover from the event " + key.Event + "."
 		}
 		sentence += "; it recovers from the event " + key.Event + " in " + latency(took)
+	}
+	// A rate in memory says little about a service that must keep its writes.
+	durable := only(usable, func(r *run) bool { return r.group.Key.Store == setting.StoreWAL })
+	if len(durable) > 0 && !slices.Contains(durable, r) {
+		best := slices.MaxFunc(durable, byThroughput)
+		sentence += "; the best rate on disk is " + setting.Count(best.throughput()) + aside(best.Settings)
 	}
 	return sentence + "."
 }

@@ -222,7 +222,11 @@ func TestLinesInBrowser(t *testing.T) {
 func TestNamesOfRowsInBrowser(t *testing.T) {
 	few, many := measured("millrace", 1, 1, 1000, 10), measured("millrace", 64, 1, 9000, 10)
 	few.Row, many.Row = "alone", "in a crowd"
-	if _, legends := lines(t, Source{"a", []result.Result{few, many}}); !strings.Contains(legends, "millrace, in a crowd") || !strings.Contains(legends, "millrace, alone") {
+	marks, legends := lines(t, Source{"a", []result.Result{few, many}})
+	if marks["millrace alone"] != "c0 d0" || marks["millrace in a crowd"] != "c1 d0" || strings.Contains(legends, "Throughput and latency by") {
+		t.Errorf("want a color for each row, and no sweep: %v, %.2000s", marks, legends)
+	}
+	if !strings.Contains(legends, "millrace, in a crowd") || !strings.Contains(legends, "millrace, alone") {
 		t.Errorf("the legends lack the names of the rows: %.2000s", legends)
 	}
 }

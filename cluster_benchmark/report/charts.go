@@ -33,6 +33,8 @@ type drawn struct {
 	Letter    string              `json:"letter"`
 	Target    string              `json:"target"`
 	Row       string              `json:"row,omitempty"`       // the profile's name for the scenario, which legends show instead of Settings
+	RowName   string              `json:"rowName,omitempty"`   // Row without the settings that the row sweeps
+	RowColor  *int                `json:"rowColor,omitempty"`  // nil if colors stand for targets or files
 	Settings  []value             `json:"settings"`            // that differ between runs
 	Medians   map[string]*float64 `json:"medians"`             // rate, p50 and p99, null where they can't be used
 	Disturbed bool                `json:"disturbed,omitempty"` // the medians are of disturbed rounds
@@ -88,6 +90,9 @@ func (p *page) charts(featured []*run) data {
 		most = scatteredMax
 	}
 	d.Featured = ids(evenly(featured, most))
+	if colors := p.rowColors(); colors != nil {
+		d.showRows(colors)
+	}
 	for _, runs := range p.scenarios {
 		runs = only(runs, func(r *run) bool { return !r.ceiling() })
 		if p.sectioned() && len(p.scenarios) <= choicesMax && len(runs) > 1 {
@@ -95,6 +100,19 @@ func (p *page) charts(featured []*run) data {
 		}
 	}
 	return d
+}
+
+// showRows gives the runs their [page.rowColors], and begins the charts with every row.
+func (d *data) showRows(colors [][]*run) {
+	d.Featured = nil
+	for color, runs := range colors {
+		for _, r := range runs {
+			d.Runs[r.ID].RowColor = &color
+		}
+		if !runs[0].ceiling() {
+			d.Featured = append(d.Featured, ids(evenly(runs, scatteredMax))...)
+		}
+	}
 }
 
 // evenly returns at most so many of the runs, from the first to the last.
@@ -121,7 +139,7 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 	d := drawn{Letter: r.Letter, Target: r.Name, Settings: []value{}, Events: [][2]float64{}, Overload: newOverloaded(g)}
 	d.Disturbed = r.Disturbed
 	if rowOf(g) != "" {
-		d.Row = r.Settings
+		d.Row, d.RowName = r.Settings, rowOf(g)
 	}
 	for _, s := range differ {
 		one := value{Name: s.Title}
@@ -154,11 +172,11 @@ func (d *drawn) overTime(rounds []result.Result) {
 	for i := range shown.Events {
 		d.Events = append(d.Events, [2]float64{round(shown.Events[i].At), round(shown.Events[i].End())})
 	}
-	begin := 0.0
+	begin, withP99 := 0.0, hasP99(rounds...)
 	for _, p := range shown.Series {
 		d.T, d.Ops = append(d.T, round(p.End)), append(d.Ops, math.Round(float64(p.Ops)/max(p.End-begin, 1e-9)))
 		begin = p.End
-		d.P50, d.P99, d.Max = append(d.P50, some(p.P50, p.Ops > 0)), append(d.P99, some(p.P99, p.Ops > 0)), append(d.Max, some(p.Max, p.Ops > 0))
+		d.P50, d.P99, d.Max = append(d.P50, some(p.P50, p.Ops > 0)), append(d.P99, some(p.P99, p.Ops > 0 && withP99)), append(d.Max, some(p.Max, p.Ops > 0))
 	}
 }
 

@@ -23,6 +23,7 @@
 //
 //   - A [Page] is written by one template, whoever fills it in: a report on results, or fault injection with its [Timeline].
 //   - A report begins with results that can't be used, if any, and then with the answer: one sentence, and a chart of the runs that it names.
+//     Named rows have their rates as bars before that chart, and a color each.
 //     Tables and other charts follow; warnings and set-ups come last, folded. The sentence rests on usable results only.
 //   - Each table of ratios names its base. No message on a page has the directories of a path.
 //   - It loads nothing: a content security policy in it forbids that. What is in it as text is escaped.
@@ -37,6 +38,6 @@
 // figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks; share.go, interval.go and judge.go,
 // verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
 // results, with answer.go, page_tables.go and charts.go; rates.go, open loops at several rates; imported.go, histogram
-// files; machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go and
+// files; rows.go, named rows; machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go and
 // histograms_svg.go, the SVG images. browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

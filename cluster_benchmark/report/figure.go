@@ -93,8 +93,8 @@ func bytesPerPut(groups []result.Group) []Figure {
 var overFloor = []Figure{
 	{Name: "floor", field: "floor_us", text: latency,
 		about: "The floor is the least latency that the hosts allow: the time until a majority has synced, by the round trips and syncs measured before each round. With clients on all nodes, it is that of the leader's clients."},
-	{Name: "p50/floor", field: "floor_ratio_p50", text: ratioText},
-	{Name: "p99/floor", field: "floor_ratio_p99", text: ratioText},
+	{Name: "p50/floor", field: "floor_ratio_p50", text: ratioText, ops: "ops", slower: 0.5},
+	{Name: "p99/floor", field: "floor_ratio_p99", text: ratioText, ops: "ops", slower: 0.01},
 }
 
 // work has the figures of how a target works.
@@ -115,7 +115,8 @@ func allowed() (all []Figure) {
 			all = append(all, Figure{Name: "vs " + name, field: "ceiling_ratio." + c.Name, text: significant, about: "The “vs” columns show throughput relative to each ceiling."})
 		}
 	}
-	return append(all, Figure{Name: "late p99", field: "generator.late_p99_us", text: latency, about: "“Late p99” is how long after their due time writes were issued, at p99."})
+	return append(all, Figure{Name: "late p99", field: "generator.late_p99_us", text: latency, ops: "generator.offered", slower: 0.01,
+		about: "“Late p99” is how long after their due time writes were issued, at p99."})
 }
 
 // stages has the mean time of writes in each stage.
@@ -230,6 +231,11 @@ func (f *Figure) isReached(g *result.Group) bool {
 		samples = float64(first.Samples())
 	}
 	return f.slower*samples >= 1-1e-6
+}
+
+// hasP99 reports whether rounds have enough writes for a p99. Without one, nothing derived from it is shown.
+func hasP99(rounds ...result.Result) bool {
+	return figuresNamed("p99")[0].isReached(&result.Group{Rounds: rounds})
 }
 
 // latency returns microseconds with three significant digits and a fitting unit.

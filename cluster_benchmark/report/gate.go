@@ -25,6 +25,7 @@ func (o Outcome) String() string { return [...]string{"passed", "undecided", "fa
 type Check struct {
 	Source   string // names the results, "" if there are no others
 	Scenario result.Key
+	Row      string // the profile's name for the scenario, if any
 	Figure   string // "" for the whole scenario
 	Outcome  Outcome
 	Text     string    // the figures, or the reason why there are none
@@ -39,7 +40,7 @@ func (c *Check) String() string {
 		line = c.Source + ": " + line
 	}
 	if scenario := c.Scenario.String(); hasScenario(&c.Scenario) && !strings.Contains(line, scenario) {
-		line += ": " + scenario
+		line += ": " + inRow(c.Row, scenario)
 	}
 	return line
 }
@@ -117,11 +118,11 @@ func FailAbove(sources []Source, percent float64, parts bool) Gate {
 		for source := 1; source < len(sources) && c.In[0] == 0; source++ {
 			i := slices.Index(c.In, source)
 			if i < 0 {
-				gate.Checks = append(gate.Checks, missing(Letter(source), c.Groups[0].Key))
+				gate.Checks = append(gate.Checks, missing(Letter(source), &c.Groups[0]))
 				continue
 			}
 			if by != nil && !parts {
-				check := missing(Letter(source), c.Groups[0].Key)
+				check := missing(Letter(source), &c.Groups[0])
 				check.Text += " (to gate one setting against another, put both in one file)"
 				gate.Checks = append(gate.Checks, check)
 			}
@@ -149,7 +150,7 @@ func (c *Case) checkLosses(i int, percent float64) (checks []Check) {
 			continue
 		}
 		v := c.Judge(&f, i)
-		check := Check{Source: v.Source, Scenario: c.Groups[i].Key, Figure: f.Name, Outcome: Undecided}
+		check := Check{Source: v.Source, Scenario: c.Groups[i].Key, Row: rowOf(&c.Groups[i]), Figure: f.Name, Outcome: Undecided}
 		switch {
 		case v.Word == "":
 			check.Text = f.Name + ": " + v.Why
@@ -197,13 +198,13 @@ func (f *Figure) change(v *Verdict) string {
 }
 
 // missing returns the check for a scenario of the baseline that a source lacks.
-func missing(source string, scenario result.Key) Check {
-	return Check{Source: source, Scenario: scenario, Outcome: Undecided, Text: "lacks this scenario of A"}
+func missing(source string, g *result.Group) Check {
+	return Check{Source: source, Scenario: g.Key, Row: rowOf(g), Outcome: Undecided, Text: "lacks this scenario of A"}
 }
 
 // unusable returns a failed check if any round, even a disturbed one, has figures that can't be used.
 func unusable(source string, g *result.Group) (check Check, bad bool) {
-	check = Check{Source: source, Scenario: g.Key, Outcome: Failed, Text: firstProblem(g.Rounds)}
+	check = Check{Source: source, Scenario: g.Key, Row: rowOf(g), Outcome: Failed, Text: firstProblem(g.Rounds)}
 	// With a deadline, 0 put/s is a result: all answers came too late.
 	idle := slices.IndexFunc(g.Rounds, func(r result.Result) bool { return r.PutPerS <= 0 && !r.Interrupted })
 	if check.Text == "" && idle >= 0 && !g.Rounds[0].Imported() && !g.Key.CountsLate() {

@@ -95,7 +95,7 @@ func TestHistogramsOfResultsAndFiles(t *testing.T) {
 		edited(judgeable("etcd", 4, 2000, 500), func(r *result.Result) { r.Invalid = "no leader" }),
 	)}
 	wantTexts(t, pictureText(t, WriteHistograms, results),
-		"1 client 2 clients 3 clients Millrace", "500 µs", "700 µs", "no histogram 4 clients etcd/raft can't be used", "3 nodes")
+		"1 client 2 clients 3 clients Millrace", "500 µs", "700 µs", "no histogram 4 clients etcd/raft 1 3 can't be used", "3 nodes")
 	text := pictureText(t, WriteHistograms, results, tableFile(t, "<a&b>", ""))
 	if strings.Count(text, "<a&b>") != 2 || strings.Count(text, "10.0 ms") != 4 {
 		t.Errorf("want the file in two bands and four panels: %s", text)

@@ -30,3 +30,20 @@ func TestHostsAreDescribedOnceAndAtTheTop(t *testing.T) {
 	top, _, _ := strings.Cut(written(t, Source{Results: results}), `id="summary"`)
 	wantTexts(t, top, "350 µs", "100 µs to 600 µs", "900 µs", "delay 1ms", "host small.")
 }
+
+func TestWithheldP99AppearsNowhere(t *testing.T) {
+	for ops, shown := range map[uint64]bool{99: false, 100: true} {
+		results := edited(judgeable("millrace", 1, 50, 777), func(r *result.Result) {
+			r.Hosts, r.Ops, r.Floor, r.Rate, r.Deadline = true, ops, 100, 50, 1e9
+			r.Generator = &result.Generator{Offered: ops, Late99: 555}
+			r.Events = []result.Event{{Kind: setting.EventSnapshot, Before: &result.Stretch{PutPerS: 50, P99: 666}}}
+		})
+		for _, text := range []string{printedText(results), written(t, Source{Results: results})} {
+			for _, derived := range []string{"777 µs", "7.77x", "555 µs", "666 µs", "Much of p99"} {
+				if strings.Contains(text, derived) != shown {
+					t.Errorf("with %d writes, want %q shown: %v", ops, derived, shown)
+				}
+			}
+		}
+	}
+}

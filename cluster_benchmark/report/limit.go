@@ -124,7 +124,7 @@ func (l *Limit) Missing(sources []Source) (checks []Check) {
 	for _, c := range cases {
 		for i := 1; i < len(sources) && c.In[0] == 0; i++ {
 			if l.covers(&c.Groups[0]) && !slices.Contains(c.In, i) {
-				checks = append(checks, missing(sources[i].Name, c.Groups[0].Key))
+				checks = append(checks, missing(sources[i].Name, &c.Groups[0]))
 			}
 		}
 	}
@@ -148,7 +148,7 @@ func (l *Limit) within(v float64) bool {
 func (l *Limit) checkEveryRound(source string, g *result.Group) Check {
 	f, values := &l.Figure, l.Figure.values(g.Rounds)
 	worst := slices.Index(values, slices.Max(values))
-	check := Check{Source: source, Scenario: g.Key, Figure: f.Name, Text: f.Name + " " + f.text(values[worst])}
+	check := Check{Source: source, Scenario: g.Key, Row: rowOf(g), Figure: f.Name, Text: f.Name + " " + f.text(values[worst])}
 	if len(values) > 1 {
 		check.Text += fmt.Sprintf(" (in round %d)", g.Rounds[worst].Round)
 	}
@@ -191,7 +191,7 @@ func (l *Limit) check(source string, g *result.Group) Check {
 		values = f.values(g.Rounds)
 	}
 	median := result.Median(values)
-	check := Check{Source: source, Scenario: g.Key, Figure: f.Name, Text: f.Name + " " + f.text(median)}
+	check := Check{Source: source, Scenario: g.Key, Row: rowOf(g), Figure: f.Name, Text: f.Name + " " + f.text(median)}
 	interval := Interval{slices.Min(values), slices.Max(values)}
 	if len(values) >= RoundsMin {
 		interval = medianInterval(values)
@@ -199,6 +199,9 @@ func (l *Limit) check(source string, g *result.Group) Check {
 		check.Text += fmt.Sprintf(" (interval %s to %s)", f.text(interval.Low), f.text(interval.High))
 	} else if l.within(interval.Low) != l.within(interval.High) {
 		check.Text += fmt.Sprintf(" (rounds from %s to %s)", f.text(interval.Low), f.text(interval.High))
+	}
+	if f.isBound(g) && g.Value(f.ops) > 0 {
+		check.Text += " (the maximum, since there are too few operations for this percentile)"
 	}
 	check.Text += ", want " + l.text
 	check.decide(interval, l.within, evidence{values: values, quiet: undisturbed, rounds: len(g.Rounds)})

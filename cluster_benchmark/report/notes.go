@@ -117,6 +117,10 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 		if r.Disturbed != "" {
 			say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
 		}
+		if r.Compression != "" && r.Content == "" && r.Payload > 0 {
+			say("Warning: each client repeats its random payload, which compresses far better than real data, or not at all",
+				"use --content json to measure --compression")
+		}
 		if r.HasSteal() && !r.Awake && !r.Connect && !isRemote(r) && r.Machine.OS == "linux" {
 			say("Much CPU steal can be the time that the host takes to wake a halted core", "--awake keeps the cores from halting; --awake=false,true shows whether that helps here")
 		}
@@ -202,7 +206,7 @@ func noteGenerator(r *result.Result, say func(text, of string)) {
 	} else if gen.Unissued > 0 && !r.Interrupted {
 		say("Writes never issued; their latency counts only the time that they had waited by the end", setting.Count(gen.Unissued))
 	}
-	if r.Ops > 0 && gen.Late99 > lateNoted*r.Latency.P99 {
+	if hasP99(*r) && gen.Late99 > lateNoted*r.Latency.P99 {
 		say("Much of p99 is the load generator's own delay: other work, or the target, kept this machine busy", latency(gen.Late99)+" of "+latency(r.Latency.P99))
 	}
 }
@@ -215,7 +219,7 @@ func noteEvents(results []result.Result, say func(text, of string)) {
 			about = "Stalls of all state machines; the recovery lasts from the end of the stall until 90 % of the full rate is sustained"
 		}
 		for i := range r.Events {
-			say(about, roundOf(run, r)+describeEvent(&r.Events[i]))
+			say(about, roundOf(run, r)+describeEvent(r, &r.Events[i]))
 		}
 	})
 }
@@ -258,11 +262,14 @@ func noteStatedFailures(results []result.Result, say func(text, of string)) {
 }
 
 // describeEvent says what is known of an event.
-func describeEvent(e *result.Event) string {
+func describeEvent(r *result.Result, e *result.Event) string {
 	text := fmt.Sprintf("%s at %.1f s%s", e.Kind, e.At, eventDetails(e))
 	for i, s := range []*result.Stretch{e.Before, e.During, e.After} {
 		if s != nil {
-			text += fmt.Sprintf(", %s put/s %s (p99 %s)", setting.Count(s.PutPerS), []string{"before", "during", "after"}[i], latency(s.P99))
+			text += fmt.Sprintf(", %s put/s %s", setting.Count(s.PutPerS), []string{"before", "during", "after"}[i])
+			if hasP99(*r) {
+				text += " (p99 " + latency(s.P99) + ")"
+			}
 		}
 	}
 	return text

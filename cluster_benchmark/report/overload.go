@@ -29,7 +29,7 @@ func overloadTable(groups []result.Group) *Table {
 		return ratioText(perS / g.Key.TotalCapacity())
 	}
 	percentile := func(name string) column {
-		f := &Figure{field: "latency_us." + name, text: latency}
+		f := &figuresNamed(name)[0]
 		return column{Column{Title: name}, f.of}
 	}
 	columns := []column{

@@ -239,7 +239,7 @@ func (p *page) addHead(sources []Source) {
 	p.machines = strings.Join(machines, " and ")
 	p.Lead = strings.Join(targets, ", ") + " on " + p.machines
 	measured := p.measured()
-	same, _ := common(groupsOf(measured))
+	same := heading(groupsOf(measured))
 	same = only(same, func(words string) bool { return words != "1 in flight each" && words != "batch 1" }) // as anyone would assume
 	switch together := only(measured, func(r *run) bool { return !r.group.Key.Apart() }); {
 	case len(together) == len(measured):

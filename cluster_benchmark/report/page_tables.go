@@ -106,25 +106,25 @@ func (p *page) eventsTable() *Table {
 		for i := range r.all.Rounds {
 			round := &r.all.Rounds[i]
 			for j := range round.Events {
-				t.Rows = append(t.Rows, Row{Run: r, Cells: eventCells(round.Round, &round.Events[j])})
+				t.Rows = append(t.Rows, Row{Run: r, Cells: eventCells(round, &round.Events[j])})
 			}
 		}
 	}
 	return t
 }
 
-func eventCells(round int, e *result.Event) []Cell {
+func eventCells(round *result.Result, e *result.Event) []Cell {
 	recovery := Cell{Text: "–"}
 	if e.Recovery > 0 {
 		recovery = Cell{Text: latency(1e3 * e.Recovery), Strong: true}
 	}
-	cells := []Cell{{Text: strconv.Itoa(round)}, {Text: fmt.Sprintf("%.1f s", e.At)}, recovery}
+	cells := []Cell{{Text: strconv.Itoa(round.Round)}, {Text: fmt.Sprintf("%.1f s", e.At)}, recovery}
 	for _, s := range []*result.Stretch{e.Before, e.During, e.After} {
 		c := Cell{Text: "–"}
 		if s != nil {
 			c.Text = setting.Count(s.PutPerS)
 		}
-		if s != nil && s.P99 > 0 {
+		if s != nil && s.P99 > 0 && hasP99(*round) {
 			c.Small = "p99 " + latency(s.P99)
 		}
 		cells = append(cells, c)
@@ -203,7 +203,15 @@ func (p *page) addPairs(sources []Source) {
 func comparedParts(results []result.Result) []Source {
 	results = only(results, func(r result.Result) bool { return !setting.IsCeiling(r.Target) })
 	parts := Parts(results)
-	if _, by := Cases(parts); by != nil && len(parts) > 1 {
+	switch _, by := Cases(parts); {
+	case by == nil || len(parts) < 2:
+	case by.Title == setting.TitleRow:
+		// Many rows that differ in several settings are separate loads, not variants of the first.
+		if _, differ := common(result.Groups(results)); len(parts) > 2 && len(differ) > 1 {
+			return nil
+		}
+		return parts
+	default:
 		if _, numeric := by.Number(&parts[len(parts)-1].Results[0].Key); numeric {
 			return nil
 		}

@@ -12,6 +12,7 @@ import (
 // their goal. Without a goal, that is the highest rate that was answered in full.
 type ladder struct {
 	key      result.Key // its Rate is 0
+	row      string     // the name of the row that sweeps its rates, if any
 	settings string     // by which it differs from the other ladders of its source, or of the page
 	answer   result.Answer
 	file     int
@@ -35,7 +36,11 @@ func ladders(results []result.Result) (all []ladder) {
 	for _, probes := range groupBy(open, of) {
 		s := of(probes[0])
 		if answer := result.Sustained(probes, s.goal); len(answer.Trials) > 1 || probes[0].Goal != nil {
-			all = append(all, ladder{key: s.key, answer: answer})
+			l := ladder{key: s.key, answer: answer}
+			if rows := Rows(probes); len(rows) == 1 {
+				l.row = rows[0].Name
+			}
+			all = append(all, l)
 		}
 	}
 	nameLadders(all)
@@ -54,7 +59,7 @@ func (l *ladder) best() float64 {
 func nameLadders(all []ladder) {
 	var groups []result.Group
 	for _, l := range all {
-		groups = append(groups, result.Group{Key: l.key})
+		groups = append(groups, result.Group{Key: l.key, Rounds: []result.Result{{Row: l.row}}})
 	}
 	for i, words := range settings(groups) {
 		all[i].settings = words
@@ -140,7 +145,9 @@ func (p *page) highestTable() *Table {
 			name := l.percentile()
 			row.Cells[0].Meter = 100 * best.Rate / most
 			row.Cells[1].Text = setting.Count(best.Achieved)
-			row.Cells[2] = Cell{Text: latency(p.latencies(&l, best)[name]), Small: name}
+			if us := p.latencies(&l, best)[name]; us > 0 {
+				row.Cells[2] = Cell{Text: latency(us), Small: name}
+			}
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -156,11 +163,14 @@ func (l *ladder) percentile() string {
 }
 
 // latencies returns percentiles of a trial by their names, in microseconds. That of the goal is
-// the figure on which the answer rests.
+// the figure on which the answer rests. Others are 0 if there were too few writes.
 func (p *page) latencies(l *ladder, t *result.Trial) map[string]float64 {
 	g, all := p.runAt(l, t).group, map[string]float64{}
 	for _, f := range figuresNamed("p50", "p99", "p99.9") {
-		all[f.Name] = g.Value(f.field)
+		all[f.Name] = 0
+		if f.isReached(g) {
+			all[f.Name] = g.Value(f.field)
+		}
 	}
 	if l.answer.Goal.Bound > 0 {
 		all[l.percentile()] = t.Latency

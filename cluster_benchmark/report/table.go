@@ -48,7 +48,7 @@ func newTable(id, title string, groups []result.Group, figures []Figure) *Table 
 		}
 		for _, f := range figures {
 			c := Cell{Text: f.of(g)}
-			if f.beside != "" && f.told(groups[i:i+1]) {
+			if f.beside != "" && f.told(groups[i:i+1]) && hasP99(g.Rounds...) {
 				c.Small = "p99 " + latency(g.Value(f.beside))
 			}
 			if f.Better == More {
@@ -113,7 +113,7 @@ func (t *Table) filled(column int) bool {
 // and, with all, the stages of a write and the use of the machine. There is at least one result.
 func Print(w io.Writer, results []result.Result, all bool) {
 	groups := result.Groups(results)
-	same, _ := common(groups)
+	same := heading(groups)
 	names, targets := settings(groups), distinct{}
 	for i := range groups {
 		targets = targets.add(groups[i].Key.Target)
@@ -138,6 +138,7 @@ func Print(w io.Writer, results []result.Result, all bool) {
 		}
 		fmt.Fprintln(w)
 	}
+	printRows(w, groups)
 	explain(w, groups)
 	notes(w, results)
 }
@@ -173,7 +174,7 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 // besides returns the figures that a page shows beside these, within their cells.
 func besides(figures []Figure) (all []Figure) {
 	for _, f := range figures {
-		all = append(all, Figure{Name: f.Name, field: f.beside, text: f.text})
+		all = append(all, Figure{Name: f.Name, field: f.beside, text: f.text, ops: "ops", slower: 0.01})
 	}
 	return all
 }

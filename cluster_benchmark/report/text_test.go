@@ -281,3 +281,16 @@ func TestHeadingDoesNotMislead(t *testing.T) {
 		}
 	}
 }
+
+func TestCompressionOfRepeatedPayloadsHasAWarning(t *testing.T) {
+	for settings, want := range map[[2]string]bool{{"s2", ""}: true, {"s2", "json"}: false, {"", ""}: false} {
+		r := sample("millrace", 1, 1000)
+		r.Compression, r.Content = settings[0], settings[1]
+		s := Source{Results: []result.Result{r}}
+		for _, text := range []string{printedText(s.Results), written(t, s), comparisonText(t, s, s)} {
+			if strings.Contains(text, "--content json") != want {
+				t.Errorf("with %q, want a warning: %v", settings, want)
+			}
+		}
+	}
+}

@@ -140,6 +140,7 @@ type (
 		Outcome  string       `json:"outcome"`
 		Source   string       `json:"source,omitempty"`
 		Scenario result.Key   `json:"scenario,omitzero"`
+		Row      string       `json:"row,omitempty"`
 		Figure   string       `json:"figure,omitempty"`
 		Interval []jsonNumber `json:"interval,omitempty"`
 		Needs    int          `json:"rounds_needed,omitempty"`
@@ -149,6 +150,7 @@ type (
 		Source     string       `json:"source"`
 		Base       string       `json:"base"`
 		Scenario   result.Key   `json:"scenario,omitzero"`
+		Row        string       `json:"row,omitempty"`
 		Figure     string       `json:"figure"`
 		Field      string       `json:"field"`
 		Median     jsonNumber   `json:"median"`
@@ -192,7 +194,7 @@ func (v *Verdicts) WriteJSON(w io.Writer) error {
 		gate := jsonGate{Name: g.Name, Outcome: g.Outcome().String()}
 		for _, c := range g.Checks {
 			gate.Checks = append(gate.Checks, jsonCheck{
-				Outcome: c.Outcome.String(), Source: c.Source, Scenario: c.Scenario, Figure: c.Figure,
+				Outcome: c.Outcome.String(), Source: c.Source, Scenario: c.Scenario, Row: c.Row, Figure: c.Figure,
 				Interval: c.Interval.ends(), Needs: c.Needs, Text: c.Text,
 			})
 		}
@@ -216,11 +218,11 @@ func (v *Verdicts) WriteJSON(w io.Writer) error {
 func newJSONVerdict(c *Case, f *Figure, i int) jsonVerdict {
 	v := c.Judge(f, i)
 	one := jsonVerdict{
-		Source: v.Source, Base: v.Base, Scenario: c.Groups[i].Key, Figure: f.Name, Field: f.field,
+		Source: v.Source, Base: v.Base, Scenario: c.Groups[i].Key, Row: rowOf(&c.Groups[i]), Figure: f.Name, Field: f.field,
 		Median: jsonNumber(v.New.Median), BaseMedian: jsonNumber(v.Old.Median), Rounds: v.New.Rounds, BaseRounds: v.Old.Rounds,
 		LeftOut: v.LeftOut, Paired: v.Paired, Word: v.Word, Why: v.Why,
 	}
-	if v.Compared {
+	if v.Compared && !f.isBound(c.counted(0)) && !f.isBound(c.counted(i)) {
 		one.Ratio = &v.Ratio
 	}
 	if v.Word != "" {

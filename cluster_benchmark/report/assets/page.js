@@ -14,12 +14,14 @@
   // A target has one color everywhere or, where each file has one target, a file. Dashes tell apart what has the same color.
   const colors = 8, unique = list => [...new Set(list)];
   const letters = unique(data.runs.map(run => run.letter));
-  const byFile = letters.length > 1 && letters.every(letter => unique(data.runs.filter(run => run.letter === letter).map(run => run.target)).length === 1);
+  // Named rows come with colors of their own.
+  const byRow = data.runs.some(run => run.rowColor != null);
+  const byFile = !byRow && letters.length > 1 && letters.every(letter => unique(data.runs.filter(run => run.letter === letter).map(run => run.target)).length === 1);
   const side = line => byFile ? line.letter : line.target, sides = unique(data.runs.map(side));
   const mark = lines => {
     const scenario = line => byFile ? line.others : line.letter + line.others, scenarios = unique(lines.map(scenario));
     for (const line of lines) {
-      const at = sides.indexOf(side(line));
+      const at = line.rowColor ?? sides.indexOf(side(line));
       line.color = at % colors;
       line.dash = (scenarios.indexOf(scenario(line)) + Math.floor(at / colors) * scenarios.length) % colors;
       line.name = [`${line.letter} ${line.target}`.trim(), line.others].filter(Boolean).join(", ");
@@ -48,7 +50,9 @@
     for (const run of data.runs) {
       const x = run.settings.find(s => s.name === setting).number;
       if (x == null) continue; // a closed loop is at no rate
-      const line = { letter: run.letter, target: run.target, others: others(run, setting), runs: [] }, key = JSON.stringify(line);
+      // A line stays within its row: two rows are separate loads, even if they differ in one number.
+      const words = [run.rowName, others(run, setting)].filter(Boolean).join(", ");
+      const line = { letter: run.letter, target: run.target, rowColor: run.rowColor, others: words, runs: [] }, key = JSON.stringify(line);
       if (!families.has(key)) families.set(key, line);
       families.get(key).runs.push({ x, disturbed: run.disturbed, ...run.medians });
     }
@@ -344,7 +348,7 @@
   // order of their offered rates, not from left to right as uPlot would.
   const loads = () => {
     const lines = data.loads.map(({ run, settings, points }) => ({
-      letter: data.runs[run].letter, target: data.runs[run].target, others: settings,
+      letter: data.runs[run].letter, target: data.runs[run].target, rowColor: data.runs[run].rowColor, others: settings,
       points: points.map(point => ({ ...point, y: point.latencies[loadPercentile] })).filter(point => point.y > 0),
     })).filter(line => line.points.length);
     if (!lines.length) return;
