@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,6 +25,7 @@ type comparison struct {
 	verdicts  verdictFiles
 	baseline  string // stands before the files
 	page      string
+	rows      []string // names of the rows to compare, nil for all
 	reading   histogramFlags
 }
 
@@ -47,7 +49,7 @@ func compareCommand(stdout, stderr io.Writer) *cobra.Command {
 		Long: `Compare two or more result files, or the targets of one. For each scenario that some of them share: medians over the
 rounds, their spread, the ratio to the first file that has it, a verdict, and latency by percentile. If no scenario is
 shared, results that differ in one setting are compared, and the setting is named. A single file with one target is
-compared by where its nodes ran, or by the one setting that varies in it.
+compared by its named rows, by where its nodes ran, or by the one setting that varies in it. --row chooses rows.
 
 ` + verdictsHelp + `
 
@@ -65,6 +67,7 @@ undecided and none failed, if a file has no results, if nothing can be compared,
   cluster_benchmark compare --fail-above 5 results/old.jsonl results/new.jsonl
   cluster_benchmark compare --limit 'p99<20ms' results/old.jsonl results/new.jsonl
   cluster_benchmark compare --fail-above 5 --verdict-markdown verdict.md results/old.jsonl results/new.jsonl
+  cluster_benchmark compare --row 'no sessions or TLS' --row 'sessions and TLS' results/service.jsonl
   cluster_benchmark compare --baseline durable results/new.jsonl`,
 		Args: arguments(1, math.MaxInt, "files of results"),
 		RunE: func(_ *cobra.Command, args []string) error { return asked.run(&out, args) },
@@ -72,6 +75,13 @@ undecided and none failed, if a file has no results, if nothing can be compared,
 	c.Flags().SortFlags = false
 	asked.addGates(c)
 	addBaseline(c, &asked.baseline, "baseline", "compare with the baseline that \"run --save-baseline NAME\" saved for this kind of machine")
+	const aboutRow = "compare only this row of the profile; repeat it to compare rows of one file with the first one named"
+	addFlag(c, "row", "NAME", "the name of a row", aboutRow, func(name string) error {
+		if !slices.Contains(asked.rows, name) {
+			asked.rows = append(asked.rows, name)
+		}
+		return nil
+	})
 	addHistogramFlags(c, &asked.reading)
 	addFiles(c, &out, "csv")
 	addPath(c, &asked.page, "html", "FILE", wantsFile, "also write the page that \"report\" writes")
@@ -103,6 +113,9 @@ func (asked *comparison) run(out *output, files []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := asked.keepRows(sources); err != nil {
+		return err
+	}
 	if at := slices.IndexFunc(sources, report.Source.Imported); at >= 0 && out.path("csv") != "" {
 		return usagef("--csv: %s is a histogram, want files of results", brief.Value(sources[at].Name))
 	}
@@ -111,7 +124,11 @@ func (asked *comparison) run(out *output, files []string) (err error) {
 	var whole *report.Source
 	if len(sources) == 1 {
 		whole = &sources[0]
-		if sources = report.Parts(whole.Results); len(sources) == 1 {
+		sources = report.Parts(whole.Results)
+		if len(asked.rows) > 1 { // even if the file has several targets
+			sources = report.Rows(whole.Results)
+		}
+		if len(sources) == 1 {
 			return usagef("compare: %s holds no results that differ in one setting alone: nothing to compare, want another file", brief.Value(whole.Name))
 		}
 	}
@@ -135,6 +152,31 @@ func (asked *comparison) read(files []string) ([]report.Source, error) {
 	}
 	old, err := readSources([]string{baselineFile(sources[0].Results[0].Machine.Kind(), asked.baseline)}, histogramFlags{})
 	return append(old, sources...), err
+}
+
+// keepRows leaves each source with the rows that --row names, in that order.
+func (asked *comparison) keepRows(sources []report.Source) error {
+	for i, s := range sources {
+		if len(asked.rows) == 0 || s.Imported() {
+			continue
+		}
+		rows := map[string][]result.Result{}
+		var known []string
+		for _, row := range report.Rows(s.Results) {
+			if row.Name != "" {
+				rows[row.Name], known = row.Results, append(known, brief.Quote(row.Name))
+			}
+		}
+		sources[i].Results = nil
+		for _, name := range asked.rows {
+			if rows[name] == nil {
+				return usagef("--row %s: want a row of %s, which has %s",
+					brief.Quote(name), brief.Value(s.Name), cmp.Or(strings.Join(known, ", "), "none"))
+			}
+			sources[i].Results = append(sources[i].Results, rows[name]...)
+		}
+	}
+	return nil
 }
 
 // writePage writes the page, if --html asks for it. whole is the file that the sources are parts of, or nil.

@@ -67,7 +67,7 @@ func TestBadComparisons(t *testing.T) {
 		{"compare " + one + "x " + one, one + "x: no such file or directory, want a file of results"},
 		{"compare " + noResult + " " + one, noResult + ":1: not a result: \"put/s 100\", want one JSON object a line and no other text"},
 		{"compare " + one, "compare: " + one + " holds no results that differ in one setting alone: nothing to compare, want another file"},
-		{"compare --json x a b", `--json: unknown flag of "compare", want one of --fail-above, --limit, --verdict-markdown, --verdict-json, --baseline, --unit, --tag, --csv, --html, --help`},
+		{"compare --json x a b", `--json: unknown flag of "compare", want one of --fail-above, --limit, --verdict-markdown, --verdict-json, --baseline, --row, --unit, --tag, --csv, --html, --help`},
 		{"compare --baseline ../x a", "--baseline ../x: want a name of letters, digits, dots, dashes and underscores, of which the first is a letter or digit"},
 		{"compare --fail-above", "--fail-above: no value, want a number from 0 to 1000"},
 		{"compare --fail-above x a b", "--fail-above x: want a number from 0 to 1000"},

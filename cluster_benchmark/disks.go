@@ -18,9 +18,13 @@ func (r *runner) prepareDisks() error {
 	if longest == 0 {
 		return nil
 	}
+	nodes := 0
+	for _, part := range r.plan.Parts() {
+		nodes = max(nodes, slices.Max(part.Nodes))
+	}
 	err := simdisk.Check()
 	if err == nil {
-		r.diskFolder, err = simdisk.Folder(r.out.dir, slices.Max(r.plan.Nodes))
+		r.diskFolder, err = simdisk.Folder(r.out.dir, nodes)
 	}
 	if err != nil {
 		return usagef("--sync-time %v: want 0s, since %v", longest, err)

@@ -183,6 +183,9 @@ func (f *maxRateFlags) search(plan *setting.Plan) (rateSearch, error) {
 
 // run searches, and writes the table and the page.
 func (f *maxRateFlags) run(ctx context.Context, plan setting.Plan, out *output) error {
+	if parts := plan.Parts(); len(parts) == 1 {
+		plan = parts[0] // so that the search checks and uses the settings of a single row
+	}
 	search, err := f.search(&plan)
 	if err != nil {
 		return err

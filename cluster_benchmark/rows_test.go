@@ -2,9 +2,13 @@ package main
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 func TestMillionNamesItsRowsAndWritesThePage(t *testing.T) {
@@ -30,5 +34,50 @@ func TestMillionNamesItsRowsAndWritesThePage(t *testing.T) {
 		if r.Row == "" || !r.Safety.OK || !strings.Contains(stdout, "\n"+r.Row+"  ") || !strings.Contains(string(page), r.Row) {
 			t.Errorf("the row %q is unsafe, or missing from the page or from\n%s", r.Row, stdout)
 		}
+	}
+}
+
+func profileWithRows(t *testing.T, rows string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "mine.yaml")
+	if err := os.WriteFile(file, []byte("store: memory\nnet: inproc\nrows: "+rows), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+func TestRowsReachCSVAndCompare(t *testing.T) {
+	t.Parallel()
+	// The flag takes the name of the first row, so the header can't be derived from the first result.
+	profile := profileWithRows(t, "{first: {warmup: 1s}, few: {clients: 2, payload: 64}, =many: {clients: 4}}")
+	file := ""
+	code, stdout, stderr := measured(func() (int, string, string) {
+		file = filepath.Join(t.TempDir(), "a.jsonl")
+		return try("run", profile, "--duration", "200ms", "--warmup", "0s", "--out", t.TempDir(), "--json", file, "--csv", "-")
+	})
+	if code != exitOK || !strings.Contains(stdout, ",row\n") || !strings.HasSuffix(stdout, ",'=many\n") {
+		t.Fatalf("exit code %d, want 0 and the names in the last column: %s\n%s", code, stderr, stdout)
+	}
+	if code, stdout, stderr = try("compare", file, "--row", "=many", "--row", "few"); code != exitOK || !strings.HasPrefix(stdout, "A  =many\nB  few\n") {
+		t.Errorf("exit code %d, want 0 and both rows: %s\n%s", code, stderr, stdout)
+	}
+	if code, _, stderr = try("compare", file, "--row", "none"); code == exitOK || !strings.Contains(stderr, `"few", "=many"`) {
+		t.Errorf("exit code %d, want a list of the rows: %s", code, stderr)
+	}
+}
+
+func TestCommandsSeeTheSettingsOfRows(t *testing.T) {
+	t.Parallel()
+	profile := profileWithRows(t, "{only: {store: wal, deadline: 10ms}}")
+	if code, _, stderr := try("max-rate", profile, "--programs"); code == exitOK || !strings.Contains(stderr, "hides the slow writes") {
+		t.Errorf("exit code %d, want the row's deadline refused: %s", code, stderr)
+	}
+	plan, err := loadProfile(profileWithRows(t, "{only: {store: wal}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan.Targets = nil
+	if r, err := newPeersRunner(plan, &output{}); err != nil || !slices.Contains(r.plan.Targets, setting.CeilingDisk) {
+		t.Errorf("the durable row lacks the disk's ceiling: %v", err)
 	}
 }
