@@ -116,6 +116,10 @@ func (u setUp) openHost(node peers.NodeConfig, s setting.Scenario) (*dragonboat.
 	if s.Groups > fewGroupsMax && s.Deadline == 0 {
 		cfg.RTTMillisecond = manyGroupsRTTMillis
 	}
+	// Each replica allocates its whole queue at once, which is too much memory for many groups.
+	if node.Forward && s.Groups <= fewGroupsMax {
+		lengthenQueues()
+	}
 	if node.Listen == "" {
 		cfg.Expert.TransportFactory = &channels{}
 	}

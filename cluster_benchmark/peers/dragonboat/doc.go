@@ -18,7 +18,9 @@
 //     session, and release each RequestState once they have its result. With several groups, each NodeHost has a replica of
 //     every group, and the nodes take turns in leading them.
 //   - With writes at any node, clients propose on their own host. The library forwards the write, and answers when that host has
-//     applied it.
+//     applied it. The soft settings ReceiveQueueLength and SendQueueLength are then 8,192, with up to 16 groups. With thousands
+//     of clients, the leader's default receive queue of 1,024 messages overflows. The library drops the excess and never
+//     forwards a write again, so its client would wait for the whole timeout.
 //   - The state machine is a concurrent one, which receives committed writes in batches.
 //   - Each engine stage has one worker and the log has one shard. With one group, more workers would only wake up and find
 //     nothing. With 16 groups on two processors, two or sixteen workers took as much processor time for a write or more.
@@ -68,12 +70,11 @@
 //   - Clients use the library's own Propose instead of the engine's intake, because its queue is made for callers that
 //     wait.
 //   - One goroutine per node answers asynchronous writes, in the order in which they arrived.
-//   - The queue length and the number of connections are the library's defaults. Only a file in the working directory
-//     could change them.
+//   - The length of the proposal queue and the number of connections are the library's defaults.
 //   - Before each measurement, a linearizable read confirms that the leader is ready.
 //
 // # Reading order
 //
 // main.go; cluster.go, the nodes and their groups; node.go, a group's replica on a node; storage.go, the log; disk.go, the
-// state in pebble.
+// state in pebble; queues.go, the message queues.
 package main

@@ -30,6 +30,7 @@ func with(l logEngine) peers.Library {
 		Library: measure.Library(libraries...),
 		Configuration: "log in " + string(l) + ", in memory on the library's MemFS; NoOP session, concurrent state machine, a worker per stage, " +
 			"own TCP transport or its channels, ticks of 10 ms, ErrSystemBusy waited out; with a deadline, that is the timeout and ErrSystemBusy a refusal; " +
+			"with writes at any node and up to 16 groups, send and receive queues of 8192 messages; " +
 			"above 16 groups, ticks of 100 ms unless there is a deadline, and no preallocated files in tan",
 		WALBackend: string(l),
 		Open: func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
