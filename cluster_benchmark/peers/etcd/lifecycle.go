@@ -33,7 +33,7 @@ func openNode(cfg peers.NodeConfig, everyone func() uint64) (*node, error) {
 // openAlone starts a node whose peers are in other processes.
 func openAlone(cfg peers.NodeConfig) (peers.Standalone, error) {
 	var n *node
-	n, err := openNode(cfg, func() uint64 { return n.replicated() })
+	n, err := openNode(cfg, func() uint64 { return n.replicated.Load() })
 	if err != nil {
 		return nil, err
 	}
@@ -41,13 +41,14 @@ func openAlone(cfg peers.NodeConfig) (peers.Standalone, error) {
 	return n, nil
 }
 
-// replicated returns the highest index that no peer needs from this node any more. Only the driver may call it.
-func (n *node) replicated() uint64 {
+// publishReplicated updates [node.replicated]. Only the driver may call it, since a RawNode is not
+// safe for concurrent use.
+func (n *node) publishReplicated() {
 	index := n.applied.Load()
 	if n.Leads() {
 		n.raw.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) { index = min(index, p.Match) })
 	}
-	return index
+	n.replicated.Store(index)
 }
 
 // start starts the driver. Node 1 campaigns at once.

@@ -46,6 +46,10 @@ type node struct {
 	appender  *appender // nil without a WAL
 	applier   *applier  // nil unless the state machine is slow
 
+	// replicated is the highest index that no peer needs from this node any more. The driver sets
+	// it at each tick, which is often enough for compaction, and the owner of the log reads it.
+	replicated atomic.Uint64
+
 	// Owner: the driver.
 	raw     *raft.RawNode
 	log     *storage
@@ -134,6 +138,7 @@ func (n *node) run(campaign bool) {
 		case <-n.ready:
 		case <-ticker.C:
 			n.raw.Tick()
+			n.publishReplicated()
 			if n.forwarded != nil {
 				n.forwarded.lose(forwardTimeout, errLost)
 			}
