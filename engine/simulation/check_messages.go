@@ -107,6 +107,9 @@ func (k *checker) message(n *node, have *seen) {
 	st := &n.status
 	m := &n.in.Message
 	moved := st.Vote != have.vote
+	if n.in.Kind == consensus.InputUnreadable {
+		n.unreadable = max(n.unreadable, n.in.Index)
+	}
 	ordered := n.in.Kind == consensus.InputMessage
 	if ordered && m.Kind == codec.MessageVote && m.Log.Compare(n.former) < 0 && slices.ContainsFunc(append(slices.Clone(n.out.Now), n.out.AfterFlush...), grantsVote) {
 		k.s.violate("node %d grants a vote to %v, whose log ends at %v; its own ended at %v before the group was removed", n.id, m.Vote, m.Log, n.former)

@@ -62,7 +62,7 @@ func (k *checker) keepsForMembers(n *node, purged codec.Index) {
 		return
 	}
 	for _, p := range n.core.Peers(nil) {
-		within := p.Match >= max(1, in.KeptFrom-1, n.ghost.mem.base)
+		within := p.Match >= max(1, in.KeptFrom-1, n.ghost.mem.base, n.unreadable) // otherwise the log is of no use to it
 		gone := n.now >= max(p.LastAnswer, p.Since).Add(consensus.KeptSilenceMax)
 		if within && p.Match < purged && !gone && !p.Lost && !p.Snapshot && !k.s.node(p.Node).witness {
 			k.s.violate("node %d purges up to %d, although it keeps the entries from %d on for members, and node %d has only %d",

@@ -78,6 +78,7 @@ type thisLife struct {
 
 	pipes                  map[codec.NodeID]*pipe // data in flight while it leads
 	streams                map[uint64]bool        // on which it has sent appends or heartbeats
+	unreadable             codec.Index            // the last entry that it has failed to read for a peer
 	transferred            codec.LeaderID         // campaign requested by its leader
 	reported               uint64                 // write up to which its log reported everything durable
 	writtenSeq, flushedSeq uint64                 // newest write, and newest known to be durable
