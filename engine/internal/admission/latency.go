@@ -135,7 +135,7 @@ func (w *Window) groupCommitTime() time.Duration {
 // noise returns the delay that proves no backlog.
 func (w *Window) noise() time.Duration { return scaled(w.Target(), noiseShare) }
 
-// LateAfter returns the age beyond which a frame shows too large a window.
-func (w *Window) LateAfter() time.Duration { return w.Latency() + scaled(w.Target(), lateTargets) }
-
-func (w *Window) isLate(age time.Duration) bool { return age > w.LateAfter() }
+// isLate reports whether a frame of this age shows too large a window.
+func (w *Window) isLate(age time.Duration) bool {
+	return age > w.Latency()+scaled(w.Target(), lateTargets)
+}

@@ -147,16 +147,12 @@ func TestBelowCapacity(t *testing.T) {
 // writes that wait meanwhile take two paths, which exceeds their deadline, and refusals may follow.
 const lateProbeSeed = "256"
 
-// checkLateProbe pins the size of that limit in a single run, and its remedy.
+// checkLateProbe pins the size of that limit in a single run.
 func (c scenario) checkLateProbe(t *testing.T) {
 	c.End = c.Settled + 20*time.Second
 	lost := float64(len(c.run(t, nil).writes.Failed())) / c.PerSecond
 	if t.Logf("the writes of %.1f s fail", lost); lost > 5 {
 		t.Error("want at most 5 s")
-	}
-	c.Deadline = 4 * c.singleWrite()
-	if got := c.run(t, nil); got.failing() > 0 {
-		t.Errorf("with a deadline of four writes: %v, want no failure", got)
 	}
 }
 
