@@ -182,7 +182,11 @@ func (c *client) block(made *call, fn func(context.Context) outcome) *call {
 	}
 	// The error of one caller's context must not reach another caller.
 	isCanceled := errors.Is(made.err, context.Canceled) && ctx.Err() != context.Canceled
-	isEarly := errors.Is(made.err, context.DeadlineExceeded) && made.took() < min(made.timeout, forwardTimeout)
+	earliest := min(made.timeout, forwardTimeout)
+	if isFull(made.err) {
+		earliest = made.timeout / 2 // as SessionPool.Do documents
+	}
+	isEarly := errors.Is(made.err, context.DeadlineExceeded) && made.took() < earliest
 	if isCanceled || isEarly {
 		c.failf("%v did not wait for its context of %v", made, life)
 	}
