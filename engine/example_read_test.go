@@ -240,6 +240,23 @@ func ExampleRaft_ReadStale() {
 	// Output: cup <nil>
 }
 
+// A replica keeps serving reads while it is cut off, for up to an hour.
+func ExampleRaft_SinceLeaderHeard() {
+	ctx := context.Background()
+	nodes, _, leader := openShelves(ctx, func(*engine.Config) {})
+	for _, n := range nodes {
+		defer n.Close()
+	}
+	follower := nodes[(leader+1)%3]
+	if _, err := follower.EnsureLinearizable(ctx); err != nil { // once, to load the state
+		fmt.Println(err)
+		return
+	}
+	age, ok := follower.SinceLeaderHeard()
+	fmt.Println("may serve:", ok && age < time.Hour)
+	// Output: may serve: true
+}
+
 // A new leader makes sure that its state includes every write that earlier leaders answered.
 func ExampleRaft_Barrier() {
 	ctx := context.Background()
