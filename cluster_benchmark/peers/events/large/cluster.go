@@ -119,6 +119,10 @@ func (c *cluster) reopen(sendRate int) {
 		c.start(i, "")
 	}
 	c.catchUp()
+	// Node 1 may have passed its leadership on while it replayed its log, and the driver asks no other.
+	for i := range c.nodes {
+		c.do(i, "Yield")
+	}
 }
 
 // call calls a method of [Node]. The reply may be nil.

@@ -137,6 +137,16 @@ func (n *Node) CatchUp(None, *None) error {
 	}
 }
 
+// Yield makes node 1 the leader again, if this node leads.
+func (n *Node) Yield(None, *None) error {
+	return retry(func(ctx context.Context) error {
+		if now, _ := n.raft.Leader(); now.ID == leaderID || now.ID != n.raft.NodeID() {
+			return nil
+		}
+		return n.raft.TransferLeadership(ctx, leaderID)
+	})
+}
+
 // Snapshot takes a snapshot.
 func (n *Node) Snapshot(None, *None) error {
 	return retry(func(ctx context.Context) error {
