@@ -231,3 +231,25 @@ func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
 		}
 	})
 }
+
+// TestSeveralFollowersForwardAnOverload pins a limit in Operations, and its remedy. The followers' windows
+// never stay full, so only the leader sheds load, and it can't know how long their callbacks wait.
+func TestSeveralFollowersForwardAnOverload(t *testing.T) {
+	const perSecond = 850
+	for at, unknownMax := range map[string]float64{"any": 0.33, "leader": 0.04} {
+		t.Run(at, func(t *testing.T) {
+			c := scenario{
+				After: site.Spec{RoundTrip: 70 * ms, Jitter: 0.05, SyncTime: 35 * ms, SyncTail: 0.6, Recycled: true},
+				Nodes: 5, Groups: 1, LeaderHosts: 1, LastNode: "dead",
+				Call: "SubmitAsync", At: at, PerSecond: 1.5 * perSecond, Crowd: 16, Size: 200, Deadline: 610 * ms,
+				Settled: 4 * time.Second, End: 44 * time.Second,
+			}
+			c.narrow("apply", perSecond, c.Size)
+			c.Before = c.After
+			got := c.run(t, nil)
+			if t.Log(got); tallyOf(got.writes).unknown() > unknownMax {
+				t.Errorf("want at most %.0f %% unknown", 100*unknownMax)
+			}
+		})
+	}
+}
