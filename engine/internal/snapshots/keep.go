@@ -87,11 +87,12 @@ func (k *keeping) noteMeasured(use diskUse) {
 // firstKept returns the first entry that may be kept for members, 0 for none.
 func (k *keeping) firstKept(s Shortage) codec.Index {
 	g := k.g
-	bytes := min(cmp.Or(k.estimate, g.size()), k.spaceBytes, s.ForPeers)
+	stateBytes := cmp.Or(k.estimate, g.size())
+	bytes := min(stateBytes, k.spaceBytes, s.ForPeers)
 	if !g.cfg.KeepsForMembers || s.Urgent || bytes <= 0 {
 		return 0
 	}
-	return max(g.sizes.behind(g.newest.Base.ID.Index, bytes)+1, k.firstReplayed())
+	return max(g.sizes.behind(g.newest.Base.ID.Index, bytes)+1, k.firstReplayed(stateBytes))
 }
 
 // noteGiven is called with the last entry of each frame that the applier gets. It assigns the time of
@@ -104,13 +105,13 @@ func (k *keeping) noteGiven(last codec.Index) {
 
 // firstReplayed returns the first entry from which a member would catch up sooner by the log than by a
 // snapshot, if its state machine is as fast as this node's.
-func (k *keeping) firstReplayed() codec.Index {
+func (k *keeping) firstReplayed(stateBytes int64) codec.Index {
 	g := k.g
 	rate := shipment.RateLimited // processors and disks may not reach a higher setting
 	if g.cfg.SendRate > 0 {
 		rate = min(rate, g.cfg.SendRate)
 	}
-	seconds := max(replayTimeMin.Seconds(), replayTransfers*float64(cmp.Or(k.estimate, g.size()))/float64(rate))
+	seconds := max(replayTimeMin.Seconds(), replayTransfers*float64(stateBytes)/float64(rate))
 	return k.applyTimes.behind(g.newest.Base.ID.Index, int64(min(seconds*1e6, 1<<62))) + 1
 }
 
