@@ -16,11 +16,12 @@ const (
 	v010 version = "5f002f6d"
 	v011 version = "9efe6f7f"
 	v012 version = "91351bea"
+	v013 version = "d7112318"
 )
 
 // bases are the releases that the checkout is compared with. With only the newest, each regression
 // that was released would become the baseline.
-var bases = []version{v06, v09, v010, v011, v012}
+var bases = []version{v06, v09, v010, v011, v012, v013}
 
 // kind says how an outcome is compared. For every kind but exact, less is better.
 type kind string
