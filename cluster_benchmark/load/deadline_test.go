@@ -165,3 +165,18 @@ func TestStopEndsCallers(t *testing.T) {
 		}
 	})
 }
+
+// TestCallersDoNotWaitForTheOneThatCounts: that caller may lose its processor for a long time.
+func TestCallersDoNotWaitForTheOneThatCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := scripted{newServer(2, 16, nil), answerAfter(time.Millisecond)}
+		r := startTimed(s, 1, pause.Coarse{})
+		r.callers.counting.Lock()
+		pass(2500 * time.Millisecond)
+		r.callers.counting.Unlock()
+		m := s.check(t, r)
+		if m.Ops != 2000 || m.Generator.Behind || !about(time.Duration(m.Latency.Max()), time.Millisecond) {
+			t.Errorf("%d answered within %v, %+v", m.Ops, time.Duration(m.Latency.Max()), m.Generator)
+		}
+	})
+}

@@ -37,6 +37,17 @@ func (b *Book) Issue(payload []byte) uint64 {
 	return serial
 }
 
+// Identify replaces [Book.Issue] for concurrent callers, which count their serials from 0 themselves
+// and end with [Book.SetIssued]. Any goroutine may call it.
+func (b *Book) Identify(payload []byte, serial uint64) {
+	if b.identified {
+		PutIdentity(payload, b.client, serial)
+	}
+}
+
+// SetIssued notes how many serials were given to [Book.Identify].
+func (b *Book) SetIssued(n uint64) { b.issued = n }
+
 // Acknowledge notes that a put was answered with this log id.
 func (b *Book) Acknowledge(serial uint64, id codec.LogID) {
 	if b.identified {
