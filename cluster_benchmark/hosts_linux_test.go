@@ -62,7 +62,7 @@ func TestHostsAreMeasured(t *testing.T) {
 		{"run quick --net tls --cpuprofile " + t.TempDir(), 1, 4, "p99/floor"},
 		{"run cloud-disk --insecure --write-at follower --groups 1,2", 2, 0, "node 2 on host a"},
 		{"run three-zones --insecure --rounds 2", 2, 0, "delay 1ms"},
-		{"run service --insecure --compression s2", 2, 0, "clients in each node's process"},
+		{"run service --insecure --compression s2 --calls-max 2048", 2, 0, "clients in each node's process"},
 		{"run leader-kill --insecure --rate 200 --duration 15s", 1, 0, "restarted and caught up"},
 	} {
 		t.Run(strings.Join(strings.Fields(c.args)[:2], " "), func(t *testing.T) {

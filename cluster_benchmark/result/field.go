@@ -159,7 +159,7 @@ func (r *Result) known(names string) (list []Condition) {
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
 		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at sync_time_s hosts
-		content compression sessions gogc_set`
+		content compression sessions gogc_set calls_max`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -209,6 +209,9 @@ var compressionColumns = strings.Fields(`content compression disk_bytes_per_put 
 // serviceColumns follow these if a result has sessions, or a GOGC of its own.
 var serviceColumns = strings.Fields(`sessions gogc_set`)
 
+// callsColumns follow the name of the row if a result has a limit on calls.
+var callsColumns = []string{"calls_max"}
+
 // optionalColumns has the sets of columns in their order, each with the results that need it.
 var optionalColumns = []struct {
 	names    []string
@@ -225,6 +228,7 @@ var optionalColumns = []struct {
 	{compressionColumns, func(r Result) bool { return r.AboutBytes() }},
 	{serviceColumns, func(r Result) bool { return r.Sessions || r.GCPercent != 0 }},
 	{[]string{"row"}, func(r Result) bool { return r.Row != "" }},
+	{callsColumns, func(r Result) bool { return r.CallsMax > 0 }},
 }
 
 // columnsFor returns all columns up to the last that a result needs, so that each keeps its position.
