@@ -70,6 +70,7 @@ const (
 	wireBytes = "wire_bytes"
 	stolen    = "stolen"    // CPU steal, as a part of all processor time
 	disturbed = "disturbed" // 1 for a round that the suite calls so, or whose simulation missed its time
+	behind    = "behind"    // 1 for a round that is invalid because writes with a deadline began too late
 )
 
 // put records a value of a round, counted from 1.

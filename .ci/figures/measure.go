@@ -107,6 +107,9 @@ func record(all map[string]series, label string, round int, r *result.Result) {
 	if r.Disturbed != "" || report.Misses(r.RelayRoundTrip, r.Delay) || report.Misses(r.SimulatedSync, r.SyncTime) {
 		put(disturbed, 1)
 	}
+	if r.Overload != nil && r.Generator.Behind {
+		put(behind, 1)
+	}
 	if r.Invalid != "" {
 		return
 	}

@@ -137,3 +137,21 @@ func TestChooseKeepsTheOrderAndBoundsTheRounds(t *testing.T) {
 		t.Errorf("an unknown set: %v", err)
 	}
 }
+
+func TestCollapsedRoundsAreCountedWithoutTheirFigures(t *testing.T) {
+	valid := &result.Result{PutPerS: 500}
+	collapsed := &result.Result{PutPerS: 7, Invalid: result.GeneratorBehind, Overload: &result.Overload{}, Generator: &result.Generator{Behind: true}}
+	for want, rounds := range map[string][]*result.Result{
+		"500":                                  {valid, valid},
+		"collapsed in 1 of 2 rounds, else 500": {valid, collapsed},
+		"collapsed in 2 of 2 rounds":           {collapsed, collapsed},
+	} {
+		d := &data{Sets: map[string]map[string]series{"s": {}}}
+		for i, r := range rounds {
+			record(d.Sets["s"], "a", i+1, r)
+		}
+		if got := d.answered("s", "a"); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}

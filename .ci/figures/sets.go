@@ -48,6 +48,22 @@ const (
 
 const busyService = "busy-service"
 
+// The set of overloaded processors offers fixed rates. They must be above the throughput of waiting
+// clients, which its table shows beside them.
+const (
+	overloadedCores = "overloaded-cores"
+	timedAtLeader   = "run one-in-flight --target millrace --clients 256 --deadline 1s"
+	timedInPools    = timedAtLeader + " --sessions --write-at any"
+	offeredAtLeader = 160_000
+	offeredInPools  = 110_000
+	callsMax        = 2048
+)
+
+// offering returns a command in an open loop, without and with a limit on calls.
+func offering(command string, writesPerS int) string {
+	return fmt.Sprintf("%s --rate %d --calls-max 0,%d%s", command, writesPerS, callsMax, brief)
+}
+
 // The set of idle groups is a test of the engine, not a command of the suite.
 const (
 	idleGroups  = "idle-groups"
@@ -130,6 +146,10 @@ var sets = []set{
 		"peers cloud-disk --clients 256 --sync-time 4ms --delay 0s"+andRust+" --duration 1s --warmup 1s",
 	), func(r *result.Result) string { return label(r.Target, r.SyncTime) }},
 	{"overload", 1, each("peers overload --warmup 3s --peer " + inGo), byLoad},
+	{overloadedCores, 6, each(
+		timedAtLeader+brief, offering(timedAtLeader, offeredAtLeader),
+		timedInPools+brief, offering(timedInPools, offeredInPools),
+	), func(r *result.Result) string { return label(r.Sessions, int(r.Rate), r.CallsMax) }},
 	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},
 	{idleGroups, 6, nil, nil},
 	{largeState, 6, each(largeSize), nil},

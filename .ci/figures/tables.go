@@ -15,7 +15,7 @@ import (
 var tables = map[string]func(*data) string{
 	"million": million, "headline": headline, "histograms": histograms, "components": components,
 	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
-	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, "group-peers": groupPeers,
+	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
 	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses, "method": methodTable,
 }
 
@@ -260,6 +260,39 @@ func overload(d *data) string {
 		t.row(append(cells, d.recovery("overload", target))...)
 	}
 	return t.String()
+}
+
+func coresOverload(d *data) string {
+	t := newTable("write/s", "256 waiting clients", "offered", "answered without a limit", "with a `CallsMax` of "+setting.Count(callsMax), "its p99")
+	for _, row := range []struct {
+		title    string
+		sessions bool
+		offered  int
+	}{{"`Propose` at the leader", false, offeredAtLeader}, {"a session pool on each node", true, offeredInPools}} {
+		unlimited, limited := label(row.sessions, row.offered, 0), label(row.sessions, row.offered, callsMax)
+		t.row(row.title, d.count(overloadedCores, label(row.sessions, 0, 0)), setting.Count(row.offered),
+			d.answered(overloadedCores, unlimited), d.answered(overloadedCores, limited), d.time(overloadedCores, limited, p99))
+	}
+	return t.String()
+}
+
+// answered returns the median rate of the valid rounds, and says in how many the generator fell
+// behind. Those have no figures, but leaving them out silently would show only the lucky rounds.
+func (d *data) answered(set, label string) string {
+	s, collapsed := d.series(set, label), 0
+	for _, v := range s[behind] {
+		if v == 1 {
+			collapsed++
+		}
+	}
+	if collapsed == 0 {
+		return d.count(set, label)
+	}
+	text := fmt.Sprintf("collapsed in %d of %d rounds", collapsed, s.length())
+	if collapsed < s.length() {
+		text += ", else " + d.count(set, label)
+	}
+	return text
 }
 
 func (d *data) recovery(set, target string) string {
