@@ -136,6 +136,7 @@ func TestConfigRefusals(t *testing.T) {
 			c.Listen, c.Transport, c.TLS = "", netio.NewNetwork().Transport(1, "c", codec.Incarnation{1}), &TLS{}
 		},
 			"TLS is set, want nil when a Transport is given, which secures its connections itself"},
+		{"CallsMax", func(c *Config) { c.CallsMax = -1 }, "CallsMax is -1, want a number above 0, or 0 for no limit"},
 		{"ForwardTimeout", func(c *Config) { c.ForwardTimeout = -time.Second }, "ForwardTimeout is -1s, want a duration above 0"},
 		{"WALBackend", func(c *Config) { c.WALBackend = "raft-wal" }, "WALBackend is raft-wal, want direct or tidwall"},
 		{"WALWrites", func(c *Config) { c.WALWrites = "mmap" }, "WALWrites is mmap, want auto, direct, buffered or no-io-uring"},

@@ -53,18 +53,32 @@ func (c *forwardCall) startTimeout(d time.Duration) <-chan time.Time {
 	return c.timeout.C
 }
 
-// forward sends a proposal to the leader that this node knows.
+// forward sends a proposal to the leader that this node knows, and waits for the response.
 func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t *CallTrace) (Result, error) {
+	c, timeout, err := r.postForward(ctx, p, kind, t)
+	if err != nil {
+		return Result{}, err
+	}
+	result, err := r.awaitForward(ctx, c, timeout)
+	if (timeout == nil || c.timeout.Stop()) && err == nil {
+		r.reuseForwardCall(c)
+	}
+	return result, err
+}
+
+// postForward hands a proposal to the loop. The timeout is nil if ctx ends before ForwardTimeout.
+// It is apart from [Raft.forward], so that its large frame is off the stack while the call waits.
+func (r *Raft) postForward(ctx context.Context, p *Proposal, kind codec.EntryKind, t *CallTrace) (*forwardCall, <-chan time.Time, error) {
 	limit := r.cfg.ProposalBytesMax
 	if kind == codec.EntrySession {
 		limit += session.HeaderBytesMax
 	}
 	switch {
 	case p.Committed != nil:
-		return Result{}, errCommittedForward("Submit")
+		return nil, nil, errCommittedForward("Submit")
 	case len(p.Data) > limit:
 		r.refused.tooLarge.Add(1)
-		return Result{}, fmt.Errorf("proposal of %d bytes, limit %d: %w", len(p.Data), limit, ErrTooLarge)
+		return nil, nil, fmt.Errorf("proposal of %d bytes, limit %d: %w", len(p.Data), limit, ErrTooLarge)
 	}
 	t.forwards(r.standing.Load().Leader.ID)
 	c := r.newForwardCall()
@@ -77,13 +91,9 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 		timeout = c.startTimeout(f.Timeout)
 	}
 	if !r.box.Forward(f) {
-		return Result{}, r.stoppedErr()
+		return nil, nil, r.stoppedErr()
 	}
-	result, err := r.awaitForward(ctx, c, timeout)
-	if (timeout == nil || c.timeout.Stop()) && err == nil {
-		r.reuseForwardCall(c)
-	}
-	return result, err
+	return c, timeout, nil
 }
 
 // timeLeft returns the time until a context's deadline, at least a nanosecond, or 0 if it has none.
@@ -113,15 +123,18 @@ func (s *sending) withdraw() bool { return s.state.CompareAndSwap(notSent, withd
 // r.stopped, since all callers would contend for that channel's lock. A stopping node responds to
 // every forwarded call instead.
 func (r *Raft) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan time.Time) (Result, error) {
-	var ended *ContextError
 	select {
 	case o := <-c.reply:
 		return o.result, o.err
 	case <-ctx.Done():
-		ended = &ContextError{Err: ctx.Err(), Cause: context.Cause(ctx), What: c.what}
+		return r.leaveForward(c, &ContextError{Err: ctx.Err(), Cause: context.Cause(ctx), What: c.what})
 	case <-timeout:
-		ended = &ContextError{Err: context.DeadlineExceeded, Cause: errNoAnswer}
+		return r.leaveForward(c, &ContextError{Err: context.DeadlineExceeded, Cause: errNoAnswer})
 	}
+}
+
+// leaveForward returns the outcome of a call whose caller can wait no longer.
+func (r *Raft) leaveForward(c *forwardCall, ended *ContextError) (Result, error) {
 	if o, ok := c.answered(); ok { // the answer came at the same moment
 		return o.result, o.err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/host"
+	"github.com/millrace/millrace/internal/calls"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -220,7 +221,7 @@ func (r *Raft) awaitLeft(ctx context.Context) error {
 	if r.checkLeft() == nil {
 		return nil
 	}
-	index, waited := r.ReadIndex(ctx)
+	index, waited := r.ReadIndex(calls.Exempt(ctx))
 	if waited == nil {
 		_, waited = r.Wait(ctx, When("the newest membership", func(m Metrics) bool { return m.Commit >= index || r.checkLeft() == nil }))
 	}

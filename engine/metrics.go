@@ -118,6 +118,7 @@ type Refusals struct {
 	TooLarge    uint64 // with an error that wraps [ErrTooLarge]
 	Overload    uint64 // with an [OverloadError], because their deadline could not be met
 	Abandoned   uint64 // because their callers left while they waited for admission
+	CallsFull   uint64 // calls beyond CallsMax, including reads; a batch counts once
 }
 
 // Admission describes how a leader keeps its backlog short; see "Overload" in docs/guide.md.
@@ -201,10 +202,10 @@ type PeerMetrics struct {
 // refusedCounts counts proposals that are rejected before they reach the Intake or the member.
 type refusedCounts struct{ notLeader, tooLarge atomic.Uint64 }
 
-func (r *refusedCounts) read(in pipeline.Refused, member *replica.Refusals) Refusals {
+func (r *refusedCounts) read(in pipeline.Refused, member *replica.Refusals, callsFull uint64) Refusals {
 	return Refusals{
 		NotLeader: r.notLeader.Load() + member.NotLeader, Leadership: member.Leadership, IntakeFull: in.Full, ForwardFull: member.ForwardFull,
-		TooLarge: r.tooLarge.Load() + in.TooLarge, Overload: in.Overload + member.Overload, Abandoned: in.Abandoned,
+		TooLarge: r.tooLarge.Load() + in.TooLarge, Overload: in.Overload + member.Overload, Abandoned: in.Abandoned, CallsFull: callsFull,
 	}
 }
 
@@ -247,7 +248,7 @@ func (l *loop) collect() Metrics {
 			Agreed: g.Agreed,
 		},
 		Loop:       l.counts,
-		Refused:    l.raft.refused.read(l.intake.Refused(), &g.Refusals),
+		Refused:    l.raft.refused.read(l.intake.Refused(), &g.Refusals, l.raft.calls.Refused()),
 		Bounds:     l.cfg.bounds(),
 		Membership: l.sharedMembership(), Snapshots: snapshotMetrics(&s, l.Snapshots.State()),
 	}
@@ -356,7 +357,7 @@ type GroupWork struct {
 	Bytes     uint64        // of those entries in the log
 	Rounds    uint64        // passes of the group's loop: for writes, confirmed reads, heartbeats and calls such as [Raft.Metrics]
 	ApplyTime time.Duration // time spent in the state machine's Apply
-	Shed      uint64        // proposals that were not admitted: [Refusals].Overload and Abandoned
+	Shed      uint64        // proposals that were not admitted: [Refusals].Overload, Abandoned and CallsFull
 }
 
 // The cost of work, for comparing groups: a round and an entry take about this much processor time,
@@ -418,7 +419,7 @@ func (r *Raft) work() GroupWork {
 	c, refused := &r.hosted.work, r.intake.Refused()
 	return GroupWork{
 		Entries: c.entries.Load(), Bytes: c.bytes.Load(), Rounds: c.rounds.Load(), ApplyTime: time.Duration(c.applyTime.Load()),
-		Shed: refused.Overload + refused.Abandoned,
+		Shed: refused.Overload + refused.Abandoned + r.calls.Refused(),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/calls"
 )
 
 // Change adds and removes members in one step. The request is safe to repeat.
@@ -62,7 +63,8 @@ func (h *handler) change(r *http.Request) (any, error) {
 
 // leading returns the metrics of the leader, or an error that names it if that is another node.
 func (h *handler) leading(r *http.Request) (engine.Metrics, error) {
-	if _, err := h.node.EnsureLinearizable(r.Context()); err != nil { // this node may have been replaced as the leader, and not know it
+	// This node may have been replaced as the leader, and not know it.
+	if _, err := h.node.EnsureLinearizable(calls.Exempt(r.Context())); err != nil {
 		return engine.Metrics{}, err
 	}
 	m, err := h.metrics(r.Context())

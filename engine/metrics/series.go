@@ -198,6 +198,7 @@ var refusedProposals = reasons{
 	{"leadership", func(m *engine.Metrics) uint64 { return m.Refused.Leadership }},
 	{"intake-full", func(m *engine.Metrics) uint64 { return m.Refused.IntakeFull }},
 	{"forward-full", func(m *engine.Metrics) uint64 { return m.Refused.ForwardFull }},
+	{"calls-full", func(m *engine.Metrics) uint64 { return m.Refused.CallsFull }},
 	{"too-large", func(m *engine.Metrics) uint64 { return m.Refused.TooLarge }},
 	{"overload", func(m *engine.Metrics) uint64 { return m.Refused.Overload }},
 	{"abandoned", func(m *engine.Metrics) uint64 { return m.Refused.Abandoned }},

@@ -177,6 +177,7 @@ func (c *client) block(made *call, fn func(context.Context) outcome) *call {
 	}
 	c.begin(made)
 	c.end(made, fn(ctx))
+	c.checkRefusal(made)
 	if made.took() > life {
 		c.failf("%v outlasted its context of %v", made, life)
 	}

@@ -157,6 +157,9 @@ func hasSmallLimits(seed uint64) bool { return seed%layouts >= 2 }
 // config is for one start. [site.Machine.Open] would replace the dialer that adds the taps.
 func (c *cluster) config(m *site.Machine) engine.Config {
 	cfg := m.Plug(m.Mount(m.Config()))
+	if c.callsMax != nil {
+		cfg.CallsMax = oneOf(c.random, c.callsMax...)
+	}
 	cfg.Log = slowLog{cfg.Log.(site.FileLog), &c.readsSlowly}
 	return c.withTaps(cfg)
 }

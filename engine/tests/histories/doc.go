@@ -29,5 +29,6 @@
 // machine, and faults_test.go the faults. client_test.go makes the calls of writes_test.go,
 // sessions_test.go, pool_test.go and reads_test.go, and crowds_test.go makes many at once.
 // history_test.go records them, messages_test.go sees how they are forwarded, and check_test.go has
-// the checks at the end of a run. close_test.go tests faults that the histories found.
+// the checks at the end of a run. calls_test.go adds Config.CallsMax.
+// close_test.go tests faults that the histories found.
 package histories

@@ -56,7 +56,7 @@ var sharedSessionWrite = action{"Submit in a shared session", anywhere, func(c *
 
 // isFull reports whether a call found no room among the open commands of a session or a pool.
 func isFull(err error) bool {
-	return errors.Is(err, engine.ErrBusy) && !is[*engine.BusyError](err) && !is[*engine.OverloadError](err)
+	return errors.Is(err, engine.ErrBusy) && !is[*engine.BusyError](err) && !is[*engine.OverloadError](err) && !exceedsCallsMax(err)
 }
 
 func (c *client) nextInSession(sessionBytes *atomic.Int64) *write {
