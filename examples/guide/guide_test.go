@@ -33,13 +33,14 @@ func TestGuideLeadsHere(t *testing.T) {
 
 	const opened, options = "\tdefer node.Close()\n", "\t}, s)\n"
 	blocks := strings.Split(guide, "<!-- code: examples/guide/main.go -->\n```go\n")
-	if len(blocks) != 3 {
-		t.Fatalf("docs/guide.md has %d edits of main.go, want 2", len(blocks)-1)
+	if len(blocks) != 4 {
+		t.Fatalf("docs/guide.md has %d edits of main.go, want 3", len(blocks)-1)
 	}
 	serving, _, _ := strings.Cut(blocks[1], "```")
-	certificates, _, _ := strings.Cut(blocks[2], "```")
+	limit, _, _ := strings.Cut(blocks[2], "```")
+	certificates, _, _ := strings.Cut(blocks[3], "```")
 	want, _, _ := strings.Cut(readText(t, "../embed/main.go"), opened)
-	want = strings.Replace(want, options, "\n\t\t"+certificates+options, 1) + opened + "\t" + serving + "}\n"
+	want = strings.Replace(want, options, "\n\t\t"+limit+"\n\t\t"+certificates+options, 1) + opened + "\t" + serving + "}\n"
 	if readText(t, "main.go") != want {
 		t.Errorf("main.go is not examples/embed with the guide's edits; want\n%s", want)
 	}
@@ -51,7 +52,8 @@ func TestRetry(t *testing.T) {
 		errs   []error // the last one repeats
 		status int
 	}{
-		"new leader":   {[]error{&engine.NotLeaderError{}, engine.ErrBusy, nil}, http.StatusOK},
+		"new leader":   {[]error{&engine.NotLeaderError{}, &engine.QuorumError{}, nil}, http.StatusOK},
+		"overloaded":   {[]error{engine.ErrBusy, nil}, http.StatusServiceUnavailable},
 		"never leader": {[]error{&engine.NotLeaderError{}}, http.StatusServiceUnavailable},
 		"unknown":      {[]error{&engine.UnknownError{Cause: errors.New("lost")}, nil}, http.StatusGatewayTimeout},
 	} {

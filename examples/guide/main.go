@@ -62,6 +62,8 @@ func run(ctx context.Context, id, port int) error {
 		JoinExpect: 3,
 		Logger:     slog.Default(), // says what the node is waiting for
 
+		CallsMax: 2048,
+
 		TLS: &engine.TLS{Certificate: "node.pem", Key: "node.key", Authorities: "authorities.pem"},
 	}, s)
 	if err != nil {

@@ -49,6 +49,7 @@ var inFlags = strings.NewReplacer(
 	"Config.ClusterID", "-cluster", "config: ClusterID", "-cluster", "config: JoinExpect", "-expect", "config: Join", "-join", "Config.Join", "-join",
 	"config: MemberData", "-url", "config: Advertise", "-advertise", "the configured directory and cluster name", "-dir and -cluster",
 	"the configured directory and node ID", "-dir and -id", "Certificate \"", "-cert \"", "Key \"", "-key \"", "Authorities \"", "-ca \"",
+	"config: CallsMax", "-calls-max", "(CallsMax is", "(-calls-max is",
 )
 
 func run(ctx context.Context, args []string) error {
@@ -85,6 +86,7 @@ func serve(ctx context.Context, args []string) error {
 	join := flags.String("join", "", "`addresses` of all nodes, HOST:PORT,..., instead of -init; the same command then starts every node")
 	expect := flags.Int("expect", 0, "`number` of nodes that form a new cluster, with -join")
 	every := flags.Uint64("snapshot-entries", 10000, "`entries` between two snapshots, and kept in the log for nodes that were away; 0: by size, for a large state")
+	callsMax := flags.Int("calls-max", 0, "`number` of writes and reads in progress, such as 2048, beyond which requests get status 503 at once; 0: no limit")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -118,7 +120,7 @@ func serve(ctx context.Context, args []string) error {
 	store := new(store)
 	cfg := engine.Config{
 		NodeID: engine.NodeID(*id), ClusterID: *cluster, Dir: *dir, Listen: *listen, Advertise: *advertise, Insecure: *insecure,
-		Join: strings.FieldsFunc(*join, isComma), JoinExpect: *expect, MemberData: *url,
+		Join: strings.FieldsFunc(*join, isComma), JoinExpect: *expect, MemberData: *url, CallsMax: *callsMax,
 		Snapshot: engine.SnapshotPolicy{Entries: *every}, Keep: engine.LogKeep{Entries: int64(*every)},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
 	}

@@ -93,3 +93,20 @@ func TestErrorsNameFlags(t *testing.T) {
 		}
 	}
 }
+
+// A node without a cluster lets one read wait, and refuses the other.
+func TestCallsMaxAnswersAtOnce(t *testing.T) {
+	t.Parallel()
+	c := build(t)
+	c.start(1, "-calls-max", "1")
+	answers := make(chan string, 2)
+	for range cap(answers) {
+		go func() {
+			code, body, err := request{method: "GET", path: "/kv?key=a"}.send(t.Context(), c.nodes[1])
+			answers <- fmt.Sprintln(code, body, err)
+		}()
+	}
+	if got := <-answers; !strings.HasPrefix(got, "503") || !strings.Contains(got, "-calls-max is 1") {
+		t.Errorf("got %s, want status 503 and the flag's name", got)
+	}
+}
