@@ -26,7 +26,7 @@ import (
 )
 
 func nodeCommand(stdout, stderr io.Writer) *cobra.Command {
-	var file string
+	var file, network string
 	var insecure, programs bool
 	c := &cobra.Command{
 		Use:   "node --config FILE",
@@ -46,6 +46,9 @@ Numbers are decimal, as in profiles: 010 is 10. More keys:
 
   library       ` + strings.Join(setting.LibrariesWithNodes(), ", ") + `: run a node of that library, as "peers"
                 sets it up; "run --connect" then measures it. Such a node needs an empty directory, and has only front_end of the keys below.
+  net           tcp, gnet, tls or gnet-tls, the same on all nodes; by default tcp. gnet reads from peers in an event loop. The last two
+                need a certificate, and a certificate adds TLS to the first two
+  wal_backend   direct or tidwall: the log implementation, with store wal; by default direct
   wal_writes    auto, direct, buffered or no-io-uring: how the log writes to the disk, with store wal; by default auto
   front_end     goroutines or gnet: how a node in Go serves its clients; by default goroutines. gnet suits thousands of connections, and has no TLS
   stages        on or off: measure the stages of writes; by default on
@@ -74,6 +77,10 @@ used, or another process has one of its addresses or the directory.`,
 			if err != nil {
 				return err
 			}
+			cfg.Net = cmp.Or(network, cfg.Net)
+			if err := cfg.CheckNet(); err != nil {
+				return asUsage(err)
+			}
 			switch {
 			case programs && cfg.Library != "":
 				fmt.Fprintln(stdout, setting.ProgramOf(cfg.Library))
@@ -90,6 +97,7 @@ used, or another process has one of its addresses or the directory.`,
 	c.Flags().SortFlags = false
 	addPath(c, &file, "config", "FILE", "a YAML file", "the node's configuration, a YAML file")
 	c.Flags().BoolVar(&insecure, "insecure", false, "allow addresses beyond loopback without TLS")
+	c.Flags().StringVar(&network, "net", "", "network between nodes, instead of the file's: "+strings.Join(setting.SocketNets(), ", "))
 	c.Flags().BoolVar(&programs, "programs", false, "print the program around another library that this node needs, and run nothing")
 	return c
 }

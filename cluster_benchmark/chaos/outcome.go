@@ -13,6 +13,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/wal"
 )
 
 // Outcome is the result of a run.
@@ -59,6 +61,15 @@ func (o *Outcome) title() string {
 	nodes := fmt.Sprint(o.Options.Nodes, " nodes")
 	if o.Options.Groups > 1 {
 		nodes += fmt.Sprintf(", %d groups", o.Options.Groups)
+	}
+	if net := o.Options.Net; net != "" && net != setting.NetTCP {
+		nodes += ", net " + net
+	}
+	if wal.Backend(o.Options.WALBackend) == wal.BackendTidwall {
+		nodes += ", wal-backend " + o.Options.WALBackend
+	}
+	if o.Options.Compression != codec.CompressionNone {
+		nodes += ", compression " + o.Options.Compression.String()
 	}
 	return fmt.Sprintf("%s, %v of injected faults, seed %d", nodes, o.Took.Round(time.Second), o.Options.Seed)
 }

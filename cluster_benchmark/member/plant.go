@@ -18,6 +18,7 @@ func (c *Config) plant() error {
 	case FaultAnswerBeforeSync:
 		log, err := wal.Open(wal.Config{
 			Dir: c.Dir, ClusterID: c.ClusterID, Node: c.NodeID, SegmentBytes: c.SegmentBytes, SpareBytes: c.SpareBytes, Logger: c.Logger,
+			Backend: c.WALBackend,
 		})
 		if err != nil {
 			return err

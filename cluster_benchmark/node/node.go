@@ -184,9 +184,7 @@ func (n *Node) About() About {
 		a.WALBackend = cmp.Or(n.library.WALBackend, n.cfg.WALBackend)
 		a.WALWrites = n.cfg.WALWrites
 	}
-	if n.trust != nil {
-		a.Net = setting.NetTLS
-	}
+	a.Net = n.cfg.effectiveNet()
 	return a
 }
 

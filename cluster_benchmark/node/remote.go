@@ -136,8 +136,11 @@ func meet(ctx context.Context, run safety.Run, addresses []string, identity stri
 	for i, p := range r.nodes {
 		first, a := &r.nodes[0].about, &p.about
 		whole = whole && int(a.Node) == i+1 && a.Members == len(addresses) && a.Cluster == first.Cluster &&
-			a.Store == first.Store && a.WALBackend == first.WALBackend && a.WALWrites == first.WALWrites && a.Target == first.Target
+			a.Store == first.Store && a.WALBackend == first.WALBackend && a.WALWrites == first.WALWrites && a.Target == first.Target && a.Net == first.Net
 		found += fmt.Sprintf("; %s is node %d of %d of cluster %q with store %s", p.address, a.Node, a.Members, a.Cluster, strings.TrimSpace(a.Store+" "+a.WALBackend+" "+a.WALWrites))
+		if a.Net != "" {
+			found += " and net " + a.Net
+		}
 		if a.Target != "" {
 			found += " of " + a.Target
 		}
