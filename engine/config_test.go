@@ -131,7 +131,6 @@ func TestConfigRefusals(t *testing.T) {
 			c.Listen, c.Transport, c.EventLoops = "", netio.NewNetwork().Transport(1, "c", codec.Incarnation{1}), 1
 		},
 			"EventLoops is 1, want 0 when a Transport is given, which reads its connections itself"},
-		{"EventLoops", func(c *Config) { c.TLS, c.EventLoops = &TLS{}, 1 }, "EventLoops is 1, want 0 with TLS, whose connections have goroutines of their own"},
 		{"TLS", func(c *Config) {
 			c.Listen, c.Transport, c.TLS = "", netio.NewNetwork().Transport(1, "c", codec.Incarnation{1}), &TLS{}
 		},

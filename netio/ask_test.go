@@ -103,7 +103,7 @@ func TestAskWithCertificates(t *testing.T) {
 	t.Parallel()
 	config := func(id codec.NodeID, i *trust.Issued) Config {
 		cfg := plainConfig(id)
-		cfg.EventLoops, cfg.TLS = 0, tlsOf(t, i)
+		cfg.TLS = tlsOf(t, i)
 		return cfg
 	}
 	any, named := answering(t, config(9, anyNode(t)), echo), answering(t, config(1, issue(t, nil, 1)), echo)

@@ -12,7 +12,7 @@ import (
 
 // gnet imports a package with a pool of goroutines that is never used here. Two of its goroutines start at import.
 func TestMain(m *testing.M) {
-	leaks.VerifyTestMain(thrice{m},
+	leaks.VerifyTestMain(inAllModes{m},
 		goleak.IgnoreTopFunction("github.com/panjf2000/ants/v2.(*poolCommon).purgeStaleWorkers"),
 		goleak.IgnoreTopFunction("github.com/panjf2000/ants/v2.(*poolCommon).ticktock"))
 }
@@ -23,14 +23,14 @@ var (
 	secured    bool
 )
 
-// repeatsItself reports whether a test that takes all its transports from tlsConfig has already run. These settings
-// don't reach such a test, so an expensive one returns early.
-func repeatsItself() bool { return (eventLoops > 0 || secured) && !testenv.Long() }
+// repeatsItself reports whether a test that takes all its transports from tlsConfig has already run. Such a test
+// ignores secured, so an expensive one returns early.
+func repeatsItself() bool { return secured && !testenv.Long() }
 
-// thrice runs all tests without event loops, with one, and over TLS.
-type thrice struct{ m *testing.M }
+// inAllModes runs all tests with and without an event loop, each with and without TLS.
+type inAllModes struct{ m *testing.M }
 
-func (t thrice) Run() int {
+func (t inAllModes) Run() int {
 	code := t.m.Run()
 	for _, name := range []string{"test.bench", "test.fuzz", "test.list"} {
 		if flag.Lookup(name).Value.String() != "" {
@@ -40,5 +40,7 @@ func (t thrice) Run() int {
 	eventLoops = 1
 	code = max(code, t.m.Run())
 	eventLoops, secured = 0, true
+	code = max(code, t.m.Run())
+	eventLoops = 1
 	return max(code, t.m.Run())
 }

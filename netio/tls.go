@@ -133,13 +133,13 @@ func (s *socket) take() []byte {
 	return s.taken
 }
 
-// begin lifts the limits of the handshake. On a dialed connection, the output of TLS is collected from now on and
-// returned by seal.
-func (s *peerConn) begin(dialed bool) {
+// begin lifts the limits of the handshake. If gathers is set, the output of TLS is collected from now on, for
+// seal on a dialed connection, or for an event loop.
+func (s *peerConn) begin(gathers bool) {
 	if s.under != nil {
 		s.under.allowed = -1
 		s.under.mu.Lock()
-		s.under.gathers = dialed
+		s.under.gathers = gathers
 		s.under.mu.Unlock()
 	}
 }

@@ -126,7 +126,9 @@ func TestEveryStreamIsEncrypted(t *testing.T) {
 		}
 		return recordedConn{c, traffic}, nil
 	})
-	to.Listen, to.Listener = "", must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	if to.EventLoops == 0 { // loops exclude a Listener
+		to.Listen, to.Listener = "", must[net.Listener](t)(net.Listen("tcp", "127.0.0.1:0"))
+	}
 	got.answer = echo
 	a, b := start(t, from, newSink()), start(t, to, got)
 	connect(t, a, 2, b.Addr())

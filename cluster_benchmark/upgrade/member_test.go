@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/trust"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -26,7 +27,9 @@ type setup struct {
 	Backend              wal.Backend
 	Compression          codec.Compression
 	SessionsMax          int
-	EntryTime            time.Duration // ignored by builds with an older engine
+	EntryTime            time.Duration     // ignored by builds with an older engine
+	EventLoops           int               // likewise
+	TLS                  map[string]string // the files of engine.TLS; nil for none
 }
 
 // node is a node, whose process is replaced now and then.
@@ -63,6 +66,16 @@ func newNode(t *testing.T, id codec.NodeID) *node {
 		}
 	})
 	return n
+}
+
+// useTLSInLoops gives the node TLS, and an event loop while it runs the newest version.
+func (n *node) useTLSInLoops(t *testing.T, authority *trust.Authority) {
+	issued, err := authority.Issue("upgrade", n.setup.ID)
+	must(t, err)
+	files, err := issued.Write(t.TempDir(), "node", authority)
+	must(t, err)
+	n.setup.TLS = map[string]string{"Certificate": files.Certificate, "Key": files.Key, "Authorities": files.Authorities}
+	n.setup.EventLoops = 1
 }
 
 // heading precedes the output of each process in a node's log.

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/release"
 	"github.com/millrace/millrace/internal/testenv"
+	"github.com/millrace/millrace/internal/trust"
 )
 
 var from = flag.String("upgrade.from", "",
@@ -30,6 +31,8 @@ type cluster struct {
 	idle     *idleSessions
 	old, new string // the builds
 	oldKnows bool   // the old version has protocol level 2
+	// authority is nil unless the nodes use TLS, the new ones in event loops.
+	authority *trust.Authority
 }
 
 // version is a build of the node's program, with its settings.
@@ -86,10 +89,25 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
+// TestRollingUpgradeToTLSInLoops starts from 0.13, the last version whose event loops had no TLS.
+func TestRollingUpgradeToTLSInLoops(t *testing.T) {
+	if *from == "" {
+		t.Skip("builds an older version: -upgrade.from sample, or released")
+	}
+	checkout, err := filepath.Abs("../..")
+	must(t, err)
+	authority, err := trust.NewAuthority("upgrade")
+	must(t, err)
+	upgrade(t, &cluster{old: older(t, checkout, "d7112318"), new: build(t, checkout, "new"), oldKnows: true, authority: authority})
+}
+
 func upgrade(t *testing.T, c *cluster) {
 	var members []codec.Node
 	for id := codec.NodeID(1); id <= 3; id++ {
 		n := newNode(t, id)
+		if c.authority != nil {
+			n.useTLSInLoops(t, c.authority)
+		}
 		n.start(t, c.old)
 		c.nodes, members = append(c.nodes, n), append(members, codec.Node{ID: id, Address: n.setup.Listen})
 	}

@@ -22,7 +22,9 @@ type Setup struct {
 	Backend              wal.Backend
 	Compression          codec.Compression
 	SessionsMax          int
-	EntryTime            time.Duration // ignored by builds with an older engine
+	EntryTime            time.Duration   // ignored by builds with an older engine
+	EventLoops           int             // likewise
+	TLS                  json.RawMessage // the oldest engines lack its type
 }
 
 func main() {
@@ -52,6 +54,9 @@ func run(args []string) error {
 		// Small, so that files end and snapshots have several pieces. Only the snapshots that a test asks for purge the log.
 		SegmentBytes: 16 << 10, SnapshotChunkBytes: 1 << 10, Snapshot: engine.SnapshotPolicy{Bytes: -1}, Keep: engine.LogKeep{Entries: -1},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo})),
+	}
+	if err := json.Unmarshal(fmt.Appendf(nil, `{"TLS": %s}`, s.TLS), &cfg); err != nil {
+		return fmt.Errorf("member: %w", err)
 	}
 	useNewest(&cfg, s)
 	return member.Run(ctx, member.Config{Clients: s.Clients, Config: cfg})

@@ -5,4 +5,6 @@ package main
 import "github.com/millrace/millrace/engine"
 
 // useNewest applies the settings that the oldest released version lacks.
-func useNewest(cfg *engine.Config, s Setup) { cfg.EntryTime = s.EntryTime }
+func useNewest(cfg *engine.Config, s Setup) {
+	cfg.EntryTime, cfg.EventLoops = s.EntryTime, s.EventLoops
+}
