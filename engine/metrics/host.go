@@ -170,7 +170,7 @@ func hostSeries() []series[engine.HostMetrics] {
 			}
 			return longest.Seconds()
 		}),
-		counter("host_shed_proposals", "Proposals of all groups that were refused under overload, or whose callers left before their admission.",
+		counter("host_shed_proposals", "Proposals of all groups that were refused under overload, or whose callers left before their admission, and calls beyond CallsMax.",
 			func(m *m) float64 { return float64(m.Total.Shed) }),
 		counter("host_stray_messages", "Messages from peers dropped because their group is not open on the host.", func(m *m) float64 { return float64(m.Strays) }),
 		counter("host_entries", "Entries of all groups written to the log, in any role.", func(m *m) float64 { return float64(m.Total.Entries) }),
@@ -190,7 +190,7 @@ func groupSeries() []series[shownGroup] {
 			func(g *g) float64 { return float64(g.WaitingBytes) }),
 		gauge("group_admission_waiting_seconds", "Time that the group's oldest call has been waiting for admission to the log.",
 			func(g *g) float64 { return g.AdmissionWait.Seconds() }),
-		counter("group_shed_proposals", "Proposals of the group that were refused under overload, or whose callers left before their admission.",
+		counter("group_shed_proposals", "Proposals of the group that were refused under overload, or whose callers left before their admission, and calls beyond CallsMax.",
 			func(g *g) float64 { return float64(g.Shed) }),
 		counter("group_entries", "Entries of the group written to the log, in any role.", func(g *g) float64 { return float64(g.Entries) }),
 		counter("group_entries_bytes", "Size of those entries.", func(g *g) float64 { return float64(g.Bytes) }),
