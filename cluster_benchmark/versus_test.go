@@ -39,6 +39,10 @@ func TestVersus(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, stdout)
 		}
 	}
+	_, name, _ := strings.Cut(strings.TrimSpace(stdout), "\nReport: ")
+	if page, err := os.ReadFile(name); err != nil || !bytes.Contains(page, []byte("Latency histograms")) || os.Remove(name) != nil {
+		t.Errorf("the output does not end with a page of histograms: %v", err)
+	}
 	both := saved(t, dir)
 	if len(both) != 4 {
 		t.Fatalf("%d results, want two rounds of two builds", len(both))
