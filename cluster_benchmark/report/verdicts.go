@@ -222,7 +222,7 @@ func newJSONVerdict(c *Case, f *Figure, i int) jsonVerdict {
 		Median: jsonNumber(v.New.Median), BaseMedian: jsonNumber(v.Old.Median), Rounds: v.New.Rounds, BaseRounds: v.Old.Rounds,
 		LeftOut: v.LeftOut, Paired: v.Paired, Word: v.Word, Why: v.Why,
 	}
-	if v.Compared && !f.isBound(c.counted(0)) && !f.isBound(c.counted(i)) {
+	if v.Compared {
 		one.Ratio = &v.Ratio
 	}
 	if v.Word != "" {
