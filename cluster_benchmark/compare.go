@@ -49,7 +49,7 @@ func compareCommand(stdout, stderr io.Writer) *cobra.Command {
 		Long: `Compare two or more result files, or the targets of one. For each scenario that some of them share: medians over the
 rounds, their spread, the ratio to the first file that has it, a verdict, and latency by percentile. If no scenario is
 shared, results that differ in one setting are compared, and the setting is named. A single file with one target is
-compared by its named rows, by where its nodes ran, or by the one setting that varies in it. --row chooses rows.
+compared by where its nodes ran or by a setting that it sweeps, or else by its named rows. --row chooses rows.
 
 ` + verdictsHelp + `
 

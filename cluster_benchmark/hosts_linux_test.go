@@ -61,6 +61,7 @@ func TestHostsAreMeasured(t *testing.T) {
 		{"latency --insecure --connections 0,1", 2, 0, "etcd: no program"},
 		{"run quick --net tls --cpuprofile " + t.TempDir(), 1, 4, "p99/floor"},
 		{"run cloud-disk --insecure --write-at follower --groups 1,2", 2, 0, "node 2 on host a"},
+		{"run durable --net tls,gnet-tls --wal-backend tidwall --keys 100", 2, 0, "net gnet-tls"},
 		{"run three-zones --insecure --rounds 2", 2, 0, "delay 1ms"},
 		{"run service --insecure --compression s2 --calls-max 2048", 2, 0, "clients in each node's process"},
 		{"run leader-kill --insecure --rate 200 --duration 15s", 1, 0, "restarted and caught up"},

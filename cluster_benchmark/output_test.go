@@ -285,7 +285,7 @@ func TestRefusedRunLeavesNothing(t *testing.T) {
 		{"--out", "a/b/" + long}, {"--json", "none/x"}, {"--hgrm", "none/" + long}, {"--hlog", "none/x", "--out", "a/b/c"}, {"--benchfmt", "."}, {"--csv", "none/x"}, {"--limit", "p99"},
 		{"--save-baseline", "../x"}, {"--save-baseline", "x", "--csv", "none/x"}, {"--capacity", "-1"}, {"--deadline", "x"}, {"--attempts", "0"},
 		{"--delay", "1"}, {"--connections", "-1"}, {"--callbacks", "--batch", "2"}, {"--front-end", "x"}, {"--wal-writes", "x"}, {"--write-at", "x"},
-		{"--compute", "50"}, {"--awake=x"}, {"--content", "x"}, {"--compression", "x"}, {"--sessions=x"}, {"--gogc", "0"}, {"--calls-max", "-1"},
+		{"--compute", "50"}, {"--awake=x"}, {"--content", "x"}, {"--compression", "x"}, {"--sessions=x"}, {"--gogc", "0"}, {"--calls-max", "-1"}, {"--keys", "-1"},
 		{"--cpuprofile", "a/b/" + long}, {"--trace", os.DevNull, "--cpuprofile", "a/b", "--out", "c"},
 		{"--hosts=-x"}, {"--data-dir", "x"}, {"--insecure"},
 	} {

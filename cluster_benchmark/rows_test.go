@@ -27,8 +27,13 @@ func TestMillionNamesItsRowsAndWritesThePage(t *testing.T) {
 		err = os.Remove(named[1]) // which leaves only the results
 	}
 	results := saved(t, dir)
-	if err != nil || len(results) != 6 {
-		t.Fatalf("%d results, want 6; the page: %v", len(results), err)
+	if err != nil || len(results) != 8 {
+		t.Fatalf("%d results, want 8; the page: %v", len(results), err)
+	}
+	for _, want := range []string{"only counts and hashes writes", "GOGC is 400", "a map of 100,000 keys", "GOGC 100"} {
+		if !strings.Contains(stdout, want) || !strings.Contains(string(page), want) {
+			t.Errorf("%q is missing from the page or from\n%s", want, stdout)
+		}
 	}
 	for _, r := range results {
 		if r.Row == "" || !r.Safety.OK || !strings.Contains(stdout, "\n"+r.Row+"  ") || !strings.Contains(string(page), r.Row) {
@@ -79,5 +84,44 @@ func TestCommandsSeeTheSettingsOfRows(t *testing.T) {
 	plan.Targets = nil
 	if r, err := newPeersRunner(plan, &output{}); err != nil || !slices.Contains(r.plan.Targets, setting.CeilingDisk) {
 		t.Errorf("the durable row lacks the disk's ceiling: %v", err)
+	}
+}
+
+func TestLogFlagsApplyToDurableRows(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		flag, value    string
+		tidwall, named int
+	}{{"wal-backend", "tidwall", 6, 8}, {"wal-backend", "direct,tidwall", 6, 12}, {"store", "memory", 0, 2}} {
+		plan, _ := loadProfile("million")
+		if err := impose(&plan, func(string) bool { return false }, map[string]string{c.flag: c.value}, ""); err != nil {
+			t.Fatal(err)
+		}
+		scenarios, err := plan.Scenarios()
+		tidwall, named := 0, 0
+		for _, s := range scenarios {
+			if s.WALBackend == "tidwall" {
+				tidwall++
+			}
+			if plan.PartOf(s).Row() != "" {
+				named++
+			}
+		}
+		if err != nil || tidwall != c.tidwall || named != c.named {
+			t.Errorf("%+v: %d with tidwall, %d named, %v", c, tidwall, named, err)
+		}
+	}
+}
+
+func TestTargetsWithoutAMapRefuseKeys(t *testing.T) {
+	t.Parallel()
+	for _, library := range setting.Names(setting.Choices("peer")) {
+		if err := lacks(library, setting.Scenario{Net: setting.NetTCP, Keys: 8}); err == nil || !strings.Contains(err.Error(), "keys 8") {
+			t.Errorf("%s: %v", library, err)
+		}
+	}
+	code, _, stderr := try("run", "quick", "--target", "ceiling-handoff", "--keys", "8", "--out", t.TempDir())
+	if code == exitOK || !strings.Contains(stderr, "keys 8") {
+		t.Errorf("a ceiling: exit code %d: %s", code, stderr)
 	}
 }

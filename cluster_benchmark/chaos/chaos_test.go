@@ -286,3 +286,17 @@ func TestOptionsAreChecked(t *testing.T) {
 		names = append(names, k.Name)
 	}
 }
+
+func TestLoopsTLSTidwallAndCompression(t *testing.T) {
+	t.Parallel()
+	out, err := run(t, Options{
+		Nodes: 3, Duration: time.Second, Seed: 1, Faults: []string{"kill-leader"}, Plain: true,
+		Net: "gnet-tls", WALBackend: "tidwall", Compression: codec.CompressionS2,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out.Syncs.Direct != 0 || !strings.Contains(out.title(), "net gnet-tls, wal-backend tidwall, compression s2") {
+		t.Errorf("%s: %+v", out.title(), out.Syncs)
+	}
+}

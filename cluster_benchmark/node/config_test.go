@@ -105,3 +105,17 @@ func TestConfigsAsReleasedOnesAreWritten(t *testing.T) {
 		t.Errorf("with an alias: %+v, %v, want %+v", got, err, want)
 	}
 }
+
+func TestNetOfANode(t *testing.T) {
+	const certified = "\ncertificate: a\nkey: b\nauthorities: c"
+	for keys, want := range map[string]string{"tcp": "", "gnet": "gnet", "tcp" + certified: "tls", "gnet" + certified: "gnet-tls", "gnet-tls" + certified: "gnet-tls"} {
+		if c, err := ParseConfig("n.yaml", []byte(Example+"net: "+keys), false); err != nil || c.effectiveNet() != want {
+			t.Errorf("%q: %q, %v; want %q", keys, c.effectiveNet(), err, want)
+		}
+	}
+	for _, keys := range []string{"inproc", "tls", "gnet-tls", "gnet\nlibrary: etcd"} {
+		if _, err := ParseConfig("n.yaml", []byte(Example+"net: "+keys), false); err == nil || !strings.Contains(err.Error(), "n.yaml:12: net") {
+			t.Errorf("%q: %v, want the network refused", keys, err)
+		}
+	}
+}

@@ -88,9 +88,10 @@ func TestProcesses(t *testing.T) {
 func TestGroupsInProcesses(t *testing.T) {
 	t.Parallel()
 	for name, adapt := range map[string]func(*setting.Scenario){
-		"one connection": func(*setting.Scenario) {},
-		"gnet":           func(s *setting.Scenario) { s.Connections, s.FrontEnd = 4, setting.FrontEndGnet },
-		"embedded":       func(s *setting.Scenario) { s.Embedded = true },
+		"one connection":      func(*setting.Scenario) {},
+		"gnet-tls with a map": func(s *setting.Scenario) { s.Net, s.Keys = setting.NetGnetTLS, 100 },
+		"gnet":                func(s *setting.Scenario) { s.Connections, s.FrontEnd = 4, setting.FrontEndGnet },
+		"embedded":            func(s *setting.Scenario) { s.Embedded = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := scenario(3, 10, 32, setting.StoreMemory)

@@ -248,6 +248,9 @@ func (p *page) addHead(sources []Source) {
 		same = append(same, "nodes and clients in one process unless a scenario says otherwise")
 	}
 	p.About = []string{strings.Join(same, ", "), join(strings.Join(builds, ", "), first.UTC().Format("2006-01-02 15:04 UTC"))}
+	if about := stateAbout(groupsOf(p.measured())); about != "" {
+		p.About = append(p.About, about)
+	}
 	if safe := Safe(all); len(safe) > 0 {
 		p.Proven, p.Safe = safe[0], safe[1:]
 	}

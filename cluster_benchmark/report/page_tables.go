@@ -206,18 +206,27 @@ func comparedParts(results []result.Result) []Source {
 	switch _, by := Cases(parts); {
 	case by == nil || len(parts) < 2:
 	case by.Title == setting.TitleRow:
-		// Many rows that differ in several settings are separate loads, not variants of the first.
-		if _, differ := common(result.Groups(results)); len(parts) > 2 && len(differ) > 1 {
-			return nil
-		}
-		return parts
+		return variantRows(results)
 	default:
 		if _, numeric := by.Number(&parts[len(parts)-1].Results[0].Key); numeric {
-			return nil
+			return variantRows(results)
 		}
 	}
 	engine := func(s Source) bool { return s.Name == setting.Millrace }
 	return append(only(parts, engine), only(parts, func(s Source) bool { return !engine(s) })...)
+}
+
+// variantRows returns the named rows if they are variants of the first. Many rows that differ in
+// several settings are separate loads, unless they only choose the network and the log.
+func variantRows(results []result.Result) []Source {
+	rows, differ := comparableRows(results)
+	ofLoad := func(d setting.Dimension) bool {
+		return d.Title != setting.TitleNet && d.Title != setting.TitleWALBackend
+	}
+	if len(rows) > 2 && len(differ) > 1 && slices.ContainsFunc(differ, ofLoad) {
+		return nil
+	}
+	return rows
 }
 
 // comparedTable returns the ratios of pairs with the same baseName. number tells such tables apart.

@@ -264,6 +264,9 @@ func explain(w io.Writer, groups []result.Group) {
 	if slices.ContainsFunc(groups, func(g result.Group) bool { return setting.IsCeiling(g.Key.Target) }) {
 		fmt.Fprintln(w, "Ceilings have no Raft: they show what the same clients reach on this machine.")
 	}
+	if about := stateAbout(groups); about != "" {
+		fmt.Fprintln(w, about)
+	}
 	together := func(g result.Group) bool { return hasScenario(&g.Key) && !g.Key.Apart() }
 	// Naming the leader would suggest that the clients wrote there.
 	where := "the leader's process, which all nodes shared"

@@ -159,7 +159,7 @@ func (r *Result) known(names string) (list []Condition) {
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
 		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at sync_time_s hosts
-		content compression sessions gogc_set calls_max`
+		content compression sessions gogc_set calls_max keys`
 	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
 )
 
@@ -212,6 +212,9 @@ var serviceColumns = strings.Fields(`sessions gogc_set`)
 // callsColumns follow the name of the row if a result has a limit on calls.
 var callsColumns = []string{"calls_max"}
 
+// stateColumns follow those if a state machine has a map.
+var stateColumns = []string{"keys"}
+
 // optionalColumns has the sets of columns in their order, each with the results that need it.
 var optionalColumns = []struct {
 	names    []string
@@ -229,6 +232,7 @@ var optionalColumns = []struct {
 	{serviceColumns, func(r Result) bool { return r.Sessions || r.GCPercent != 0 }},
 	{[]string{"row"}, func(r Result) bool { return r.Row != "" }},
 	{callsColumns, func(r Result) bool { return r.CallsMax > 0 }},
+	{stateColumns, func(r Result) bool { return r.Keys > 0 }},
 }
 
 // columnsFor returns all columns up to the last that a result needs, so that each keeps its position.

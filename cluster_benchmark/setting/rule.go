@@ -117,7 +117,7 @@ func (r *Rule) Set(p *Plan, texts ...string) error {
 	if len(values) == 0 || len(values) > 1 && !r.List {
 		return &ValueError{Setting: r.Name, Value: text, Want: r.Wants}
 	}
-	p.share(r.Name)
+	p.share(r.Name, texts)
 	field := reflect.ValueOf(p).Elem().Field(r.field)
 	if !r.List {
 		field.Set(reflect.ValueOf(values[0]))
