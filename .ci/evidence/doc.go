@@ -10,6 +10,7 @@
 //	go run ./.ci/evidence chaos --duration 1h
 //	go run ./.ci/evidence chaos-groups --duration 1h
 //	go run ./.ci/evidence chaos-direct --duration 1h
+//	go run ./.ci/evidence chaos-loops --duration 1h
 //	go run ./.ci/evidence planted -planted all
 //	go run ./.ci/evidence search -parallel 2
 //	go run ./.ci/evidence search-planted

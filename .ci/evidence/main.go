@@ -38,6 +38,8 @@ var steps = []step{
 	{"chaos", "fault injection, a process per node", "./bench.sh chaos", injected},
 	{"chaos-groups", "fault injection, 16 groups", "./bench.sh chaos --groups 16", injected},
 	{"chaos-direct", "fault injection, direct writes on all nodes", "./bench.sh chaos --wal-writes direct", injected},
+	{"chaos-loops", "fault injection, event loops with TLS, tidwall/wal and S2",
+		"./bench.sh chaos --net gnet-tls --wal-backend tidwall --compression s2", injected},
 	{"planted", "planted bugs", "go test -count 1 -timeout 0 ./engine/simulation -run TestPlantedAreFound -v", nil},
 	{"search", "search", "go test -count 1 -timeout 0 ./engine/simulation/search -run TestSearch$ -v -scenario all", nil},
 	{"search-planted", "search, planted bugs", "go test -count 1 -timeout 0 ./engine/simulation/search -run TestPlantedAreFound -v -planted all", nil},

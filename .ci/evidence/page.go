@@ -238,6 +238,10 @@ func tables() (summary, details string, err error) {
 	excepted := &exceptions{counts: map[string][]string{}}
 	for _, s := range steps {
 		o, err := s.output()
+		if errors.Is(err, os.ErrNotExist) && s.figures != nil {
+			fmt.Fprintf(&runs, "| %s | not run yet | | | | | | |\n", s.title)
+			continue
+		}
 		if err != nil {
 			return "", "", err
 		}
