@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"fmt"
 	"log"
 	"time"
@@ -50,4 +51,14 @@ func createGroup() {
 	// On every host, once the catalog has the table, and at every start:
 	shard, err := host.Open(table.Group, engine.GroupConfig{Founders: table.Founders}, stateMachine)
 	fmt.Println(shard, err)
+}
+
+// The guide's "Reading your own writes".
+var _ = func(ctx context.Context, node *engine.Raft, pool *engine.SessionPool, data []byte) error {
+	result, err := pool.Do(ctx, data)
+	if err != nil {
+		return err
+	}
+	// The write is done, even if this wait fails.
+	return node.WaitApplied(ctx, result.LogID.Index)
 }

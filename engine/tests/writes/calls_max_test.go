@@ -147,6 +147,7 @@ func TestCallsMaxSparesRetriesAndAdministration(t *testing.T) {
 			session.Close(ctx),
 			node.Alive(ctx),
 			node.Ready(ctx),
+			node.WaitApplied(ctx, c.Propose("at the leader").LogID.Index),
 			testbed.Err(node.ReadStale(ctx, time.Hour)),
 			testbed.Err(node.WriteExport(ctx, io.Discard)),
 			node.SubmitAsync(ctx, engine.Proposal{Forward: true}, func(engine.Result, error) {}),
