@@ -88,7 +88,7 @@ func (c *Config) startStorage(checked *Config, rules storage.Rules, attempt func
 	if c.Transport != nil { // a failed attempt has closed it, unless the log did not open
 		files.MayRepeat = isLogError
 	}
-	return storage.Start(&files, attempt)
+	return c.explainDrawnID(storage.Start(&files, attempt))
 }
 
 func isLogError(err error) bool { return errors.As(err, new(storage.LogError)) }

@@ -1,0 +1,99 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/wal"
+)
+
+// unnamedNode is a lone node, or group 1 of a host, with an empty disk and a generated ID.
+type unnamedNode struct {
+	*engine.Raft
+	host    *engine.Host
+	process io.Closer
+}
+
+func openUnnamed(t *testing.T, m *site.Machine, hosted bool) (n unnamedNode) {
+	cfg := engine.Config{ClusterID: "test", Dir: t.TempDir(), Listen: fmt.Sprint("127.0.0.1:", 7000+m.ID)}
+	var err error
+	if !hosted {
+		n.Raft, err = testbed.OpenOn(m, cfg, testbed.NewRegister())
+		n.process = n.Raft
+	} else if n.host, err = testbed.OpenHostOn(m, cfg); err == nil {
+		n.Raft, err = n.host.Open(1, engine.GroupConfig{}, testbed.NewRegister())
+		n.process = n.host
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = n.process.Close() })
+	return n
+}
+
+func initializeAlone(t *testing.T, r *engine.Raft) error {
+	return r.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: r.NodeID(), Address: r.Addr()}))
+}
+
+func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
+	for _, hosted := range []bool{false, true} {
+		testbed.RunVirtually(t, fmt.Sprint("hosted=", hosted), func(t *testing.T) {
+			s := site.New(t, testbed.Nearby)
+			first, second := openUnnamed(t, s.Machine(1), hosted), openUnnamed(t, s.Machine(2), hosted)
+			if err := errors.Join(
+				initializeAlone(t, first.Raft),
+				testbed.Err(first.WaitLeader(t.Context())),
+				testbed.Err(first.ChangeMembership(t.Context(), engine.AddVoter(engine.Node{ID: second.NodeID(), Address: second.Addr()}))),
+				first.process.Close(),
+			); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(30 * time.Second)
+
+			first = openUnnamed(t, s.Machine(1), hosted)
+			for range 20 {
+				if err := initializeAlone(t, first.Raft); !errors.Is(err, engine.ErrInitialized) || !strings.Contains(err.Error(), second.Addr()) {
+					t.Fatalf("got %v, want a refusal that names the other member", err)
+				}
+				<-time.After(700 * time.Millisecond)
+			}
+
+			if err := second.process.Close(); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(4 * time.Second)
+			if err := initializeAlone(t, first.Raft); err != nil {
+				t.Errorf("after the old cluster has stopped: %v", err)
+			}
+		})
+	}
+}
+
+func TestStartWithAnIDExplainsTheGeneratedOne(t *testing.T) {
+	t.Parallel()
+	cfg := engine.Config{ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
+	r, err := engine.Open(cfg, testbed.NewRegister())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := r.Close(); err != nil {
+		t.Fatal(err)
+	}
+	cfg.NodeID = 2
+	for _, err := range []error{
+		testbed.Err(engine.Open(cfg, testbed.NewRegister())),
+		testbed.Err(engine.OpenHost(engine.HostConfig{Config: cfg})),
+	} {
+		text := fmt.Sprint(err)
+		if !errors.Is(err, wal.ErrIdentity) || !strings.Contains(text, fmt.Sprint("generated ID ", r.NodeID())) || !strings.HasSuffix(text, "delete the directory") {
+			t.Errorf("got %v, want the cause and the remedy", err)
+		}
+	}
+}
