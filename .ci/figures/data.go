@@ -181,6 +181,13 @@ func (d *data) series(set, label string) series {
 	return s
 }
 
+// awaits reports whether a series is missing because its set has new commands. A table can then
+// keep its other figures, which asking for the series would hide.
+func (d *data) awaits(set, label string) bool {
+	_, measured := d.Sets[set][label]
+	return !measured && !setNamed(set).measuredBy(d.Methods[set])
+}
+
 // including returns a list that has a value.
 func including[T comparable](list []T, value T) []T {
 	if slices.Contains(list, value) {

@@ -12,6 +12,7 @@ import (
 
 const (
 	noValue     = "no valid run"
+	awaited     = "not measured yet"
 	notMeasured = "–"
 )
 

@@ -40,13 +40,17 @@ const (
 	libraries   = " --target millrace --peer " + inGo + ",raft-rs"
 	andRust     = " --target millrace --peer raft-rs"
 	onPebble    = " --target millrace --peer " + pebble + "," + dragonboatState + "," + hashicorpState
+	apart       = " --processes --connections 0"
 	inTmpfs     = " --out /dev/shm/millrace"
 	independent = "peers three-zones --clients 1024" + libraries + inTmpfs
 	many        = "run durable" + briefAndFull
 	forwarding  = "peers service --peer etcd,dragonboat-tan"
 )
 
-const busyService = "busy-service"
+const (
+	busyService = "busy-service"
+	eventLoops  = "event-loops"
+)
 
 // The set of overloaded processors offers fixed rates. They must be above the throughput of waiting
 // clients, which its table shows beside them.
@@ -91,6 +95,16 @@ func byTarget(r *result.Result) string { return r.Target }
 
 func byClients(r *result.Result) string { return label(r.Target, r.Clients) }
 
+// withLoops stands for the target in the label of a series with event loops.
+const withLoops = millrace + " with loops"
+
+func byClientsAndLoops(r *result.Result) string {
+	if setting.EventLoops(r.Net) > 0 {
+		return label(withLoops, r.Clients)
+	}
+	return byClients(r)
+}
+
 func bySessions(r *result.Result) string { return label(r.Target, r.Sessions) }
 
 // withRelease returns the target, and for openraft also its version, from which its title is made.
@@ -107,13 +121,19 @@ func byLoad(r *result.Result) string {
 }
 
 var sets = []set{
-	{"million", 6, each("run million"), func(r *result.Result) string { return r.Row }},
+	{"million", 6, each("run million" + brief), func(r *result.Result) string { return r.Row }},
 	{"libraries", 8, byWarmup("peers one-in-flight"+libraries, "256"), byClients},
 	{"in-flight", 8, each("peers durable --payload 128,4KiB" + libraries + briefAndFull),
 		func(r *result.Result) string { return label(r.Target, r.Payload) }},
 	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 5s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
-	{"deployed", 8, each("peers one-in-flight --processes --connections 0 --clients 256" + andRust + brief), byClients},
+	{"deployed", 6, each("peers one-in-flight --clients 256 --net tcp,gnet" + apart + andRust + brief), byClientsAndLoops},
+	{eventLoops, 6, each(
+		"run one-in-flight --clients 256 --net tcp,gnet,tls,gnet-tls"+apart+brief,
+		"run service --sessions --net tls,gnet-tls"+brief,
+		"run durable --net tcp,gnet"+apart+briefAndFull,
+		"run three-zones --clients 1024 --rate 20000 --net tcp,gnet"+inTmpfs+briefAndFull,
+	), func(r *result.Result) string { return label(r.Profile, r.Net) }},
 	{"fast-disk", 8, each("peers one-in-flight --clients 1" + andRust + inTmpfs + briefAndLight), byClients},
 	{"large-writes", 8, each("peers one-in-flight --clients 64 --payload 64KiB" + andRust + briefAndFull), byClients},
 	{"service", 6, each(forwarding), bySessions},
@@ -157,7 +177,7 @@ var sets = []set{
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression"},
+	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression", eventLoops},
 }
 
 // setNamed returns nil for an unknown name.

@@ -16,7 +16,8 @@ var tables = map[string]func(*data) string{
 	"million": million, "headline": headline, "histograms": histograms, "components": components,
 	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
 	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
-	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses, "method": methodTable,
+	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses,
+	eventLoops: loopsTable, "deployed": deployed, "method": methodTable,
 }
 
 const (
@@ -63,6 +64,10 @@ func million(d *data) string {
 	d.missing = errors.Join(d.missing, unread, err)
 	for _, part := range plan.Parts() {
 		own := part.Row()
+		if d.awaits(set, own) {
+			t.row(own, awaited, "", "")
+			continue
+		}
 		t.row(own, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
 	}
 	return t.String()
@@ -103,8 +108,8 @@ func components(d *data) string {
 	t := newTextTable("library", "job", "setting, and the suite's flag", "relative throughput", "default")
 	t.row("tidwall/wal", "writes the log's files", "`Config.WALBackend`, `--wal-backend tidwall`", effect("many tidwall"),
 		"No: the built-in writer copies less.")
-	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet`", effect("many gnet"),
-		"No: it saves memory with hundreds of peers, but has no TLS, and occupies a processor while idle.")
+	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet,gnet-tls`", loopsSummary(d),
+		"No: each loop needs a spare processor, and [the gain depends on the load](docs/performance.md#event-loops).")
 	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd --content json`",
 		fmt.Sprintf("S2 %s, zstd %s; the log shrinks to %s and %s of its size",
 			d.compressedRate(4<<10, "s2"), d.compressedRate(4<<10, "zstd"), shrunk("s2"), shrunk("zstd")),
@@ -166,7 +171,7 @@ func onDisk(d *data) string {
 	const set = "on-disk"
 	t := newTable("256 clients", "one write each, write/s", "p99", "16 in flight each, write/s", "p99")
 	for _, row := range [][2]string{
-		{titles[millrace] + ", state in memory", millrace}, {titles[millrace] + ", state in pebble", pebble},
+		{titles[millrace] + ", only hashing writes", millrace}, {titles[millrace] + ", state in pebble", pebble},
 		{"dragonboat 4, state in pebble", dragonboatState}, {titles["hashicorp"] + ", state in pebble", hashicorpState},
 	} {
 		few, many := label(row[1], 1), label(row[1], 16)
@@ -327,6 +332,7 @@ func settings(d *data) string {
 	t := newTable("change", "relative throughput")
 	t.row("none: the same command twice, with 4,096 writes in flight", d.spread("settings", "many again", "many", rate))
 	t.row("TLS", d.spread("settings", "many tls", "many", rate))
+	t.row("an event loop for each node, all in one process", d.spread("settings", "many gnet", "many", rate))
 	t.row("five nodes on the same cores", d.spread("settings", "many five", "many", rate))
 	t.row("gnet instead of goroutines, serving 1,024 client connections", d.spread("connections", label(true, 1024), label(false, 1024), rate))
 	t.row("lease reads instead of read index, at nine reads per write", d.spread("reads", "lease", "linearizable", "read_per_s"))
