@@ -182,10 +182,11 @@ func (d *data) series(set, label string) series {
 }
 
 // awaits reports whether a series is missing because its set has new commands. A table can then
-// keep its other figures, which asking for the series would hide.
+// keep its other figures, which asking for the series would hide. Without any figures there is
+// nothing to keep, and tables name the sets that they need.
 func (d *data) awaits(set, label string) bool {
 	_, measured := d.Sets[set][label]
-	return !measured && !setNamed(set).measuredBy(d.Methods[set])
+	return len(d.Sets) > 0 && !measured && !setNamed(set).measuredBy(d.Methods[set])
 }
 
 // including returns a list that has a value.
