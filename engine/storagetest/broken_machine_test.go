@@ -60,6 +60,7 @@ var brokenMachines = []struct{ bug, found string }{
 	{"Adopt keeps the log id that was there", "adopt/replaces the old state"},
 	{"an adopted state is added to what was there", "adopt/replaces the old state"},
 	{"answers begin anew behind Adopt", "adopt/continues after it"},
+	{"answers begin anew behind Adopt", "adopt/continues like the original"},
 	{"an adopted state has its old log id in a snapshot", "adopt/a snapshot contains the new log id"},
 	{"Restore uses the frozen page again", "adopt/a captured state outlives an Adopt"},
 	{"Adopt stops at the first piece", "adopt/reads to the end"},

@@ -82,7 +82,7 @@
 //     further entry comes. Apply and Snapshot work meanwhile. Run these with the race detector as well.
 //   - background power: after a power cut, the state includes the entry that this function returned.
 //   - adopt: a state of another log replaces the old one. Its last entry is the one passed to Adopt, not the one
-//     that it contains, and the log continues after that.
+//     that it contains, and the log continues after that. States and answers may contain log ids, such as revisions.
 //   - adopt power: after a power cut an Adopt is either complete or has no effect.
 //
 // # Simulated clusters

@@ -142,6 +142,7 @@ type machineRun struct {
 	instances []*instance
 	states    []string // states of the reference after 0, 1, 2 ... commands
 	reference pipeline.StateMachine
+	idUse     *idUse // nil until [machineRun.useOfIDs] is called
 	caller    caller
 	blocked   *string // see [MachineConfig.runMachine]
 }
@@ -217,6 +218,8 @@ type instance struct {
 	n       int
 	answers []kept
 	adopted adopted
+	// renumbered gives every command another log id; see [machineRun.useOfIDs].
+	renumbered bool
 }
 
 // kept is an answer of Apply and a copy of it.
@@ -304,7 +307,11 @@ func (l *instance) checkAnswers() {
 // check compares the state with that of the reference.
 func (l *instance) check() {
 	l.s.Helper()
-	if got, want := l.state(), l.s.want(l.n); got != want {
+	got, want := l.state(), l.s.want(l.n)
+	if got != want && l.hasOtherIDs() && l.s.useOfIDs().inState {
+		want = l.twin().state()
+	}
+	if got != want {
 		l.s.Fatalf("state after %d commands: %.200q, want %.200q", l.n, got, want)
 	}
 }

@@ -3,6 +3,7 @@ package storagetest
 import (
 	"bytes"
 	"io"
+	"slices"
 	"testing/iotest"
 
 	"github.com/millrace/millrace/codec"
@@ -18,7 +19,10 @@ type adopted struct {
 // id returns the log id of command i in this instance's log, which continues after an adopted state.
 func (l *instance) id(i int) codec.LogID {
 	switch {
-	case l.adopted.n == 0:
+	case l.renumbered: // the gaps between the indexes differ too
+		id := idOf(i)
+		return codec.LogID{Leader: codec.LeaderID{Term: id.Leader.Term + 1, Node: 2}, Index: 3*id.Index + 1<<50 + 1}
+	case !l.hasOtherIDs():
 		return idOf(i)
 	case i < l.adopted.n:
 		return l.adopted.at
@@ -27,6 +31,55 @@ func (l *instance) id(i int) codec.LogID {
 	id.Index += l.adopted.at.Index - idOf(l.adopted.n-1).Index
 	id.Leader.Term += l.adopted.at.Leader.Term
 	return id
+}
+
+// hasOtherIDs reports whether an Adopt has given the instance other log ids than the reference has.
+func (l *instance) hasOtherIDs() bool {
+	return l.adopted.n > 0 && l.adopted.at != idOf(l.adopted.n-1)
+}
+
+// idUse says where a state machine shows log ids, as a store with revisions does.
+type idUse struct{ inState, inAnswers bool }
+
+// useOfIDs applies the same commands under different log ids, and reports the differences. It does
+// not call Adopt, so a faulty Adopt can't pass for a use of log ids.
+func (s *machineRun) useOfIDs() idUse {
+	s.Helper()
+	if s.idUse != nil {
+		return *s.idUse
+	}
+	var use idUse
+	usual, other := s.instance(), s.instance()
+	other.renumbered = true
+	for range 2 * commands { // more than any case with an Adopt applies
+		usual.apply(1)
+		other.apply(1)
+		use.inState = use.inState || usual.state() != other.state()
+	}
+	use.inAnswers = !sameAnswers(usual.answers, other.answers)
+	s.idUse = &use
+	return use
+}
+
+func sameAnswers(a, b []kept) bool {
+	return slices.EqualFunc(a, b, func(a, b kept) bool { return bytes.Equal(a.copy, b.copy) })
+}
+
+// twin returns a new instance that has adopted the same state and applied the same entries, without
+// a restart. It shares any fault of Adopt, so it replaces the reference only where log ids show.
+// The case "continues like the original" finds such faults.
+func (l *instance) twin() *instance {
+	l.s.Helper()
+	twin, a := l.s.instance(), l.adopted
+	twin.adopt(l.s.another(a.n), a.n, a.at)
+	for twin.n < l.n {
+		before := twin.state()
+		twin.apply(1)
+		if twin.state() == before {
+			l.s.Fatalf("command %d after Adopt at %v does not change the state %.200q", twin.n-1, a.at, before)
+		}
+	}
+	return twin
 }
 
 // numberOf returns how many commands the instance contains if Applied returns id. An id from before the last Adopt
@@ -118,6 +171,14 @@ var adoptCases = []machineCase{
 			to.sync()
 			to.restart(commands)
 		}
+	}},
+	{"continues like the original", func(s *machineRun) {
+		// The log ids stay the same here, so even states and answers that contain them must equal
+		// those of a state machine that has adopted nothing.
+		to := s.instance()
+		to.adopt(s.another(10), 10, idOf(9))
+		to.check()
+		to.replay(commands)
 	}},
 	{"a snapshot contains the new log id", func(s *machineRun) { // in the log that both now share
 		for _, at := range places {
