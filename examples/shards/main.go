@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/tidwall/btree"
 
@@ -54,9 +55,9 @@ func (s *shard) Snapshot() (engine.SnapshotSource, error) {
 
 type saved struct{ values *btree.Map[string, string] }
 
-// WriteTo writes one JSON object while Apply continues. See examples/kv for a format that needs less memory.
+// WriteTo writes one JSON value while Apply continues. See examples/kv for a format that needs less memory.
 func (s saved) WriteTo(w io.Writer) (int64, error) {
-	state, err := json.Marshal(maps.Collect(s.values.Scan))
+	state, err := s.encode()
 	if err != nil {
 		return 0, err
 	}
@@ -65,13 +66,52 @@ func (s saved) WriteTo(w io.Writer) (int64, error) {
 
 func (saved) Close() error { return nil }
 
+// encode returns an array of keys and values in base64, since a JSON string can hold only UTF-8.
+// A state that is all text becomes an object instead, which earlier versions can read too.
+func (s saved) encode() ([]byte, error) {
+	if s.isText() {
+		return json.Marshal(maps.Collect(s.values.Scan))
+	}
+	var pairs [][2][]byte
+	for key, value := range s.values.Scan {
+		pairs = append(pairs, [2][]byte{[]byte(key), []byte(value)})
+	}
+	return json.Marshal(pairs)
+}
+
+func (s saved) isText() bool {
+	for key, value := range s.values.Scan {
+		if !utf8.ValidString(key) || !utf8.ValidString(value) {
+			return false
+		}
+	}
+	return true
+}
+
+// decode reads both forms that [saved.encode] writes.
+func decode(state []byte) (map[string]string, error) {
+	values := map[string]string{}
+	if !bytes.HasPrefix(state, []byte("[")) {
+		err := json.Unmarshal(state, &values)
+		return values, err
+	}
+	var pairs [][2][]byte
+	if err := json.Unmarshal(state, &pairs); err != nil {
+		return nil, err
+	}
+	for _, pair := range pairs {
+		values[string(pair[0])] = string(pair[1])
+	}
+	return values, nil
+}
+
 // Restore replaces the state by a copy.
 func (s *shard) Restore(r io.Reader) error {
-	values := map[string]string{}
 	state, err := io.ReadAll(r)
-	if err == nil {
-		err = json.Unmarshal(state, &values)
+	if err != nil {
+		return err
 	}
+	values, err := decode(state)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -8,7 +9,7 @@ import (
 )
 
 func TestSnapshotKeepsItsFormatAndItsMoment(t *testing.T) {
-	for _, released := range []string{`{}`, `{"a":"1","b":"\u003c"}`} {
+	for _, released := range []string{`{}`, `{"a":"1","b":"\u003c"}`, `[["/w==","MQ=="]]`} {
 		s := &shard{group: 1}
 		if err := s.Restore(strings.NewReader(released)); err != nil {
 			t.Fatal(err)
@@ -23,6 +24,27 @@ func TestSnapshotKeepsItsFormatAndItsMoment(t *testing.T) {
 		var written strings.Builder
 		if _, err := source.WriteTo(&written); err != nil || written.String() != released {
 			t.Errorf("wrote %s, %v; want %s", &written, err, released)
+		}
+	}
+}
+
+func TestSnapshotKeepsBytesThatAreNotUTF8(t *testing.T) {
+	for _, want := range []map[string]string{
+		{"caf\xe9": "1", "caf\xe8": "2", "café": "3", "": ""},
+		{"key": "\xff\x00"},
+		{"\xc3": "\xa9"}, // valid only if they are joined
+	} {
+		var from, to shard
+		for key, value := range want {
+			from.values.Set(key, value)
+		}
+		var written strings.Builder
+		if _, err := (saved{&from.values}).WriteTo(&written); err != nil {
+			t.Fatal(err)
+		}
+		err := to.Restore(strings.NewReader(written.String()))
+		if got := maps.Collect(to.values.Scan); err != nil || !maps.Equal(got, want) {
+			t.Errorf("restored %q, %v; want %q", got, err, want)
 		}
 	}
 }
