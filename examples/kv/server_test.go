@@ -235,6 +235,14 @@ func TestBadQueries(t *testing.T) {
 	w.want(leader, request{method: "GET", path: keyPath("k")}, http.StatusOK, "v")
 }
 
+func TestHalvesOfACharacterAreRefused(t *testing.T) {
+	w := startWeb(t, 0)
+	w.ask(request{method: "PUT", path: keyPath("k"), body: "v"})
+	for path, body := range map[string]string{"/kv?key=%c3": "\xa9", "/kv?key=k&old=%a9": "\xc3"} {
+		w.want(w.leader(), request{method: "PUT", path: path, body: body}, http.StatusBadRequest, "bad request: key or value is not valid UTF-8\n")
+	}
+}
+
 // TestWriteEndsItsSession: each write of the command line adds three entries to the log, whatever the answer is, and
 // the last one closes the session.
 func TestWriteEndsItsSession(t *testing.T) {
