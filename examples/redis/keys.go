@@ -4,6 +4,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 func del(e *execution) {
@@ -153,8 +154,20 @@ func matches(pattern, text string) bool {
 	if strings.Contains(text, "/") { // which is a separator for path.Match
 		pattern, text = strings.ReplaceAll(pattern, "/", "\x00"), strings.ReplaceAll(text, "/", "\x00")
 	}
-	ok, err := path.Match(pattern, text)
+	ok, err := path.Match(runePerByte(pattern), runePerByte(text))
 	return ok && err == nil
+}
+
+// runePerByte makes a character of each byte. Redis matches bytes, whereas path.Match decodes UTF-8.
+func runePerByte(s string) string {
+	if !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		return s
+	}
+	runes := make([]rune, len(s))
+	for i := range runes {
+		runes[i] = rune(s[i])
+	}
+	return string(runes)
 }
 
 func keysLike(e *execution) {

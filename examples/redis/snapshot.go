@@ -26,23 +26,21 @@ func (s *store) Snapshot() (engine.SnapshotSource, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.epoch++
-	return &captured{s.clock, s.changes, s.keys.entries.share()}, nil
+	c := &captured{s.clock, s.changes, s.keys.entries.share()}
+	return engine.SnapshotFunc(c.write), nil
 }
-
-func (c *captured) Close() error { return nil }
 
 // elementsMax limits the elements in one record of a snapshot. A longer collection has several.
 const elementsMax = 1000
 
-// WriteTo writes, in Redis's protocol, a record with the time and the number of changes, then for each key its type, name, deadline, version
+// write writes, in Redis's protocol, a record with the time and the number of changes, then for each key its type, name, deadline, version
 // and elements, and an empty one at the end.
-func (c *captured) WriteTo(w io.Writer) (written int64, err error) {
+func (c *captured) write(w io.Writer) (err error) {
 	out := appendCommand(nil, itoa(c.clock), strconv.FormatUint(c.changes, 10))
 	flush := func(above int) {
 		if err == nil && len(out) > above {
-			var n int
-			n, err = w.Write(out)
-			written, out = written+int64(n), out[:0]
+			_, err = w.Write(out)
+			out = out[:0]
 		}
 	}
 	for entry := range c.keys.all {
@@ -50,13 +48,13 @@ func (c *captured) WriteTo(w io.Writer) (written int64, err error) {
 		for part := range slices.Chunk(elements(i.value), elementsMax) {
 			out = appendCommand(out, append([]string{typeOf(i), entry.key, itoa(i.expires), version(i)}, part...)...)
 			if flush(64 << 10); err != nil {
-				return written, err
+				return err
 			}
 		}
 	}
 	out = appendCommand(out, "")
 	flush(0)
-	return written, err
+	return err
 }
 
 func elements(value any) (all []string) {
@@ -81,7 +79,7 @@ func elements(value any) (all []string) {
 	return all
 }
 
-// Restore replaces the state with the output of WriteTo.
+// Restore replaces the state with the output of [captured.write].
 func (s *store) Restore(r io.Reader) error {
 	fresh := newStore(s.group, s.groups)
 	records := redcon.NewReader(io.MultiReader(r, strings.NewReader(""))) // never returns data together with io.EOF, which redcon would lose

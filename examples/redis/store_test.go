@@ -248,3 +248,21 @@ func TestLargeAnswers(t *testing.T) {
 		t.Error("the refused command has taken effect")
 	}
 }
+
+func TestPatternsMatchBytes(t *testing.T) {
+	for _, c := range []struct {
+		pattern, text string
+		want          bool
+	}{
+		{"caf[\xe8\xe9]", "caf\xe9", true},
+		{"caf[\x80-\xe8]", "caf\xe9", false},
+		{"*\xff", "a/\xff", true},
+		{"??", "\xc3\xa9", true},
+		{"?", "\xc3\xa9", false},
+		{"é*", "été", true},
+	} {
+		if got := matches(c.pattern, c.text); got != c.want {
+			t.Errorf("%q matches %q: %v, want %v", c.pattern, c.text, got, c.want)
+		}
+	}
+}
