@@ -92,6 +92,8 @@ func TestOperationsPage(t *testing.T) {
 		"restored disk": {start, ready, "$stop 3; cp -a kv-data/3 older; start 3; ./kv put color blue", ready,
 			"$stop 3; rm -r kv-data/3; mv older kv-data/3; start 3", "Restored disk",
 			"$grep -q 'replaced by an older copy' kv-3.log; ./kv put color green; ./kv get -nodes 127.0.0.1:8003 color"},
+		"returning node": {start, ready, "$./kv get color; stop 3; ./kv put color blue; sleep 2", "A returning node fills its disk",
+			"$[ $(./kv get -nodes 127.0.0.1:8003 color) = blue ]"},
 		"replace":   {start, ready, "Replace a node", "$./kv get -nodes 127.0.0.1:8004 color"},
 		"bad entry": {start, ready, "$./kv put color blue", "An entry that stops every node", "$start 1; ./kv get -nodes 127.0.0.1:8001 color"},
 		"upgrade": {start, ready, "Rolling restart and upgrade", "Back up", "$./kv put color red", "Restore into the cluster", "$[ $(./kv get color) = green ]",
