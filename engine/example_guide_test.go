@@ -77,7 +77,13 @@ func run(ctx context.Context, dir string) error {
 	return nil
 }
 
-func (t *total) Snapshot() (engine.SnapshotSource, error) { return captured(strconv.Itoa(t.sum)), nil }
+func (t *total) Snapshot() (engine.SnapshotSource, error) {
+	sum := t.sum
+	return engine.SnapshotFunc(func(w io.Writer) error {
+		_, err := fmt.Fprint(w, sum)
+		return err
+	}), nil
+}
 
 func (t *total) Restore(r io.Reader) error {
 	text, err := io.ReadAll(r)
@@ -89,13 +95,3 @@ func (t *total) Restore(r io.Reader) error {
 	t.sum, err = strconv.Atoi(string(text))
 	return err
 }
-
-// captured is a total at the moment of its snapshot.
-type captured string
-
-func (c captured) WriteTo(w io.Writer) (int64, error) {
-	n, err := io.WriteString(w, string(c))
-	return int64(n), err
-}
-
-func (c captured) Close() error { return nil }

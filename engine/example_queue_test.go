@@ -57,7 +57,10 @@ func (q *queue) do(command string, now time.Time) string {
 
 func (q *queue) Snapshot() (engine.SnapshotSource, error) {
 	state, err := json.Marshal(q.jobs)
-	return captured(state), err
+	return engine.SnapshotFunc(func(w io.Writer) error {
+		_, err := w.Write(state)
+		return err
+	}), err
 }
 
 func (q *queue) Restore(r io.Reader) error {

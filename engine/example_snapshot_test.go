@@ -32,7 +32,15 @@ func (l *lines) Apply(entries []engine.Entry, _ []engine.Result) error {
 func (l *lines) Snapshot() (engine.SnapshotSource, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return capturedLines(l.lines[:len(l.lines):len(l.lines)]), nil
+	captured := l.lines // Apply only appends, so these elements don't change
+	return engine.SnapshotFunc(func(w io.Writer) error {
+		for _, line := range captured {
+			if _, err := fmt.Fprintln(w, line); err != nil {
+				return err
+			}
+		}
+		return nil
+	}), nil
 }
 
 func (l *lines) Restore(r io.Reader) error {
@@ -54,21 +62,6 @@ func (l *lines) String() string {
 	defer l.mu.Unlock()
 	return strings.Join(l.lines, " ")
 }
-
-type capturedLines []string
-
-func (c capturedLines) WriteTo(w io.Writer) (n int64, err error) {
-	for _, line := range c {
-		m, err := io.WriteString(w, line+"\n")
-		n += int64(m)
-		if err != nil {
-			return n, err
-		}
-	}
-	return n, nil
-}
-
-func (c capturedLines) Close() error { return nil }
 
 // openLines opens a cluster of one node in a directory.
 func openLines(ctx context.Context, dir string) (*engine.Raft, *lines) {

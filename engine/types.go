@@ -103,6 +103,8 @@ type (
 	//     or compressor before it returns. The node warns if the count exceeds what w received.
 	//   - Close releases the captured state. It is called once, on any goroutine, after WriteTo or
 	//     without it.
+	//
+	// If there is nothing to release, use a [SnapshotFunc].
 	SnapshotSource = pipeline.SnapshotSource
 
 	// OnDisk is a [Snapshotter] that stores its state on disk, such as a database. A node applies

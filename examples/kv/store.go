@@ -77,31 +77,25 @@ func (s *store) get(key string) (value string, found bool) {
 func (s *store) Snapshot() (engine.SnapshotSource, error) {
 	s.mu.Lock() // Copy also changes the original, to mark its nodes as shared
 	defer s.mu.Unlock()
-	return copied{s.values.Copy()}, nil
+	values := s.values.Copy()
+	return engine.SnapshotFunc(func(w io.Writer) error { return writePairs(w, values) }), nil
 }
 
-// copied is the captured tree.
-type copied struct{ values *btree.Map[string, string] }
-
-// WriteTo writes a JSON array with key and value for each entry, while Apply goes on.
-func (c copied) WriteTo(w io.Writer) (written int64, err error) {
-	for key, value := range c.values.Scan {
+// writePairs writes a JSON array with key and value for each entry, while Apply goes on.
+func writePairs(w io.Writer, values *btree.Map[string, string]) error {
+	for key, value := range values.Scan {
 		pair, err := json.Marshal([2]string{key, value})
 		if err != nil {
-			return written, err
+			return err
 		}
-		n, err := w.Write(pair)
-		written += int64(n)
-		if err != nil {
-			return written, err
+		if _, err := w.Write(pair); err != nil {
+			return err
 		}
 	}
-	return written, nil
+	return nil
 }
 
-func (c copied) Close() error { return nil }
-
-// Restore replaces the tree with the output of WriteTo.
+// Restore replaces the tree with the output of writePairs.
 func (s *store) Restore(r io.Reader) error {
 	var values btree.Map[string, string]
 	for d := json.NewDecoder(r); ; {
