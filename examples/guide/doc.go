@@ -5,5 +5,6 @@
 //	curl ---- HTTP, port 800N ----> guide -id N <---- TLS, port 700N ----> the other two nodes
 //
 // Read main.go, snapshot.go, server.go and store_test.go, in that order. The guide shows the last
-// three in full, and guide_test.go checks that its steps lead to this program.
+// three in full, and guide_test.go checks that its steps lead to this program. The guide leaves out
+// released.go, which reads the snapshots of earlier versions.
 package main

@@ -22,7 +22,8 @@ func readText(t *testing.T, path string) string {
 	return string(data)
 }
 
-// TestGuideLeadsHere: a reader who starts with examples/embed and follows the guide gets this program.
+// TestGuideLeadsHere: a reader who starts with examples/embed and follows the guide gets this program,
+// except for released.go.
 func TestGuideLeadsHere(t *testing.T) {
 	guide := readText(t, "../../docs/guide.md")
 	for _, file := range []string{"snapshot.go", "server.go", "store_test.go"} {
@@ -32,6 +33,7 @@ func TestGuideLeadsHere(t *testing.T) {
 	}
 
 	const opened, options = "\tdefer node.Close()\n", "\t}, s)\n"
+	const withOldData = "\t}, withOldSnapshots{s}) // a new program passes s; see released.go\n"
 	blocks := strings.Split(guide, "<!-- code: examples/guide/main.go -->\n```go\n")
 	if len(blocks) != 4 {
 		t.Fatalf("docs/guide.md has %d edits of main.go, want 3", len(blocks)-1)
@@ -40,7 +42,7 @@ func TestGuideLeadsHere(t *testing.T) {
 	limit, _, _ := strings.Cut(blocks[2], "```")
 	certificates, _, _ := strings.Cut(blocks[3], "```")
 	want, _, _ := strings.Cut(readText(t, "../embed/main.go"), opened)
-	want = strings.Replace(want, options, "\n\t\t"+limit+"\n\t\t"+certificates+options, 1) + opened + "\t" + serving + "}\n"
+	want = strings.Replace(want, options, "\n\t\t"+limit+"\n\t\t"+certificates+withOldData, 1) + opened + "\t" + serving + "}\n"
 	if readText(t, "main.go") != want {
 		t.Errorf("main.go is not examples/embed with the guide's edits; want\n%s", want)
 	}

@@ -65,7 +65,7 @@ func run(ctx context.Context, id, port int) error {
 		CallsMax: 2048,
 
 		TLS: &engine.TLS{Certificate: "node.pem", Key: "node.key", Authorities: "authorities.pem"},
-	}, s)
+	}, withOldSnapshots{s}) // a new program passes s; see released.go
 	if err != nil {
 		return err
 	}

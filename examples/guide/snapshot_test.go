@@ -3,88 +3,67 @@ package main
 import (
 	"bytes"
 	"encoding/gob"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"strings"
 	"testing"
-	"testing/iotest"
 )
 
-// pieces records the size of the largest write.
-type pieces struct {
-	bytes.Buffer
-	largest int
-}
-
-func (p *pieces) Write(b []byte) (int, error) {
-	p.largest = max(p.largest, len(b))
-	return p.Buffer.Write(b)
-}
-
-func TestSnapshotStreamsAndOldOnesLoad(t *testing.T) {
-	for _, keys := range []int{0, 1, 100, 1000, 1001} {
-		want := snapshot{}
-		for i := range keys {
-			want[fmt.Sprint(i)] = strings.Repeat("\xff", i%100*4)
-		}
-		var old, current pieces
-		if err := gob.NewEncoder(&old).Encode(want); err != nil {
+// inParts encodes a state as the program of 0.13 does.
+func inParts(t *testing.T, parts ...map[string]string) []byte {
+	b := bytes.NewBufferString(fmt.Sprintf("\x80 %d keys;", len(parts)))
+	encoder := gob.NewEncoder(b)
+	for _, part := range parts {
+		if err := encoder.Encode(part); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := want.WriteTo(&current); err != nil || int(n) != current.Len() || current.largest > 32<<10 {
-			t.Errorf("reported %d of %d bytes, up to %d at once: %v", n, current.Len(), current.largest, err)
+	}
+	return b.Bytes()
+}
+
+// checkRestore checks that data restores a state, and that no part of it changes one.
+func checkRestore(t *testing.T, data []byte, want map[string]string) {
+	t.Helper()
+	s := withOldSnapshots{&store{values: map[string]string{"kept": "yes"}}}
+	for n := range min(len(data), 1000) {
+		if s.Restore(bytes.NewReader(data[:n])) == nil || s.get("kept") == "" {
+			t.Fatalf("the first %d of %d bytes pass for a whole state", n, len(data))
 		}
-		if gob.NewDecoder(bytes.NewReader(current.Bytes())).Decode(new(snapshot)) == nil {
-			t.Error("the earlier program would take the first part for the whole state")
-		}
-		if got, err := restoreAsReleased(bytes.NewReader(current.Bytes())); err != nil || !maps.Equal(got, want) {
-			t.Errorf("the program of 0.12 restores %d of %d keys: %v", len(got), keys, err)
-		}
-		for _, data := range [][]byte{old.Bytes(), current.Bytes()} {
-			s, damage := &store{values: map[string]string{"kept": "yes"}}, errors.New("damaged")
-			if err := s.Restore(io.MultiReader(bytes.NewReader(data), iotest.ErrReader(damage))); !errors.Is(err, damage) || s.get("kept") == "" {
-				t.Errorf("got %v, want the damage and an unchanged state", err)
-			}
-			for n := range min(len(data), 1000) {
-				if s.Restore(bytes.NewReader(data[:n])) == nil {
-					t.Fatalf("the first %d of %d bytes pass for a whole state", n, len(data))
-				}
-			}
-			if err := s.Restore(bytes.NewReader(data)); err != nil || !maps.Equal(s.values, want) {
-				t.Errorf("restored %d of %d keys: %v", len(s.values), keys, err)
-			}
-		}
+	}
+	if err := s.Restore(bytes.NewReader(data)); err != nil || s.values == nil || !maps.Equal(s.values, want) {
+		t.Errorf("restored %d of %d keys: %v", len(s.values), len(want), err)
 	}
 }
 
-// restoreAsReleased reads a snapshot as the program of 0.12 does.
-func restoreAsReleased(r *bytes.Reader) (values map[string]string, err error) {
-	var parts int
-	_, err = fmt.Fscanf(r, "\x80 %d keys;", &parts)
-	for decoder := gob.NewDecoder(r); parts > 0 && err == nil; parts-- {
-		err = decoder.Decode(&values)
+func TestSnapshotLoadsInAllEditions(t *testing.T) {
+	for _, keys := range []int{0, 1, 1000} {
+		want := map[string]string{}
+		for i := range keys {
+			want[fmt.Sprint("\xfe", i)] = strings.Repeat("\xff", i%100*4)
+		}
+		source, err := (&store{values: want}).Snapshot()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var data bytes.Buffer
+		if _, err := source.WriteTo(&data); err != nil {
+			t.Fatal(err)
+		}
+		checkRestore(t, data.Bytes(), want)
+
+		// All earlier editions read a snapshot without a header as a single map.
+		got := map[string]string{}
+		if err := gob.NewDecoder(&data).Decode(&got); err != nil || !maps.Equal(got, want) {
+			t.Errorf("an earlier edition restores %d of %d keys: %v", len(got), keys, err)
+		}
 	}
-	return values, err
 }
 
 func TestReleasedSnapshotLoads(t *testing.T) {
 	// The program of 0.12 wrote these bytes.
 	const released = "\x80 3 keys;\x17\x7f\x04\x01\x01\bsnapshot\x01\xff\x80\x00\x01\f\x01\f\x00\x00\b\xff\x80\x00\x01\x01a\x011\b\xff\x80\x00\x01\x01b\x012\a\xff\x80\x00\x01\x01c\x00"
-	s := new(store)
-	if err := s.Restore(strings.NewReader(released)); err != nil || !maps.Equal(s.values, snapshot{"a": "1", "b": "2", "c": ""}) {
-		t.Errorf("restored %q: %v", s.values, err)
-	}
-}
-
-func TestSmallKeysShareParts(t *testing.T) {
-	s := snapshot{}
-	for i := range 10_000 {
-		s[fmt.Sprint(i)] = "value"
-	}
-	var out pieces
-	if _, err := s.WriteTo(&out); err != nil || out.largest < 8<<10 || out.largest > 32<<10 {
-		t.Errorf("parts of up to %d bytes, want about 16 KiB: %v", out.largest, err)
-	}
+	want := map[string]string{"a": "1", "b": "2", "c": ""}
+	checkRestore(t, []byte(released), want)
+	checkRestore(t, inParts(t, map[string]string{"a": "1", "b": "2"}, map[string]string{"c": ""}), want)
+	checkRestore(t, inParts(t), nil)
 }
