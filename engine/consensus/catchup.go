@@ -48,6 +48,8 @@ func (c *Core) noteCatchUp(p *progress) {
 	case left <= short || !ended.hasAll || left > 2*backlogSwing*done:
 		stalls = 0
 	case left >= done*7/8:
+		// The round has shrunk the backlog by an eighth at most. So small a gain may be noise, and
+		// counting it as progress could postpone the promotion forever.
 		stalls++
 	}
 	// The result must not flicker, since a change needs all its learners caught up at the same moment.
@@ -55,6 +57,7 @@ func (c *Core) noteCatchUp(p *progress) {
 	if left <= short || stalls >= catchUpStallsMax {
 		short = max(short, backlogSwing*left)
 	}
+	// The threshold falls by at most an eighth in a round, so it takes five slow rounds to halve it.
 	short = max(short, float64(ended.shortBytes)*7/8)
 	p.catchUp = catchUp{
 		began: c.now, last: p.next - 1, bytes: p.inflightBytes, hasAll: p.next > c.log.flushed,

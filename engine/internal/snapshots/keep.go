@@ -40,14 +40,14 @@ type keeping struct {
 	bytes int64
 	// recheckAt is when to purge again, or [consensus.Never].
 	recheckAt consensus.Instant
-	// applyTimes counts microseconds in Apply instead of bytes, and applyTime is the applier's total that it includes.
-	applyTimes logSizes
+	// applyTimes counts microseconds in Apply, and applyTime is the applier's total that it includes.
+	applyTimes logTotals
 	applyTime  time.Duration
 }
 
 func newKeeping(g *Group, sm pipeline.StateMachine) keeping {
 	estimator, _ := sm.(pipeline.SizeEstimator)
-	return keeping{g: g, estimator: estimator, spaceBytes: math.MaxInt64, recheckAt: consensus.Never, applyTimes: newLogSizes()}
+	return keeping{g: g, estimator: estimator, spaceBytes: math.MaxInt64, recheckAt: consensus.Never, applyTimes: newLogTotals()}
 }
 
 // diskUse is the size of a state on disk, 0 if unknown, and by how much the log can grow.

@@ -22,7 +22,7 @@ func TestLogOutgrowsASnapshot(t *testing.T) {
 	cfg := Config{WriteRate: mib, ChunkBytes: mib, Policy: Policy{Bytes: 8 * mib}, Keep: Keep{Bytes: 4 * mib}}
 	g := &Group{
 		cfg: cfg, log: slog.New(slog.DiscardHandler), limits: NewLimits(&cfg),
-		member: &replica.Replica{}, take: taking{running: run}, sizes: newLogSizes(), newest: snapshot.Info{Size: 16 * mib},
+		member: &replica.Replica{}, take: taking{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: 16 * mib},
 	}
 	check := func(when string, want bool) {
 		t.Helper()
@@ -51,7 +51,7 @@ func TestDefaultWriterKeepsAheadOfTheLog(t *testing.T) {
 		run, cfg := &take{at: 100}, Config{ChunkBytes: mib, Policy: Policy{Bytes: 16 * mib}}
 		g := &Group{
 			cfg: cfg, limits: NewLimits(&cfg), env: Env{Now: func() time.Time { return time.Unix(1, 0) }},
-			take: taking{running: run}, sizes: newLogSizes(), newest: snapshot.Info{Size: c.newest},
+			take: taking{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: c.newest},
 		}
 		g.limits.pace.Waited(g.env.Now(), time.Second)
 		g.sizes.add(1, 8*mib)

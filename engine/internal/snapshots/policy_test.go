@@ -37,7 +37,7 @@ func TestSnapshotIsDue(t *testing.T) {
 
 func TestPurgeTarget(t *testing.T) {
 	t.Parallel()
-	sizes := newLogSizes()
+	sizes := newLogTotals()
 	for i := codec.Index(1); i <= 1000; i++ {
 		sizes.add(i, 64<<10)
 	}
@@ -62,15 +62,15 @@ func TestPurgeTarget(t *testing.T) {
 	}
 }
 
-// TestLogSizesAgreeWithTheFrames compares the samples with sums over all frames.
-func TestLogSizesAgreeWithTheFrames(t *testing.T) {
+// TestLogTotalsAgreeWithTheFrames compares the samples with sums over all frames.
+func TestLogTotalsAgreeWithTheFrames(t *testing.T) {
 	t.Parallel()
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for _, largest := range []int{100, 10 << 10, 1 << 20} {
 		t.Run(fmt.Sprint(largest), func(t *testing.T) {
-			s := newLogSizes()
+			s := newLogTotals()
 			upTo := []int64{0} // by entry
 			purged := codec.Index(0)
 			for range 20_000 {

@@ -19,7 +19,7 @@ type ratioReport struct {
 type ratioGap struct {
 	// held is the peer's last entry, and purged the last one of that purge.
 	held, purged codec.Index
-	// heldBytes is the size of the log up to held, which [logSizes] forgets with the purge.
+	// heldBytes is the size of the log up to held, which [logTotals] forgets with the purge.
 	heldBytes int64
 }
 

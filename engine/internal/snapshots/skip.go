@@ -219,7 +219,7 @@ func (k *skipping) skipAhead() {
 // measureUpTo begins the log's sizes anew after a snapshot was installed. If the log has its entries, they can be purged now.
 func (g *Group) measureUpTo(last codec.Index) {
 	core := g.member.Core()
-	g.sizes, g.keep.applyTimes = newLogSizes(), newLogSizes()
+	g.sizes, g.keep.applyTimes = newLogTotals(), newLogTotals()
 	for next := core.Status().Purged.Index + 1; next <= last; {
 		f, ok := core.FrameAt(next)
 		if !ok || f.Last() > last {

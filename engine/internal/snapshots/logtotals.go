@@ -6,17 +6,18 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Two samples are at least sizesGrain bytes apart, and a part of the log that sizesParts says.
+// Two samples are at least sizesGrain units apart, and a part of the log that sizesParts says.
 const (
 	sizesGrain = 16 << 10
 	sizesParts = 4096
 )
 
-// logSizes knows from samples how many bytes of the log lie between two entries. That is enough for policies, where a few
-// frames don't matter.
+// logTotals keeps sampled running totals of a quantity over the log's frames, such as their bytes or
+// their time in Apply. It estimates the total between two entries, which is enough for policies,
+// where a few frames don't matter.
 //
 // Owner: the member's rounds.
-type logSizes struct {
+type logTotals struct {
 	total   int64        // of all frames that were added
 	samples []sizeSample // ascending in both fields; the first stands for the start of the log
 }
@@ -26,10 +27,10 @@ type sizeSample struct {
 	total int64 // up to this entry
 }
 
-func newLogSizes() logSizes { return logSizes{samples: make([]sizeSample, 1)} }
+func newLogTotals() logTotals { return logTotals{samples: make([]sizeSample, 1)} }
 
 // add adds a frame by its last entry and size.
-func (s *logSizes) add(last codec.Index, size int) {
+func (s *logTotals) add(last codec.Index, size int) {
 	s.total += int64(size)
 	if s.total-s.samples[len(s.samples)-1].total >= max(sizesGrain, (s.total-s.samples[0].total)/sizesParts) {
 		s.samples = append(s.samples, sizeSample{last, s.total})
@@ -37,21 +38,21 @@ func (s *logSizes) add(last codec.Index, size int) {
 }
 
 // at returns the newest sample that ends no later than an entry.
-func (s *logSizes) at(index codec.Index) int {
+func (s *logTotals) at(index codec.Index) int {
 	return max(1, sort.Search(len(s.samples), func(i int) bool { return s.samples[i].last > index })) - 1
 }
 
 // upTo returns the size of all frames that were added up to an entry.
-func (s *logSizes) upTo(index codec.Index) int64 { return s.samples[s.at(index)].total }
+func (s *logTotals) upTo(index codec.Index) int64 { return s.samples[s.at(index)].total }
 
-// behind returns the first entry after which, up to end, the total size is at most bytes.
-func (s *logSizes) behind(end codec.Index, bytes int64) codec.Index {
+// behind returns the first entry after which, up to end, the total is at most limit.
+func (s *logTotals) behind(end codec.Index, limit int64) codec.Index {
 	last := s.at(end)
-	from := s.samples[last].total - bytes
+	from := s.samples[last].total - limit
 	return s.samples[sort.Search(last, func(i int) bool { return s.samples[i].total >= from })].last
 }
 
 // forget is called when the log was purged up to an entry.
-func (s *logSizes) forget(index codec.Index) {
+func (s *logTotals) forget(index codec.Index) {
 	s.samples = append(s.samples[:0], s.samples[s.at(index):]...)
 }
