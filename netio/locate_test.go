@@ -67,11 +67,16 @@ func TestLocateThatPanicsOrWaits(t *testing.T) {
 				t.Fatal(err)
 			}
 			link := newSink().link()
-			link.Locate = locate
+			var called atomic.Bool
+			link.Locate = func(ctx context.Context, id codec.NodeID) string {
+				called.Store(true)
+				return locate(ctx, id)
+			}
 			if err := tr.Start(link); err != nil {
 				t.Fatal(err)
 			}
 			tr.SetPeers([]codec.Node{{ID: 2, Address: b.Addr()}})
+			until(t, "a call of Locate", called.Load)
 			if what == "panics" {
 				waitAllUp(t, tr, 2)
 			}
