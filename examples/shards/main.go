@@ -50,21 +50,19 @@ func (s *shard) Apply(entries []engine.Entry, _ []engine.Result) error {
 func (s *shard) Snapshot() (engine.SnapshotSource, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return saved{s.values.Copy()}, nil
+	return engine.SnapshotFunc(saved{s.values.Copy()}.write), nil
 }
 
 type saved struct{ values *btree.Map[string, string] }
 
-// WriteTo writes one JSON value while Apply continues. See examples/kv for a format that needs less memory.
-func (s saved) WriteTo(w io.Writer) (int64, error) {
+// write writes one JSON value while Apply continues. See examples/kv for a format that needs less memory.
+func (s saved) write(w io.Writer) error {
 	state, err := s.encode()
-	if err != nil {
-		return 0, err
+	if err == nil {
+		_, err = w.Write(state)
 	}
-	return bytes.NewReader(state).WriteTo(w)
+	return err
 }
-
-func (saved) Close() error { return nil }
 
 // encode returns an array of keys and values in base64, since a JSON string can hold only UTF-8.
 // A state that is all text becomes an object instead, which earlier versions can read too.

@@ -39,7 +39,7 @@ func TestSnapshotKeepsBytesThatAreNotUTF8(t *testing.T) {
 			from.values.Set(key, value)
 		}
 		var written strings.Builder
-		if _, err := (saved{&from.values}).WriteTo(&written); err != nil {
+		if err := (saved{&from.values}).write(&written); err != nil {
 			t.Fatal(err)
 		}
 		err := to.Restore(strings.NewReader(written.String()))
