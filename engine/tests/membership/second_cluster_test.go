@@ -44,34 +44,36 @@ func initializeAlone(t *testing.T, r *engine.Raft) error {
 
 func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
 	for _, hosted := range []bool{false, true} {
-		testbed.RunVirtually(t, fmt.Sprint("hosted=", hosted), func(t *testing.T) {
-			s := site.New(t, testbed.Nearby)
-			first, second := openUnnamed(t, s.Machine(1), hosted), openUnnamed(t, s.Machine(2), hosted)
-			if err := errors.Join(
-				initializeAlone(t, first.Raft),
-				testbed.Err(first.WaitLeader(t.Context())),
-				testbed.Err(first.ChangeMembership(t.Context(), engine.AddVoter(engine.Node{ID: second.NodeID(), Address: second.Addr()}))),
-				first.process.Close(),
-			); err != nil {
-				t.Fatal(err)
-			}
-			<-time.After(30 * time.Second)
-
-			first = openUnnamed(t, s.Machine(1), hosted)
-			for range 20 {
-				if err := initializeAlone(t, first.Raft); !errors.Is(err, engine.ErrInitialized) || !strings.Contains(err.Error(), second.Addr()) {
-					t.Fatalf("got %v, want a refusal that names the other member", err)
+		t.Run(fmt.Sprint("hosted=", hosted), func(t *testing.T) {
+			testbed.Virtually(t, func(t *testing.T) {
+				s := site.New(t, testbed.Nearby)
+				first, second := openUnnamed(t, s.Machine(1), hosted), openUnnamed(t, s.Machine(2), hosted)
+				if err := errors.Join(
+					initializeAlone(t, first.Raft),
+					testbed.Err(first.WaitLeader(t.Context())),
+					testbed.Err(first.ChangeMembership(t.Context(), engine.AddVoter(engine.Node{ID: second.NodeID(), Address: second.Addr()}))),
+					first.process.Close(),
+				); err != nil {
+					t.Fatal(err)
 				}
-				<-time.After(700 * time.Millisecond)
-			}
+				<-time.After(30 * time.Second)
 
-			if err := second.process.Close(); err != nil {
-				t.Fatal(err)
-			}
-			<-time.After(4 * time.Second)
-			if err := initializeAlone(t, first.Raft); err != nil {
-				t.Errorf("after the old cluster has stopped: %v", err)
-			}
+				first = openUnnamed(t, s.Machine(1), hosted)
+				for range 20 {
+					if err := initializeAlone(t, first.Raft); !errors.Is(err, engine.ErrInitialized) || !strings.Contains(err.Error(), second.Addr()) {
+						t.Fatalf("got %v, want a refusal that names the other member", err)
+					}
+					<-time.After(700 * time.Millisecond)
+				}
+
+				if err := second.process.Close(); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(4 * time.Second)
+				if err := initializeAlone(t, first.Raft); err != nil {
+					t.Errorf("after the old cluster has stopped: %v", err)
+				}
+			})
 		})
 	}
 }
