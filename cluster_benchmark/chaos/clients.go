@@ -16,18 +16,22 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// appenders is the number of clients that append, in all groups; a group has at least appendersMin, so that they conflict.
+// appenders is the number of appending clients, divided among all groups. Each group gets at least
+// appendersMin, so that it sees concurrent writes.
 const appenders, appendersMin = 64, 2
 
 // Pauses of a client between two calls.
 const appendRest, readRest = 10 * time.Millisecond, 10 * time.Millisecond
 
-// callTimeout is longer than an election. Every fourth client uses hastyTimeout: otherwise all would wait for an isolated leader, and none would see what
-// the next one does meanwhile. For reads, whose outcome does not matter, less is enough.
+// callTimeout is longer than an election. Every fourth appender uses the shorter hastyTimeout;
+// otherwise all of them would wait for an isolated leader, and none would observe the new leader in
+// the meantime. readTimeout can be shorter still, since a read that times out doesn't weaken the
+// check.
 const callTimeout, hastyTimeout, readTimeout = 3 * electionMin, electionMin, electionMin / 2
 
-// catchUpPeriod is the undisturbed time for clients after a fault. They get another for as long as
-// they gain, since a slow machine may need many.
+// catchUpPeriod is how long clients may run without faults to bring down the share of unknown
+// outcomes. It is repeated as long as they make progress, since a slow machine may need many
+// periods.
 const catchUpPeriod = 10 * time.Second
 
 var writes = []member.Way{member.WriteOnLeader, member.WriteForwarded, member.WriteInSession}
@@ -50,13 +54,15 @@ type clients struct {
 	over   chan struct{}
 	// extraPatience is added to the timeout of each call; see [clients.catchUp].
 	extraPatience atomic.Int64
-	number        uint64 // of clients; only begin changes it
+	number        uint64 // clients created so far; only begin changes it
 
 	// mu guards the fields below, since all clients write them.
 	mu            sync.Mutex
-	done, unknown uint64        // appends
-	rate          []uint64      // how many were answered in each second
-	silence       time.Duration // longest time without an answer for a group, since the last call of quiet
+	done, unknown uint64   // appends that were acknowledged, and with an unknown outcome
+	rate          []uint64 // acknowledged appends in each second
+	// silence is the longest gap between two acknowledged appends of one group since quiet was last
+	// called.
+	silence time.Duration
 }
 
 // client makes one call after the other.
@@ -65,7 +71,7 @@ type client struct {
 	group    *group
 	recorder *safety.Recorder
 	random   *rand.Rand
-	patience time.Duration // for an answer
+	patience time.Duration // base timeout of a call
 	session  *member.Session
 	notes    []note
 }
@@ -100,7 +106,7 @@ func (c *clients) client(group *group, patience time.Duration) *client {
 	}
 }
 
-// repeat runs a client until end.
+// repeat starts a goroutine that calls turn at intervals of rest, until end is called.
 func (c *clients) repeat(ctx context.Context, rest time.Duration, turn func(context.Context)) {
 	// Goroutine: one client; ended and awaited by end.
 	c.work.Go(func() {
@@ -125,7 +131,7 @@ func (c *clients) end() {
 
 func (c *clients) now() time.Duration { return time.Since(c.began) }
 
-// note counts an append of a group.
+// note records the outcome of an append to a group.
 func (c *clients) note(group *group, fate engine.Fate) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +156,8 @@ func (c *clients) acknowledged() uint64 {
 	return c.done
 }
 
-// quiet returns the longest time without an answer to an append of a group since the last call.
+// quiet returns the longest time that any group went without an acknowledged append since quiet was
+// last called.
 func (c *clients) quiet() (longest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,8 +168,9 @@ func (c *clients) quiet() (longest time.Duration) {
 	return longest
 }
 
-// catchUp gives clients time after a fault that left many calls without an answer, since a run with too many proves nothing. It keeps as many again in
-// reserve for the next fault.
+// catchUp lets the clients run without faults after many appends had an unknown outcome, since a
+// run with too many of those proves nothing. It aims for half of the allowed share, which leaves
+// the other half for the next fault.
 func (c *clients) catchUp(ctx context.Context) {
 	began := time.Now()
 	defer c.extraPatience.Store(0)
@@ -171,7 +179,8 @@ func (c *clients) catchUp(ctx context.Context) {
 		c.extraPatience.Store(int64(time.Since(began)))
 		return c.excessUnknown() <= 0
 	}
-	// The first period is not judged, since calls from during the fault still end in it.
+	// Don't require progress in the first period: calls that began during the fault are still
+	// timing out.
 	before := math.Inf(1)
 	for ctx.Err() == nil {
 		await(ctx, catchUpPeriod, caughtUp)
@@ -202,7 +211,8 @@ func (c *clients) unserved() (why []string) {
 
 func (c *client) timeout() time.Duration { return c.patience + time.Duration(c.extraPatience.Load()) }
 
-// ask makes a call through some node, the leader if it must be, and returns whether it was sent.
+// ask makes a call through the last known leader if way requires the leader, and through a random
+// node otherwise. sent is false if it could not connect.
 func (c *client) ask(ctx context.Context, way member.Way, call func(context.Context, *member.Client) error) (sent bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
@@ -228,7 +238,7 @@ func (c *client) append(ctx context.Context) {
 	way := writes[c.random.IntN(len(writes))]
 	var err error
 	if way == member.WriteInSession {
-		a.Place, err = c.insist(ctx, value)
+		a.Place, err = c.appendInSession(ctx, value)
 	} else {
 		_, err = c.ask(ctx, way, func(ctx context.Context, through *member.Client) (err error) {
 			a.Place, err = through.Append(ctx, way, value)
@@ -247,14 +257,16 @@ func (c *client) append(ctx context.Context) {
 // down.
 const retriesMax, retryRest = 20, 4 * dialPause
 
-// insist appends in the client's session, and repeats that until the outcome is known.
-func (c *client) insist(ctx context.Context, value uint64) (place uint32, err error) {
+// appendInSession appends a value in the client's session. It retries up to retriesMax times while
+// the outcome is unknown and the session has not expired.
+func (c *client) appendInSession(ctx context.Context, value uint64) (place uint32, err error) {
 	if c.session == nil {
 		if _, err := c.ask(ctx, member.WriteInSession, func(ctx context.Context, through *member.Client) (err error) {
 			c.session, err = through.OpenSession(ctx)
 			return err
 		}); err != nil {
-			return 0, &member.ConnectionError{Cause: err} // whatever became of the session, nothing was written
+			// The session may or may not have been opened, but the value was not written.
+			return 0, &member.ConnectionError{Cause: err}
 		}
 	}
 	sent, err := c.ask(ctx, member.WriteInSession, func(ctx context.Context, through *member.Client) (err error) {
@@ -278,14 +290,15 @@ func (c *client) insist(ctx context.Context, value uint64) (place uint32, err er
 	return place, err
 }
 
-// note is the length of the list that a client knew at some time.
+// note records the minimum length that the list was known to have at a given time.
 type note struct {
 	at    time.Duration
 	least uint32
 }
 
-// read asks a host's node for the length of the list, even an isolated one, which no client that looks for the leader would ask. It must not answer from its
-// own state then. A stale read is for a length that the client has known for as long as it may be old.
+// read asks the node on a fixed host for the length of the list. This also tests isolated nodes,
+// which a client that follows the leader would not ask, and which must not answer from outdated
+// state. A stale read is checked against the length that was known at least staleAge ago.
 func (c *client) read(ctx context.Context, s *host, way member.Way) {
 	c.notes = append(c.notes, note{c.now(), c.group.history.Longest()})
 	known := c.notes[0]

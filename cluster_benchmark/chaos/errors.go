@@ -6,7 +6,8 @@ import (
 )
 
 var (
-	// ErrNoProof says that a run proves nothing: too much is unknown, or a planned fault did not happen.
+	// ErrNoProof means that a run is inconclusive: too many outcomes are unknown, or a planned
+	// fault did not happen.
 	ErrNoProof = errors.New("no proof")
 	// ErrBroken says that a guarantee was violated.
 	ErrBroken = errors.New("a promise was broken")
@@ -14,7 +15,8 @@ var (
 	errNotBack = errors.New("the cluster did not recover after all faults had ended")
 	// errInterrupted ends an interrupted run.
 	errInterrupted = fmt.Errorf("%w: the run was interrupted", ErrNoProof)
-	// errHostFull ends a run because the host's disk, which has the nodes' disks as files, is full. That is no fault of the nodes.
+	// errHostFull ends a run when the real disk that holds the nodes' data is full. The nodes are
+	// not to blame.
 	errHostFull = errors.New("the disk that has the nodes' data is full")
 	// errNoLeader is returned if no node claims to lead.
 	errNoLeader = errors.New("no node leads")

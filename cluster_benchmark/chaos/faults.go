@@ -61,16 +61,16 @@ func Kinds() []*Kind {
 		dark(powerLoss("power-all", "all nodes lose power at once", everybody)),
 		{Name: "flipped-byte", About: "a byte changes in a file of a stopped node; the node is replaced", inject: flip},
 
-		onGroup("transfers", "leadership is transferred from node to node", func(ctx context.Context, s *injection, _ int) error {
+		onEachNode("transfers", "leadership is transferred from node to node", func(ctx context.Context, s *injection, _ int) error {
 			return s.ask(ctx, 0, s.group, "a transfer", func(ctx context.Context, c *member.Client) error { return c.Transfer(ctx, 0) })
 		}),
-		onGroup("snapshots", "every node takes a snapshot", func(ctx context.Context, s *injection, n int) error {
+		onEachNode("snapshots", "every node takes a snapshot", func(ctx context.Context, s *injection, n int) error {
 			return s.ask(ctx, n, s.group, "a snapshot", func(ctx context.Context, c *member.Client) error {
 				_, err := c.Snapshot(ctx)
 				return err
 			})
 		}),
-		onGroup("rolling-restart", "all nodes are restarted, one after the other", func(ctx context.Context, s *injection, n int) error { return s.restart(ctx, n) }),
+		onEachNode("rolling-restart", "all nodes are restarted, one after the other", func(ctx context.Context, s *injection, n int) error { return s.restart(ctx, n) }),
 		{Name: "exchange", About: "a node is removed and a new one added", inject: exchange},
 		{Name: "leave-group", About: "with --groups: a node is removed from a group, deletes it, and is added again", inject: leaveGroup},
 		{Name: "exchange-crash", About: "a node is removed and a new one added while the leader is killed repeatedly", inject: exchangeAmidCrashes},
@@ -118,7 +118,7 @@ func dark(k *Kind) *Kind {
 	return k
 }
 
-// hosts returns a fault of some hosts.
+// hosts returns a kind that applies the fault f to the hosts selected by who.
 func hosts(name, about string, who func(*injection) []int, f *testbed.Fault) *Kind {
 	return &Kind{Name: name, About: about, inject: func(_ context.Context, s *injection) (string, healer, error) {
 		hosts := who(s)
@@ -127,7 +127,7 @@ func hosts(name, about string, who func(*injection) []int, f *testbed.Fault) *Ki
 	}}
 }
 
-// links returns a fault of links between nodes: those that on returns follow the rule until it is healed.
+// links returns a kind that applies rule to the links selected by on, until it is healed.
 func links(name, about string, rule testbed.Rule, on func(s *injection) (string, []testbed.Direction)) *Kind {
 	return &Kind{Name: name, About: about, network: true, calm: !rule.Cut, inject: func(_ context.Context, s *injection) (string, healer, error) {
 		whom, links := on(s)
@@ -149,8 +149,9 @@ func every(s *injection) (string, []testbed.Direction) {
 	return "all links", testbed.OneWay(s.numbers(), s.numbers())
 }
 
-// around returns the hosts in random order, with a follower first. The leader would notice nothing while all nodes reach it, since
-// followers hardly talk to each other.
+// around returns the hosts in random order, with a follower first. Callers keep the first host
+// connected to all others. If that were the leader, the fault would have no effect, since followers
+// hardly talk to each other.
 func around(s *injection) []int {
 	middle := s.some(1, s.leader)
 	return append(middle, s.shuffled(middle[0])...)
@@ -177,7 +178,8 @@ func flapping(ctx context.Context, s *injection) (string, healer, error) {
 	}, nil
 }
 
-// starveMax bounds the time of a full disk. Its node must first use up the files that the log has preallocated.
+// starveMax bounds the wait for a node to notice that its disk is full. It must first use up the
+// files that the log has preallocated.
 const starveMax = 30 * time.Second
 
 // fullDisk returns a fault that lasts until a node has noticed it.
@@ -193,8 +195,9 @@ func fullDisk(name, about string, who func(*injection) []int) *Kind {
 	}}
 }
 
-// frozenMin is the time for which disks are frozen before they lose power. A node that waits for its disk answers nobody meanwhile, and one
-// that does not is caught: without the freeze, data that was acknowledged too early would nearly always reach the disk in time.
+// frozenMin is how long disks are frozen before they lose power. A correct node waits for its sync
+// and acknowledges nothing during that time, while a node that acknowledges too early loses the
+// data and is caught. Without the freeze, such data would nearly always reach the disk in time.
 const frozenMin = 200 * time.Millisecond
 
 // blackout cuts the power of hosts at the same moment.
@@ -208,7 +211,7 @@ func (s *injection) blackout(ctx context.Context, hosts []int) error {
 	return s.each(hosts, testbed.Dark, s.testbed.Begin)
 }
 
-// powerLoss is a power loss on some hosts.
+// powerLoss returns a kind that cuts the power of the hosts selected by who.
 func powerLoss(name, about string, who func(*injection) []int) *Kind {
 	return &Kind{Name: name, About: about, inject: func(ctx context.Context, s *injection) (string, healer, error) {
 		hosts := who(s)
@@ -217,7 +220,8 @@ func powerLoss(name, about string, who func(*injection) []int) *Kind {
 	}}
 }
 
-// damaged are the kinds of files in which a byte flips: identity and hints, log segments, snapshots.
+// damaged lists the patterns of the files that flip may corrupt: identity and hint files, log
+// segments, and snapshots.
 var damaged = []string{"node/*", "node/wal/0*", "node/snapshot/*/*"}
 
 // flip damages a file of a stopped node and then replaces the node, since its copy can't be trusted.
@@ -229,7 +233,7 @@ func flip(ctx context.Context, s *injection) (string, healer, error) {
 	var name string
 	var offset int
 	err := testbed.ErrCantTry
-	for _, i := range s.random.Perm(len(damaged)) { // a young node has no snapshot
+	for _, i := range s.random.Perm(len(damaged)) { // a new node may have no snapshot yet
 		if name, offset, err = s.testbed.Flip(n, damaged[i], s.random); err == nil {
 			break
 		}

@@ -31,7 +31,7 @@ func TestMissingSyncIsFound(t *testing.T) {
 func TestFullHost(t *testing.T) {
 	d := disktest.New(t, testenv.DiskDir(t), "host", 64<<20)
 	f := &cluster{opts: &Options{Dir: d.Dir}}
-	if err := f.roomy(); err != nil {
+	if err := f.checkHostSpace(); err != nil {
 		t.Error(err)
 	}
 	if err := os.WriteFile(filepath.Join(d.Dir, "ballast"), make([]byte, 70<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {

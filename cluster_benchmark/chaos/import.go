@@ -17,16 +17,17 @@ import (
 
 // Origins of a node's initial data in the second cluster. Cluster name, node ids and membership are those of the exported cluster.
 const (
-	newExport    = "import"          // of the newest export
-	oldExport    = "older import"    // of an earlier export, by mistake
-	oldDirectory = "old directory"   // the node's own from the exported cluster
+	newExport    = "import"          // imported from the newest export
+	oldExport    = "older import"    // imported from an earlier export by mistake
+	oldDirectory = "old directory"   // the node's directory from the exported cluster
 	oldSnapshots = "old snapshots"   // the same without the log
 	initialized  = "Initialize"      // an empty directory, and a call of Initialize
 	emptyDir     = "empty directory" // the leader sends the state
 )
 
-// origins are the second clusters to try. Those with only newExport and emptyDir follow the documentation of [engine.Import] and must
-// serve. In the others any node may refuse.
+// origins lists the combinations of initial data to try, with one value per node. A cluster with
+// only newExport and emptyDir follows the documentation of [engine.Import] and must serve. In the
+// other combinations, any node may refuse to serve.
 var origins = [][]string{
 	{newExport, newExport, emptyDir},
 	{newExport, oldExport, emptyDir},
@@ -91,11 +92,12 @@ func (s *injection) reimport(ctx context.Context, from []string) (serve int, err
 	return len(states), nil
 }
 
-// second is a small cluster beside the one under test; first the exported cluster, then the one made from the export.
+// second is a small cluster separate from the one under test. It first runs as the cluster to
+// export, and then as the cluster created from the export.
 type second struct {
 	*cluster
-	from  []string // of the node on each host
-	value uint64   // the newest that was appended
+	from  []string // origin of the initial data on each host
+	value uint64   // last value appended
 }
 
 // exportedValues is the number of values in the newest export: twice as many as in the older one, and two thirds of those in the old
@@ -174,7 +176,8 @@ func (c *second) documented() bool {
 	return !slices.ContainsFunc(c.from, func(o string) bool { return o != newExport && o != emptyDir })
 }
 
-// answerMax bounds the answer to a write where some nodes may refuse: several elections.
+// answerMax is how long to wait for answers when some nodes may refuse to serve. It allows for
+// several elections.
 const answerMax = 12 * electionMin
 
 // write appends a value through each node, and skips nodes that don't answer in time.
@@ -189,7 +192,8 @@ func (c *second) write(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, 2*electionMin)
 			defer cancel()
 			if through, err := c.host(n).connect(ctx, c.groups[0]); err == nil && c.from[n-1] == initialized {
-				_ = through.Initialize(ctx, c.members()...) // it may have been, by this or by a peer
+				// An earlier attempt or a peer may already have initialized the node.
+				_ = through.Initialize(ctx, c.members()...)
 			}
 			return c.append(ctx, n) == nil
 		})

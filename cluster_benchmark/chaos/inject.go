@@ -14,29 +14,32 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 )
 
-// Kind is a kind of fault, with what came of it in a run.
+// Kind is a kind of fault, together with its statistics for a run.
 type Kind struct {
 	Name, About string
-	Injected    int           // how often
-	Hits        int           // packets, processes, disks, as many as it really befell
-	Silence     time.Duration // longest time without an answer to a write, from the fault until all was whole again
+	Injected    int           // number of injections
+	Hits        int           // number of packets, processes or disks actually affected
+	Silence     time.Duration // longest gap in acknowledged writes between injection and recovery
 	Cant        error         // why it can't be tried here; wraps [testbed.ErrCantTry]
 
-	// inject injects the fault and names its victim. heal ends it, nil if there is nothing to end.
+	// inject injects the fault and describes the affected nodes or links. heal ends the fault; it
+	// is nil if there is nothing to undo.
 	inject func(ctx context.Context, s *injection) (whom string, heal healer, err error)
-	// network marks faults that set the rule of links, of which each has one; calm those under which nodes go on. A calm fault may be
-	// combined with any that leaves links alone. dark marks faults that leave no node running for others.
+	// These flags decide which faults can be combined. network marks faults that set link rules; a
+	// link has only one rule at a time. calm marks network faults that cut no link, which can be
+	// combined with faults that don't set link rules. dark marks faults that stop all nodes, which
+	// are never combined.
 	network, calm, dark bool
 }
 
 type healer func(context.Context) error
 
-// injection has the data for a fault.
+// injection holds the state of one injection of a fault.
 type injection struct {
 	*cluster
 	random *rand.Rand
-	group  *group // whose leader the fault hits, if it hits a leader
-	leader int    // the host of the node that led it when the fault began
+	group  *group // the group that leader faults target
+	leader int    // host of that group's leader when the fault began
 	hits   int
 }
 
@@ -47,7 +50,7 @@ func (s *injection) shuffled(but ...int) []int {
 	return all
 }
 
-// some returns n random hosts, in their own order.
+// some returns n random hosts in ascending order, excluding those in but.
 func (s *injection) some(n int, but ...int) []int {
 	all := s.shuffled(but...)[:n]
 	slices.Sort(all)
@@ -57,7 +60,7 @@ func (s *injection) some(n int, but ...int) []int {
 // minority is the number of nodes that the cluster can lose.
 func (s *injection) minority() int { return (len(s.hosts) - 1) / 2 }
 
-// each begins or ends a fault of some hosts at the same moment, and counts whom it hits.
+// each begins or ends a fault on several hosts concurrently, and adds up the hits.
 func (s *injection) each(hosts []int, f *testbed.Fault, do func(f *testbed.Fault, host int) (hits int, err error)) error {
 	var all atomic.Int64
 	err := atOnce(hosts, func(n int) error {
@@ -73,8 +76,8 @@ func (s *injection) each(hosts []int, f *testbed.Fault, do func(f *testbed.Fault
 type Strike struct {
 	Kinds    []string
 	Whom     string
-	From, To time.Duration // until the cluster was whole again
-	Silence  time.Duration // longest time in it without an answer to a write, of any group
+	From, To time.Duration // from the injection until the cluster had recovered
+	Silence  time.Duration // longest time that any group acknowledged no write
 }
 
 // injector chooses and injects faults.
@@ -83,7 +86,7 @@ type injector struct {
 	clients *clients
 	random  *rand.Rand
 	kinds   []*Kind
-	turn    []*Kind // what is left until each has had its turn
+	turn    []*Kind // kinds not yet injected in the current cycle
 	done    []Strike
 }
 
@@ -96,7 +99,8 @@ func together(a, b *Kind) bool {
 	return !a.dark && !b.dark && (a.calm && !b.network || b.calm && !a.network)
 }
 
-// next chooses one fault, or two that may be combined. Each comes once before any comes again.
+// next chooses one fault, or two that may be combined. Every kind is chosen once before any is
+// repeated.
 func (s *injector) next() []*Kind {
 	cant := func(k *Kind) bool { return k.Cant != nil }
 	if s.turn = slices.DeleteFunc(s.turn, cant); len(s.turn) == 0 {
@@ -118,8 +122,9 @@ func (s *injector) next() []*Kind {
 // triesMax bounds the attempts of a fault that hits nothing, such as a failing disk while its node writes nothing.
 const triesMax = 4
 
-// owed returns a fault that was injected and has hit nothing, or was requested and is still to come, as long as there is hope. A short run is then no proof
-// for want of luck alone.
+// owed returns a fault that must still be injected after the time is up, or nil. That is one that
+// has had no effect so far, or one that was requested by name and hasn't had its turn. Each gets up
+// to triesMax attempts. This keeps a short run from being inconclusive through bad luck alone.
 func (s *injector) owed() []*Kind {
 	for _, k := range s.kinds {
 		if k.Cant == nil && k.Hits == 0 && k.Injected < triesMax && (k.Injected > 0 || len(s.f.opts.Faults) > 0) {
@@ -143,7 +148,7 @@ func (s *injector) injectAll(ctx context.Context) error {
 		if err := s.inject(ctx, kinds); err != nil && ctx.Err() == nil {
 			return err
 		}
-		if err := s.f.roomy(); err != nil {
+		if err := s.f.checkHostSpace(); err != nil {
 			return err
 		}
 		hold(ctx, s.f.opts.Calm)
@@ -155,7 +160,8 @@ func (s *injector) injectAll(ctx context.Context) error {
 // Duration of a fault: longer than an election.
 const holdMin, holdMax = 3 * electionMin, 6 * electionMin
 
-// target chooses the group whose leader a fault hits. Before that, leaderships are spread over the nodes, since faults would gather them on few.
+// target chooses the group whose leader the next fault targets. It first spreads the leaders over
+// the nodes, since faults tend to concentrate them on a few.
 func (s *injector) target(ctx context.Context) (on injection, err error) {
 	groups := s.f.groups
 	on = injection{cluster: s.f, random: s.random, group: groups[s.random.IntN(len(groups))]}
@@ -184,7 +190,7 @@ func (s *injector) inject(ctx context.Context, kinds []*Kind) error {
 	s.clients.quiet()
 	var whom []string
 	heal := func(context.Context) error { return nil }
-	var hit []func() // adds to the figures of each fault
+	var hit []func() // each updates the statistics of one fault
 	for _, k := range kinds {
 		on := target
 		who, ends, failure := k.inject(ctx, &on)
@@ -192,7 +198,8 @@ func (s *injector) inject(ctx context.Context, kinds []*Kind) error {
 			k.Cant = failure
 			continue
 		}
-		if before := heal; ends != nil { // also where it befell some only
+		if before := heal; ends != nil {
+			// Heal even if the injection failed, since it may have affected some hosts.
 			heal = func(ctx context.Context) error { return errors.Join(ends(ctx), before(ctx)) }
 		}
 		hit = append(hit, func() {
@@ -216,7 +223,8 @@ func (s *injector) inject(ctx context.Context, kinds []*Kind) error {
 	s.f.opts.Tell(fmt.Sprintf("%7.1fs %9d writes  %-28s %s", x.From.Seconds(), s.clients.acknowledged(), strings.Join(x.Kinds, " + "), x.Whom))
 	hold(ctx, holdMin+time.Duration(s.random.Int64N(int64(holdMax-holdMin))))
 	err = errors.Join(err, heal(ctx))
-	if !errors.Is(err, errNotBack) && !errors.Is(err, ErrBroken) { // it would wait as long again, and the run ends in any case
+	if !errors.Is(err, errNotBack) && !errors.Is(err, ErrBroken) {
+		// Those two errors end the run anyway, so waiting for recovery is only useful without them.
 		err = errors.Join(err, s.f.recover(ctx))
 	}
 	x.Silence, x.To = s.clients.quiet(), s.clients.now()

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// onGroup returns a fault that is an operation on each node in turn.
-func onGroup(name, about string, do func(ctx context.Context, s *injection, host int) error) *Kind {
+// onEachNode returns a kind that performs an operation on each node in turn.
+func onEachNode(name, about string, do func(ctx context.Context, s *injection, host int) error) *Kind {
 	return &Kind{Name: name, About: about, inject: func(ctx context.Context, s *injection) (string, healer, error) {
 		for _, n := range s.numbers() {
 			if err := do(ctx, s, n); err != nil {
@@ -26,7 +26,7 @@ func onGroup(name, about string, do func(ctx context.Context, s *injection, host
 	}}
 }
 
-// stop shuts a node down, as operators do.
+// stop shuts a node down gracefully with SIGTERM, and waits for it to exit.
 func (s *injection) stop(ctx context.Context, n int) error {
 	if _, err := s.testbed.Begin(testbed.Terminated, n); err != nil {
 		return err
@@ -36,10 +36,10 @@ func (s *injection) stop(ctx context.Context, n int) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(patience):
-		return fmt.Errorf("node %d does not end by SIGTERM\n%s", s.host(n).node(), s.said(n))
+		return fmt.Errorf("node %d does not end by SIGTERM\n%s", s.host(n).node(), s.outputTail(n))
 	}
 	if err := s.testbed.Wait(n); err != nil {
-		return fmt.Errorf("node %d ended with %w\n%s", s.host(n).node(), err, s.said(n))
+		return fmt.Errorf("node %d ended with %w\n%s", s.host(n).node(), err, s.outputTail(n))
 	}
 	return nil
 }
@@ -52,7 +52,8 @@ func (s *injection) restart(ctx context.Context, n int) error {
 	return s.recover(ctx)
 }
 
-// upgrade restarts each node of the older build with this one. If there is none left, a new one is added first.
+// upgrade restarts each node that runs the older build with the current build. If there is no such
+// node, it first replaces a node with one that runs the older build.
 func upgrade(ctx context.Context, s *injection) (string, healer, error) {
 	if s.opts.From == "" {
 		return "", nil, fmt.Errorf("no older program is given (--from): %w", testbed.ErrCantTry)
@@ -86,8 +87,8 @@ func exchange(ctx context.Context, s *injection) (string, healer, error) {
 	return fmt.Sprintf("node %d replaced by node %d", old, s.host(n).node()), nil, err
 }
 
-// crashesMax bounds the crashes during the replacement of a node. With many groups, a cluster of two voters would hardly ever be whole for
-// long enough to finish it.
+// crashesMax bounds the leader crashes while a node is replaced. Without a limit, the two remaining
+// voters would rarely both be up for long enough to finish the change in many groups.
 const crashesMax = 12
 
 // exchangeAmidCrashes replaces a node while the current leader is killed and restarted repeatedly.
@@ -116,11 +117,13 @@ func exchangeAmidCrashes(ctx context.Context, s *injection) (string, healer, err
 	}
 }
 
-// leavingMax bounds the time after which a node is killed that is leaving a group. Most need less to leave.
+// leavingMax bounds the random time that a node gets to leave a group before it is killed. Leaving
+// usually takes less.
 const leavingMax = 30 * time.Millisecond
 
-// leaveGroup removes a node from a group. The node deletes it, and comes back as a new member with an empty log. Its other groups go on.
-// Every other node is killed meanwhile.
+// leaveGroup removes a node from one group. The node deletes the group's data and rejoins as a new
+// member with an empty log, while its other groups keep running. In half of the injections, the
+// node is also killed and restarted while it leaves.
 func leaveGroup(ctx context.Context, s *injection) (string, healer, error) {
 	if len(s.groups) == 1 {
 		return "", nil, fmt.Errorf("nodes have one group (--groups): %w", testbed.ErrCantTry)
@@ -134,7 +137,7 @@ func leaveGroup(ctx context.Context, s *injection) (string, healer, error) {
 	if s.random.IntN(2) == 0 {
 		soon, cancel := context.WithTimeout(ctx, time.Duration(s.random.Int64N(int64(leavingMax))))
 		if c, err := s.host(n).connect(soon, s.group); err == nil {
-			_ = leave(soon, c) // whatever came of it, it is repeated
+			_ = leave(soon, c) // the request is repeated below in any case
 		}
 		cancel()
 		if err := errors.Join(s.kill(n), s.start(n)); err != nil {
@@ -150,12 +153,14 @@ func leaveGroup(ctx context.Context, s *injection) (string, healer, error) {
 	return whom, nil, err
 }
 
-// entriesMax bounds the entries that a backup lacks: few enough in some runs that the log suffices, in others so many that a node needs
-// a snapshot.
+// entriesMax bounds the random number of entries to wait for between backup and restore. The
+// restored node can sometimes catch up from the log, and sometimes needs a snapshot.
 const entriesMax = 2000
 
-// restoredBackup stops nodes for a backup, waits for more writes, stops nodes again and restores some or all of them. The seed chooses whether nodes are
-// killed or shut down, whether all nodes are, or only those that are restored, and whether that is the leader or as many as the cluster can do without.
+// restoredBackup stops nodes to back them up, restarts them and waits for more writes, then stops
+// them again and restores backups. The seed decides three things: whether nodes are killed or shut
+// down gracefully, whether all nodes are stopped or only the restored ones, and whether the leader
+// or a minority of followers is restored.
 func restoredBackup(ctx context.Context, s *injection) (string, healer, error) {
 	if err := s.testbed.CanBackUp(); err != nil {
 		return "", nil, err
@@ -166,7 +171,7 @@ func restoredBackup(ctx context.Context, s *injection) (string, healer, error) {
 	}
 	restored := theLeader(s)
 	if s.random.IntN(2) == 0 {
-		restored = s.some(s.minority(), s.leader) // no cluster survives more
+		restored = s.some(s.minority(), s.leader) // the most that a cluster can tolerate
 	}
 	down := restored
 	if s.random.IntN(2) == 0 {
@@ -177,7 +182,8 @@ func restoredBackup(ctx context.Context, s *injection) (string, healer, error) {
 		stopAll,
 		func() error { return atOnce(down, s.testbed.Backup) },
 		func() error { return s.recover(ctx) },
-		func() error { return s.lead(ctx, s.leader) }, // as it did before: only one that led may take up its old term
+		// Make the original leader lead again: only a former leader might resume its old term.
+		func() error { return s.lead(ctx, s.leader) },
 		func() error { return s.writeOn(ctx, 1+s.random.IntN(entriesMax)) },
 		stopAll,
 		func() error { return atOnce(restored, s.testbed.Restore) },
@@ -188,7 +194,8 @@ func restoredBackup(ctx context.Context, s *injection) (string, healer, error) {
 	}
 	s.hits = len(restored)
 	heal := func(ctx context.Context) error { return s.readmit(ctx, restored) }
-	for _, i := range s.random.Perm(len(down)) { // with pauses, so that some may elect a leader without the others
+	for _, i := range s.random.Perm(len(down)) {
+		// Pause between the starts, so that some nodes may elect a leader without the others.
 		if err := s.start(down[i]); err != nil {
 			return "", heal, err
 		}
@@ -222,8 +229,8 @@ func (s *injection) writeOn(ctx context.Context, entries int) error {
 	})
 }
 
-// stuckMax bounds the time in which a restored node must catch up; refusedMax that in which it reports to be refused, which may change with the
-// leader.
+// stuckMax is how long a restored node may take to catch up. refusedMax is how long it must keep
+// reporting a refusal before that counts as final, since a new leader may accept it.
 const stuckMax, refusedMax = time.Minute, 10 * electionMin
 
 // Violations by a restored node.
@@ -232,8 +239,9 @@ const (
 	nameless = "a node with the files of a backup is refused with an error that does not name it"
 )
 
-// readmit waits until restored nodes have caught up, and compares the states of all. A node that does not catch up is replaced, as an operator would. The
-// engine may refuse it if it says so.
+// readmit waits until the restored nodes have caught up, and compares the states of all nodes. It
+// replaces a node that does not catch up, as an operator would. That is a violation unless the
+// engine refused the node with an error that names it.
 func (s *injection) readmit(ctx context.Context, hosts []int) error {
 	for _, n := range hosts {
 		refused, why, err := s.catchUp(ctx, n)
@@ -271,7 +279,9 @@ func (s *injection) catchUp(ctx context.Context, n int) (refused bool, why, err 
 			why = nil
 			return nil
 		}
-		if !errors.As(err, new(*member.ConnectionError)) || why == nil { // it says more than that the node has just been started again
+		if !errors.As(err, new(*member.ConnectionError)) || why == nil {
+			// A connection error never replaces an earlier reason, since it only shows that the
+			// node has just been restarted.
 			refused, why = errors.Is(err, errEnded) || engine.ClassOf(err) == engine.ClassBroken, err
 		}
 		if !refused {

@@ -23,14 +23,14 @@ type Outcome struct {
 	Started time.Time
 	Build   result.Build
 	Machine result.Machine
-	Missing error         // why disks can't fail on this machine
-	Took    time.Duration // for which clients were at work
+	Missing error         // why disk faults are unavailable on this machine
+	Took    time.Duration // how long the clients ran
 	Strikes []Strike
 	Kinds   []*Kind
 	Rate    []uint64     // acknowledged writes in each second
-	Syncs   member.Syncs // of all logs; a lower bound
+	Syncs   member.Syncs // total over all logs; a lower bound
 	Verdict safety.Findings
-	Trouble error // what ended the run early, or kept a node's state from being read
+	Trouble error // the error that ended the run early or prevented reading a state
 }
 
 // err returns the reasons why the run failed or proves nothing, nil if all is well.
@@ -144,7 +144,7 @@ func (o *Outcome) Table(w io.Writer) {
 	}
 }
 
-// Page writes the outcome as an HTML page that needs nothing else.
+// Page writes the outcome as a self-contained HTML page.
 func (o *Outcome) Page(w io.Writer) error {
 	build, machine := report.Conditions(o.Build, o.Machine)
 	calls, tried, untried := o.tables()

@@ -13,8 +13,9 @@ import (
 // lastLookMax bounds the wait for the nodes' states after a failure, since the cluster may never recover.
 const lastLookMax = 30 * time.Second
 
-// Run injects faults into a cluster and returns the outcome. An error says why there is no verdict; or it wraps [ErrBroken] or
-// [ErrNoProof], and the outcome is there. If ctx ends while clients are running, the outcome covers the time until then.
+// Run injects faults into a cluster and returns the outcome, which is nil if the cluster could not
+// be set up. The error wraps [ErrBroken] if a guarantee was violated, and [ErrNoProof] if the run
+// is inconclusive. If ctx ends while clients are running, the outcome covers the time until then.
 func Run(ctx context.Context, o Options) (_ *Outcome, err error) {
 	kinds, err := chosen(o.Faults)
 	if err != nil {
@@ -51,7 +52,9 @@ func Run(ctx context.Context, o Options) (_ *Outcome, err error) {
 		o.Tell(fmt.Sprintf("%7.1fs %9d writes  stopping all nodes at once to check their data", out.Took.Seconds(), c.acknowledged()))
 		trouble = f.stopAll(ctx)
 	}
-	if !errors.Is(trouble, errHostFull) && ctx.Err() == nil { // else none could answer, or nobody would wait for it
+	if !errors.Is(trouble, errHostFull) && ctx.Err() == nil {
+		// Collect the final states. This is skipped if the real disk is full, since no node could
+		// answer, and after an interrupt, since the user doesn't want to wait.
 		looking, stop := ctx, func() {}
 		if trouble != nil {
 			looking, stop = context.WithTimeout(ctx, lastLookMax)
@@ -72,7 +75,7 @@ func Run(ctx context.Context, o Options) (_ *Outcome, err error) {
 		f.wrong.Fault(crashed, "%s", said)
 	}
 	for _, said := range exits {
-		if !errors.Is(trouble, errHostFull) { // of which all disks suffer
+		if !errors.Is(trouble, errHostFull) { // a full host disk affects every node's disk
 			f.wrong.Fault("a node's process exited although it was not stopped and its disk had no fault", "%s", said)
 		}
 	}

@@ -38,12 +38,13 @@ func tryDisks() error {
 // Owner: the holder of the node's mu.
 type ext4 struct {
 	*loopdisk.Disk
-	doubted bool // it has failed since it was mounted
+	doubted bool // has failed since it was mounted, and needs a remount
 	frozen  bool
 	keeper  *exec.Cmd // runs keepScript
 }
 
-// keepScript thaws and unmounts a disk when its standard input ends, so that no disk outlives a process that is killed.
+// keepScript thaws and unmounts a disk when its standard input is closed, so that the disk is
+// cleaned up even if this process is killed.
 const keepScript = `trap "" HUP INT TERM PIPE; read end; fsfreeze -u "$1"; umount -l "$1"`
 
 func newDisk(dir string, bytes int64) (disk, error) {
@@ -94,13 +95,13 @@ func (d *ext4) fill() error {
 			return err
 		}
 	}
-	return f.Sync() // it is to be there after a loss of power, too
+	return f.Sync() // the ballast file must survive a power loss
 }
 
 func (d *ext4) free() error {
 	err := os.Remove(d.ballast())
 	if err == nil {
-		err = d.flush() // the space is free when the journal says so
+		err = d.flush() // the space is only freed once the journal is committed
 	}
 	return err
 }
@@ -115,7 +116,7 @@ func (d *ext4) flush() error {
 
 func (d *ext4) hangs() bool { return d.frozen }
 
-// Requests of Linux to freeze and to thaw a file system.
+// The Linux ioctl requests FIFREEZE and FITHAW.
 const freeze, thaw = 0xc0045877, 0xc0045878
 
 func (d *ext4) freeze() error {
@@ -150,7 +151,7 @@ func (d *ext4) fail() error {
 
 func (d *ext4) mend() error { return d.limit(0) }
 
-// limit sets the size of the loop device; 0 restores that of the file below.
+// limit sets the size of the loop device; 0 restores the size of its backing file.
 func (d *ext4) limit(bytes uint64) error {
 	devices, err := exec.Command("losetup", "--noheadings", "--output", "NAME", "--associated", d.File).Output()
 	if err != nil {
@@ -181,7 +182,7 @@ func (d *ext4) close() error {
 	err := d.Unmount()
 	if d.keeper.Process != nil {
 		_ = d.keeper.Process.Kill()
-		_ = d.keeper.Wait() // killed
+		_ = d.keeper.Wait() // only reports that it was killed
 	}
 	return err
 }
@@ -190,7 +191,7 @@ func (d *ext4) close() error {
 func waiting(pid int) (n int) {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	for _, name := range threads {
-		text, _ := os.ReadFile(name) // it may have ended
+		text, _ := os.ReadFile(name) // the thread may have exited
 		if _, state, ok := strings.Cut(string(text), ") "); ok && strings.HasPrefix(state, "D") {
 			n++
 		}

@@ -10,15 +10,17 @@ import (
 	"strings"
 )
 
-// Fault is a fault of a node. [Testbed.Begin] and [Testbed.End] return how often it has really hit something, in one of them or both together.
+// Fault is a fault of one node. The results of [Testbed.Begin] and [Testbed.End] add up to its
+// hits: the number of times that it actually affected something.
 type Fault struct {
-	what  string // is done to the node, for errors
+	what  string // the action, for error messages
 	begin func(*Testbed, *node) (hits int, err error)
-	end   func(*Testbed, *node) (hits int, err error) // nil where the next process of the node ends it
-	alone bool                                        // it is one of the process, and needs no disk
+	end   func(*Testbed, *node) (hits int, err error) // nil if restarting the node ends the fault
+	alone bool                                        // affects only the process; needs no disk
 }
 
-// Faults of processes. They hit one that runs, and wait for nothing.
+// Process faults send a signal without waiting for its effect. They count one hit if the process
+// was running.
 var (
 	Killed     = &Fault{what: "kill", begin: signal(os.Kill), alone: true}
 	Terminated = &Fault{what: "terminate", begin: signal(terminate), alone: true}
@@ -30,13 +32,14 @@ var (
 
 // Faults of disks.
 var (
-	// Full takes all free space. It hits whenever the node says so.
+	// Full takes up all free space. Each ENOSPC error in the node's output counts as a hit.
 	Full = &Fault{
 		what:  "fill the disk of",
 		begin: func(_ *Testbed, n *node) (int, error) { return -n.output.Times(full), n.disk.fill() },
 		end:   func(_ *Testbed, n *node) (int, error) { return n.output.Times(full), n.disk.free() },
 	}
-	// Frozen blocks writes, while reads go on. The end of this process ends it, too. It hits each thread of the node that waits for the disk.
+	// Frozen blocks writes but not reads. The disk is also thawed if the testbed's process exits.
+	// Each thread of the node that is blocked on the disk when the fault ends counts as a hit.
 	Frozen = &Fault{
 		what:  "freeze the disk of",
 		begin: func(_ *Testbed, n *node) (int, error) { return 0, n.disk.freeze() },
@@ -47,19 +50,22 @@ var (
 			return hits, n.disk.thaw()
 		},
 	}
-	// Failing makes reads and writes return an input/output error. The data stays, later writes are lost, and the file system may turn read-only; it
-	// is then mounted again for the node's next process. It hits whenever the node complains.
+	// Failing makes reads and writes return an I/O error. Existing data is kept and later writes
+	// are lost. The file system may turn read-only, so it is remounted before the node restarts.
+	// Each EIO error in the node's output counts as a hit.
 	Failing = &Fault{
 		what:  "break the disk of",
 		begin: func(_ *Testbed, n *node) (int, error) { return -n.output.Times(failed), n.disk.fail() },
 		end:   func(_ *Testbed, n *node) (int, error) { return n.output.Times(failed), n.disk.mend() },
 	}
-	// Dark is a node without power: its connections fall silent, unsynced data is lost, and its process ends. It is disconnected before
-	// its disk stops, so that nobody receives what it still confirms. Writes that wait for a frozen disk are lost. Start its process again afterwards.
+	// Dark simulates a power loss: the node's connections go silent, unsynced data is lost, and its
+	// process is killed. The node is disconnected before its disk stops, so that no later
+	// acknowledgement gets out. Writes that are blocked on a frozen disk are lost. The caller must
+	// restart the process after ending the fault.
 	Dark = &Fault{what: "cut the power of", begin: (*Testbed).powerOff, end: (*Testbed).powerOn}
 )
 
-// on runs a function while no other fault of the node begins.
+// on calls f with the node's lock held, and adds the action and the node's number to its error.
 func (b *Testbed) on(number int, what string, f func(n *node) (int, error)) (hits int, err error) {
 	n := b.nodes[number]
 	n.mu.Lock()
@@ -70,7 +76,8 @@ func (b *Testbed) on(number int, what string, f func(n *node) (int, error)) (hit
 	return hits, err
 }
 
-// Begin injects a fault. Errors: [ErrCantTry]; [ErrDiskState]; those of the machine.
+// Begin injects a fault. It can fail with [ErrCantTry], [ErrDiskState] or an operating system
+// error.
 func (b *Testbed) Begin(f *Fault, number int) (hits int, err error) {
 	return b.on(number, f.what, func(n *node) (int, error) {
 		switch {
@@ -99,7 +106,7 @@ func (b *Testbed) End(f *Fault, number int) (hits int, err error) {
 	})
 }
 
-// signal returns what sends a signal to a node's process. That hits it unless it has ended.
+// signal returns a function that sends s to a node's process, and counts one hit if it was running.
 func signal(s os.Signal) func(*Testbed, *node) (int, error) {
 	return func(_ *Testbed, n *node) (int, error) {
 		if s == nil {
@@ -121,14 +128,15 @@ func signal(s os.Signal) func(*Testbed, *node) (int, error) {
 	}
 }
 
-// Starved returns how often the node has said that its disk is full.
+// Starved returns how many times the node has logged that its disk is full.
 func (b *Testbed) Starved(number int) int { return b.nodes[number].output.Times(full) }
 
 func (b *Testbed) powerOff(n *node) (hits int, err error) {
 	n.off, n.ran = true, n.runs()
 	b.network.power(n.number, false)
 	if n.disk.hangs() && n.ran {
-		_ = n.process.Process.Kill() // else it would go on, and sync, when the disk is thawed
+		// Kill the process first, or it would resume and sync when the disk is thawed.
+		_ = n.process.Process.Kill()
 	}
 	err = errors.Join(n.disk.thaw(), n.disk.cut())
 	n.kill()
@@ -180,8 +188,9 @@ func (b *Testbed) Clear(number int) error {
 // flipTries bounds the search for a byte: files may be empty or have unused space.
 const flipTries = 1000
 
-// Flip changes a byte in one of a stopped node's files. The path below the node's directory matches the pattern (see [filepath.Match]),
-// and the byte was not zero, as in unused space. It returns the path and the offset.
+// Flip corrupts a random byte in one of a stopped node's files, and returns the path and offset.
+// The path, relative to the node's directory, matches pattern (see [filepath.Match]). Zero bytes
+// are skipped, since they may be unused space.
 func (b *Testbed) Flip(number int, pattern string, random *rand.Rand) (name string, offset int, err error) {
 	err = b.whileDown(number, "flip a byte of", func(n *node) error {
 		files, err := filepath.Glob(filepath.Join(n.dir, pattern))
@@ -222,8 +231,9 @@ func (b *Testbed) Backup(number int) error {
 	return b.whileDown(number, "back up", func(n *node) error { return duplicate(n.dir, b.backup(number)) })
 }
 
-// Restore replaces a stopped node's data with its backup and syncs it. The node may refuse to run with it: until [Testbed.Clear],
-// [Testbed.Ends] excuses its processes.
+// Restore replaces a stopped node's data with its backup and syncs it. The node may refuse to run
+// on that data, so until [Testbed.Clear] is called, [Testbed.Ends] does not report its exits as
+// unexpected.
 func (b *Testbed) Restore(number int) error {
 	return b.whileDown(number, "restore", func(n *node) error {
 		if _, err := os.Stat(b.backup(number)); err != nil {

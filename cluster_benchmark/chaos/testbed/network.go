@@ -13,27 +13,30 @@ import (
 
 // Rule defines the faults of a link in one direction. The zero value has none.
 type Rule struct {
-	// Cut holds everything back until it ends, and then for up to as long again, as TCP does, which sends again ever more rarely.
+	// Cut holds back all data. After the cut ends, the data is delayed for a further random time of
+	// up to the time it was held, which imitates TCP's retransmission backoff.
 	Cut bool
-	// Late is the share of what is sent that arrives later, by Delay and up to Jitter more. What follows waits for it.
+	// Late is the probability that a chunk of data is delayed, by Delay plus up to Jitter. Later
+	// data on the connection waits behind it.
 	Late          float64
 	Delay, Jitter time.Duration
-	// Break is the share of what is sent after which the connection breaks.
+	// Break is the probability that the connection breaks after a chunk of data.
 	Break float64
 }
 
-// link is one direction between two ends.
+// link is one direction between two endpoints. An endpoint is a node or the [Driver].
 type link struct {
-	address string // of the proxy through which the first connects to the second; "" for none
+	address string // proxy that the source dials to reach the destination; "" for none
 
-	// mu guards the fields below. There is no single owner: connections ask what happens to them, and rules change meanwhile.
+	// mu guards the fields below. There is no single owner: connections read the rule while faults
+	// change it.
 	mu   sync.Mutex
 	rule Rule
-	off  bool // an end has no power
-	hits int  // by the rule
+	off  bool // one of the endpoints has no power
+	hits int  // times the current rule has affected traffic
 }
 
-// change changes the link, and returns how often the old rule has hit something.
+// change calls f with the lock held. It returns the hit count of the previous rule and resets it.
 func (l *link) change(f func()) (hits int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -42,8 +45,9 @@ func (l *link) change(f func()) (hits int) {
 	return hits
 }
 
-// pass decides on something that an end has sent: how much later it arrives, and whether the connection breaks behind it. Without power, it is lost
-// with its connection.
+// pass applies the rule to one chunk of data. It returns the chunk's delay and whether the
+// connection breaks after it. If an endpoint has no power, both the chunk and the connection are
+// lost.
 func (l *link) pass() (late time.Duration, breaks, lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,7 +62,8 @@ func (l *link) pass() (late time.Duration, breaks, lost bool) {
 	return late, breaks, l.off
 }
 
-// closed reports whether the link holds something back, which a cut hits the first time.
+// closed reports whether the link is cut or without power. A cut counts as a hit only if first is
+// set, so that polling doesn't inflate the count.
 func (l *link) closed(first bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,13 +73,13 @@ func (l *link) closed(first bool) bool {
 	return l.rule.Cut || l.off
 }
 
-// network has a proxy for each end that connects to another. Nodes listen on loopback.
+// network has a TCP proxy from each endpoint to each other node. Nodes listen on loopback.
 type network struct {
-	ctx     context.Context // ends with close
+	ctx     context.Context // canceled by close
 	end     context.CancelFunc
 	running sync.WaitGroup
 	host    string
-	links   [][]link    // from an end, to another
+	links   [][]link    // indexed by source, then destination
 	listens [][2]string // where each node listens for peers and for clients
 }
 
@@ -92,7 +97,9 @@ func newNetwork(ends int) (*network, error) {
 		}
 	}
 	n.host, _, _ = net.SplitHostPort(n.listens[0][0])
-	for from, links := range n.links { // from here on, anything on this machine may connect
+	for from, links := range n.links {
+		// Once a proxy listens, any process on this machine may connect to it, so the tables above
+		// must be complete by now.
 		for to := range links {
 			if from == to || to == Driver {
 				continue
@@ -129,7 +136,7 @@ func (n *network) accept(from, to int) (string, error) {
 	return l.Addr().String(), nil
 }
 
-// serve connects an end with another, until one of them has closed the connection.
+// serve proxies one connection until it is closed.
 func (n *network) serve(here *net.TCPConn, from, to int) {
 	// Goroutine: closes this side when the network closes; returns at once.
 	defer context.AfterFunc(n.ctx, func() { _ = here.Close() })()
@@ -150,9 +157,9 @@ func (n *network) serve(here *net.TCPConn, from, to int) {
 	defer context.AfterFunc(n.ctx, func() { _ = there.Close() })()
 	defer there.Close()
 	var both sync.WaitGroup
-	// Goroutine: carries the data forth; awaited below.
+	// Goroutine: copies data from the dialer to the node; awaited below.
 	both.Go(func() { n.carry(there, here, forth) })
-	// Goroutine: carries the data back; awaited below.
+	// Goroutine: copies data from the node to the dialer; awaited below.
 	both.Go(func() { n.carry(here, there, back) })
 	both.Wait()
 }
@@ -189,17 +196,17 @@ func (n *network) carry(to, from *net.TCPConn, l *link) {
 		n.wait(time.Until(p.due))
 		n.hold(l)
 		if _, err := to.Write(p.bytes); err != nil || p.breaks {
-			_ = from.Close() // as its other end would learn from a reset
+			_ = from.Close() // tells the sender, as a TCP reset would
 			break
 		}
 	}
-	n.hold(l) // who is cut off does not hear of the end either
+	n.hold(l) // a cut link also delays the closing of the connection
 	close(gone)
-	_ = to.CloseWrite() // it may be gone
+	_ = to.CloseWrite() // the receiver may already be gone
 	reading.Wait()
 }
 
-// lookPause is the time between two looks at a closed link.
+// lookPause is the interval at which a closed link is polled.
 const lookPause = 5 * time.Millisecond
 
 // await waits until a link is open, and returns how long that took.
@@ -210,7 +217,7 @@ func (n *network) await(l *link) (held time.Duration) {
 	return held
 }
 
-// hold waits until a link is open, and for up to as long again.
+// hold waits until a link is open, and then for a random backoff of up to the time that it waited.
 func (n *network) hold(l *link) {
 	for held := n.await(l); held > 0; held = n.await(l) {
 		n.wait(rand.N(held))
@@ -247,14 +254,16 @@ func (b *Testbed) Listen(node int) (peers, clients string) {
 	return b.network.listens[node][0], b.network.listens[node][1]
 }
 
-// Address returns the address of a node as seen from an end: its port for clients from the [Driver], that for peers from other nodes. Nodes must ask
-// for it, or they would bypass the links.
+// Address returns the address of the proxy from an endpoint to a node. It leads to the client port
+// for the [Driver], and to the peer port for other nodes. Nodes must dial this address, or they
+// would bypass the link's faults.
 func (b *Testbed) Address(from, to int) string { return b.network.links[from][to].address }
 
-// Named returns the address of a node for the membership. Nobody answers there.
+// Named returns a placeholder address for a node's membership entry. The testbed does not listen on
+// it.
 func (b *Testbed) Named(node int) string { return fmt.Sprint(b.network.host, ":", node) }
 
-// Set sets the rule of links, and returns how often those before have hit something.
+// Set applies a rule to the given links, and returns the total hits of the rules that it replaces.
 func (b *Testbed) Set(r Rule, on ...Direction) (hits int) {
 	for _, d := range on {
 		l := &b.network.links[d.From][d.To]
@@ -272,13 +281,13 @@ func (b *Testbed) Heal() {
 	}
 }
 
-// Driver is the number of this process, with its clients, among the ends of links. Nodes are numbered from 1.
+// Driver is the endpoint number of this process, which runs the clients. Nodes are numbered from 1.
 const Driver = 0
 
 // Direction is a link from one end to another. The opposite direction is another link.
 type Direction struct{ From, To int }
 
-// OneWay returns the links from each of some ends to each of others.
+// OneWay returns the links from each endpoint in from to each other endpoint in to.
 func OneWay(from, to []int) []Direction {
 	var all []Direction
 	for _, f := range from {
@@ -291,5 +300,5 @@ func OneWay(from, to []int) []Direction {
 	return all
 }
 
-// BothWays returns the links between some ends and others, in both directions.
+// BothWays returns the links between the endpoints in a and those in b, in both directions.
 func BothWays(a, b []int) []Direction { return append(OneWay(a, b), OneWay(b, a)...) }

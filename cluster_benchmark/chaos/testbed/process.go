@@ -13,7 +13,7 @@ import (
 type process struct {
 	*cleanup.Child
 	node    int
-	excused atomic.Bool // it was told to end, or its disk suffered something
+	excused atomic.Bool // an exit is expected: it was signaled, or its disk had a fault
 }
 
 // last returns the node's newest process.
@@ -25,7 +25,7 @@ func (n *node) last() *process {
 
 func (n *node) runs() bool { return n.process != nil && n.process.Runs() }
 
-// excuse says that the process has a reason to end.
+// excuse marks an exit of the current process as expected.
 func (n *node) excuse() {
 	if n.process != nil {
 		n.process.excused.Store(true)
@@ -56,7 +56,7 @@ func (b *Testbed) Start(number int, program string, args ...string) error {
 			}
 		}
 		c := exec.Command(program, args...)
-		c.WaitDelay = time.Second // for what a process of its own still writes
+		c.WaitDelay = time.Second // its child processes may keep the output pipe open
 		started, err := cleanup.Watch(c, &n.output)
 		if err != nil {
 			return 0, err
@@ -74,8 +74,9 @@ func (b *Testbed) Start(number int, program string, args ...string) error {
 // panicked is the exit code of Go programs after a panic or a fatal error of the runtime.
 const panicked = 2
 
-// Ends returns the output of each process that ended by a panic, whatever its faults, and the exit and the last output of each other one that ended
-// by itself without a fault of its disk.
+// Ends describes the processes that ended unexpectedly. crashes has the output of each one that
+// panicked, even during a fault. exits has the status and last output of each other one that exited
+// without having been stopped and without a disk fault.
 func (b *Testbed) Ends() (crashes, exits []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 // Options configure a testbed.
 type Options struct {
 	Nodes     int
-	Dir       string // a folder for the data of runs; what killed runs have left there goes first
-	DiskBytes int64  // of each node's disk, which takes up space as it is used
-	Plain     bool   // use directories even if the machine allows more
+	Dir       string // parent directory for the data; leftovers of killed runs are removed first
+	DiskBytes int64  // size of each node's disk; space is allocated on demand
+	Plain     bool   // use plain directories even if loop devices are available
 }
 
 // Testbed runs nodes. Its methods may be called concurrently; those for one node wait for each other.
@@ -27,22 +27,22 @@ type Testbed struct {
 	nodes   []*node // by number; 0 is the driver's, which has neither a disk nor a process
 
 	mu        sync.Mutex // guards processes, since several nodes may start at once
-	processes []*process // all that were started
+	processes []*process // every process started so far
 }
 
 // node has the directory, disk and process of a node.
 type node struct {
 	number int
-	dir    string // for its data
+	dir    string // data directory
 	output cleanup.Output
 
 	// mu guards the fields below. It is held during a fault of the node, so that no other one starts half-way.
 	mu      sync.Mutex
 	process *process
 	disk    disk // nil for a directory
-	off     bool // it has lost its power
-	ran     bool // its process ran then
-	damaged bool // a byte of its files is another, or they are those of a backup
+	off     bool // the node has no power
+	ran     bool // its process was running when the power was cut
+	damaged bool // its files were corrupted by Flip or replaced by Restore
 }
 
 // disk is a disk that supports faults.
@@ -57,18 +57,18 @@ type disk interface {
 	fail() error
 	mend() error
 	cut() error
-	restore() (took bool, err error) // whether the cut took what was not synced
+	restore() (took bool, err error) // powers on; took reports whether unsynced data was lost
 	close() error
 }
 
-// complaints are what a node says of its disk: that it is full, or that it failed.
+// complaints are the error texts that are counted in a node's output, indexed by full and failed.
 var complaints = []string{syscall.ENOSPC.Error(), syscall.EIO.Error()}
 
 const full, failed = 0, 1
 
 // New creates a testbed. Always close it.
 func New(o Options) (*Testbed, error) {
-	_, _ = cleanup.Sweep(o.Dir) // what it can't remove, the next run tries again
+	_, _ = cleanup.Sweep(o.Dir) // best effort: the next run tries again
 	dir, err := cleanup.MakeDir(o.Dir)
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func New(o Options) (*Testbed, error) {
 	return b, nil
 }
 
-// Missing returns the reason why disks can't fail and nodes can't lose their power here, nil if they can.
+// Missing returns the reason why disk faults and power losses are unavailable, or nil if they work.
 func (b *Testbed) Missing() error { return b.missing }
 
 // Folder returns a directory that every node can read, on no node's disk. It is removed with the testbed.
