@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
-// With writes at any node, each node's process runs its own share of the clients. The run starts them just
-// before its own, and adds their measurements and books to its own at the end.
+// When clients write at any node, each node's process runs a share of them. The parent process
+// starts these clients just before its own, and merges their measurements and safety books at the
+// end.
 
 // ProposerAt implements [load.NodeSource] for the clients in this node's process.
 func (n *Node) ProposerAt(int) (load.Proposer, error) {
@@ -28,7 +29,8 @@ func (n *Node) ProposerAt(int) (load.Proposer, error) {
 // Proposer implements [load.Source].
 func (n *Node) Proposer() (load.Proposer, error) { return n.ProposerAt(int(n.cfg.Node)) }
 
-// proposer returns what embedded clients call.
+// proposer returns the proposer for embedded clients: the forwarder if there is one, otherwise the
+// replica.
 func (g *group) proposer() load.Proposer {
 	if g.forwarder != nil {
 		return g.forwarder
@@ -36,7 +38,7 @@ func (g *group) proposer() load.Proposer {
 	return g.Replica
 }
 
-// startClients starts this node's share of a load. A node runs only one.
+// startClients starts this node's share of the clients. It succeeds only once per node.
 func (n *Node) startClients(cfg load.Config) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -97,7 +99,7 @@ func (p *processes) StopClients(ctx context.Context) ([]load.Share, error) {
 	return shares, errors.Join(errs...)
 }
 
-// newGroup returns a group of this engine.
+// newGroup wraps a Millrace replica in a group.
 func (n *Node) newGroup(m millrace, machine *safety.Machine) group {
 	g := group{Replica: m, machine: machine}
 	g.forwarder = target.NewForwarder(m.Raft, setting.Scenario{WriteAt: n.cfg.WriteAt, Sessions: n.cfg.Sessions})

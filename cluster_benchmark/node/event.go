@@ -45,7 +45,8 @@ func (p *processes) Join(ctx context.Context, leader, id codec.NodeID) error {
 // Kill implements [target.Cast] with SIGKILL.
 func (p *processes) Kill(id codec.NodeID) (time.Time, error) {
 	n := p.node(id)
-	_ = p.count(int(id-1), n) // it is the last chance; one that does not say counts with what it told before
+	// Read the counters before they are lost. If that fails, the last known values are used.
+	_ = p.count(int(id-1), n)
 	at := time.Now()
 	if err := n.process.Process.Kill(); err != nil {
 		return at, fmt.Errorf("process %d: %w", n.process.Process.Pid, err)

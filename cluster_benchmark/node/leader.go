@@ -14,22 +14,23 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// route leads the clients of one Raft group to its leader.
+// route tracks the leader of one Raft group and directs clients to it.
 //
 // Owner: the goroutine that runs look, once the run has begun. Clients read current and gone.
 type route struct {
 	*remote
 	group codec.GroupID
-	// home is the node that has to lead, 0 for any: the one with the embedded clients, the next one if they write at a
-	// follower, or this group's turn among several.
+	// home is the node that must lead, or 0 if any node may. It is the node with the embedded
+	// clients, or node 2 if they write through a follower. Several groups are otherwise assigned
+	// round-robin, or all to node 1 in a run on hosts.
 	home     codec.NodeID
 	forwards bool                   // the embedded clients write at a follower
-	current  atomic.Pointer[stream] // to the leader, nil while nobody leads
-	lost     chan struct{}          // capacity 1: the leader does not lead any more
-	gone     atomic.Bool            // nobody has led for goneAfter, and no leader is looked for any more
+	current  atomic.Pointer[stream] // connection to the leader; nil if none is known
+	lost     chan struct{}          // capacity 1; signals that the leader was lost
+	gone     atomic.Bool            // set when the search gives up, after goneAfter
 }
 
-// setRoutes makes a route for each of so many groups, before anything is written.
+// setRoutes creates a route for each group. It must be called before the first write.
 func (r *remote) setRoutes(groups int) {
 	r.routes = make([]*route, max(1, groups))
 	for i := range r.routes {
@@ -64,7 +65,8 @@ func (r *route) begin(ctx context.Context, s setting.Scenario) error {
 	})
 }
 
-// ask asks a node about this group. A question about group 1 has the form that nodes with one group know.
+// ask sends a node a question about this group. The ID of group 1 is omitted, for compatibility
+// with nodes that support only one group.
 func (r *route) ask(ctx context.Context, p *peer, q question) ([]byte, error) {
 	if r.group > 1 {
 		q.Group = r.group
@@ -77,15 +79,16 @@ const lookTimeout = 2 * time.Second
 
 // leader asks all nodes for the leader.
 func (r *route) leader(ctx context.Context) (codec.NodeID, error) {
-	_, leader, errs := r.stand(ctx, false)
+	_, leader, errs := r.statuses(ctx, false)
 	if leader == 0 {
 		return 0, errors.Join(append([]error{target.ErrNoLeader}, errs...)...)
 	}
 	return leader, nil
 }
 
-// stand asks nodes where they stand, and who leads, 0 for nobody; see [member.Look].
-func (r *route) stand(ctx context.Context, all bool) (heard []*member.Status, leader codec.NodeID, errs []error) {
+// statuses asks the nodes for their status and also returns the leader, or 0 if there is none; see
+// [member.Look].
+func (r *route) statuses(ctx context.Context, all bool) (heard []*member.Status, leader codec.NodeID, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	nodes := r.all()
@@ -102,18 +105,21 @@ func (r *route) stand(ctx context.Context, all bool) (heard []*member.Status, le
 // goneAfter is the time without a leader after which clients give up.
 const goneAfter = 30 * time.Second
 
-// errGone is the error of writes, and of the wait for their replication, from then on.
+// errGone is returned for writes, and by settle, once there has been no leader for goneAfter.
 var errGone = fmt.Errorf("no leader within %v: %w", goneAfter, load.ErrGone)
 
-// A leader that owes answers and sends nothing may have lost its machine. After two pauses the other nodes are asked for another leader. If there is
-// none, the connection fails after 80, 20 s: a disk may stall for seconds, after which a leader steps down by itself.
+// If a leader has outstanding requests and sends nothing, its machine may be down. After
+// silenceDoubts intervals of lookPause, the nodes are asked whether there is a new leader. If there
+// is none, the connection fails after silenceMax intervals (20 s). The wait is long because a disk
+// may stall for seconds, after which a leader steps down by itself.
 const (
 	lookPause     = 250 * time.Millisecond
 	silenceDoubts = 2
 	silenceMax    = 80
 )
 
-// errSilent ends a connection on which a node owes answers and sends nothing. The outcome of those writes is unknown.
+// errSilent closes a connection on which a node has stopped answering. The outcome of its
+// outstanding writes is unknown.
 var errSilent = errors.New("no answer in time")
 
 // look finds the new leader whenever the old one is lost or silent.
@@ -136,7 +142,7 @@ func (r *route) look() {
 				continue
 			}
 			if leader, err := r.leader(r.ctx); (err != nil || leader == s.node) && time.Since(since) < silenceMax*r.pause {
-				continue // nobody would do better
+				continue // there is no other leader to switch to
 			}
 			s.client.Fail(errSilent)
 			r.current.CompareAndSwap(s, nil)
@@ -158,7 +164,8 @@ func (r *route) look() {
 	}
 }
 
-// follow makes clients write to the leader. If that is not the group's home, it is asked to give way.
+// follow directs the clients to the leader. If another node must lead (r.home), it requests a
+// leadership transfer instead and returns an error, so that the caller retries.
 func (r *route) follow(ctx context.Context, leader codec.NodeID) error {
 	p := r.node(leader)
 	s, err := p.connect(ctx)
@@ -176,7 +183,7 @@ func (r *route) follow(ctx context.Context, leader codec.NodeID) error {
 	return nil
 }
 
-// lose makes look find another leader than the one at the other end of a connection, if it is that.
+// lose makes look search for a new leader, if s is still the current connection.
 func (r *route) lose(s *stream) {
 	if r.current.CompareAndSwap(s, nil) {
 		select {
@@ -214,7 +221,7 @@ func (r *route) Proposer() (load.Proposer, error) {
 func (r *route) settle(ctx context.Context) error {
 	var missing error
 	err := target.Await(ctx, func() error {
-		standings, leader, errs := r.stand(ctx, true)
+		standings, leader, errs := r.statuses(ctx, true)
 		missing = errors.Join(errs...)
 		if r.gone.Load() {
 			// No follower can catch up any more. Without an error, the safety check would

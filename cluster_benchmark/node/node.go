@@ -28,40 +28,41 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// Node is a node that serves measurements: the front end for clients, and a replica behind it.
+// Node is a benchmark node: a front end for clients, and a replica behind it.
 type Node struct {
 	cfg       Config
 	build     result.Build
 	library   Library // zero for this engine
-	groups    []group // from group 1; empty until they are open
+	groups    []group // groups[0] is group 1; empty until they are open
 	ended     <-chan struct{}
 	clients   *member.Server
 	profiling atomic.Pointer[func() error] // completes the profiles, nil for none
 	trust     *trust.Credentials           // nil without TLS
 	refusals  prometheus.Counter
-	ctx       context.Context // ends with Close
+	ctx       context.Context // canceled by Close
 	end       context.CancelFunc
 	serving   sync.WaitGroup
 
-	// These are for this engine alone.
+	// These fields are only used with Millrace.
 	actor  target.Actor
-	raft   *engine.Raft // of group 1
+	raft   *engine.Raft // replica of group 1
 	host   *engine.Host // nil with one group
 	stages target.Stages
-	web    *http.Server // for metrics and probes, nil without
+	web    *http.Server // serves metrics and probes; nil if disabled
 
-	// mu guards load, and claims, the run of each connection that has claimed the node. There is no single owner: each has its own goroutine.
-	// Invariant: all claims are of one run.
+	// mu guards load and claims, which maps each connection that has claimed the node to its run.
+	// There is no single owner: each connection has its own goroutine. Invariant: all claims belong
+	// to the same run.
 	mu     sync.Mutex
 	claims map[*member.Guest]safety.Run
-	load   *load.Run // the clients in this process that a run in another has started, nil for none
+	load   *load.Run // embedded clients started by the parent process; nil for none
 }
 
 // group is a node's member of a Raft group.
 type group struct {
 	Replica
 	machine   *safety.Machine
-	forwarder *target.Forwarder // of embedded clients; nil if they call the replica
+	forwarder *target.Forwarder // used by embedded clients; nil if they call the replica
 }
 
 // group returns a group of the node. The error wraps [codec.ErrCorrupt].
@@ -72,8 +73,9 @@ func (n *Node) group(id codec.GroupID) (*group, error) {
 	return &n.groups[id-1], nil
 }
 
-// Open starts a node and initializes its cluster if the configuration names one. build is reported to clients. libraries are those
-// that this program has beside this engine. It returns a [setting.ValueError] for an unusable configuration.
+// Open starts a node, and initializes its cluster if the configuration lists members. build is
+// reported to clients. libraries lists the other Raft libraries linked into this program. Open
+// returns a [setting.ValueError] for an invalid configuration.
 func Open(cfg Config, build result.Build, libraries ...Library) (*Node, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -117,7 +119,8 @@ func (n *Node) listen() (err error) {
 	return err
 }
 
-// startLoops starts the event loops of the front end gnet. A loop is busy with system calls, so half of the processors are left to the node.
+// startLoops starts the event loops of the gnet front end. Each loop keeps a CPU busy with system
+// calls, so they get only half of the CPUs.
 func (n *Node) startLoops() error {
 	if n.cfg.FrontEnd != setting.FrontEndGnet {
 		return nil
@@ -133,7 +136,8 @@ func (n *Node) openReplica(libraries []Library) error {
 	if i < 0 {
 		return configf("library", n.cfg.Library, "one that this program has")
 	}
-	if files, _ := os.ReadDir(n.cfg.Dir); len(files) > 0 { // an error is one of Open too
+	// Ignore the error: if the directory is unusable, the library's Open reports it.
+	if files, _ := os.ReadDir(n.cfg.Dir); len(files) > 0 {
 		return configf("dir", n.cfg.Dir, "an empty directory: a node of %s keeps no state of earlier runs, so all nodes must start over", n.cfg.Library)
 	}
 	n.library = libraries[i]
@@ -152,7 +156,7 @@ func (n *Node) Addr() string { return n.clients.Listener.Addr().String() }
 // Ended is closed when the replica of any group has stopped.
 func (n *Node) Ended() <-chan struct{} { return n.ended }
 
-// watchGroups sets what Ended returns.
+// watchGroups sets up the channel that Ended returns.
 func (n *Node) watchGroups() {
 	if len(n.groups) == 1 {
 		n.ended = n.groups[0].Done()
@@ -195,8 +199,8 @@ func gogc() int {
 	return int(sample[0].Value.Uint64())
 }
 
-// Close answers all accepted writes, closes the node and all connections, and returns when nothing of it runs any more. It returns the
-// node's failure.
+// Close answers all accepted writes, closes the node and all connections, and waits for its
+// goroutines to exit. If the node has failed, Close returns that error.
 func (n *Node) Close() (err error) {
 	n.end()
 	if n.host != nil {
@@ -204,7 +208,8 @@ func (n *Node) Close() (err error) {
 	} else if len(n.groups) > 0 {
 		err = n.groups[0].Close()
 	}
-	_, stopped := n.stopClients(context.Background()) // the closed replica has answered their writes
+	// This needs no timeout, since closing the replica has answered all outstanding writes.
+	_, stopped := n.stopClients(context.Background())
 	err = errors.Join(err, stopped, n.clients.Close())
 	if n.web != nil {
 		err = errors.Join(err, n.web.Close())

@@ -8,23 +8,24 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// pool has the connections of a run to one node. They end together, so that the search for the leader needs to watch
-// only the first one, which also carries the questions.
+// pool holds a run's connections to one node. If one ends, all are closed, so the leader search
+// only needs to watch the first, which also carries the questions.
 type pool struct {
 	first   *stream
-	filling sync.Mutex // held while connections are added, since each group asks for them
+	filling sync.Mutex // serializes fill, which each group calls
 
-	// mu guards the fields below. There is no single owner: clients take turns while connections come and go.
+	// mu guards the fields below. There is no single owner: clients pick connections while others
+	// are added or closed.
 	mu    sync.Mutex
 	more  []*stream
 	turn  int
 	ended bool
 }
 
-// dialsMax bounds the connections that are opened at the same time, to stay within the node's queue of new ones.
+// dialsMax bounds concurrent dials, so that they don't overflow the node's accept queue.
 const dialsMax = 32
 
-// fill dials until the pool has so many connections.
+// fill dials until the pool has size connections.
 func (p *pool) fill(ctx context.Context, to *peer, size int) error {
 	p.filling.Lock()
 	defer p.filling.Unlock()
@@ -50,7 +51,7 @@ func (p *pool) fill(ctx context.Context, to *peer, size int) error {
 	return dials.Wait()
 }
 
-// add reports whether the pool has taken a connection.
+// add adds a connection. It returns false if the pool has already ended.
 func (p *pool) add(s *stream) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -60,7 +61,7 @@ func (p *pool) add(s *stream) bool {
 	return !p.ended
 }
 
-// next returns the connections in turn, so that each gets as many clients.
+// next returns the connections round-robin, so that clients are spread evenly.
 func (p *pool) next() *stream {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,7 +73,8 @@ func (p *pool) next() *stream {
 	return p.more[turn-1]
 }
 
-// end is called when a connection has ended. The first one waits for the end of all others.
+// end is called when a connection has ended. If it is the first connection, end closes all others
+// and waits for them. Otherwise it fails the first, which has the same effect.
 func (p *pool) end(s *stream) {
 	if s != p.first {
 		p.first.client.Fail(errEnded)

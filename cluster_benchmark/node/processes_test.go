@@ -111,7 +111,7 @@ func TestGroupsInProcesses(t *testing.T) {
 			r.more()
 			await(t, "writes to each group", func() bool {
 				return !slices.ContainsFunc(p.routes, func(g *route) bool {
-					heard, _, _ := g.stand(t.Context(), true)
+					heard, _, _ := g.statuses(t.Context(), true)
 					return heard[0] == nil || heard[0].Applied < 50
 				})
 			})

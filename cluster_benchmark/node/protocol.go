@@ -13,49 +13,52 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Kinds of requests, beside those of package member.
+// Request kinds in addition to those of package member.
 const (
 	kindAsk member.Kind = 64 // a question, as JSON; the result is JSON, except for askState
-	kindPut member.Kind = 65 // a frame of writes to its group; the result is where they were applied, see appendApplied
+	kindPut member.Kind = 65 // a frame of writes; the result has their log IDs, see appendApplied
 )
 
-// Questions of clients. All but the first two are answered only to the run that has claimed the node.
+// The questions that a client can ask, each with its arguments -> its reply. All but the first two
+// require that the connection has claimed the node.
 const (
 	askAbout    = "about"    // -> About
-	askClaim    = "claim"    // -> nothing; the node then serves this run alone, as long as the connection lasts
-	askBegin    = "begin"    // Clients, Payload -> nothing; of the leader
-	askTransfer = "transfer" // To -> nothing; of the leader, if another node has to lead
+	askClaim    = "claim"    // -> nothing; reserves the node for this run while the connection lasts
+	askBegin    = "begin"    // Clients, Payload -> nothing; sent to the leader
+	askTransfer = "transfer" // To -> nothing; asks the leader to transfer leadership
 	askCounters = "counters" // -> counted
-	askAct      = "act"      // Act -> [target.Standing]; of a node that the run has started for an event
-	askProfile  = "profile"  // Stop -> nothing; of a node that the run has started with Profiles
-	askLoad     = "load"     // Load -> nothing; of a node that the run has started for writes at any node
-	askShare    = "share"    // -> [load.Share], once that load has ended
+	askAct      = "act"      // Act -> [target.Standing]; requires Config.Event
+	askProfile  = "profile"  // Stop -> nothing; requires Config.Profiles
+	askLoad     = "load"     // Load -> nothing; requires a node started for writes at any node
+	askShare    = "share"    // -> [load.Share]; stops the clients that askLoad started
 	askState    = "state"    // -> the state machine, see [safety.Machine.Encode]
 )
 
 // question is the body of a kindAsk.
 type question struct {
-	Ask     string        `json:"ask"`
-	Run     safety.Run    `json:"run"`             // drawn by the client, the same on all of its connections
-	Group   codec.GroupID `json:"group,omitempty"` // of askBegin, askTransfer and askState; 0 means 1
+	Ask string     `json:"ask"`
+	Run safety.Run `json:"run"` // random ID shared by a run's connections
+	// Group applies to askBegin, askTransfer and askState; 0 means group 1.
+	Group   codec.GroupID `json:"group,omitempty"`
 	Clients int           `json:"clients,omitempty"`
 	Payload int           `json:"payload_bytes,omitempty"`
 	Act     *target.Act   `json:"act,omitempty"`
 	To      codec.NodeID  `json:"to,omitempty"`
-	Stop    bool          `json:"stop,omitempty"` // else start
+	Stop    bool          `json:"stop,omitempty"` // for askProfile; false means start
 	Load    *load.Config  `json:"load,omitempty"`
 }
 
 // About describes a node.
 type About struct {
-	Node       codec.NodeID `json:"node"`
-	Cluster    string       `json:"cluster"`
-	Members    int          `json:"members"` // how many it was configured with, 0 for a node that waits to be told
-	Peers      string       `json:"peers"`   // where it listens for its peers
-	Store      string       `json:"store"`
-	WALBackend string       `json:"wal_backend,omitempty"`
-	WALWrites  string       `json:"wal_writes,omitempty"`
-	Net        string       `json:"net,omitempty"` // "" is that of plain connections
+	Node    codec.NodeID `json:"node"`
+	Cluster string       `json:"cluster"`
+	// Members is the number of configured members, or 0 if the node learns them from a leader.
+	Members    int    `json:"members"`
+	Peers      string `json:"peers"` // peer listen address
+	Store      string `json:"store"`
+	WALBackend string `json:"wal_backend,omitempty"`
+	WALWrites  string `json:"wal_writes,omitempty"`
+	Net        string `json:"net,omitempty"` // "" means plain TCP
 	// Target, Library and Configuration are as in results, and "" for this engine.
 	Target        string         `json:"target,omitempty"`
 	Library       string         `json:"library,omitempty"`
@@ -68,10 +71,10 @@ type About struct {
 
 // counted has the counters of a node since its start.
 type counted struct {
-	Process int  // its pid
-	Leads   bool // its first group
+	Process int  // process ID
+	Leads   bool // whether the node leads group 1
 	target.Counters
-	Stages map[string]string // histograms since they were asked for before, as in a result
+	Stages map[string]string // encoded histograms of the time since the previous request
 }
 
 // idBytes is the size of a log id in an answer: term, node and index of 8 bytes each, little endian.
@@ -88,7 +91,8 @@ func appendApplied(dst []byte, applied []pipeline.Result) []byte {
 	return dst
 }
 
-// readApplied decodes the result of this number of writes and reuses results. Errors wrap [codec.ErrCorrupt].
+// readApplied decodes the log IDs of puts writes, reusing the results slice. Errors wrap
+// [codec.ErrCorrupt].
 func readApplied(src []byte, puts int, results []pipeline.Result) ([]pipeline.Result, error) {
 	if len(src) != puts*idBytes {
 		return results, fmt.Errorf("results of %d bytes for %d puts: %w", len(src), puts, codec.ErrCorrupt)

@@ -43,8 +43,9 @@ func (n *Node) put(g *member.Guest, m member.Message) error {
 	return nil
 }
 
-// propose proposes writes, each with its function for the answer. If the node has no room, it waits, and with it the client behind the
-// connection. Where it may not wait, a goroutine takes the rest.
+// propose proposes each entry with its callback from answers. If the replica is busy, propose
+// blocks, which applies backpressure to the client. If mayWait is false, as on an event loop, it
+// hands the remaining entries to a goroutine instead.
 func (p *pending) propose(to Replica, entries []engine.Entry, answers []func(engine.Result, error), mayWait bool) {
 	for i := range entries {
 		err := to.ProposeAsync(entries[i].Data, answers[i])
@@ -56,7 +57,7 @@ func (p *pending) propose(to Replica, entries []engine.Entry, answers []func(eng
 			for j := range rest {
 				rest[j].Data = bytes.Clone(rest[j].Data)
 			}
-			// Goroutine: waits for room for one frame; awaited by Close.
+			// Goroutine: proposes the rest of one frame, blocking as needed; awaited by Close.
 			p.from.Go(func(context.Context) { p.propose(to, rest, answers[i:], true) })
 			return
 		case err != nil:
@@ -67,16 +68,17 @@ func (p *pending) propose(to Replica, entries []engine.Entry, answers []func(eng
 
 var entrySlices = sync.Pool{New: func() any { return new([]engine.Entry) }}
 
-// pending is an unanswered frame of writes. It is reused with its functions, so that a write allocates nothing here, and needs no goroutine.
+// pending tracks a frame of writes until it is answered. It is pooled together with its callbacks,
+// so that a write needs neither an allocation nor a goroutine here.
 type pending struct {
 	from    *member.Guest
 	number  uint64
 	applied []engine.Result
-	answers []func(engine.Result, error) // for each write; the one that brings missing to 0 answers the frame
+	answers []func(engine.Result, error) // one per write; the last to be called answers the frame
 	missing atomic.Int32
 	refused atomic.Int32
-	failure atomic.Pointer[error] // of one of them
-	room    []byte                // for the answer
+	failure atomic.Pointer[error] // error of any one failed write
+	room    []byte                // buffer for the answer
 }
 
 var pendings = sync.Pool{New: func() any { return new(pending) }}

@@ -22,7 +22,8 @@ func checkReads(s setting.Scenario, libraries []Library) error {
 // Reader implements [load.ReadSource] for embedded clients.
 func (p *processes) Reader(client int) (load.Reader, error) { return p.routes[0].Reader(client) }
 
-// Reader returns the node of embedded clients, once it has the role in which they write to it.
+// Reader returns a reader on the embedded clients' node. It fails until that node has the role,
+// leader or follower, that the scenario requires.
 func (r *route) Reader(int) (load.Reader, error) {
 	if _, err := r.Proposer(); err != nil {
 		return nil, err

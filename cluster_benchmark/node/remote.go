@@ -23,30 +23,32 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// remote is a cluster whose nodes run in other processes, as a target.
+// remote is a benchmark target whose nodes run in other processes.
 //
 // Owner: the measuring goroutine, except as noted.
 type remote struct {
-	run         safety.Run         // zero for one that only asks
+	run         safety.Run         // zero if the nodes are only queried, not claimed
 	secure      *trust.Credentials // nil for plain connections
-	connections int                // to the leader, for clients
+	connections int                // number of client connections to the leader
 	local       *Node              // node 1, if it runs in this process with the clients embedded; else nil
-	first       codec.NodeID       // leads when a run begins, unless the scenario needs another
+	first       codec.NodeID       // initial leader, unless the scenario needs another
 	begun       bool
-	machine     []*safety.Machine // since Close; nil for nodes that could not be asked
+	machine     []*safety.Machine // set by Close; nil for nodes that did not answer
 
 	// mu guards the fields below. There is no single owner: an event replaces and adds nodes while clients wait for a leader and the
 	// run reads counters.
-	mu      sync.Mutex
-	nodes   []*peer             // by number, from 1; each guards itself. A slice that was handed out never changes
-	counted map[int]counted     // as last told
-	times   []target.NodeTime   // at the last call of Counters
-	past    target.Counters     // of processes that others have followed
-	stages  []map[string]string // told since TakeStages
+	mu sync.Mutex
+	// nodes[0] is node 1. Each peer has its own lock. The slice is copied on write, so callers of
+	// all can use it without holding mu.
+	nodes   []*peer
+	counted map[int]counted     // latest counters from each node
+	times   []target.NodeTime   // as of the last call of Counters
+	past    target.Counters     // totals of processes that have exited and been restarted
+	stages  []map[string]string // histograms received since the last TakeStages
 
-	routes  []*route        // from group 1
-	pause   time.Duration   // lookPause, but for tests
-	ctx     context.Context // ends with Close
+	routes  []*route        // routes[0] is for group 1
+	pause   time.Duration   // lookPause, except in tests
+	ctx     context.Context // canceled by Close
 	end     context.CancelFunc
 	looking sync.WaitGroup
 }
@@ -87,8 +89,10 @@ func Describe(ctx context.Context, addresses []string, identity string) (Descrip
 	}, nil
 }
 
-// Connect opens a running cluster as a target for one measurement. addresses are those for clients, and the first one's node
-// is made the leader. Errors: as [Describe]; a [member.Error] if another run uses a node; the reason for a missing leader.
+// Connect opens a running cluster as a target for one measurement. addresses are the nodes' client
+// addresses, and the first node listed is made the leader. In addition to the errors of [Describe],
+// it returns a [member.Error] if another run is using a node, or an error that explains why there
+// is no leader.
 func Connect(ctx context.Context, s setting.Scenario, addresses []string, identity string) (target.Target, error) {
 	r, err := meet(ctx, newRun(), addresses, identity)
 	if err != nil {
@@ -209,7 +213,8 @@ func (r *remote) Counters() target.Counters {
 	}
 	sum := r.past
 	for i, c := range r.counted {
-		if r.local != nil && i == 0 { // the measurement reads these for its own process
+		if r.local != nil && i == 0 {
+			// Node 1 runs in this process, whose resource usage the measurement already counts.
 			c.CPU, c.Alloc, c.PeakRSS = 0, 0, 0
 		}
 		sum.Add(c.Counters)
@@ -239,7 +244,8 @@ func (r *remote) TakeStages() map[string]*hdrhistogram.Histogram {
 	all := map[string]*hdrhistogram.Histogram{}
 	for _, told := range r.stages {
 		for name, text := range told {
-			if h, err := hdrhistogram.Decode([]byte(text)); err == nil { // else it is of another version of the library
+			// Skip histograms that can't be decoded; they come from another version of the library.
+			if h, err := hdrhistogram.Decode([]byte(text)); err == nil {
 				if all[name] == nil {
 					all[name] = load.NewHistogram()
 				}
@@ -261,7 +267,8 @@ func (r *remote) count(i int, p *peer) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if before := r.counted[i]; before.Process != c.Process { // which counts from 0
+	if before := r.counted[i]; before.Process != c.Process {
+		// The node was restarted and counts from 0 again, so keep the totals of its old process.
 		before.PeakRSS = 0
 		r.past.Add(before.Counters)
 	}
@@ -274,7 +281,7 @@ func (r *remote) Settle(ctx context.Context) error {
 	return target.EachGroup(r.routes, func(_ int, g *route) error { return g.settle(ctx) })
 }
 
-// Proposer returns that of the first group. Clients use GroupSources.
+// Proposer returns the proposer of the first group. Clients use GroupSources.
 func (r *remote) Proposer() (load.Proposer, error) { return r.routes[0].Proposer() }
 
 // GroupSources implements [load.GroupSource].

@@ -21,7 +21,8 @@ import (
 	"github.com/millrace/millrace/internal/brief"
 )
 
-// take takes a client's request. An error ends the connection, because the client broke the protocol.
+// take handles a client's request. An error means that the client violated the protocol, and closes
+// the connection.
 func (n *Node) take(g *member.Guest, m member.Message) error {
 	asked, err := n.group(m.TakeGroup())
 	if err != nil {
@@ -75,7 +76,8 @@ func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte,
 		value, err = n.counted()
 	case q.Ask == askAct && n.cfg.Event != "" && q.Act != nil:
 		value, err = n.actor.Act(ctx, *q.Act)
-	case q.Ask == askProfile && n.cfg.Profiles != (profile.Files{}): // which the run named at the start, so that no client chooses files
+	case q.Ask == askProfile && n.cfg.Profiles != (profile.Files{}):
+		// The file names come from the node's configuration, so a client can't choose them.
 		err = n.profile(q.Stop)
 	case q.Ask == askLoad && n.cfg.WriteAt == setting.WriteAtAny && q.Load != nil:
 		err = n.startClients(*q.Load)
@@ -111,13 +113,15 @@ func (n *Node) claim(ctx context.Context, g *member.Guest, run safety.Run) error
 			if held != run {
 				return fmt.Errorf("node %d is in use by another run, from %v: wait for its end", n.cfg.Node, other.Remote())
 			}
-			break // the others are of the same run
+			break // all claims belong to one run, so checking one is enough
 		}
 		first = len(n.claims) == 0
 		n.claims[g] = run
 		return nil
 	})
-	if first { // the next ones may come while others put
+	if first {
+		// Reset the memory statistics only for a run's first connection. Later ones may arrive
+		// while writes are being measured.
 		runtime.GC()
 		debug.FreeOSMemory()
 		result.ResetPeak()
@@ -142,7 +146,7 @@ func (n *Node) runOf(g *member.Guest) (run safety.Run, claimed bool) {
 
 // begin starts a run at this position of the log, on all replicas.
 func (g *group) begin(ctx context.Context, q *question) error {
-	ctx, cancel := context.WithTimeout(ctx, foundTimeout)
+	ctx, cancel := context.WithTimeout(ctx, initTimeout)
 	defer cancel()
 	_, err := g.Propose(ctx, safety.Begin(q.Run, q.Clients, q.Payload))
 	return err

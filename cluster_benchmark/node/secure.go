@@ -20,7 +20,8 @@ import (
 
 // With certificates, peers and clients authenticate each other, in different roles: package trust defines what certificates must name.
 
-// openTrust reads a node's certificate files for its clients; the engine reads them for its peers.
+// openTrust loads a node's certificate files for its client port. The engine loads them separately
+// for the peer port.
 func openTrust(cfg *Config) (*trust.Credentials, error) {
 	c, err := trust.Open(trust.Source{Certificate: cfg.Certificate, Key: cfg.Key, Authorities: cfg.Authorities}, cfg.Cluster, cfg.Node, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -70,7 +71,8 @@ func certify(cfg *Config, signs *trust.Authority, dir string) error {
 func refused(log *slog.Logger, count prometheus.Counter) func(remote net.Addr, err error) {
 	often := rate.Sometimes{Interval: time.Minute}
 	return func(remote net.Addr, err error) {
-		if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) { // as that of a probe, which sends nothing
+		// Ignore connections that just close, such as health probes, which send nothing.
+		if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 			count.Inc()
 			often.Do(func() {
 				log.Warn("client refused", "remote", remote.String(), "error", brief.Error(trust.Explain(err)))
@@ -79,7 +81,7 @@ func refused(log *slog.Logger, count prometheus.Counter) func(remote net.Addr, e
 	}
 }
 
-// whyNot explains why there is no connection to a node's port for clients.
+// whyNot adds the likely causes to an error from the handshake with a node's client port.
 func whyNot(address string, err error) error {
 	op := (*net.OpError)(nil)
 	if errors.As(err, &op) && op.Op == "dial" || errors.Is(err, codec.ErrVersion) || errors.Is(err, context.Canceled) {

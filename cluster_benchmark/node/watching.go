@@ -12,14 +12,14 @@ import (
 	"github.com/millrace/millrace/engine/metrics"
 )
 
-// newRefusals returns the counter of clients that were not let in.
+// newRefusals returns the counter of rejected clients.
 func newRefusals() prometheus.Counter {
 	return prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "millrace_benchmark_refused_clients_total", Help: "Clients of the benchmark suite that were not let in.",
 	})
 }
 
-// pages returns the metrics and probes of a node.
+// pages returns the HTTP handler for a node's metrics and health probes.
 func pages(collector *metrics.Collector, node *engine.Raft, refusals prometheus.Counter) http.Handler {
 	collector.Attach(node)
 	registry := prometheus.NewRegistry()
