@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// answer returns the sentence with which the page begins, and the runs that it is about, with which
-// the charts begin. It never rests on a result that can't be used.
+// answer returns the summary sentence at the top of the page, and the runs that it describes, which
+// the charts show initially. The sentence is based on usable results only.
 func (p *page) answer() (sentence string, featured []*run) {
 	usable := only(p.Runs, func(r *run) bool { return r.Problem == "" })
 	if slices.ContainsFunc(p.Runs, func(r *run) bool { return !r.ceiling() }) {
@@ -39,13 +39,14 @@ func (p *page) answer() (sentence string, featured []*run) {
 	return p.answerBest(usable), usable
 }
 
-// withDoubt adds to the first sentence what a reader must know before believing it: that the featured
-// runs had failures, or were disturbed.
+// withDoubt appends caveats to the summary sentence if the featured runs had failures or were
+// disturbed.
 func (p *page) withDoubt(sentence string, featured []*run) string {
 	featured = only(featured, func(r *run) bool { return r.Problem == "" })
 	var doubts []string
 	for _, r := range featured {
-		if len(p.ladders) > 0 && !r.imported() { // a rate with failures is no answer
+		if len(p.ladders) > 0 && !r.imported() {
+			// A rate with failures is never reported as the highest, so it needs no caveat.
 			continue
 		}
 		for _, of := range failures {
@@ -71,8 +72,8 @@ func (p *page) withDoubt(sentence string, featured []*run) string {
 	return strings.TrimSuffix(sentence, ".") + "; " + enumerate(doubts) + "."
 }
 
-// headline returns the scenario with the most runs. Of several it returns the last, which in a
-// sweep has the highest load.
+// headline returns the scenario with the most runs. A tie goes to the last one, which in a sweep
+// has the highest load.
 func headline(scenarios [][]*run) (most []*run) {
 	for _, runs := range scenarios {
 		if len(runs) >= len(most) {
@@ -102,7 +103,7 @@ func with(r *run) string {
 	return "With " + r.Settings + ", "
 }
 
-// aside returns words in brackets, "" if there are none.
+// aside returns words in parentheses, or "" if words is empty.
 func aside(words string) string {
 	if words == "" {
 		return ""
@@ -126,7 +127,8 @@ func enumerate(items []string) string {
 
 func (r *run) throughput() float64 { return r.group.Value("put_per_s") }
 
-// latency returns a figure of the latency as text. The maximum bounds a percentile that has too few samples.
+// latency formats the named latency figure. If a percentile has too few samples, it gives the
+// maximum as an upper bound.
 func (r *run) latency(name string) string {
 	if f := figuresNamed(name)[0]; f.isReached(r.group) {
 		return f.of(r.group)
@@ -137,7 +139,7 @@ func (r *run) latency(name string) string {
 // lacksP99 reports whether a run has too few samples for a p99.
 func (r *run) lacksP99() bool { return !hasP99(r.group.Rounds...) }
 
-// answerLatency is for pages with histogram files, which have nothing but latencies.
+// answerLatency summarizes a page with histogram files, which contain only latencies.
 func (p *page) answerLatency(usable []*run) (string, []*run) {
 	if r := usable[0]; len(p.Runs) == 1 && r.lacksP99() {
 		return fmt.Sprintf("Of %s, too few for a p99, the slowest took %s.", setting.Plural(r.group.Rounds[0].Samples(), "operation"), r.latency("max")), usable
@@ -158,7 +160,8 @@ func (p *page) answerLatency(usable []*run) (string, []*run) {
 	return start + enumerate(items) + ".", featured
 }
 
-// answerHighest is for open loops at several rates. It prefers a search with a goal.
+// answerHighest summarizes open-loop runs at several rates. It prefers a rate search with a latency
+// goal.
 func (p *page) answerHighest() (sentence string, featured []*run) {
 	first := max(0, slices.IndexFunc(p.ladders, func(l ladder) bool { return l.answer.Goal.Bound > 0 }))
 	question := p.ladders[first].question()
@@ -192,7 +195,7 @@ func (p *page) answerHighest() (sentence string, featured []*run) {
 	return sentence + ".", featured
 }
 
-// answerOverload is for writes with a deadline, at the highest offered rate.
+// answerOverload summarizes runs whose writes have a deadline, at the highest offered rate.
 func (p *page) answerOverload(usable []*run) (string, []*run) {
 	limited := only(usable, func(r *run) bool { return r.group.Key.CountsLate() })
 	highest := slices.MaxFunc(limited, func(a, b *run) int { return cmp.Compare(a.group.Key.Rate, b.group.Key.Rate) })
@@ -215,8 +218,8 @@ type change struct {
 
 func (c *change) has(word string) bool { return c.throughput.Word == word || c.p99.Word == word }
 
-// weight ranks changes: worse before better before none, and then by the size of a ratio that has
-// this verdict.
+// weight returns a change's sort key. kind ranks "worse" above "better" above any other verdict.
+// size is the magnitude of the largest change with that verdict.
 func (c *change) weight() (kind int, size float64) {
 	for _, v := range []*Verdict{&c.throughput, &c.p99} {
 		k, s := slices.Index([]string{"better", "worse"}, v.Word)+1, 0.0
@@ -230,7 +233,8 @@ func (c *change) weight() (kind int, size float64) {
 	return kind, size
 }
 
-// answerChange is for files, or for set-ups of one target. It leads with the greatest loss.
+// answerChange summarizes a comparison of files, or of configurations of one target. It starts with
+// the largest regression.
 func (p *page) answerChange(pairs []pair) (string, []*run) {
 	var changes []change
 	for _, c := range pairs {
@@ -252,7 +256,7 @@ func (p *page) answerChange(pairs []pair) (string, []*run) {
 	return sentence + tally(changes, &c) + ".", featured
 }
 
-// multiple returns "1.50 times the", or words for a ratio that does not exist.
+// multiple returns a phrase such as "1.50 times the", or "no ratio to the" if there is no ratio.
 func multiple(v *Verdict, article string) string {
 	if !v.Compared {
 		return "no ratio to " + article
@@ -273,7 +277,8 @@ func (c *change) word() string {
 	return "without a verdict"
 }
 
-// tally returns the end of a sentence about one of the changes, which says how the others went.
+// tally returns the end of the sentence about the change told. It summarizes the verdicts on the
+// other changes.
 func tally(changes []change, told *change) string {
 	if !slices.ContainsFunc(changes, func(c change) bool { return c.throughput.Word != "" || c.p99.Word != "" }) {
 		return ", but there is no verdict (" + told.throughput.Why + ")"
@@ -295,9 +300,9 @@ func tally(changes []change, told *change) string {
 	return "; the other comparisons come out as " + enumerate(counts)
 }
 
-// leaders returns the best run of a scenario paired with the second, and the verdict on the figure
-// that ranks them: the recovery after an event, p99 at a fixed rate (p50 with too few
-// samples), otherwise the throughput.
+// leaders returns the best two runs of a scenario, the figure that ranks them, and the verdict on
+// it. That figure is the recovery time after an event, p99 at a fixed rate (p50 if there are too
+// few samples), and throughput otherwise.
 func leaders(rivals []*run) (pair, Figure, Verdict) {
 	f := figuresNamed("put/s")[0]
 	if key := &rivals[0].group.Key; recovery.expected(key) {
@@ -317,8 +322,8 @@ func leaders(rivals []*run) (pair, Figure, Verdict) {
 	return c, f, c.judge(f.Name)
 }
 
-// answerRanking is for several targets. It also names the targets that lead in other scenarios,
-// so that the choice of one scenario flatters nobody.
+// answerRanking summarizes a comparison of several targets. It also names the targets that lead in
+// other scenarios, so that the choice of scenario doesn't favor any of them.
 func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 	c, f, v := leaders(rivals)
 	best, next := p.label(c.run), p.label(c.base)
@@ -360,7 +365,8 @@ func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 	return sentence + "."
 }
 
-// answerBest is for runs that have no rival. It is about the one with the highest throughput.
+// answerBest summarizes runs that have nothing to be compared with, by describing the one with the
+// highest throughput.
 func (p *page) answerBest(usable []*run) string {
 	byThroughput := func(a, b *run) int { return cmp.Compare(a.throughput(), b.throughput()) }
 	r := slices.MaxFunc(usable, byThroughput)
@@ -383,7 +389,8 @@ func (p *page) answerBest(usable []*run) string {
 		}
 		sentence += "; it recovers from the event " + key.Event + " in " + latency(took)
 	}
-	// A rate in memory says little about a service that must keep its writes.
+	// Also give the best rate on disk: in-memory throughput says little about a service that needs
+	// durable writes.
 	durable := only(usable, func(r *run) bool { return r.group.Key.Store == setting.StoreWAL })
 	if len(durable) > 0 && !slices.Contains(durable, r) {
 		best := slices.MaxFunc(durable, byThroughput)

@@ -9,16 +9,17 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// data is what page.js draws charts from. Latencies are microseconds, null where there are none.
+// data is the input for the charts in page.js. Latencies are in microseconds, or null if missing.
 type data struct {
-	// Axis has 1/(1-q) of each percentile that curves have a value for.
+	// Axis holds the x values of the latency curves: 1/(1-q) for each quantile q.
 	Axis []float64 `json:"axis"`
 	Runs []drawn   `json:"runs"`
-	// Featured has the runs that the charts begin with, and Choices those of each scenario, if there are few.
+	// Featured lists the runs that the charts show initially. Choices lists the runs of each
+	// scenario, if there are at most choicesMax scenarios.
 	Featured []int    `json:"featured"`
 	Choices  []choice `json:"choices"`
 	Loads    []load   `json:"loads"`
-	// What there is to draw of any run.
+	// Each flag tells the template whether any run has that kind of data.
 	Curves, Reads, Series, Events, Overload, Stall, Disturbed bool `json:"-"`
 }
 
@@ -28,47 +29,55 @@ type choice struct {
 	Runs []int  `json:"runs"`
 }
 
-// drawn is a run with the medians of its rounds, its curves over all of them and, over time, the round whose put/s is in the middle.
+// drawn is the chart data of one run: the medians of its rounds, latency curves over all rounds,
+// and the time series of the round with the median throughput.
 type drawn struct {
-	Letter    string              `json:"letter"`
-	Target    string              `json:"target"`
-	Row       string              `json:"row,omitempty"`       // the profile's name for the scenario, which legends show instead of Settings
-	RowName   string              `json:"rowName,omitempty"`   // Row without the settings that the row sweeps
-	RowColor  *int                `json:"rowColor,omitempty"`  // nil if colors stand for targets or files
-	Settings  []value             `json:"settings"`            // that differ between runs
-	Medians   map[string]*float64 `json:"medians"`             // rate, p50 and p99, null where they can't be used
-	Disturbed bool                `json:"disturbed,omitempty"` // the medians are of disturbed rounds
-	Curve     []*float64          `json:"curve"`               // null beyond what so many puts can tell
-	Reads     []*float64          `json:"reads,omitempty"`     // the same of reads, where there were any
-	T         []float64           `json:"t"`                   // seconds; as what follows, of each interval
-	Ops       []float64           `json:"ops"`                 // a second
-	P50       []*float64          `json:"p50"`
-	P99       []*float64          `json:"p99"`
-	Max       []*float64          `json:"max"`
-	// Events are from when to when something was done to the cluster.
+	Letter   string `json:"letter"`
+	Target   string `json:"target"`
+	Row      string `json:"row,omitempty"`      // the profile's name for the scenario, which legends show instead of Settings
+	RowName  string `json:"rowName,omitempty"`  // Row without the settings that the row sweeps
+	RowColor *int   `json:"rowColor,omitempty"` // nil if colors stand for targets or files
+	// Settings holds only the settings that differ between runs.
+	Settings []value             `json:"settings"`
+	Medians  map[string]*float64 `json:"medians"` // rate, p50 and p99, null where they can't be used
+	// Disturbed is set if at least half of the rounds were disturbed.
+	Disturbed bool `json:"disturbed,omitempty"`
+	// Curve is the write latency at each point of the axis, or null if there are too few samples.
+	Curve []*float64 `json:"curve"`
+	// Reads is like Curve for reads, if there were any.
+	Reads []*float64 `json:"reads,omitempty"`
+	// T is the end of each interval in seconds. Ops, P50, P99 and Max have one value per interval.
+	T   []float64  `json:"t"`
+	Ops []float64  `json:"ops"` // operations per second
+	P50 []*float64 `json:"p50"`
+	P99 []*float64 `json:"p99"`
+	Max []*float64 `json:"max"`
+	// Events holds the start and end time of each event, in seconds.
 	Events [][2]float64 `json:"events"`
 	// Overload is nil without a deadline.
 	Overload *overloaded `json:"overload,omitempty"`
 }
 
-// value is that of a setting.
+// value is the value of one setting in a run.
 type value struct {
 	Name   string   `json:"name"`
 	Text   string   `json:"text"`
 	Number *float64 `json:"number"`
 }
 
-// curveSteps is how many points a curve has between one nine and the next; nines, how many nines there are.
+// curveSteps is the number of points that a curve has per nine, such as from 99 % to 99.9 %.
+// curveNines is the number of nines on the axis.
 const curveSteps, curveNines = 20, 7
 
-// Limits of what a chart can tell apart.
+// Limits that keep a chart readable.
 const (
 	featuredMax  = 8 // runs of one scenario, as many as there are colors
 	scatteredMax = 4 // runs of one target, which differ by their dashes only
 	choicesMax   = 8
 )
 
-// charts returns what charts show. They begin with the featured runs, or with some of them.
+// charts returns the chart data. The featured runs are selected initially, or a subset if there are
+// too many.
 func (p *page) charts(featured []*run) data {
 	d := data{Choices: []choice{}, Loads: p.loads()}
 	for i := range curveNines*curveSteps + 1 {
@@ -102,7 +111,7 @@ func (p *page) charts(featured []*run) data {
 	return d
 }
 
-// showRows gives the runs their [page.rowColors], and begins the charts with every row.
+// showRows assigns the runs their [page.rowColors], and initially selects runs from every row.
 func (d *data) showRows(colors [][]*run) {
 	d.Featured = nil
 	for color, runs := range colors {
@@ -115,7 +124,7 @@ func (d *data) showRows(colors [][]*run) {
 	}
 }
 
-// evenly returns at most so many of the runs, from the first to the last.
+// evenly picks up to most evenly spaced runs, including the first and the last.
 func evenly(runs []*run, most int) (some []*run) {
 	if len(runs) <= most {
 		return runs
@@ -164,7 +173,7 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 	return d
 }
 
-// overTime fills in what the round in the middle tells.
+// overTime fills in the time series and events of the round with the median throughput.
 func (d *drawn) overTime(rounds []result.Result) {
 	rounds = slices.Clone(rounds)
 	slices.SortStableFunc(rounds, func(a, b result.Result) int { return cmp.Compare(a.PutPerS, b.PutPerS) })
@@ -188,7 +197,7 @@ func curve(rounds []result.Result, axis []float64, of func(*result.Result) strin
 	}
 	points := make([]*float64, len(axis))
 	for i, x := range axis {
-		// The fastest of all says nothing, and would stretch the axis.
+		// Omit the minimum (i == 0), which is uninformative and would stretch the axis.
 		points[i] = some(float64(result.ValueAt(h, 100*(1-1/x)))/1e3, i > 0 && x <= float64(h.TotalCount()))
 	}
 	return points

@@ -1,5 +1,5 @@
-// Package report is a part of the benchmark suite and not for programs: it shows results to people:
-// as tables on a terminal, side by side with verdicts, or as one HTML file.
+// Package report is a part of the benchmark suite and not for programs: it presents results as
+// terminal tables, as side-by-side comparisons with verdicts, or as a single HTML file.
 //
 //	files, or the targets of one file ---> [Source] ---> [Cases]: each scenario with the rounds of all sources that have it, a [Case]
 //	                                                        |
@@ -7,7 +7,7 @@
 //	                                                        |
 //	                                   [Judge]: ratio, [Interval], a word ---> [FailAbove], [Limit]: a [Gate] with its checks
 //
-//	[Print]      after a run, and [Write], an HTML file that needs nothing else: the same tables, remarks and figures
+//	[Print]      after a run, and [Write], a self-contained HTML file: the same tables, remarks and figures
 //	[Compare]    a block per scenario that sources share: figures, spread, ratios, verdicts, and latency by percentile
 //	[Verdicts]   the same comparison with its gates, as Markdown or JSON
 //
@@ -15,23 +15,30 @@
 //
 //   - A verdict claims only what holds for a whole 95 % confidence interval. A gate is passed if the interval is within
 //     its limit, failed if it is beyond, and otherwise undecided. ../VERDICTS.md has the rule and its error rates.
-//   - Rounds are compared, not writes. Sides of one run are compared within each round, which cancels a drift of the
-//     machine; separate runs are compared as two samples, which does not.
+//   - Each round is one sample; individual writes are not. Two sides from the same run are compared
+//     round by round, which cancels out drift in the machine's speed. Separate runs are compared as
+//     independent samples, which does not.
 //   - With fewer than [RoundsMin] rounds on either side there is no verdict. Disturbed rounds are left out if enough remain.
 //
 // # The page
 //
-//   - A [Page] is written by one template, whoever fills it in: a report on results, or fault injection with its [Timeline].
-//   - A report begins with results that can't be used, if any, and then with the answer: one sentence, and a chart of the runs that it names.
-//     Named rows have their rates as bars before that chart, and a color each.
-//     Tables and other charts follow; warnings and set-ups come last, folded. The sentence rests on usable results only.
-//   - Each table of ratios names its base. No message on a page has the directories of a path.
-//   - It loads nothing: a content security policy in it forbids that. What is in it as text is escaped.
-//   - All figures stand in tables, so that they can be read without script. What only charts need is in page.js: colors and dashes, and
-//     lines by a setting. It gets the runs as JSON.
+//   - One template renders every [Page], both benchmark reports and fault injection reports with
+//     their [Timeline].
+//   - A report starts with any unusable results. Next comes the answer: a one-sentence summary of
+//     the usable results, and a chart of the runs that it mentions. If the profile has named rows,
+//     each gets a color and a throughput bar above that chart. Tables and other charts follow.
+//     Warnings and setup details come last, collapsed.
+//   - Each table of ratios names its baseline. Paths in messages are shortened to the file name.
+//   - The page loads no external resources, which its content security policy enforces. All text is
+//     escaped.
+//   - All figures appear in tables, so they can be read without JavaScript. page.js receives the
+//     runs as JSON and has the logic that only charts need: colors, dash patterns, and plotting
+//     against a setting.
 //   - The color-blind can tell lines apart: a test simulates how they see the colors.
-//   - On a phone the summary shows p99 without scrolling sideways. On paper the page is black on white and whole.
-//   - uPlot draws the charts: small enough to be in every file, without dependencies. It lies in assets/uplot as it was released (1.6.32).
+//   - On a phone, the summary shows p99 without scrolling sideways. The page prints black on white,
+//     with all sections expanded.
+//   - uPlot draws the charts. It has no dependencies and is small enough to embed in every file.
+//     assets/uplot holds an unmodified copy of release 1.6.32.
 //
 // # Reading order
 //

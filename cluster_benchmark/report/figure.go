@@ -14,38 +14,42 @@ import (
 type Better int
 
 const (
-	Neither Better = iota // it tells how something works, not how well
+	Neither Better = iota // informational: neither direction is better
 	More
 	Less
 )
 
-// words returns those for a lower and a higher figure.
-func (b Better) words() [2]string {
+// labels returns the labels for a decrease and an increase.
+func (b Better) labels() [2]string {
 	return [][2]string{Neither: {"lower", "higher"}, More: {"worse", "better"}, Less: {"better", "worse"}}[b]
 }
 
-// Figure is a figure of results: a column of tables, a row of comparisons.
+// Figure is a metric, such as throughput or p99. It is a column in result tables and a row in
+// comparisons.
 type Figure struct {
 	Name   string
 	Better Better
-	field  string // in the form of [result.Result.Value]
+	field  string // field name for [result.Result.Value]
 	text   func(float64) string
-	far    int  // as that of a [Column]
+	far    int  // if above 0, narrow tables omit the figure; see [Column]
 	gated  bool // [FailAbove] checks it
-	// expected reports whether a scenario measures the figure, so that 0 is a result: nothing was answered, or the
-	// cluster did not recover. It is nil for a figure that a target may lack.
+	// expected reports whether a scenario always measures the figure. If so, 0 is not a missing
+	// value: it means that nothing was answered, or that the cluster did not recover. expected is
+	// nil for a figure that a target may lack.
 	expected func(*result.Key) bool
-	// For percentiles: the field with the number of operations in a round, and the part of them that is slower.
+	// For a percentile, ops names the field that counts a round's operations, and slower is the
+	// fraction of them above the percentile, such as 0.01 for p99.
 	ops    string
 	slower float64
-	// failed is the field with the share of these operations that failed, which latencies leave out.
+	// failed names the field with the fraction of operations that failed. Latencies exclude those
+	// operations.
 	failed string
-	// share is set for that share itself, of which 0 is the usual value.
+	// share is set if the figure is itself a fraction of failed operations, so 0 is a normal value.
 	share bool
 	// everyRound is set if a limit holds for each round, and not only for their median.
 	everyRound bool
-	about      string // explains it below a table
-	beside     string // the field of a p99 that stands beside it
+	about      string // explanation shown below a table
+	beside     string // field of a p99 to show in the same cell
 }
 
 // Figures returns the figures by which results are compared, in the order of the tables.
@@ -58,7 +62,7 @@ func figuresNamed(names ...string) []Figure {
 	return slices.DeleteFunc(Figures(), func(f Figure) bool { return !slices.Contains(names, f.Name) })
 }
 
-// recovery has the time to recover from events.
+// recovery is the time that the cluster takes to recover from an event.
 var recovery = Figure{Name: "recovery", Better: Less, field: "recovery_us", text: latency, expected: recovers, everyRound: true}
 
 func recovers(k *result.Key) bool { return k.Event != "" && k.Event != setting.EventSnapshot }
@@ -68,16 +72,17 @@ func hasScenario(k *result.Key) bool { return k.Clients > 0 }
 
 func hasReads(k *result.Key) bool { return k.ReadRatio > 0 }
 
-// cpuPerPut is the processor time for a write, of clients and nodes together.
+// cpuPerPut is the CPU time per write, summed over clients and nodes.
 var cpuPerPut = Figure{Name: "cpu/put", field: "cpu_us_per_put", text: latency}
 
-// cpuByRole has the processor time for a write in the processes of single nodes.
+// cpuByRole holds the CPU time per write in the leader's process and in a follower's.
 var cpuByRole = []Figure{
 	{Name: "leader cpu/put", field: "leader_cpu_us_per_put", text: latency},
 	{Name: "follower cpu/put", field: "follower_cpu_us_per_put", text: latency},
 }
 
-// bytesPerPut returns the figures of what a write takes on disk and on the wire, if any of the groups is about that.
+// bytesPerPut returns the figures for disk and network bytes per write, or nil if they are not
+// relevant to any group's scenario.
 func bytesPerPut(groups []result.Group) []Figure {
 	if !slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.AboutBytes() }) {
 		return nil
@@ -89,7 +94,8 @@ func bytesPerPut(groups []result.Group) []Figure {
 	}
 }
 
-// overFloor has the latency relative to what the hosts allow.
+// overFloor holds the floor, the lowest latency that the hosts' network and disks allow, and the
+// latencies relative to it.
 var overFloor = []Figure{
 	{Name: "floor", field: "floor_us", text: latency,
 		about: "The floor is the least latency that the hosts allow: the time until a majority has synced, by the round trips and syncs measured before each round. With clients on all nodes, it is that of the leader's clients."},
@@ -97,7 +103,7 @@ var overFloor = []Figure{
 	{Name: "p99/floor", field: "floor_ratio_p99", text: ratioText, ops: "ops", slower: 0.01},
 }
 
-// work has the figures of how a target works.
+// work holds the figures for a target's batching and resource use.
 var work = []Figure{
 	{Name: "entries/frame", field: "entries_per_frame", text: significant},
 	{Name: "syncs/s", field: "wal_syncs_per_s", text: setting.Count[float64], about: "Syncs are those of all nodes together."},
@@ -108,7 +114,8 @@ var work = []Figure{
 	{Name: "wakes/write", field: "loop_wakes_per_put", text: significant},
 }
 
-// allowed has the figures of what the machine allows.
+// allowed returns the figures that show the machine's limits: throughput relative to each ceiling
+// (a target without Raft), and the load generator's delay.
 func allowed() (all []Figure) {
 	for _, c := range setting.Choices("target") {
 		if name, ok := strings.CutPrefix(c.Name, "ceiling-"); ok {
@@ -119,7 +126,7 @@ func allowed() (all []Figure) {
 		about: "“Late p99” is how long after their due time writes were issued, at p99."})
 }
 
-// stages has the mean time of writes in each stage.
+// stages returns a figure for the mean time that writes spend in each stage.
 func stages() (all []Figure) {
 	for _, name := range slices.Concat(result.StagesInSum, result.StagesBeside) {
 		all = append(all, Figure{Name: name, field: "stages_us." + name + ".mean", text: latency, beside: "stages_us." + name + ".p99"})
@@ -146,14 +153,17 @@ func operations(rate, field, prefix, of string) []Figure {
 }
 
 const (
-	// failedFloor is the share of failed operations below which ratios tell no difference. A few
-	// writes fail whenever a leader is killed, and without a floor one against none would be infinite.
+	// failedFloor is the minimum to which failure rates are raised before they are divided. A few
+	// writes fail whenever a leader is killed, and without a floor, one failure against none would
+	// give an infinite ratio.
 	failedFloor = 0.001
-	// failedMany is the share from which latencies say little, since it reaches their p99.
+	// failedMany is the failure rate at which latencies become misleading, since the omitted
+	// operations could have determined the p99.
 	failedMany = 0.01
 )
 
-// compared returns the figure of a round as ratios count it.
+// compared returns a round's value for use in ratios. It is like judged, but raises failure rates
+// to failedFloor.
 func (f *Figure) compared(r *result.Result) float64 {
 	if f.share {
 		return max(f.Of(r), failedFloor)
@@ -162,13 +172,13 @@ func (f *Figure) compared(r *result.Result) float64 {
 }
 
 func percentText(share float64) string {
-	if share > 0 && share < 1e-5 { // which would soon get an exponent
+	if share > 0 && share < 1e-5 { // avoid exponent notation
 		return "< 0.001 %"
 	}
 	return significant(100*share) + " %"
 }
 
-// Of returns the figure of a round, 0 where there is no such thing.
+// Of returns the figure's value in a round, or 0 if the round lacks it.
 func (f *Figure) Of(r *result.Result) float64 { return r.Value(f.field) }
 
 // Rounds returns the figure of each round of a group.
@@ -182,7 +192,8 @@ func each(rounds []result.Result, figure func(*result.Result) float64) []float64
 	return values
 }
 
-// judged returns the figure of a round as verdicts count it: a time that never ended is the longest, not the shortest.
+// judged returns a round's value for use in verdicts. An expected duration of 0 means that the
+// operation never finished, so it becomes +Inf and ranks as the worst.
 func (f *Figure) judged(r *result.Result) float64 {
 	v := f.Of(r)
 	if v == 0 && f.Better == Less && !f.share && f.expected != nil && f.expected(&r.Key) {
@@ -199,8 +210,9 @@ func (f *Figure) in(g *result.Group) bool {
 	return f.expected != nil && f.expected(&g.Key) || g.Value(f.field) > 0
 }
 
-// told reports whether any of the groups has the figure; a log in memory has no syncs, for example.
-func (f *Figure) told(groups []result.Group) bool {
+// anyPositive reports whether the figure is above 0 in any round of the groups. For example, an
+// in-memory log has no syncs.
+func (f *Figure) anyPositive(groups []result.Group) bool {
 	return slices.ContainsFunc(groups, func(g result.Group) bool {
 		return slices.ContainsFunc(g.Rounds, func(r result.Result) bool { return f.Of(&r) > 0 })
 	})
@@ -220,8 +232,8 @@ func (f *Figure) of(g *result.Group) string {
 	return "–"
 }
 
-// isReached reports whether a round has enough operations for one to be slower than a percentile.
-// Otherwise the percentile is only another name for the maximum.
+// isReached reports whether a group's rounds have enough samples for the percentile, that is, at
+// least one above it. With fewer, the percentile is just the maximum.
 func (f *Figure) isReached(g *result.Group) bool {
 	if f.slower == 0 {
 		return true
@@ -238,10 +250,10 @@ func hasP99(rounds ...result.Result) bool {
 	return figuresNamed("p99")[0].isReached(&result.Group{Rounds: rounds})
 }
 
-// latency returns microseconds with three significant digits and a fitting unit.
+// latency formats a time in microseconds with three significant digits and a suitable unit.
 func latency(us float64) string {
-	switch { // by what is left of it after rounding
-	case math.IsInf(us, 1): // the recovery after a stall
+	switch { // the thresholds allow for rounding up to the next unit
+	case math.IsInf(us, 1): // for example, the cluster never recovered
 		return "never"
 	case us >= 999.5e3:
 		return significant(us/1e6) + " s"
@@ -251,7 +263,8 @@ func latency(us float64) string {
 	return significant(us) + " µs"
 }
 
-// significant returns two or three digits of a number below 1000, and whole numbers above.
+// significant formats a number with two or three significant digits, or as a whole number from 100
+// up.
 func significant(v float64) string {
 	switch {
 	case v < 0.1:
@@ -264,7 +277,7 @@ func significant(v float64) string {
 	return setting.Count(v)
 }
 
-// ratioText returns a ratio, as 1.50x.
+// ratioText formats a ratio, such as "1.50x".
 func ratioText(v float64) string { return ratioDigits(v) + "x" }
 
 func ratioDigits(v float64) string {

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// Outcome is what a gate has shown. A greater one overrides a lesser one.
+// Outcome is the result of a gate or a check. When outcomes are combined, the highest value wins.
 type Outcome int
 
 const (
@@ -23,14 +23,14 @@ func (o Outcome) String() string { return [...]string{"passed", "undecided", "fa
 
 // Check is the finding of a gate on one figure, or on a whole scenario.
 type Check struct {
-	Source   string // names the results, "" if there are no others
+	Source   string // name of the source; "" if there is only one
 	Scenario result.Key
 	Row      string // the profile's name for the scenario, if any
 	Figure   string // "" for the whole scenario
 	Outcome  Outcome
 	Text     string    // the figures, or the reason why there are none
-	Interval *Interval // of the ratio or, for a [Limit], of the figure; nil without one
-	Needs    int       // about so many rounds would decide; 0 if it is decided, or more rounds would not help
+	Interval *Interval // confidence interval of the ratio, or of the figure for a [Limit]; may be nil
+	Needs    int       // estimated rounds needed to decide; 0 if decided or if more would not help
 }
 
 // String returns the check on one line.
@@ -45,10 +45,12 @@ func (c *Check) String() string {
 	return line
 }
 
-// roundsAdvisedMax is the most rounds that are worth measuring. A figure that needs more lies at the limit.
+// roundsAdvisedMax is the highest number of rounds to recommend. A figure that needs more is
+// reported as too close to the limit.
 const roundsAdvisedMax = 500
 
-// decide is the rule of all gates.
+// decide sets the outcome: passed if both ends of the interval are within the limit, failed if
+// neither is, and otherwise undecided, with an estimate of the rounds needed.
 func (c *Check) decide(interval Interval, within func(float64) bool, e evidence) {
 	switch low, high := within(interval.Low), within(interval.High); {
 	case low && high:
@@ -80,7 +82,7 @@ func (g *Gate) Outcome() Outcome {
 	return worst
 }
 
-// Lines returns a line for each check with an outcome.
+// Lines returns a line for each check whose outcome is o.
 func (g *Gate) Lines(o Outcome) (lines []string) {
 	for i := range g.Checks {
 		if g.Checks[i].Outcome == o {
@@ -101,9 +103,10 @@ func (g *Gate) Tally() string {
 	return fmt.Sprintf("%v (checks: %s)", g.Outcome(), strings.Join(counts, ", "))
 }
 
-// FailAbove checks that no other source is worse than the first by more than percent, in put/s, read/s, their
-// p99 and their share of failures, for every scenario of the first. Results with another setting stand in for a scenario only if parts is
-// set, which says that the sources are the [Parts] of one file.
+// FailAbove checks that no source is more than percent worse than the first, in any scenario of the
+// first. It checks the throughput, p99 and failure rate of writes and reads. parts means that the
+// sources are the [Parts] of one file; only then does a scenario that differs in a setting count as
+// a match.
 func FailAbove(sources []Source, percent float64, parts bool) Gate {
 	gate := Gate{Name: fmt.Sprintf("--fail-above %g", percent)}
 	cases, by := sideBySide(sources)
@@ -137,16 +140,17 @@ func FailAbove(sources []Source, percent float64, parts bool) Gate {
 	return gate
 }
 
-// checkLosses checks the gated figures that the first group has against those of the i-th.
+// checkLosses checks the i-th group for regressions against the first, in each gated figure that
+// the first has.
 func (c *Case) checkLosses(i int, percent float64) (checks []Check) {
 	for _, f := range Figures() {
-		// A rate is checked even if it is 0, but there is no latency to keep if nothing was answered.
-		// Failures are checked if either side has any.
+		// Throughput is checked even if it is 0. Latency is skipped if the baseline answered
+		// nothing. Failures are checked if either side has any.
 		sides := c.Groups[:1]
 		if f.share {
 			sides = []result.Group{c.Groups[0], c.Groups[i]}
 		}
-		if !f.gated || !f.in(&c.Groups[0]) || (f.Better == Less && !f.told(sides)) {
+		if !f.gated || !f.in(&c.Groups[0]) || (f.Better == Less && !f.anyPositive(sides)) {
 			continue
 		}
 		v := c.Judge(&f, i)
@@ -168,7 +172,7 @@ func (c *Case) checkLosses(i int, percent float64) (checks []Check) {
 	return checks
 }
 
-// tolerates returns whether a ratio is a loss of at most percent.
+// tolerates returns a function that reports whether a ratio is at most percent worse than 1.
 func (f *Figure) tolerates(percent float64) func(ratio float64) bool {
 	if f.Better == More {
 		return func(ratio float64) bool { return ratio >= 1-percent/100 }
@@ -176,8 +180,8 @@ func (f *Figure) tolerates(percent float64) func(ratio float64) bool {
 	return func(ratio float64) bool { return ratio <= 1+percent/100 }
 }
 
-// change describes a verdict in percent, the unit of --fail-above. Shares of failures are given as
-// they are, since a change from none has no percentage.
+// change describes a verdict as a percentage change, the unit of --fail-above. Failure rates are
+// shown as absolute values, since a change from zero has no percentage.
 func (f *Figure) change(v *Verdict) string {
 	percent := func(ratio float64) string {
 		if math.IsInf(ratio, 1) {
@@ -205,7 +209,7 @@ func missing(source string, g *result.Group) Check {
 // unusable returns a failed check if any round, even a disturbed one, has figures that can't be used.
 func unusable(source string, g *result.Group) (check Check, bad bool) {
 	check = Check{Source: source, Scenario: g.Key, Row: rowOf(g), Outcome: Failed, Text: firstProblem(g.Rounds)}
-	// With a deadline, 0 put/s is a result: all answers came too late.
+	// With a deadline, 0 put/s is a valid result: all answers came too late.
 	idle := slices.IndexFunc(g.Rounds, func(r result.Result) bool { return r.PutPerS <= 0 && !r.Interrupted })
 	if check.Text == "" && idle >= 0 && !g.Rounds[0].Imported() && !g.Key.CountsLate() {
 		check.Text = fmt.Sprintf("0 put/s in round %d", g.Rounds[idle].Round)

@@ -9,13 +9,14 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// Warnings about a run on hosts, which it also gives before it measures.
+// Warnings about a run on hosts. The run also prints them before it starts measuring.
 const (
 	DroppedWarning  = "Dropped from the profile, since the hosts have their own network and disks"
 	InMemoryWarning = "The data is in tmpfs or ramfs, where a sync reaches no disk; --data-dir chooses another place"
 )
 
-// noteHosts says where hosts measured something else than the profile suggests.
+// noteHosts warns where a run on hosts deviated from the profile: settings were dropped, or the
+// data directory was in memory.
 func noteHosts(results []result.Result, say func(text, of string)) {
 	for i := range results {
 		r := &results[i]
@@ -30,7 +31,7 @@ func noteHosts(results []result.Result, say func(text, of string)) {
 	}
 }
 
-// probedHost is a host of one run. Its node has the medians of the rounds' probes.
+// probedHost is a host of one run. RoundTrip and Sync of its Node are the medians over the rounds.
 type probedHost struct {
 	result.Node
 	run          string
@@ -59,7 +60,8 @@ func probedHosts(results []result.Result) (all []*probedHost) {
 	return all
 }
 
-// hostPlaces has a line for each host. The Places of the results differ from round to round.
+// hostPlaces returns one line for each host. The results' Places can't be used for this, since they
+// differ from round to round.
 func hostPlaces(results []result.Result) (places distinct) {
 	for _, h := range probedHosts(results) {
 		places = places.add(h.Place())
@@ -67,7 +69,8 @@ func hostPlaces(results []result.Result) (places distinct) {
 	return places
 }
 
-// hostsTable says what the hosts allow. It has no rows without hosts.
+// hostsTable lists each host's measured round-trip and sync times. It is empty if no run used
+// hosts.
 func hostsTable(sources []Source) *Table {
 	t := &Table{ID: "hosts", Title: "Hosts", Head: "host"}
 	t.Columns = []Column{{Title: "round trip from the first host"}, {Title: "sync"}, {Title: "machine", Words: true}}

@@ -9,7 +9,8 @@ import (
 //go:embed assets
 var assets embed.FS
 
-// Mark is how each page begins, so that a program can tell one from a file that it must not replace.
+// Mark is the start of every page. It lets a program tell an earlier report from a file that it
+// must not overwrite.
 const Mark = "<!doctype html>\n<!-- cluster_benchmark report -->\n"
 
 var pageTemplate = template.Must(template.New("page.html").Funcs(template.FuncMap{
@@ -27,23 +28,23 @@ func asset(name string) string {
 	return string(data)
 }
 
-// Page is an HTML page that needs nothing else. What is empty is left out.
+// Page is a self-contained HTML page. Empty fields are not rendered.
 type Page struct {
 	Title, Lead string
-	About       []string // lines
+	About       []string // lines that describe the conditions
 	// Wrong is the title of Problems.
 	Wrong    string
 	Problems []Saying
-	// Proven says that all is well, and Safe what that means.
+	// Proven is the statement that the safety checks passed. Safe lists further details.
 	Proven   string
 	Safe     []string
 	Timeline *Timeline
 	Tables   []*Table
-	// Results is what only a report on results has.
+	// Results is only set for a report on benchmark results.
 	Results *page
 }
 
-// Write writes the page. Errors are those of w.
+// Write renders the page to w. It only fails if w does.
 func (p *Page) Write(w io.Writer) error {
 	if _, err := io.WriteString(w, Mark); err != nil {
 		return err
@@ -51,16 +52,17 @@ func (p *Page) Write(w io.Writer) error {
 	return pageTemplate.Execute(w, p)
 }
 
-// Saying is something that is said of a run or, where there are several files, of one of these.
+// Saying is a message about a run, or about one of several result files.
 type Saying struct {
-	Letter   string // of the file
+	Letter   string // identifies the file; "" if there is only one
 	Text     string
-	Examples []string // as they are, each with its lines
+	Examples []string // shown verbatim, including line breaks
 }
 
-// Timeline is drawn by timeline.js: how many things were done in each second, and bars for what happened meanwhile.
+// Timeline is a chart of operations per second, with bars for the events below it. timeline.js
+// draws it.
 type Timeline struct {
-	About string   `json:"-"` // explains it
+	About string   `json:"-"` // caption
 	Unit  string   `json:"unit"`
 	Took  float64  `json:"took"` // seconds
 	Rate  []uint64 `json:"rate"` // for each second
@@ -73,56 +75,56 @@ type Bars struct {
 	Bars []Bar  `json:"bars"`
 }
 
-// Bar lasts from one second to another.
+// Bar is a time span on a [Timeline], in seconds.
 type Bar struct {
 	From  float64 `json:"from"`
 	To    float64 `json:"to"`
-	About string  `json:"about"` // is shown to who points at it
+	About string  `json:"about"` // tooltip
 }
 
 // Table is a section of a page, or text on a terminal.
 type Table struct {
 	ID, Title string
-	About     string // explains it
-	// Folded says that only the title is shown until somebody opens it.
+	About     string // caption
+	// Folded collapses the table to its title until the reader expands it.
 	Folded bool
-	// Sectioned says that the rows stand below headings, which name their settings.
+	// Sectioned means that the rows are grouped under headings that name their settings.
 	Sectioned bool
-	Class     string   // for page.css
-	Legend    []string // names the shares of bars
-	Head      string   // of the first column, which names the rows
+	Class     string   // CSS class in page.css
+	Legend    []string // names of the segments of stacked bars
+	Head      string   // title of the first column, which names the rows
 	Columns   []Column
 	Rows      []Row
 }
 
-// Column is one beside the names of the rows.
+// Column describes a data column. The column of row names has no Column.
 type Column struct {
 	Title string
-	Far   int  // above 0: a run's first table and a phone lack it
-	Words bool // else numbers
+	Far   int  // if above 0, the column is hidden on phones and in brief terminal output
+	Words bool // the column holds left-aligned text instead of numbers
 }
 
 // Row has a cell for each column.
 type Row struct {
 	Name    string
 	Cells   []Cell
-	Run     *run   // stands before the name
+	Run     *run   // the run whose label is shown before Name
 	Section string // a heading above the row
-	group   int    // of those that the table was made from
+	group   int    // index into the groups that the table was built from
 }
 
-// Cell has a text, and on a page what stands beside it.
+// Cell is a table cell. A terminal shows only Text; the other fields are for the HTML page.
 type Cell struct {
 	Text   string
 	Small  string
 	Word   string  // a verdict
-	Meter  float64 // in percent of the greatest in the column
+	Meter  float64 // bar length, as a percentage of the column's largest value
 	Strong bool
 	Bar    []Share
 	Links  []Link
 }
 
-// Share is a part of a bar.
+// Share is one segment of a stacked bar.
 type Share struct {
 	About   string
 	Percent float64

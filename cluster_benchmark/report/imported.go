@@ -10,8 +10,8 @@ import (
 // It then has a single result with latencies and failures only: see [result.Result.Imported].
 func (s Source) Imported() bool { return s.Results[0].Imported() }
 
-// statedFailures describes the failures of a histogram file with a name. It is "" if the file states
-// none, and for measured results.
+// statedFailures describes the failures recorded in a histogram file, which it refers to as name.
+// It returns "" if there are none, or if r is not from a histogram file.
 func statedFailures(name string, r *result.Result) string {
 	if !r.Imported() || r.Errors == 0 {
 		return ""

@@ -13,7 +13,8 @@ type Interval struct{ Low, High float64 }
 const (
 	// confidence is two-sided: the true value lies beyond each end in 2.5 % of all comparisons.
 	confidence = 0.95
-	// power is the chance of a decision that the advice on the number of rounds aims for.
+	// power is the statistical power used to recommend a number of rounds: the probability that
+	// they lead to a decision.
 	power = 0.8
 )
 
@@ -27,7 +28,9 @@ func medianInterval(values []float64) Interval {
 	slices.Sort(values)
 	n := len(values)
 	below := stats.BinomialDist{N: n, P: 0.5}
-	coverage := func(k int) float64 { return 1 - 2*below.CDF(float64(k-1)) } // from the k-th lowest to the k-th highest
+	// coverage is the probability that the median lies between the k-th lowest and k-th highest
+	// value.
+	coverage := func(k int) float64 { return 1 - 2*below.CDF(float64(k-1)) }
 	k := 1
 	for coverage(k+1) >= confidence {
 		k++
@@ -45,7 +48,8 @@ func between(outer, inner, part float64) float64 {
 	return outer
 }
 
-// unpairedMin is the least number of values on each side for which [shiftInterval] reaches the confidence.
+// unpairedMin is the smallest sample size per side for which [shiftInterval] reaches the confidence
+// level.
 const unpairedMin = 4
 
 // shiftInterval returns the interval of the factor between two independent samples of sizes n and m, given the
@@ -61,24 +65,26 @@ func shiftInterval(ratios []float64, n, m int) Interval {
 
 // evidence is the data behind an interval.
 type evidence struct {
-	values []float64 // that the interval was computed from
+	values []float64 // the values that the interval was computed from
 	quiet  []float64 // the same, from undisturbed rounds alone
 	// unpaired says that the values are the ratios of all pairs of two samples, rather than one for each round.
 	unpaired bool
-	rounds   int // that were measured, including disturbed ones
+	rounds   int // number of measured rounds, including disturbed ones
 	// quietRounds is the number of undisturbed rounds if unpaired is set.
 	quietRounds int
 }
 
-// roundsNeeded estimates how many rounds would put the interval on one side of a limit, if they vary and are
-// disturbed as these were. It uses Noether's sample sizes for the sign test and the U test, which depend only on
-// the fraction of values within the limit.
+// roundsNeeded estimates how many rounds would put the interval entirely on one side of a limit,
+// assuming the same variation and disturbances as so far. It uses Noether's sample sizes for the
+// sign test and the U test, which depend only on the fraction of values within the limit.
 func (e *evidence) roundsNeeded(within func(float64) bool) int {
 	values, rounds, variance := e.quiet, len(e.quiet), 1.0/4
 	switch {
 	case e.unpaired:
 		rounds, variance = e.quietRounds, 1.0/6
-	case 2*rounds <= e.rounds && rounds < RoundsMin: // more rounds would be no quieter
+	case 2*rounds <= e.rounds && rounds < RoundsMin:
+		// At least half of the rounds were disturbed. Expect the same of further rounds, and use
+		// all values.
 		values, rounds = e.values, e.rounds
 	}
 	kept := 0
@@ -87,7 +93,8 @@ func (e *evidence) roundsNeeded(within func(float64) bool) int {
 			kept++
 		}
 	}
-	// An even split would need infinitely many rounds, but it may be half a round from the truth.
+	// An exactly even split would need infinitely many rounds. The observed split is only accurate
+	// to half a round, so assume at least that much of a lead.
 	lead := max(math.Abs(float64(kept)/float64(len(values))-0.5), 0.5/float64(rounds))
 	z := stats.StdNormal.InvCDF((1+confidence)/2) + stats.StdNormal.InvCDF(power)
 	needed := max(z*z*variance/(lead*lead), RoundsMin) * float64(e.rounds) / float64(rounds)

@@ -10,11 +10,11 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// RoundsMin is the number of rounds that each side needs for a verdict. With fewer, even rounds that all agree do
-// so by chance more often than one time in twenty.
+// RoundsMin is the number of rounds that each side needs for a verdict. With fewer, the probability
+// that all rounds agree purely by chance is above 5 %.
 const RoundsMin = 6
 
-// Side is the rounds of one figure.
+// Side summarizes a figure over the rounds on one side of a comparison.
 type Side struct {
 	Median, Low, High float64
 	Rounds            int
@@ -36,19 +36,20 @@ func (s Side) spread() string {
 type Verdict struct {
 	// Source and Base are the letters of the new side and of the side that it is divided by. [Case.Judge] sets them.
 	Source, Base string
-	// Old and New cover the rounds that the ratio covers.
+	// Old and New summarize the rounds that the ratio is based on.
 	Old, New Side
 	// Ratio is new divided by old, by [result.MedianRatio]. It is valid if Compared is true.
 	Ratio    float64
 	Compared bool
-	// Interval is that of the ratio. It is valid if there is a Word.
+	// Interval is the ratio's confidence interval. It is valid if Word is not empty.
 	Interval Interval
 	// Word is "noise" if the interval contains 1, else "better" or "worse", or "higher" or "lower" if neither
 	// direction is good. Without a verdict it is "", and Why is the reason.
 	Word, Why string
 	// Paired reports that both sides were measured within the same rounds.
 	Paired bool
-	// LeftOut counts the disturbed rounds that ratio and interval ignore: pairs, or else the rounds of both sides.
+	// LeftOut is the number of disturbed rounds excluded from the ratio and interval. It counts
+	// pairs if Paired is set, and otherwise the rounds of both sides.
 	LeftOut int
 
 	evidence evidence
@@ -60,7 +61,8 @@ func (v *Verdict) Range() string {
 		return ""
 	}
 	low, high := ratioDigits(v.Interval.Low), ratioDigits(v.Interval.High)
-	if v.Word != wordNoise && (low == "1.00" || high == "1.00") { // which would seem to contain 1
+	if v.Word != wordNoise && (low == "1.00" || high == "1.00") {
+		// Add a digit, or the rounded interval would seem to contain 1.
 		low, high = strconv.FormatFloat(v.Interval.Low, 'f', 3, 64), strconv.FormatFloat(v.Interval.High, 'f', 3, 64)
 	}
 	return low + "–" + high
@@ -69,7 +71,7 @@ func (v *Verdict) Range() string {
 // disturbedRounds returns the number of disturbed rounds that the interval includes.
 func (v *Verdict) disturbedRounds() int { return len(v.evidence.values) - len(v.evidence.quiet) }
 
-// isFloored reports whether the ratio is not that of the figures shown, because of [failedFloor].
+// isFloored reports whether [failedFloor] makes the ratio differ from that of the displayed values.
 func (v *Verdict) isFloored(f *Figure) bool {
 	return f.share && v.Compared && min(v.Old.Median, v.New.Median) < failedFloor
 }
@@ -113,14 +115,16 @@ func Judge(f *Figure, old, new *result.Group) Verdict {
 	} else {
 		v.Interval = shiftInterval(v.evidence.values, len(counted.old), len(counted.new))
 	}
-	if v.Compared { // the ratio of two medians can lie outside if the sides differ in shape
+	if v.Compared {
+		// Widen the interval to include the ratio. A ratio of medians can lie outside it if the two
+		// distributions differ in shape.
 		v.Interval = Interval{min(v.Interval.Low, v.Ratio), max(v.Interval.High, v.Ratio)}
 	}
 	switch {
 	case v.Interval.High < 1:
-		v.Word = f.Better.words()[0]
+		v.Word = f.Better.labels()[0]
 	case v.Interval.Low > 1:
-		v.Word = f.Better.words()[1]
+		v.Word = f.Better.labels()[1]
 	default:
 		v.Word = wordNoise
 	}
@@ -145,9 +149,11 @@ func withinCeiling(rounds, others []result.Result) []result.Result {
 type selection struct {
 	old, new []result.Result // Invariant: if paired, old[i] and new[i] are of the same round.
 	paired   bool
-	measured int // rounds, including disturbed ones: pairs, or else those of the shorter side
+	// measured counts rounds including disturbed ones: the pairs if paired is set, and otherwise
+	// the rounds of the side with fewer.
+	measured int
 	leftOut  int
-	why      string // these rounds allow no verdict, "" if they do
+	why      string // reason why there can be no verdict; "" if there can
 }
 
 // choose selects the rounds that count.
@@ -167,9 +173,11 @@ func choose(old, new []result.Result) selection {
 	return s
 }
 
-// dropDisturbedPairs leaves out the rounds in which either side was disturbed, if enough others remain. Otherwise all
-// count: a disturbance that is as likely to hit either side widens the interval, but does not shift it. One that a
-// side causes by its own load is part of its figures on this machine, and more rounds would not remove it.
+// dropDisturbedPairs drops the rounds in which either side was disturbed, if enough others remain.
+// Otherwise it keeps all rounds, since a disturbance that is equally likely on both sides widens
+// the interval without shifting it. It rules out a verdict if the same side alone was disturbed in
+// at least half of the rounds. That excludes disturbances caused by a side's own load: they are
+// part of its performance on this machine, and more rounds would not remove them.
 func (s *selection) dropDisturbedPairs() {
 	old, new := make([]result.Result, 0, s.measured), make([]result.Result, 0, s.measured)
 	onlyOld, onlyNew := 0, 0
@@ -192,7 +200,8 @@ func (s *selection) dropDisturbedPairs() {
 	}
 }
 
-// dropDisturbedRounds leaves out the disturbed rounds of separate runs. They never count, since nothing balances them.
+// dropDisturbedRounds drops the disturbed rounds of separate runs. They never count toward a
+// verdict, since the other side was not exposed to the same disturbance.
 func (s *selection) dropDisturbedRounds() {
 	old, new := quiet(s.old), quiet(s.new)
 	left, all := len(old), len(s.old)
@@ -236,7 +245,7 @@ func (s *selection) evidence(f *Figure) evidence {
 	return e
 }
 
-// quotient also divides 0 by 0, and never by never.
+// quotient returns a / b, but treats 0 / 0 and Inf / Inf as 1.
 func quotient(a, b float64) float64 {
 	if a == b {
 		return 1
@@ -244,8 +253,8 @@ func quotient(a, b float64) float64 {
 	return a / b
 }
 
-// failedUnequally returns the reason why a latency allows no verdict, "" if it does. A side that
-// fails its slow operations would otherwise look faster.
+// failedUnequally returns a reason to withhold the verdict on a latency if the sides' failure rates
+// differ too much, and "" otherwise. A side whose slow operations fail would look faster.
 func (f *Figure) failedUnequally(old, new []result.Result) string {
 	if f.failed == "" {
 		return ""
@@ -258,8 +267,8 @@ func (f *Figure) failedUnequally(old, new []result.Result) string {
 		percentText(share(new)), percentText(share(old)))
 }
 
-// counted returns a group with the rounds that count in its comparison with each of the others.
-// Tables and sentences show these, so that they agree with the ratios beside them.
+// counted returns g reduced to the rounds that are used in all of its comparisons with others.
+// Tables and sentences show these rounds, so that they agree with the ratios next to them.
 func counted(g *result.Group, others []*result.Group) *result.Group {
 	rounds := g.Rounds
 	if calm := quiet(rounds); len(others) == 0 && len(calm) >= RoundsMin {
@@ -280,8 +289,8 @@ func counted(g *result.Group, others []*result.Group) *result.Group {
 	return &result.Group{Key: g.Key, Rounds: rounds}
 }
 
-// lapses describes the rounds that the medians of shown hide: those in which many operations failed,
-// or the cluster did not recover. all has every round, and name is that of the run.
+// lapses describes bad rounds that the medians of shown conceal: rounds in which many operations
+// failed or the cluster did not recover. all has every round, and name is the run's name.
 func lapses(name string, all, shown *result.Group) (said []string) {
 	whole := only(all.Rounds, func(r result.Result) bool { return !r.Interrupted })
 	in := func(bad []float64) string { return fmt.Sprintf("in %d of %d rounds", len(bad), len(all.Rounds)) }
@@ -298,18 +307,21 @@ func lapses(name string, all, shown *result.Group) (said []string) {
 	return said
 }
 
-// failure names a field with the share of failed operations, and these operations.
+// failure pairs the field of a failure rate with the noun for its operations.
 type failure struct{ field, noun string }
 
 var failures = []failure{{"failed_share", "writes"}, {"reads.failed_share", "reads"}}
 
-// isDisturbed reports whether half of a group's rounds or more were disturbed, and so its medians.
+// isDisturbed reports whether at least half of a group's rounds were disturbed, which affects its
+// medians.
 func isDisturbed(g *result.Group) bool { return 2*len(quiet(g.Rounds)) <= len(g.Rounds) }
 
-// slowerMin is the number of operations in each round that must be slower than a percentile; otherwise one or two decide it.
+// slowerMin is the number of samples above a percentile that each round needs for a verdict. With
+// fewer, one or two outliers would determine the percentile.
 const slowerMin = 10
 
-// tooRare returns the reason why a percentile allows no verdict, "" if it does.
+// tooRare returns a reason to withhold the verdict if a round has too few samples above the
+// percentile, and "" otherwise.
 func (f *Figure) tooRare(sides ...[]result.Result) string {
 	if f.ops == "" {
 		return ""

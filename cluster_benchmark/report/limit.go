@@ -16,7 +16,7 @@ import (
 // Limit is a fixed limit for a figure.
 type Limit struct {
 	Figure Figure
-	least  bool // else at most
+	least  bool // value is a lower bound instead of an upper bound
 	value  float64
 	text   string
 	// implied is set for a limit that [WithFailures] has added.
@@ -44,7 +44,8 @@ var errNoLimit = errors.New("no limit")
 
 var limitForm = regexp.MustCompile(`^\s*([a-z0-9./-]+)\s*([<>])\s*([0-9][0-9._]*)\s*([a-zµμ]*|[kM%])\s*$`)
 
-// thousands matches 100.000, which is 100 to some, who would never see this gate fail, and 100,000 to others.
+// thousands matches ambiguous numbers such as 100.000. A user who means 100,000 would get a limit
+// of 100, and the gate would never fail.
 var thousands = regexp.MustCompile(`^[1-9][0-9]{0,2}(\.[0-9]{3})+$`)
 
 // ParseLimit parses a limit: "p99<20ms" or "put/s>100k". Latencies need a unit.
@@ -55,7 +56,8 @@ func ParseLimit(text string) (Limit, error) {
 		return l, errNoLimit
 	}
 	l.least = parts[2] == ">"
-	i := slices.IndexFunc(Figures(), func(f Figure) bool { // p99>20ms is nothing that a good figure keeps to
+	i := slices.IndexFunc(Figures(), func(f Figure) bool {
+		// Reject limits in the wrong direction, such as p99>20ms.
 		return limitName(&f) == parts[1] && (f.Better == More && l.least || f.Better == Less && !l.least)
 	})
 	if i < 0 {
@@ -86,15 +88,15 @@ func ParseLimit(text string) (Limit, error) {
 	return l, nil
 }
 
-// WithFailures adds limits for the share of failed writes and reads, where the sources have any and
-// the limits name none. Other figures leave failed operations out, and so would pass however many
-// there are.
+// WithFailures adds a default limit on the failure rate of writes or reads, if the sources have
+// such failures and no limit covers them. Other figures exclude failed operations, so their limits
+// would pass no matter how many failed.
 func WithFailures(limits []Limit, sources []Source) []Limit {
 	groups := only(result.Groups(slices.Concat(Results(sources)...)), func(g result.Group) bool { return g.Key.Target == setting.Millrace })
 	all := slices.Clone(limits)
 	for _, f := range Figures() {
 		named := slices.ContainsFunc(limits, func(l Limit) bool { return l.Figure.Name == f.Name })
-		if f.share && len(limits) > 0 && !named && f.told(groups) {
+		if f.share && len(limits) > 0 && !named && f.anyPositive(groups) {
 			all = append(all, Limit{Figure: f, implied: true, value: failedMany, text: fmt.Sprintf("%s<%g%%", limitName(&f), 100*failedMany)})
 		}
 	}
@@ -135,7 +137,7 @@ func (l *Limit) covers(g *result.Group) bool {
 	return g.Key.Target == setting.Millrace && l.Figure.in(g)
 }
 
-// within reports whether a value keeps to the limit.
+// within reports whether a value satisfies the limit.
 func (l *Limit) within(v float64) bool {
 	if l.least {
 		return v > l.value
@@ -143,8 +145,8 @@ func (l *Limit) within(v float64) bool {
 	return v < l.value
 }
 
-// checkEveryRound holds the worst round against the limit. One write that took too long, or one
-// recovery that never came, is what such a limit is there to find.
+// checkEveryRound compares the worst round with the limit. Such a limit is meant to catch even a
+// single slow write or failed recovery.
 func (l *Limit) checkEveryRound(source string, g *result.Group) Check {
 	f, values := &l.Figure, l.Figure.values(g.Rounds)
 	worst := slices.Index(values, slices.Max(values))
@@ -158,8 +160,9 @@ func (l *Limit) checkEveryRound(source string, g *result.Group) Check {
 	return check
 }
 
-// withoutInFlight returns a group without the failures of as many operations as can be in flight.
-// A leader's kill takes these from any engine, and in a slow or short run they exceed 1 %.
+// withoutInFlight returns a copy of g with each round's failures reduced by the number of
+// operations that can be in flight. Killing the leader fails those in any engine, and in a slow or
+// short run they exceed 1 %.
 func withoutInFlight(g *result.Group) *result.Group {
 	rounds := slices.Clone(g.Rounds)
 	for i := range rounds {
@@ -175,8 +178,9 @@ func withoutInFlight(g *result.Group) *result.Group {
 	return &result.Group{Key: g.Key, Rounds: rounds}
 }
 
-// check holds the interval of the median against the limit. With fewer than [RoundsMin] rounds there is no
-// interval, so all rounds must agree: otherwise fewer rounds would pass what more leave undecided.
+// check compares the median's confidence interval with the limit. With fewer than [RoundsMin]
+// rounds there is no interval, so all rounds must agree. Otherwise a short run could pass where a
+// longer one is undecided.
 func (l *Limit) check(source string, g *result.Group) Check {
 	f := &l.Figure
 	if f.everyRound {

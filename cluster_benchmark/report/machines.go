@@ -40,7 +40,7 @@ func nodeBuilds(r *result.Result) string {
 	return ofNodes(r, func(n *result.Node) string { return buildOf(&result.Result{Build: n.Build}) })
 }
 
-// ranOn names the machines of the nodes and, if they ran apart from those, of the clients.
+// ranOn names the nodes' machines, and the clients' machine if they ran separately.
 func ranOn(r *result.Result) string {
 	if !isRemote(r) || r.Hosts {
 		return nodeMachines(r)

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// Note is a remark about usable figures, and what it is true of.
+// Note is a remark that doesn't invalidate the results, with the runs or details that it applies
+// to.
 type Note struct {
 	Text string
 	Of   []Saying
@@ -50,7 +51,7 @@ func remarks(w io.Writer, sources ...Source) {
 	for _, n := range Notes(sources...) {
 		fmt.Fprintf(w, "%s:\n", n.Text)
 		for i, one := range n.Of {
-			if i == distinctMax { // a report has them all
+			if i == distinctMax { // the HTML report lists them all
 				fmt.Fprintf(w, "    and %d more\n", len(n.Of)-i)
 				break
 			}
@@ -59,23 +60,27 @@ func remarks(w io.Writer, sources ...Source) {
 	}
 }
 
-// A remark is made from these parts on: of the writes that found no client, of the generator's delay in the p99, and of a simulation's error.
+// Thresholds for warnings. errorNoted applies to the relative error of a simulated time,
+// waitedNoted to the fraction of operations that had to wait for a free client, and lateNoted to
+// the load generator's delay as a fraction of p99.
 const (
 	errorNoted  = 0.25
 	waitedNoted = 0.01
 	lateNoted   = 0.25
 )
 
-// Notes returns missing, incomplete and disturbed measurements, events, how other libraries are set
-// up, and the highest rate of open loops. What is true of several sources is said once.
+// Notes returns remarks on missing, incomplete and disturbed measurements, events, the setup of
+// other libraries, and the highest open-loop rates. A remark that applies to several sources
+// appears once.
 func Notes(sources ...Source) []Note {
 	return collect(sources, noteWarnings, noteEvents, noteLeaders, noteLibraries, noteHighestRates)
 }
 
-// A noter says what must be known beside the figures of one source, each time with what it is true of.
+// A noter examines the results of one source and calls say for each remark. text is the general
+// remark, and of names the run or detail that it applies to.
 type noter func(results []result.Result, say func(text, of string))
 
-// collect returns what the noters say about the sources.
+// collect runs the noters on each source, and merges remarks with the same text.
 func collect(sources []Source, noters ...noter) (all []Note) {
 	for _, note := range noters {
 		for i := range sources {
@@ -95,7 +100,7 @@ func collect(sources []Source, noters ...noter) (all []Note) {
 	return all
 }
 
-// eachRound calls visit for all results, with the words that tell a result's run from the others.
+// eachRound calls visit for each result, with a label that distinguishes its run from the others.
 func eachRound(results []result.Result, visit func(r *result.Result, run string)) {
 	groups := result.Groups(results)
 	for i, words := range settings(groups) {
@@ -107,7 +112,7 @@ func eachRound(results []result.Result, visit func(r *result.Result, run string)
 
 func roundOf(run string, r *result.Result) string { return fmt.Sprintf("%s, round %d: ", run, r.Round) }
 
-// noteWarnings says what makes figures less certain or less complete.
+// noteWarnings reports conditions that make the figures less reliable or incomplete.
 func noteWarnings(results []result.Result, say func(text, of string)) {
 	eachRound(results, func(r *result.Result, run string) {
 		if r.Imported() {
@@ -180,13 +185,14 @@ func Misses(measured float64, requested setting.Seconds) bool {
 	return measured > 0 && math.Abs(measured-want) > errorNoted*want
 }
 
-// invalidProbe reports whether a result is a safe probe without usable figures. A search expects some: it raises the
-// rate until the target or the load generator gives out.
+// invalidProbe reports whether a result is a probe of a rate search that has no usable figures, but
+// did not fail the safety check. Some are expected, since a search raises the rate until the target
+// or the load generator can't keep up.
 func invalidProbe(r *result.Result) bool {
 	return r.Goal != nil && r.Invalid != "" && (r.Safety == nil || r.Safety.OK)
 }
 
-// noteInvalidProbes names the probes that say nothing about their target.
+// noteInvalidProbes lists the probes for which invalidProbe is true.
 func noteInvalidProbes(results []result.Result, say func(text, of string)) {
 	eachRound(results, func(r *result.Result, run string) {
 		if invalidProbe(r) {
@@ -235,7 +241,7 @@ func noteLibraries(results []result.Result, say func(text, of string)) {
 
 // noteNodes gives the machine and build of nodes that the clients connected to.
 func noteNodes(results []result.Result, say func(text, of string)) {
-	for _, place := range hostPlaces(results) { // which all targets share
+	for _, place := range hostPlaces(results) { // all targets share the hosts
 		say("Nodes", place)
 	}
 	for i := range results {
@@ -261,7 +267,7 @@ func noteStatedFailures(results []result.Result, say func(text, of string)) {
 	}
 }
 
-// describeEvent says what is known of an event.
+// describeEvent describes an event, with the throughput before, during and after it.
 func describeEvent(r *result.Result, e *result.Event) string {
 	text := fmt.Sprintf("%s at %.1f s%s", e.Kind, e.At, eventDetails(e))
 	for i, s := range []*result.Stretch{e.Before, e.During, e.After} {
@@ -309,7 +315,8 @@ func settings(groups []result.Group) (all []string) {
 	_, differ := common(groups)
 	for i := range groups {
 		words, told := []string(nil), differ
-		if row := rowOf(&groups[i]); row != "" { // it says all but how groups of that name differ
+		if row := rowOf(&groups[i]); row != "" {
+			// The row's name replaces its settings, except those that vary within the row.
 			words = append(words, row)
 			_, told = common(slices.DeleteFunc(slices.Clone(groups), func(g result.Group) bool { return rowOf(&g) != row }))
 		}
@@ -323,7 +330,8 @@ func settings(groups []result.Group) (all []string) {
 	return all
 }
 
-// Safe says what successful safety checks have proven; nothing if one failed.
+// Safe returns sentences that describe what the safety checks proved, or nil if any check did not
+// pass.
 func Safe(results []result.Result) []string {
 	var checks, acknowledged, unknown, read uint64
 	refused := false

@@ -67,10 +67,10 @@ func overloadTable(groups []result.Group) *Table {
 	return t
 }
 
-// overloaded has what the charts of overload need to know about a run. Rates are writes per second.
+// overloaded holds a run's data for the overload charts. Rates are in writes per second.
 type overloaded struct {
 	Due      float64 `json:"due"`
-	Capacity float64 `json:"capacity"` // of all groups, 0 without a limit
+	Capacity float64 `json:"capacity"` // total over all Raft groups; 0 if unlimited
 	Stall    bool    `json:"stall"`
 }
 

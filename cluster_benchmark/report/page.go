@@ -12,9 +12,9 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// Write writes the report on all results of the sources, of which there is at least one. The page
-// shows the names of the sources as they are, and links to the ProfileFiles of the results, which
-// must be URLs relative to it. Errors are those of w.
+// Write writes the HTML report for one or more sources. The page shows the sources' names
+// unchanged, and links to the results' ProfileFiles, which must be URLs relative to the page. Write
+// only fails if w does.
 func Write(w io.Writer, sources []Source) error {
 	p := newPage(sources)
 	p.Page.Results = p
@@ -24,15 +24,15 @@ func Write(w io.Writer, sources []Source) error {
 // page is the report on results.
 type page struct {
 	Page
-	Files  []Saying // their names
-	Answer string   // one sentence
-	Rounds string   // how many the figures are medians of, "" if there are only histogram files
+	Files  []Saying // names of the sources
+	Answer string   // one-sentence summary
+	Rounds string   // such as "Medians of 6 rounds"; "" if there are only histogram files
 	Spread bool     // some run has several rounds
 	Runs   []*run
 	Data   data
 
 	Hosts    *Table
-	Compared []*Table          // one for each base
+	Compared []*Table          // one table per baseline
 	Measured map[string]*Table // by ID
 
 	Warnings    []Note
@@ -40,22 +40,23 @@ type page struct {
 	Differences []unlike
 	Same        []result.Condition
 
-	machines  string   // on which the results were measured
+	machines  string   // the machines that the results were measured on
 	scenarios [][]*run // the runs by their Settings
 	pairs     []pair
 	ladders   []ladder
 }
 
-// run has the rounds of a scenario on a target from one file, or a histogram file.
+// run holds the rounds of one scenario and target from one file, or the contents of a histogram
+// file.
 type run struct {
 	ID             int
-	Letter         string // of the file, where there are several
-	Name, Settings string // the target, and what else tells it from the others
-	Rounds         string // their number, if it is not the same for all runs
+	Letter         string // identifies the file; "" if there is only one
+	Name, Settings string // the target, and the settings that distinguish this run
+	Rounds         string // number of rounds; only set if it differs between runs
 	Problem        string // why it can't be used, "" if it can
-	Disturbed      bool   // in half of the rounds that count, or more
+	Disturbed      bool   // at least half of the counted rounds were disturbed
 	file           int
-	// all has every round, and group those that count; see [counted].
+	// all has every round. group has only the rounds that the figures are based on; see [counted].
 	all, group *result.Group
 }
 
@@ -77,7 +78,8 @@ func (r *run) failedText() string {
 
 func newPage(sources []Source) *page { return newPageWith(sources, (*page).comparedWith) }
 
-// newPageWith makes a page on which each run counts the rounds that it shares with its partners.
+// newPageWith builds a page. partners returns the groups that a run is compared with, which
+// determine the rounds that count for it.
 func newPageWith(sources []Source, partners func(*page, *run) []*result.Group) *page {
 	p := &page{Page: Page{Wrong: "Results that can't be used"}, Measured: map[string]*Table{}}
 	p.addRuns(sources)
@@ -123,7 +125,8 @@ func (p *page) addRuns(sources []Source) {
 	}
 }
 
-// sectioned reports whether tables have a section for each scenario, which takes several runs in each.
+// sectioned reports whether tables have a section for each scenario. That requires several
+// scenarios with several runs each.
 func (p *page) sectioned() bool {
 	single := func(runs []*run) bool { return len(runs) == 1 || runs[0].imported() }
 	return len(p.scenarios) > 1 && !slices.ContainsFunc(p.scenarios, single)
@@ -175,8 +178,8 @@ func (p *page) comparedWith(r *run) (others []*result.Group) {
 	return others
 }
 
-// chooseRounds leaves each run with the rounds that its comparisons count. The probes of a search
-// count by the rule of [result.Sustained], and a rate that has only spoiled ones shows these.
+// chooseRounds reduces each run to the rounds that its comparisons use. For a rate search it drops
+// spoiled probes, as [result.Sustained] does, unless all probes at that rate are spoiled.
 func (p *page) chooseRounds(partners func(*page, *run) []*result.Group) {
 	for _, r := range p.measured() {
 		if goal := r.all.Rounds[0].Goal; goal == nil {
@@ -188,7 +191,8 @@ func (p *page) chooseRounds(partners func(*page, *run) []*result.Group) {
 	}
 }
 
-// countRounds says how many rounds there are: once if all runs agree, else also for each run.
+// countRounds sets the page's text for the number of rounds, and each run's text if their numbers
+// differ.
 func (p *page) countRounds() {
 	var counts []int
 	for _, r := range p.measured() {
@@ -215,7 +219,7 @@ func (p *page) countRounds() {
 	}
 }
 
-// addHead fills in what is said of all runs.
+// addHead fills in the page header: the title, the common conditions and the safety summary.
 func (p *page) addHead(sources []Source) {
 	all := only(slices.Concat(Results(sources)...), func(r result.Result) bool { return !r.Imported() })
 	if len(all) == 0 {
@@ -228,7 +232,7 @@ func (p *page) addHead(sources []Source) {
 		r := &all[i]
 		profiles, targets = profiles.add(r.Profile), targets.add(r.Target)
 		machines = machines.add(ranOn(r))
-		if r.Library == "" { // else it is the build of the program around that library
+		if r.Library == "" { // for other libraries, the build is only that of the wrapper program
 			builds = builds.add(nodeBuilds(r))
 		}
 		if r.Started.Before(first) {
@@ -240,7 +244,8 @@ func (p *page) addHead(sources []Source) {
 	p.Lead = strings.Join(targets, ", ") + " on " + p.machines
 	measured := p.measured()
 	same := heading(groupsOf(measured))
-	same = only(same, func(words string) bool { return words != "1 in flight each" && words != "batch 1" }) // as anyone would assume
+	// Omit the defaults that readers would assume anyway.
+	same = only(same, func(words string) bool { return words != "1 in flight each" && words != "batch 1" })
 	switch together := only(measured, func(r *run) bool { return !r.group.Key.Apart() }); {
 	case len(together) == len(measured):
 		same = append(same, "nodes and clients in one process")
@@ -265,7 +270,7 @@ func (p *page) addRemarks(sources []Source) {
 			}
 		}
 	}
-	// A long list is folded, and no invalid round may push a failed safety check out of sight.
+	// Put safety problems first, since the end of a long list is collapsed.
 	slices.SortStableFunc(p.Problems, func(a, b Saying) int { return severity(b.Text) - severity(a.Text) })
 	p.Warnings = collect(sources, noteStatedFailures, noteWarnings, noteInvalidProbes)
 	p.SetUps = collect(sources, noteLibraries, noteNodes, noteLeaders, noteHistograms)
@@ -302,5 +307,6 @@ func (p *page) MeasuredFiles() (files []Saying) {
 // directories matches the directories of an absolute path.
 var directories = regexp.MustCompile(`(^|[\s"'(=])(?:[A-Za-z]:)?(?:[/\\][^\s/\\:"']+)+[/\\]`)
 
-// withoutDirectories shortens the paths in a message to their last name: a page is read elsewhere.
+// withoutDirectories shortens the absolute paths in a message to their last element, since the page
+// is read on other machines.
 func withoutDirectories(text string) string { return directories.ReplaceAllString(text, "$1…/") }

@@ -60,7 +60,8 @@ func (t *Table) addSections() {
 	}
 }
 
-// countImported replaces the throughput of histogram files, which they lack, by their size.
+// countImported shows the sample count of histogram files in the throughput column, since they have
+// no throughput.
 func countImported(summary *Table) {
 	measured := slices.ContainsFunc(summary.Rows, func(r Row) bool { return !r.Run.imported() })
 	if !measured {
@@ -152,10 +153,10 @@ func (p *page) profilesTable() *Table {
 	return t
 }
 
-// pair is a run and the run that its figures are divided by.
+// pair is a run and the baseline that it is compared with.
 type pair struct {
 	run, base *run
-	baseName  string // of the file, the target or the setting
+	baseName  string // name of the baseline's file, target or setting
 }
 
 // judge returns the verdict on one of the [Figures]. A percentile of too few operations has no ratio.
@@ -171,8 +172,8 @@ func (c *pair) judge(figure string) Verdict {
 	return v
 }
 
-// addPairs pairs each run with that of the first file that has its scenario. Within one file, it
-// pairs the [Parts].
+// addPairs pairs each run with its baseline: the run of the same scenario in the first file that
+// has it. With a single file, it pairs the file's [Parts].
 func (p *page) addPairs(sources []Source) {
 	within := len(sources) == 1
 	if within {
@@ -198,8 +199,9 @@ func (p *page) addPairs(sources []Source) {
 	slices.SortStableFunc(p.pairs, func(a, b pair) int { return a.run.ID - b.run.ID })
 }
 
-// comparedParts returns the parts of one file that the page compares, the engine first. Ceilings
-// have their own columns, and the values of a numeric setting their own charts.
+// comparedParts returns the parts of one file that the page compares, Millrace first. It leaves out
+// ceilings, which have their own columns, and sweeps of a numeric setting, which have their own
+// charts.
 func comparedParts(results []result.Result) []Source {
 	results = only(results, func(r result.Result) bool { return !setting.IsCeiling(r.Target) })
 	parts := Parts(results)
@@ -216,8 +218,9 @@ func comparedParts(results []result.Result) []Source {
 	return append(only(parts, engine), only(parts, func(s Source) bool { return !engine(s) })...)
 }
 
-// variantRows returns the named rows if they are variants of the first. Many rows that differ in
-// several settings are separate loads, unless they only choose the network and the log.
+// variantRows returns the named rows if they are variants of one workload, and nil otherwise. Three
+// or more rows that differ in several settings count as separate workloads, unless only the network
+// and the WAL backend differ.
 func variantRows(results []result.Result) []Source {
 	rows, differ := comparableRows(results)
 	ofLoad := func(d setting.Dimension) bool {
@@ -238,7 +241,7 @@ func comparedTable(pairs []pair, number int) *Table {
 	var figures []string
 	for _, f := range figuresNamed("put/s", "p50", "p99", "failed", "read/s", "read p99", "read failed", "recovery") {
 		has := func(c pair) bool {
-			return f.in(c.base.group) && f.in(c.run.group) && (!f.share || f.told([]result.Group{*c.base.all, *c.run.all}))
+			return f.in(c.base.group) && f.in(c.run.group) && (!f.share || f.anyPositive([]result.Group{*c.base.all, *c.run.all}))
 		}
 		if slices.ContainsFunc(pairs, has) {
 			figures, t.Columns = append(figures, f.Name), append(t.Columns, Column{Title: f.Name})
@@ -247,7 +250,8 @@ func comparedTable(pairs []pair, number int) *Table {
 	var about, missing distinct
 	for _, c := range pairs {
 		row := Row{Run: c.run}
-		if c.run.imported() && c.base.Settings != "" { // it has a row for each scenario
+		if c.run.imported() && c.base.Settings != "" {
+			// A histogram file is compared with every scenario, so say which one this is.
 			row.Name = "against " + c.base.Settings
 		}
 		if c.run.imported() {

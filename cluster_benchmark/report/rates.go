@@ -8,12 +8,13 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// ladder is a target's open loops that differ only in their rate, with the highest rate that met
-// their goal. Without a goal, that is the highest rate that was answered in full.
+// ladder is a series of open-loop runs of one target that differ only in the offered rate. Its
+// answer is the highest rate that met the latency goal or, without a goal, the highest rate that
+// the target kept up with.
 type ladder struct {
 	key      result.Key // its Rate is 0
 	row      string     // the name of the row that sweeps its rates, if any
-	settings string     // by which it differs from the other ladders of its source, or of the page
+	settings string     // the settings that distinguish it from the other ladders
 	answer   result.Answer
 	file     int
 }
@@ -24,8 +25,8 @@ func withoutRate(k result.Key) result.Key {
 	return k
 }
 
-// ladders returns those with several rates, or with a goal. Open loops with a deadline have none,
-// since their writes are meant to be refused.
+// ladders returns the ladders in results that have several rates or a goal. It skips runs with a
+// deadline, which overload the target on purpose.
 func ladders(results []result.Result) (all []ladder) {
 	type search struct {
 		key  result.Key
@@ -66,7 +67,7 @@ func nameLadders(all []ladder) {
 	}
 }
 
-// question returns the words for the rate that a ladder answers, after "the highest".
+// question returns the phrase that follows "the highest" in the description of a ladder's answer.
 func (l *ladder) question() string {
 	if l.answer.Goal.Bound == 0 {
 		return "rate answered in full"
@@ -74,7 +75,7 @@ func (l *ladder) question() string {
 	return "rate with " + l.answer.Goal.String()
 }
 
-// noteHighestRates says what each ladder answers.
+// noteHighestRates reports the highest sustained rate of each ladder.
 func noteHighestRates(results []result.Result, say func(text, of string)) {
 	for _, l := range ladders(results) {
 		say("Highest "+l.question(), join(l.key.Target, l.settings)+": "+l.answer.String())
@@ -118,10 +119,11 @@ func (p *page) runAt(l *ladder, t *result.Trial) *run {
 	return p.find(l.file, key)
 }
 
-// shown returns the run that stands for a ladder: at its answer, or else at its lowest rate.
+// shown returns the run that represents a ladder: the one at its highest sustained rate, or at its
+// lowest rate if none was sustained.
 func (p *page) shown(l *ladder) *run { return p.runAt(l, cmp.Or(l.answer.Best, l.answer.Above)) }
 
-// highestTable has the answer of each ladder, with its evidence.
+// highestTable lists each ladder's highest sustained rate, its latency, and what limited it.
 func (p *page) highestTable() *Table {
 	t := &Table{ID: "highest", Title: "Highest rate", Columns: []Column{
 		{Title: "offered"}, {Title: "achieved/s", Far: 1}, {Title: "latency"}, {Title: "why not higher", Words: true},
@@ -162,8 +164,8 @@ func (l *ladder) percentile() string {
 	return l.answer.Goal.Name()
 }
 
-// latencies returns percentiles of a trial by their names, in microseconds. That of the goal is
-// the figure on which the answer rests. Others are 0 if there were too few writes.
+// latencies returns a trial's percentiles by name, in microseconds. For the goal's percentile it
+// returns the value that the search used. The others are 0 if there were too few writes.
 func (p *page) latencies(l *ladder, t *result.Trial) map[string]float64 {
 	g, all := p.runAt(l, t).group, map[string]float64{}
 	for _, f := range figuresNamed("p50", "p99", "p99.9") {
@@ -180,10 +182,10 @@ func (p *page) latencies(l *ladder, t *result.Trial) map[string]float64 {
 
 // load is a ladder for the chart of latency over achieved throughput.
 type load struct {
-	Run        int         `json:"run"` // whose color and name it has
+	Run        int         `json:"run"` // ID of the run that gives it its color and name
 	Settings   string      `json:"settings"`
 	Percentile string      `json:"percentile"`
-	Bound      float64     `json:"bound"` // of that percentile in microseconds, 0 without a goal
+	Bound      float64     `json:"bound"` // goal for Percentile in microseconds; 0 for none
 	Points     []loadPoint `json:"points"`
 }
 
@@ -195,7 +197,8 @@ type loadPoint struct {
 	Disturbed bool               `json:"disturbed,omitempty"`
 }
 
-// loads returns the curves of the ladders, without unsafe ones and rates that say nothing about their target.
+// loads returns a curve for each ladder. It omits ladders that failed a safety check, and rates
+// without a usable measurement.
 func (p *page) loads() []load {
 	all := []load{}
 	for _, l := range p.ladders {

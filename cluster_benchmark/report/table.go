@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// tables returns those of writes, reads, stages, the use of the machine and the floor, in this order. Some may have no rows.
+// tables returns the tables for writes, reads, stages, resource use and the latency floor, in that
+// order. Some may have no rows.
 func tables(groups []result.Group) []*Table {
 	reads := newTable("reads", "Reads", groups, operations("read/s", "reads.per_s", "read ", "reads."))
 	reads.About = "The same clients read between their writes. All other figures are of writes."
@@ -27,28 +28,29 @@ func floorTable(groups []result.Group) *Table {
 	return newTable("floor", "Latency relative to network and disks", groups, overFloor)
 }
 
-// newTable returns a table with the figures that any of the groups has, and the groups that have any of them. The summary has all.
+// newTable returns a table with a column per figure and a row per group. It omits empty columns
+// other than throughput, and empty rows unless the table is the summary.
 func newTable(id, title string, groups []result.Group, figures []Figure) *Table {
 	t := &Table{ID: id, Title: title}
-	figures = slices.DeleteFunc(slices.Clone(figures), func(f Figure) bool { return f.Better != More && !f.told(groups) })
+	figures = slices.DeleteFunc(slices.Clone(figures), func(f Figure) bool { return f.Better != More && !f.anyPositive(groups) })
 	var about distinct
 	for _, f := range figures {
 		t.Columns = append(t.Columns, Column{Title: strings.TrimPrefix(f.Name, "read "), Far: f.far})
 		about = about.add(f.about)
 	}
 	t.About = strings.Join(about, " ")
-	most := 0.0 // of the first figure
+	most := 0.0 // largest value of the first figure, which scales the bars
 	for i := range groups {
 		most = max(most, groups[i].Value(append(figures, Figure{field: "ops"})[0].field))
 	}
 	for i := range groups {
 		g, r := &groups[i], Row{group: i}
-		if id != "summary" && !slices.ContainsFunc(figures, func(f Figure) bool { return f.told(groups[i : i+1]) }) {
+		if id != "summary" && !slices.ContainsFunc(figures, func(f Figure) bool { return f.anyPositive(groups[i : i+1]) }) {
 			continue
 		}
 		for _, f := range figures {
 			c := Cell{Text: f.of(g)}
-			if f.beside != "" && f.told(groups[i:i+1]) && hasP99(g.Rounds...) {
+			if f.beside != "" && f.anyPositive(groups[i:i+1]) && hasP99(g.Rounds...) {
 				c.Small = "p99 " + latency(g.Value(f.beside))
 			}
 			if f.Better == More {
@@ -61,7 +63,7 @@ func newTable(id, title string, groups []result.Group, figures []Figure) *Table 
 	return t
 }
 
-// stagesTable says where the time of a write goes.
+// stagesTable breaks the latency of a write down by stage.
 func stagesTable(groups []result.Group) *Table {
 	t := newTable("stages", "Where the time of a write goes", groups, stages())
 	t.About = "Means of a random sample of writes. " + strings.Join(result.StagesInSum, " + ") + " add up to the time in the engine. The latency also includes the time " +
@@ -70,7 +72,7 @@ func stagesTable(groups []result.Group) *Table {
 	return t
 }
 
-// Print writes the table as text, without all lacking the far columns.
+// Print writes the table as text. Columns with Far above 0 are omitted unless all is set.
 func (t *Table) Print(w io.Writer, all bool) {
 	if len(t.Rows) == 0 {
 		return
@@ -109,8 +111,9 @@ func (t *Table) filled(column int) bool {
 	return slices.ContainsFunc(t.Rows, func(r Row) bool { return r.Cells[column].Text != "" })
 }
 
-// Print prints the results of a run: throughput and latency of each scenario and target, the ratios between targets
-// and, with all, the stages of a write and the use of the machine. There is at least one result.
+// Print prints the throughput and latency of each scenario and target, and the ratios between
+// targets. If all is set, it also prints the stages of a write and the resource use. results must
+// not be empty.
 func Print(w io.Writer, results []result.Result, all bool) {
 	groups := result.Groups(results)
 	same := heading(groups)
@@ -118,7 +121,8 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	for i := range groups {
 		targets = targets.add(groups[i].Key.Target)
 	}
-	for i := range names { // a single target stands in the first line
+	for i := range names {
+		// If there is only one target, the heading names it, so the rows need not.
 		if len(targets) > 1 || names[i] == "" {
 			names[i] = join(groups[i].Key.Target, names[i])
 		}
@@ -151,7 +155,7 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 		figures = append(figures, cpuPerPut)
 	}
 	figures = append(figures, sizes...)
-	if !all { // which has them in the table of resource use
+	if !all { // with all, the resource use table shows these
 		figures = append(figures, cpuByRole...)
 	}
 	ratios := ratioTable(groups)
@@ -165,13 +169,13 @@ func printed(groups []result.Group, compared, all bool) []*Table {
 		means, tails := stagesTable(groups), newTable("stages", "", groups, besides(stages()))
 		means.Head, tails.Head = "mean", "p99"
 		return []*Table{overload, summary, reads, floorTable(groups), ratios, means, tails, use}
-	case len(overload.Rows) == len(groups): // it has the figures of the summary
+	case len(overload.Rows) == len(groups): // the summary would repeat the overload table
 		return []*Table{overload, reads, ratios}
 	}
 	return []*Table{overload, summary, reads, floorTable(groups), ratios}
 }
 
-// besides returns the figures that a page shows beside these, within their cells.
+// besides returns the p99 figures that the HTML page shows in the same cells as the given figures.
 func besides(figures []Figure) (all []Figure) {
 	for _, f := range figures {
 		all = append(all, Figure{Name: f.Name, field: f.beside, text: f.text, ops: "ops", slower: 0.01})
@@ -179,7 +183,8 @@ func besides(figures []Figure) (all []Figure) {
 	return all
 }
 
-// withSpread gives the spread of a table's first figure a column. A page shows it within the cell.
+// withSpread adds a column for the spread of a table's first figure. The HTML page shows it inside
+// the cell instead.
 func withSpread(t *Table) *Table {
 	t.Columns = slices.Insert(t.Columns, 1, Column{Title: "spread"})
 	for i := range t.Rows {
@@ -189,7 +194,8 @@ func withSpread(t *Table) *Table {
 	return t
 }
 
-// baseTarget returns the target that others are compared with: the engine, or without it the first.
+// baseTarget returns the baseline for ratios: Millrace if it was measured, otherwise the first
+// target.
 func baseTarget(groups []result.Group) string {
 	if slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Target == setting.Millrace }) {
 		return setting.Millrace
@@ -197,12 +203,12 @@ func baseTarget(groups []result.Group) string {
 	return groups[0].Key.Target
 }
 
-// baseOf returns the position of the base target in the scenario of a group, or -1 if there is none
-// or the group is that one.
+// baseOf returns the index of the group that ran g's scenario on the base target. It returns -1 if
+// there is none, or if g itself belongs to the base target.
 func baseOf(groups []result.Group, g *result.Group, base string) int {
 	return slices.IndexFunc(groups, func(other result.Group) bool {
 		key := g.Key
-		key.Target, key.WALBackend = base, other.Key.WALBackend // each library has its own
+		key.Target, key.WALBackend = base, other.Key.WALBackend // WAL backends differ between libraries
 		return other.Key == key && g.Key.Target != base
 	})
 }
@@ -227,7 +233,7 @@ func ratioTable(groups []result.Group) *Table {
 	base := baseTarget(groups)
 	t := &Table{Head: "ratio to " + base}
 	figures := figuresNamed("put/s", "p50", "p99", "failed", "read/s", "read p99", "read failed")
-	figures = slices.DeleteFunc(figures, func(f Figure) bool { return !f.told(groups) })
+	figures = slices.DeleteFunc(figures, func(f Figure) bool { return !f.anyPositive(groups) })
 	for _, f := range figures {
 		t.Columns = append(t.Columns, Column{Title: f.Name}, Column{Words: true})
 	}
@@ -332,7 +338,7 @@ func join(words ...string) string {
 	return strings.Join(slices.DeleteFunc(words, func(w string) bool { return w == "" }), ", ")
 }
 
-// Conditions says on a line each with which build and on which machine something was measured, as far as that is known.
+// Conditions returns one-line descriptions of a build and a machine, omitting unknown details.
 func Conditions(b result.Build, m result.Machine) (build, on string) {
 	m.Kernel = strings.TrimSpace(m.OS + " " + m.Kernel)
 	return builtWith(&result.Result{Build: b}), machine(&m)

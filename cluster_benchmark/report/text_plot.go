@@ -24,13 +24,14 @@ const (
 type textCurve struct {
 	mark      rune
 	histogram *hdrhistogram.Histogram
-	nines     float64 // how far it goes: 3 for 1,000 writes, which is 99.9 %
+	nines     float64 // extent of the curve: 3 for 1,000 writes, which reach 99.9 %
 }
 
 // plotLatency draws latency by percentile, with each source's letter as its mark. A histogram may be nil. The axis
 // of percentiles is logarithmic: each step has a tenth of the writes of the one before.
 //
-// No library for terminal charts has such an axis, or marks without color.
+// The plot is drawn here because terminal chart libraries lack such an axis, or need color to
+// distinguish curves.
 func plotLatency(w io.Writer, letters []string, histograms []*hdrhistogram.Histogram) {
 	var list []textCurve
 	for i, h := range histograms {
@@ -51,8 +52,8 @@ func plotLatency(w io.Writer, letters []string, histograms []*hdrhistogram.Histo
 // textPlot is a grid of characters. Row 0 is at the top.
 type textPlot struct {
 	cells     [plotRows][plotColumns]rune
-	low, high float64 // of the axis of latency, logarithms of nanoseconds
-	nines     float64 // of the axis of percentiles
+	low, high float64 // range of the latency axis, as log10 of nanoseconds
+	nines     float64 // length of the percentile axis
 }
 
 func newTextPlot(list []textCurve) *textPlot {
@@ -74,7 +75,7 @@ func newTextPlot(list []textCurve) *textPlot {
 	return p
 }
 
-// at returns the latency in nanoseconds that one of 10 to the power of nines writes exceeds.
+// at returns the latency in nanoseconds at the percentile with that many nines: 2 means p99.
 func (c *textCurve) at(nines float64) int64 {
 	return result.ValueAt(c.histogram, 100*(1-math.Pow(10, -nines)))
 }
@@ -117,7 +118,7 @@ func (p *textPlot) column(nines float64) int {
 	return int(math.Round(nines / p.nines * (plotColumns - 1)))
 }
 
-// draw adds a curve to the grid and fills its jumps, so that it can be followed.
+// draw adds a curve to the grid, and fills vertical gaps to keep the line continuous.
 func (p *textPlot) draw(c textCurve) {
 	before := -1
 	for column := range plotColumns {
@@ -160,7 +161,7 @@ func (p *textPlot) print(w io.Writer) {
 		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("%8s %s%s", labels[r], axis, string(p.cells[r][:])), " "))
 	}
 	line, text := []rune(strings.Repeat("─", plotColumns)), []rune(strings.Repeat(" ", plotColumns+2))
-	free := 0 // up to where text is written
+	free := 0 // first column that is free for a label
 	for tick := 0.0; tick <= p.nines+1e-9; tick++ {
 		column := p.column(tick)
 		line[column] = '┬'
@@ -184,7 +185,7 @@ func (p *textPlot) legend() string {
 	return ""
 }
 
-// tickLatency returns microseconds that are a 1, 2 or 5 of a decade with the fitting unit.
+// tickLatency formats a tick, given in microseconds, as a whole number with a suitable unit.
 func tickLatency(us float64) string {
 	unit := "µs"
 	switch {

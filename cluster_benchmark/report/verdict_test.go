@@ -97,7 +97,7 @@ func TestHostWithQuota(t *testing.T) {
 // TestWords: fewer writes are worse, a shorter latency is better, and neither is good where a figure tells how something works.
 func TestWords(t *testing.T) {
 	for better, want := range map[Better][2]string{More: {"worse", "better"}, Less: {"better", "worse"}, Neither: {"lower", "higher"}} {
-		if got := better.words(); got != want {
+		if got := better.labels(); got != want {
 			t.Errorf("%d: %q, want %q", better, got, want)
 		}
 	}

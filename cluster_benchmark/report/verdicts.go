@@ -37,7 +37,8 @@ func (v *Verdicts) outcome() string {
 	return worst.String()
 }
 
-// WriteMarkdown writes the outcome of each gate, then the main figures of each scenario. Errors are those of w.
+// WriteMarkdown writes the outcome of each gate, then the main figures of each scenario. It only
+// fails if w does.
 func (v *Verdicts) WriteMarkdown(w io.Writer) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s### %s\n", MarkdownMark, strings.TrimSuffix("Benchmark: "+v.outcome(), ": "))
@@ -117,7 +118,8 @@ func markdown(text string) string {
 	return escaped.String()
 }
 
-// The JSON form of [Verdicts]. VERDICTS.md describes its fields; they are only added while the schema is 1.
+// The JSON form of [Verdicts], documented in VERDICTS.md. Within schema 1, fields may be added but
+// not changed or removed.
 type (
 	jsonVerdicts struct {
 		Schema   int           `json:"verdicts_schema"`
@@ -184,7 +186,8 @@ func (i *Interval) ends() []jsonNumber {
 	return []jsonNumber{jsonNumber(i.Low), jsonNumber(i.High)}
 }
 
-// WriteJSON writes one object with every check of the gates and the verdict on every figure. Errors are those of w.
+// WriteJSON writes one object with every check of the gates and the verdict on every figure. It
+// only fails if w does.
 func (v *Verdicts) WriteJSON(w io.Writer) error {
 	all := jsonVerdicts{Schema: 1, Outcome: v.outcome(), Gates: []jsonGate{}, Verdicts: []jsonVerdict{}}
 	for i, s := range v.Sources {
@@ -203,7 +206,7 @@ func (v *Verdicts) WriteJSON(w io.Writer) error {
 	for _, c := range newComparison(v.Sources).shared {
 		for i := 1; i < len(c.Groups); i++ {
 			for _, f := range Figures() {
-				if f.told(c.Groups) && f.in(&c.Groups[0]) && f.in(&c.Groups[i]) {
+				if f.anyPositive(c.Groups) && f.in(&c.Groups[0]) && f.in(&c.Groups[i]) {
 					all.Verdicts = append(all.Verdicts, newJSONVerdict(&c, &f, i))
 				}
 			}
