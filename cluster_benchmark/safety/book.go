@@ -8,18 +8,18 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Book is what one client knows of its puts. A put whose fate is not yet reported counts as acknowledged, so that a
-// book is complete only when every put was reported.
+// Book records the outcomes of one client's writes. A write counts as acknowledged unless another
+// outcome is recorded, so the book is only accurate once every write has finished.
 //
-// Owner: the client's goroutine until it ended, then the caller of [Check].
+// Owner: the client's goroutine until it exits, then the caller of [Check].
 type Book struct {
 	client     uint64
 	identified bool
 	issued     uint64
-	sum        uint64  // of the acknowledged puts' mixes
-	unknown    Serials // may have happened
-	refused    Serials // certainly did not happen
-	unplaced   Serials // acknowledged by an answer without a place, see [Append]
+	sum        uint64  // sum of the hashes of the acknowledged writes
+	unknown    Serials // writes that may have been applied
+	refused    Serials // writes that were certainly not applied
+	unplaced   Serials // writes acknowledged without a position; see [Append]
 }
 
 // NewBook returns the book of the client with this number, counted from 0, for payloads of the given size in bytes.
@@ -27,7 +27,8 @@ func NewBook(client int, payload int) Book {
 	return Book{client: uint64(client), identified: payload >= IdentityBytes}
 }
 
-// Issue gives the next put its serial and writes its identity into the payload, where there is room.
+// Issue returns the serial number of the next write, and stores the write's identity in the payload
+// if that is large enough.
 func (b *Book) Issue(payload []byte) uint64 {
 	serial := b.issued
 	b.issued++
@@ -37,8 +38,8 @@ func (b *Book) Issue(payload []byte) uint64 {
 	return serial
 }
 
-// Identify replaces [Book.Issue] for concurrent callers, which count their serials from 0 themselves
-// and end with [Book.SetIssued]. Any goroutine may call it.
+// Identify replaces [Book.Issue] for concurrent callers. They assign serial numbers themselves,
+// starting at 0, and call [Book.SetIssued] when they are done. Any goroutine may call it.
 func (b *Book) Identify(payload []byte, serial uint64) {
 	if b.identified {
 		PutIdentity(payload, b.client, serial)
@@ -48,7 +49,7 @@ func (b *Book) Identify(payload []byte, serial uint64) {
 // SetIssued notes how many serials were given to [Book.Identify].
 func (b *Book) SetIssued(n uint64) { b.issued = n }
 
-// Acknowledge notes that a put was answered with this log id.
+// Acknowledge records that a write was acknowledged with this log ID.
 func (b *Book) Acknowledge(serial uint64, id codec.LogID) {
 	if b.identified {
 		b.sum += mixPut(id, b.client, serial)
@@ -73,7 +74,7 @@ func JoinBooks(a, b []*Book) []*Book {
 	return all
 }
 
-// encodedBook is a [Book] on its way from another process.
+// encodedBook is the JSON form of a [Book], for sending it between processes.
 type encodedBook struct {
 	Client, Issued, Sum        uint64
 	Identified                 bool

@@ -12,21 +12,24 @@ type Verdict struct {
 	Acknowledged uint64   `json:"acknowledged"`       // writes answered without an error
 	Unknown      uint64   `json:"unknown"`            // writes with an unknown outcome
 	Applied      []uint64 `json:"applied"`            // entries applied, per replica
-	Hashes       []string `json:"state_hash"`         // over (log id, payload) of all of them, per replica
-	OK           bool     `json:"ok"`                 // everything was checked and is right
-	Reasons      []string `json:"reasons,omitempty"`  // what is wrong: lost, repeated, altered
+	Hashes       []string `json:"state_hash"`         // hash of the applied entries, per replica
+	OK           bool     `json:"ok"`                 // all checks ran and passed
+	Reasons      []string `json:"reasons,omitempty"`  // violations, such as lost writes
 	Unproven     []string `json:"unproven,omitempty"` // why something could not be checked
 }
 
-// reasonsMax bounds the reasons of a verdict, since many repeat the first.
+// reasonsMax bounds the reasons in a verdict, since later ones mostly repeat the first.
 const reasonsMax = 8
 
-// Check compares the books of the clients with the state machines. Clients must have ended and nodes must be closed, after every
-// replica had time to apply everything committed. Replicas are numbered from 1. Of several groups, see [NewGroupMachine], those of the first come
-// first; the verdict then has the sum of the applied entries of each node, and a hash over the hashes of its groups.
+// Check compares the clients' books with the state machines. The clients must have stopped, and the
+// nodes must have been closed after every replica had time to apply all committed entries. Messages
+// number the replicas from 1. With several groups (see [NewGroupMachine]), replicas is ordered by
+// group and then by node, and the verdict combines each node's entry counts and hashes over its
+// groups.
 //
-// unfinished says why some replicas lacked that time. A replica that is behind another has then lost nothing: the further one has
-// applied all acknowledged writes. A replica that could not be read is nil.
+// unfinished lists the reasons why some replicas may not have caught up. If there are any, a
+// lagging replica is not a violation, but the most advanced one must still have all acknowledged
+// writes. A replica that could not be read is nil.
 func Check(books []*Book, replicas []*Machine, unfinished []string) Verdict {
 	v, groups := Verdict{}, 1
 	for _, why := range unfinished {
@@ -57,7 +60,7 @@ func Check(books []*Book, replicas []*Machine, unfinished []string) Verdict {
 	return v
 }
 
-// add adds the verdict about a group, whose findings begin with a name.
+// add merges one group's verdict into v, prefixing its messages with name.
 func (v *Verdict) add(name string, one *Verdict) {
 	v.Acknowledged += one.Acknowledged
 	v.Unknown += one.Unknown
@@ -105,7 +108,7 @@ func (v *Verdict) check(books []*Book, replicas []*Machine, finished bool) {
 			continue
 		}
 		v.checkAcknowledged(node, m, books)
-		if len(v.Reasons) == before { // else that is seen there, too
+		if len(v.Reasons) == before { // otherwise this would report the same problem again
 			v.checkPlaces(node, m, sum)
 		}
 		v.compare(node, m, furthest+1, replicas[furthest])
@@ -135,7 +138,8 @@ func (v *Verdict) unproven(format string, args ...any) {
 	}
 }
 
-// checkReplica looks for entries that no replica may have, however far it got.
+// checkReplica looks for entries that are wrong even on a lagging replica: writes that were
+// repeated, reordered, refused or never issued.
 func (v *Verdict) checkReplica(node string, m *Machine, books []*Book) {
 	if m.violation != "" {
 		v.fail("%s: %s", node, m.violation)
@@ -195,7 +199,7 @@ func first(s span, fits func(uint64) bool) (uint64, bool) {
 	return 0, false
 }
 
-// compare compares a replica with one of those with the highest index.
+// compare checks that a replica has the same last index and hash as the most advanced one.
 func (v *Verdict) compare(node string, m *Machine, other int, furthest *Machine) {
 	switch {
 	case m.last != furthest.last:

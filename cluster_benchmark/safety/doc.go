@@ -16,25 +16,33 @@
 //   - acknowledged <= applied <= acknowledged + unknown, on each replica.
 //   - Each acknowledged write is found by its identity (client, serial), the first 16 bytes of its payload. No write is applied twice,
 //     and none that was refused or never issued.
-//   - The answers named the log ids at which the writes were applied: the sum of a strong mix of (log id, client, serial) over all answers
-//     equals the sum over all applied entries. Writes of less than 16 bytes have no identity and are checked through that sum alone.
+//   - Each answer has the log ID at which its write was applied. To check this, hashes of (log ID,
+//     client, serial) are summed over all answers and over all applied entries, and the sums must
+//     match. Writes of less than 16 bytes have no identity, so only their log IDs go into the sums.
 //   - The hash over (log id, payload) of all applied entries is equal on all replicas.
-//   - With several Raft groups, all of this holds for each group and its clients, and no group has a write of another's client.
+//   - With several Raft groups, all of this holds for each group and its clients, and no group has
+//     applied a write from another group's client.
 //
 // # Histories
 //
-// During fault injection and upgrades, the state machine is a list, so that clients are told more: [Recorder] has their appends to it and the reads of its
-// length, each with its outcome, and [History.Check] compares them with the lists of all nodes at the end.
+// During fault injection and upgrades, the state machine is an append-only list, so that answers
+// reveal more about its state. A [Recorder] records a client's appends and its reads of the list's
+// length, with their outcomes. At the end, [History.Check] compares them with the lists of all
+// nodes.
 //
-//   - Each acknowledged append is there once, at the position that its client was told. That is the check above, by position in place of log id.
-//   - A length or position is never below what any client was told before the call. Each client asks [History.Longest] first, so that the next look at
-//     the list exposes a node that answers from an old state. A stale read may ignore what was told during the time that it may be old.
-//   - Nodes with the same applied index have the same list. That of a node that is behind is a prefix of the others'.
+//   - Each acknowledged append is in the list exactly once, at the position returned to its client.
+//     This is the check above, with positions instead of log IDs.
+//   - A call never returns a length or position below one that any client received before the call
+//     began. Clients note [History.Longest] before each call, which exposes a node that answers
+//     from outdated state. A stale read may miss results that are newer than its staleness bound.
+//   - Nodes with the same applied index have the same list. A lagging node's list is a prefix of
+//     the others.
 //
-// The first two make the history linearizable: positions order the appends, lengths place the reads between them, and no call comes before one that had
-// ended when it began. Tests compare the findings with those of porcupine on small random histories, and make a small cluster commit each kind of violation.
-// A history proves nothing if a node lacks something that another has, if nothing was acknowledged, or if more than a tenth of the appends have an unknown
-// outcome.
+// The first two checks imply linearizability: positions order the appends, lengths place the reads
+// between them, and no call is ordered before one that finished before it began. Tests compare the
+// checker with porcupine on small random histories, and provoke each kind of violation in a small
+// cluster. A history is inconclusive if a node still lags at the end, if nothing was acknowledged,
+// or if more than a tenth of the appends have an unknown outcome.
 //
 // # Decisions
 //
@@ -48,6 +56,7 @@
 //
 // # Reading order
 //
-// identity.go, the identity of a write; serials.go, sets of serials; book.go and machine.go, the two sides; pace.go, a slow machine; encoding.go,
-// snapshots, and machines of other processes and runs; check.go; history.go.
+// identity.go (how writes are identified); serials.go (sets of serial numbers); book.go (the
+// client's record); machine.go (the replica's record); pace.go (throttling); encoding.go
+// (snapshots, sending state between processes, and starting a run); check.go; history.go.
 package safety

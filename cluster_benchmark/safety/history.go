@@ -15,48 +15,51 @@ import (
 
 // Append is an append to the list, of the value that [Recorder.Next] returned.
 type Append struct {
-	Place uint32 // told to the client, from 1; 0 if it was told none
-	Least uint32 // length of the list before the call, by [History.Longest]
+	Place uint32 // position returned to the client, from 1; 0 if none was returned
+	Least uint32 // [History.Longest] before the call
 	Fate  engine.Fate
 }
 
 // Read is a read of the length of the list.
 type Read struct {
 	Length uint32
-	Least  uint32 // length before the call, by [History.Longest]; for a stale read, as long before as it may be old
-	Stale  bool
-	By     string // the kind of call and the node, for output
-	Fate   engine.Fate
+	// Least is [History.Longest] before the call. For a stale read, it must be taken earlier by at
+	// least the allowed staleness.
+	Least uint32
+	Stale bool
+	By    string // the kind of call and the node, for output
+	Fate  engine.Fate
 }
 
 // History has the calls of all clients of a run.
 type History struct {
 	longest atomic.Uint32
 
-	// mu guards the fields below: many clients may begin, or find something wrong, at once.
+	// mu guards the fields below, since clients register and report violations concurrently.
 	mu        sync.Mutex
 	recorders []*Recorder
-	wrong     Findings // answers that contradict a length that any client was told before the call
+	wrong     Findings // answers that contradict a length observed before their call
 }
 
-// Longest returns the minimum length of the list, from any length or position that a client was told. Any client may call it at any time;
-// every later call must find the list at least as long.
+// Longest returns the highest length or position that any client has received. Every linearizable
+// operation that starts later must find the list at least that long. It is safe for concurrent use.
 func (h *History) Longest() uint32 { return h.longest.Load() }
 
-// told raises the minimum length.
+// told records a length or position that a client has received.
 func (h *History) told(length uint32) {
 	for before := h.Longest(); before < length && !h.longest.CompareAndSwap(before, length); before = h.Longest() {
 	}
 }
 
-// Recorder records the calls of one client. Each is checked at once or takes a few bytes, so that a run may last for days.
+// Recorder records the calls of one client. Each call is either checked immediately or stored in a
+// few bytes, so that a run can last for days.
 //
-// Owner: the client's goroutine until it ended, then [History.Check].
+// Owner: the client's goroutine until it exits, then [History.Check].
 type Recorder struct {
 	history *History
 	number  int
 	book    Book
-	serial  uint64 // of the newest append
+	serial  uint64 // serial number of the latest append
 	reads   Count
 	stale   Count
 }
@@ -71,14 +74,15 @@ func (h *History) Recorder() *Recorder {
 	return r
 }
 
-// Next returns the value for the client's next append, which it must record: the client's number in the upper half, a serial in the lower.
+// Next returns the value for the client's next append: the client's number in the upper 32 bits,
+// and a serial number in the lower. The client must pass the outcome to [Recorder.Append].
 func (r *Recorder) Next() (value uint64) {
 	r.serial = r.book.issued
 	r.book.issued++
 	return r.book.client<<32 | r.serial
 }
 
-// Append records the newest append, which is over or abandoned.
+// Append records the outcome of the latest append, once it has finished or been abandoned.
 func (r *Recorder) Append(a Append) {
 	switch a.Fate {
 	case engine.FateNotDone:
@@ -120,8 +124,9 @@ func (r *Recorder) fault(what, format string, args ...any) {
 	r.history.wrong.Fault(what, format, args...)
 }
 
-// newListMachine returns a machine that has applied the content of a list, for [Check]. node is the number of its replica. Unlike others, it
-// knows which places clients were told, so that these are checked beside writes with an unknown outcome, too.
+// newListMachine replays a node's list into a machine, so that [Check] can verify it. The machine's
+// sum only covers writes whose position was returned to a client. Positions can therefore be
+// checked even if some writes have an unknown outcome.
 func newListMachine(node uint64, list []uint64, books []*Book) *Machine {
 	m := NewMachine(len(books), IdentityBytes)
 	m.name = fmt.Sprint("node ", node)
@@ -139,8 +144,8 @@ func newListMachine(node uint64, list []uint64, books []*Book) *Machine {
 
 // Findings is the result of the checks.
 type Findings struct {
-	Faults   []Fault  // what is wrong; one for each of the things that must not happen
-	Unproven []string // why this is no proof, although nothing may be wrong
+	Faults   []Fault  // one element for each kind of violation found
+	Unproven []string // reasons why the check is inconclusive
 
 	Appends, Reads, StaleReads Count
 }
@@ -149,7 +154,7 @@ type Findings struct {
 type Fault struct {
 	What     string
 	Times    int
-	Examples []string // the first few times, with the evidence, which may need several lines
+	Examples []string // details of the first few occurrences; each may span several lines
 }
 
 // Violations.
@@ -162,7 +167,7 @@ const (
 	different = "nodes that applied the same have different states"
 )
 
-const examplesMax = 3 // of a fault: they say what the rest repeat
+const examplesMax = 3 // examples kept per fault; more would be repetitive
 
 // Fault adds a violation.
 func (v *Findings) Fault(what, format string, args ...any) {
@@ -180,7 +185,7 @@ func (v *Findings) unproven(format string, args ...any) {
 	v.Unproven = append(v.Unproven, fmt.Sprintf(format, args...))
 }
 
-// Add adds the verdict on another history. Its findings begin with a name.
+// Add merges the findings of another history into v, prefixing their messages with name.
 func (v *Findings) Add(other Findings, name string) {
 	for _, f := range other.Faults {
 		for _, e := range f.Examples {
@@ -221,8 +226,9 @@ func (c *Count) join(other Count) {
 	c.Unknown += other.Unknown
 }
 
-// Check checks the history. The clients must have ended. The states are those of all nodes, each taken after that and after its node
-// has confirmed a linearizable read, so that it has everything acknowledged.
+// Check checks the history against the states of all nodes. Each state must be taken after the
+// clients have stopped and after its node has served a linearizable read, so that it includes every
+// acknowledged write.
 func (h *History) Check(states []State) Findings {
 	v := Findings{}
 	v.Add(h.wrong, "")
@@ -258,21 +264,22 @@ func (h *History) Check(states []State) Findings {
 // State is the state of a node.
 type State struct {
 	Node    uint64
-	Applied uint64 // index of the last entry that it comes from
+	Applied uint64 // index of the last applied entry
 	List    []uint64
 }
 
 func furthestFirst(a, b State) int { return cmp.Compare(b.Applied, a.Applied) }
 
-// Compare returns the violations in states that were taken while clients still wrote, so that one may lack entries of another.
+// Compare returns the violations among states that were taken while clients were still writing. It
+// allows a state to lag behind the others.
 func Compare(states ...State) Findings {
 	v := Findings{}
 	v.compareAll(slices.SortedStableFunc(slices.Values(states), furthestFirst))
 	return Findings{Faults: v.Faults}
 }
 
-// compareAll compares states, the one with the highest applied index first: the list of each is a prefix of those before it, and equal if both
-// applied the same.
+// compareAll compares states that are sorted by descending applied index. Each list must be a
+// prefix of the previous one, and equal to it if their applied indexes are equal.
 func (v *Findings) compareAll(states []State) {
 	for i := 1; i < len(states); i++ {
 		first, second := &states[i-1], &states[i]

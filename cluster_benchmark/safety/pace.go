@@ -9,26 +9,28 @@ import (
 const (
 	// sleepMin is the shortest sleep of a machine. Smaller costs add up until they reach it.
 	sleepMin = time.Millisecond
-	// creditMax bounds the oversleeping that later entries make up for.
+	// creditMax bounds how much oversleeping is made up for by sleeping less for later entries.
 	creditMax = 100 * time.Millisecond
-	// sliceTime is the cost of the entries that are applied together, so that a stall also interrupts a long batch.
+	// sliceTime is the simulated time of the slices into which a batch is split, so that a stall
+	// can interrupt a long batch.
 	sliceTime = 5 * time.Millisecond
 )
 
 // pace makes a [Machine] slow. It sleeps instead of computing, so that the capacity does not depend on the processors.
 //
-// Owner: the goroutine that applies has owed. Any goroutine may stall or release the machine.
+// Owner: only the goroutine that applies entries uses owed. Any goroutine may stall or release the
+// machine.
 type pace struct {
-	cost time.Duration // of an entry; 0 for none
+	cost time.Duration // simulated time per entry; 0 for no limit
 	// owed is the cost that has not been slept yet. It is negative after oversleeping. Idle time earns no credit.
 	owed     time.Duration
-	resumeAt atomic.Pointer[time.Time] // the end of a stall; nil outside of one
-	released chan struct{}             // closed when entries cost nothing any more
+	resumeAt atomic.Pointer[time.Time] // end of a pending stall; nil for none
+	released chan struct{}             // closed when throttling is turned off
 	release  func()
 }
 
-// Throttle limits the machine to a number of entries per second, or to none with 0, and allows [Machine.Stall]. Call it before the first entry
-// is applied.
+// Throttle limits the machine to capacity entries per second, where 0 means unlimited, and enables
+// [Machine.Stall]. Call it before the first entry is applied.
 func (m *Machine) Throttle(capacity int) {
 	p := &pace{released: make(chan struct{})}
 	p.release = sync.OnceFunc(func() { close(p.released) })
@@ -51,7 +53,8 @@ func (m *Machine) Release() {
 	}
 }
 
-// admit waits until the next of some entries may be applied, and returns how many: at least one.
+// admit waits until the next slice of a batch may be applied, and returns the number of entries in
+// that slice, which is at least one.
 func (p *pace) admit(entries int) int {
 	if p.cost > 0 {
 		entries = min(entries, max(1, int(sliceTime/p.cost)))

@@ -4,16 +4,17 @@ import (
 	"slices"
 )
 
-// span is the serials from..to-1.
+// span is the half-open range of serials [from, to).
 type span struct{ from, to uint64 }
 
-// Serials is a set of serials, kept as ranges: small if most serials are in it, or most are not.
+// Serials is a set of serial numbers. It stores ranges, so it stays small if it is nearly full or
+// nearly empty.
 type Serials struct {
-	// Invariant: ascending, none empty, a gap between each two.
-	// The last one is kept apart, so that adding the next serial follows no pointer: with thousands
-	// of clients that is a cache miss for each write.
+	// Invariant: the ranges are ascending, non-empty and not adjacent. The last range is stored
+	// inline, so that adding the next serial follows no pointer. With thousands of clients, that
+	// would cost a cache miss per write.
 	earlier []span
-	last    span // empty only if the set is
+	last    span // empty only if the set is empty
 }
 
 // spans returns all ranges. The caller must not change them.
@@ -119,7 +120,8 @@ func (s *Serials) Len() uint64 {
 	return n
 }
 
-// gaps returns the missing serials below end, and those in the set from end on.
+// gaps returns the serials below end that are missing from the set, and the serials at or above end
+// that are in it.
 func (s *Serials) gaps(end uint64) (missing, beyond []span) {
 	next := uint64(0)
 	for _, v := range s.spans() {
