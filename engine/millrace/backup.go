@@ -27,7 +27,7 @@ import (
 
 func backupCommand() *cobra.Command {
 	var c cluster
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "backup DIRECTORY",
 		Short: "Save the state of a running cluster",
 		Long: `Save the state of a running cluster, including every write acknowledged so far, as an export in DIRECTORY, which must be empty or not exist. The
@@ -43,27 +43,27 @@ backup is made.
 "millrace restore" puts the state back, and "millrace import" makes a new cluster from it.`,
 		Example: "  millrace backup backup/$(date +%F-%H%M%S)",
 		Args:    exactly(1, "the directory for the backup"),
-		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
-			all, err := c.save(ctx, to.ErrOrStderr(), args[0])
+		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			all, err := c.save(ctx, cmd.ErrOrStderr(), args[0])
 			for _, saved := range all {
 				if c.asJSON {
-					err = errors.Join(err, printJSON(to.OutOrStdout(), saved))
+					err = errors.Join(err, printJSON(cmd.OutOrStdout(), saved))
 				} else {
-					fmt.Fprintln(to.OutOrStdout(), saved)
+					fmt.Fprintln(cmd.OutOrStdout(), saved)
 				}
 			}
 			return err
 		}),
 	}
-	completeDirectory(to)
-	c.addFlags(to, whileStuck)
-	c.acceptsAll(to)
-	return to
+	completeDirectory(cmd)
+	c.addFlags(cmd, whileStuck)
+	c.acceptsAll(cmd)
+	return cmd
 }
 
 // completeDirectory makes the shell complete the name of one directory.
-func completeDirectory(c *cobra.Command) {
-	c.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+func completeDirectory(cmd *cobra.Command) {
+	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}

@@ -11,7 +11,7 @@ import (
 
 func trustClockCommand() *cobra.Command {
 	var c cluster
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "trust-clock",
 		Short: "Advance the entry time to the leader's clock",
 		Long: `Advance the entry time to the leader's clock. A cluster does not follow a clock that jumps ahead,
@@ -21,22 +21,22 @@ Check the clocks of all nodes first. Deadlines in between expire immediately, an
 can set the time back.`,
 		Example: "  millrace trust-clock",
 		Args:    exactly(0, "no arguments"),
-		RunE: c.runs(func(ctx context.Context, to *cobra.Command, _ []string) error {
+		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, _ []string) error {
 			var done admin.ClockTrusted
 			request := task{path: "trust-clock", request: admin.TrustClock{}, result: &done}
-			err := c.do(ctx, to.ErrOrStderr(), "advancing the time", request)
+			err := c.do(ctx, cmd.ErrOrStderr(), "advancing the time", request)
 			switch {
 			case err != nil:
 			case c.asJSON:
-				err = printJSON(to.OutOrStdout(), done)
+				err = printJSON(cmd.OutOrStdout(), done)
 			case done.Entry == 0:
-				_, err = fmt.Fprintln(to.OutOrStdout(), "entries of this cluster have no time, so nothing has changed")
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), "entries of this cluster have no time, so nothing has changed")
 			default:
-				_, err = fmt.Fprintf(to.OutOrStdout(), "the clock of node %d is trusted since entry %d\n", done.Leader, done.Entry)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "the clock of node %d is trusted since entry %d\n", done.Leader, done.Entry)
 			}
 			return err
 		}),
 	}
-	c.addFlags(to, whileStuck)
-	return to
+	c.addFlags(cmd, whileStuck)
+	return cmd
 }

@@ -16,7 +16,7 @@ import (
 
 func deleteGroupCommand() *cobra.Command {
 	var d deletion
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "delete-group --group ID",
 		Short: "Delete a group and its data on all hosts",
 		Long: `Show which hosts have a group. With --accept-loss, delete its log and snapshots on all of them.
@@ -30,9 +30,9 @@ deletes it on the hosts that answer, and fails unless all members are among them
 		Args:    cobra.NoArgs,
 		RunE:    d.runs(d.run),
 	}
-	to.Flags().BoolVar(&d.acceptLoss, "accept-loss", false, "delete the group, and all of its data")
-	d.addFlags(to, whileStuck)
-	return to
+	cmd.Flags().BoolVar(&d.acceptLoss, "accept-loss", false, "delete the group, and all of its data")
+	d.addFlags(cmd, whileStuck)
+	return cmd
 }
 
 // deletion is one run of delete-group.
@@ -50,22 +50,22 @@ type deletionHost struct {
 	admin.GroupDeleted
 }
 
-func (d *deletion) run(ctx context.Context, to *cobra.Command, _ []string) error {
+func (d *deletion) run(ctx context.Context, cmd *cobra.Command, _ []string) error {
 	if d.group == 0 {
 		return usagef("--group is missing, want the ID of the group to delete")
 	}
-	if err := d.findHosts(ctx, to); err != nil {
+	if err := d.findHosts(ctx, cmd); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(d.hosts, func(h deletionHost) bool { return h.Has || h.Deleted }) {
 		return usagef("no host that answers has group %d", d.group)
 	}
 	if !d.acceptLoss {
-		return d.print(to)
+		return d.print(cmd)
 	}
 	dissolved := d.mayHaveLeader()
 	if dissolved {
-		if err := d.dissolve(ctx, to); err != nil {
+		if err := d.dissolve(ctx, cmd); err != nil {
 			return err
 		}
 	}
@@ -85,12 +85,12 @@ func (d *deletion) run(ctx context.Context, to *cobra.Command, _ []string) error
 	if silent := d.silentMembers(); !dissolved && len(silent) > 0 {
 		failed = errors.Join(failed, fmt.Errorf("members %v don't answer, and may still run group %d: repeat the command when they are back", silent, d.group))
 	}
-	return errors.Join(d.print(to), failed)
+	return errors.Join(d.print(cmd), failed)
 }
 
 // findHosts asks every host whether it has the group. It fails if one that runs can't delete it, so
 // that nothing is left half done.
-func (d *deletion) findHosts(ctx context.Context, to *cobra.Command) error {
+func (d *deletion) findHosts(ctx context.Context, cmd *cobra.Command) error {
 	// Former members are in no membership of this group, but other groups still name them.
 	group := d.group
 	d.group = 0
@@ -120,7 +120,7 @@ func (d *deletion) findHosts(ctx context.Context, to *cobra.Command) error {
 		case failed != nil && running[address]:
 			return fmt.Errorf("%s can't delete groups, perhaps because it runs an older version: %w", address, failed)
 		case failed != nil:
-			fmt.Fprintf(to.ErrOrStderr(), "millrace: warning: %s does not answer (%v); if it has group %d, repeat the command when it is back\n", address, failed, group)
+			fmt.Fprintf(cmd.ErrOrStderr(), "millrace: warning: %s does not answer (%v); if it has group %d, repeat the command when it is back\n", address, failed, group)
 		case len(all) > 0 && h.Cluster != all[0].best.Cluster: // it has taken over a member's address
 		case len(d.hosts) > 0 && h.Cluster != d.hosts[0].Cluster:
 			return usagef("%s and %s belong to different clusters: set --at to the addresses of one", d.hosts[0].address, address)
@@ -167,10 +167,10 @@ func (d *deletion) mayHaveLeader() bool {
 }
 
 // dissolve makes the leader the only member, and the first of the hosts.
-func (d *deletion) dissolve(ctx context.Context, to *cobra.Command) error {
+func (d *deletion) dissolve(ctx context.Context, cmd *cobra.Command) error {
 	var last admin.GroupDeleted
 	step := task{path: "delete-group", request: admin.DeleteGroup{Step: admin.StepDissolve}, result: &last}
-	if err := d.do(ctx, to.ErrOrStderr(), "removing the members", step); err != nil {
+	if err := d.do(ctx, cmd.ErrOrStderr(), "removing the members", step); err != nil {
 		return err
 	}
 	i := slices.IndexFunc(d.hosts, func(h deletionHost) bool { return h.Node == last.Node })
@@ -194,18 +194,18 @@ func (d *deletion) silentMembers() (silent []engine.NodeID) {
 	return silent
 }
 
-func (d *deletion) print(to *cobra.Command) (err error) {
+func (d *deletion) print(cmd *cobra.Command) (err error) {
 	for _, h := range d.hosts {
 		switch {
 		case err != nil:
 		case d.asJSON:
-			err = printJSON(to.OutOrStdout(), h.GroupDeleted)
+			err = printJSON(cmd.OutOrStdout(), h.GroupDeleted)
 		case h.Has:
-			_, err = fmt.Fprintf(to.OutOrStdout(), "node %d has group %d; --accept-loss deletes it\n", h.Node, h.Group)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d has group %d; --accept-loss deletes it\n", h.Node, h.Group)
 		case h.Unfinished != "":
-			_, err = fmt.Fprintf(to.OutOrStdout(), "node %d still has snapshots of group %d: %s\n", h.Node, h.Group, h.Unfinished)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d still has snapshots of group %d: %s\n", h.Node, h.Group, h.Unfinished)
 		case h.Deleted:
-			_, err = fmt.Fprintf(to.OutOrStdout(), "node %d has deleted group %d\n", h.Node, h.Group)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d has deleted group %d\n", h.Node, h.Group)
 		}
 	}
 	return err

@@ -34,7 +34,7 @@ func dumpCommand() *cobra.Command {
 	var node engine.StoppedNode
 	var from, to engine.Index
 	form := dataForms[0]
-	c := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "dump DIRECTORY",
 		Short: "Print the entries in a stopped node's log, and describe its snapshot",
 		Long: `Print the data of a stopped node: one line that describes its newest snapshot, if there is one, then one line for each entry in its log. All data is
@@ -43,7 +43,7 @@ verified first, and nothing is changed. For an export, dump prints only the firs
 A line has the index of the entry, the term and ID of the leader that proposed it, its kind, and its data. Text is printed as it is, with control
 codes escaped; other data as hex digits after "hex:". With --json, data is in the field "text", "hex" or "base64", complete and exact.`,
 		Example: "  millrace dump kv-data/1 --from 100 --to 200\n  millrace dump kv-data/1 --json | jq -r 'select(.kind == \"normal\").text'",
-		RunE: does(func(c *cobra.Command, args []string) error {
+		RunE: does(func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(dataForms, form) {
 				return usagef("--data is %s, want %s", readable([]byte(form)), strings.Join(dataForms, ", "))
 			}
@@ -51,7 +51,7 @@ codes escaped; other data as hex digits after "hex:". With --json, data is in th
 				return usagef("--from %d --to %d, want a range that doesn't end before it begins", from, to)
 			}
 			node.Dir = args[0]
-			counting, end := counted(c.ErrOrStderr(), node)
+			counting, end := counted(cmd.ErrOrStderr(), node)
 			defer end()
 			d, err := describe(counting)
 			if err != nil {
@@ -63,16 +63,16 @@ codes escaped; other data as hex digits after "hex:". With --json, data is in th
 			if d.Last != nil && from > d.Last.Index {
 				return usagef("--from %d, but the log ends with entry %d", from, d.Last.Index)
 			}
-			if d.Missing != "" || len(d.NeedsFiles) > 0 || isTerminal(c.OutOrStdout()) {
+			if d.Missing != "" || len(d.NeedsFiles) > 0 || isTerminal(cmd.OutOrStdout()) {
 				end()
 			}
 			if d.Missing != "" {
-				fmt.Fprintf(c.ErrOrStderr(), "millrace: warning: the end of the log is missing: %s\n", oneLine(d.Missing))
+				fmt.Fprintf(cmd.ErrOrStderr(), "millrace: warning: the end of the log is missing: %s\n", oneLine(d.Missing))
 			}
 			if len(d.NeedsFiles) > 0 {
-				fmt.Fprintln(c.ErrOrStderr(), "millrace: warning:", stateFilesWarning(d.NeedsFiles))
+				fmt.Fprintln(cmd.ErrOrStderr(), "millrace: warning:", stateFilesWarning(d.NeedsFiles))
 			}
-			out := bufio.NewWriterSize(c.OutOrStdout(), 64<<10)
+			out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
 			p := &dumper{out, asJSON, form}
 			if err := p.snapshot(&d); err != nil {
 				return err
@@ -87,14 +87,14 @@ codes escaped; other data as hex digits after "hex:". With --json, data is in th
 			return err
 		}),
 	}
-	directories(c, 1, 1, "the directory of a stopped node")
-	c.Flags().Var(positive[engine.Index]{&from, "the index of an entry"}, "from", "`index` of the first entry (default: the first in the log)")
-	c.Flags().Var(positive[engine.Index]{&to, "the index of an entry"}, "to", "`index` of the last entry (default: the last in the log)")
-	c.Flags().StringVar(&form, "data", form, "`form` of the data: "+strings.Join(dataForms, ", "))
-	_ = c.RegisterFlagCompletionFunc("data", cobra.FixedCompletions(dataForms, cobra.ShellCompDirectiveNoFileComp))
-	addJSON(c, &asJSON)
-	addSource(c, &node)
-	return c
+	directories(cmd, 1, 1, "the directory of a stopped node")
+	cmd.Flags().Var(positive[engine.Index]{&from, "the index of an entry"}, "from", "`index` of the first entry (default: the first in the log)")
+	cmd.Flags().Var(positive[engine.Index]{&to, "the index of an entry"}, "to", "`index` of the last entry (default: the last in the log)")
+	cmd.Flags().StringVar(&form, "data", form, "`form` of the data: "+strings.Join(dataForms, ", "))
+	_ = cmd.RegisterFlagCompletionFunc("data", cobra.FixedCompletions(dataForms, cobra.ShellCompDirectiveNoFileComp))
+	addJSON(cmd, &asJSON)
+	addSource(cmd, &node)
+	return cmd
 }
 
 func (p *dumper) snapshot(d *description) error {

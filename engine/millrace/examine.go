@@ -16,7 +16,7 @@ import (
 func examineCommand() *cobra.Command {
 	var asJSON bool
 	var from engine.StoppedNode
-	c := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "examine DIRECTORY...",
 		Short: "Show what stopped nodes and exports hold, the most complete node first",
 		Long: `Show what the data directories of stopped nodes, their copies and exports hold: node and cluster, log, snapshot, members and dates. All data is
@@ -27,7 +27,7 @@ recovered from. The last entry is compared by the leader that proposed it, then 
 
 The dates are those of the files, so a copy has them only if it was made with cp -a or the like.`,
 		Example: "  millrace examine kv-data/*\n  millrace examine --json backup/2026-12-22 | jq .snapshot",
-		RunE: does(func(c *cobra.Command, args []string) error {
+		RunE: does(func(cmd *cobra.Command, args []string) error {
 			if from.SnapshotDir != "" && len(args) > 1 {
 				return usagef("--snapshot-dir %s with %d directories, want one", oneLine(from.SnapshotDir), len(args))
 			}
@@ -35,7 +35,7 @@ The dates are those of the files, so a copy has them only if it was made with cp
 			var failed []error
 			for _, dir := range exportsOfBackups(args) {
 				from.Dir = dir
-				n, end := counted(c.ErrOrStderr(), from)
+				n, end := counted(cmd.ErrOrStderr(), from)
 				d, err := describe(n)
 				if err != nil {
 					end()
@@ -52,38 +52,38 @@ The dates are those of the files, so a copy has them only if it was made with cp
 			mostCompleteFirst(list)
 			for i := range list {
 				if asJSON {
-					if err := printJSON(c.OutOrStdout(), &list[i]); err != nil {
+					if err := printJSON(cmd.OutOrStdout(), &list[i]); err != nil {
 						return err
 					}
 					continue
 				}
 				if i > 0 {
-					fmt.Fprintln(c.OutOrStdout())
+					fmt.Fprintln(cmd.OutOrStdout())
 				}
-				list[i].write(c.OutOrStdout())
+				list[i].write(cmd.OutOrStdout())
 			}
 			return errors.Join(failed...)
 		}),
 	}
-	directories(c, 1, math.MaxInt, "the directories of stopped nodes or exports")
-	addJSON(c, &asJSON)
-	addSource(c, &from)
-	return c
+	directories(cmd, 1, math.MaxInt, "the directories of stopped nodes or exports")
+	addJSON(cmd, &asJSON)
+	addSource(cmd, &from)
+	return cmd
 }
 
-func addJSON(c *cobra.Command, asJSON *bool) {
-	c.Flags().BoolVar(asJSON, "json", false, "print JSON, one value per line")
+func addJSON(cmd *cobra.Command, asJSON *bool) {
+	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON, one value per line")
 }
 
 // addSource adds the flags that choose what to read in the directory of a stopped node.
-func addSource(c *cobra.Command, from *engine.StoppedNode) {
-	c.Flags().Var(positive[engine.GroupID]{&from.Group, "the ID of a group"}, "group", "`ID` of the group, if the directory belongs to a host with several")
-	addSnapshotDir(c, &from.SnapshotDir, "snapshot-dir", "`directory` of the snapshots, if the program sets Config.SnapshotDir")
+func addSource(cmd *cobra.Command, from *engine.StoppedNode) {
+	cmd.Flags().Var(positive[engine.GroupID]{&from.Group, "the ID of a group"}, "group", "`ID` of the group, if the directory belongs to a host with several")
+	addSnapshotDir(cmd, &from.SnapshotDir, "snapshot-dir", "`directory` of the snapshots, if the program sets Config.SnapshotDir")
 }
 
-func addSnapshotDir(c *cobra.Command, dir *string, name, about string) {
-	c.Flags().StringVar(dir, name, "", about)
-	_ = c.MarkFlagDirname(name) // fails only for a flag that doesn't exist
+func addSnapshotDir(cmd *cobra.Command, dir *string, name, about string) {
+	cmd.Flags().StringVar(dir, name, "", about)
+	_ = cmd.MarkFlagDirname(name) // fails only for a flag that doesn't exist
 }
 
 // groupList is a flag for several groups.

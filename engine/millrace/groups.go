@@ -27,8 +27,8 @@ func (g groupOrAll) Set(text string) error {
 }
 
 // acceptsAll lets a command take --group all. addFlags must have been called.
-func (c *cluster) acceptsAll(to *cobra.Command) {
-	f := to.Flags().Lookup("group")
+func (c *cluster) acceptsAll(cmd *cobra.Command) {
+	f := cmd.Flags().Lookup("group")
 	f.Value, f.Usage = groupOrAll{f.Value, &c.every}, "`ID` of the group, if the program has several, or all to process each group in turn"
 }
 

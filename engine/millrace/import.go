@@ -22,7 +22,7 @@ type importing struct {
 
 func importCommand() *cobra.Command {
 	var i importing
-	c := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "import EXPORT... NEW --cluster NAME --id ID --members ID=HOST:PORT,...",
 		Short: "Make a new cluster from exports",
 		Long: `Make a node of a new cluster that begins with an export, made by "millrace backup", Raft.Export or Raft.ExportLatest. NEW must be empty or not exist. The
@@ -34,17 +34,17 @@ Until the host is first started, further imports add groups to NEW. A node that 
 Import the exports for one member, or for several with the same --members. The others start with empty directories and get the state from the
 leader. The new cluster rejects commands from the old cluster's sessions.`,
 		Example: "  millrace import backup/2026-12-22 data/node-1 --cluster orders-2 --id 1 --members 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001",
-		RunE: does(func(c *cobra.Command, args []string) error {
+		RunE: does(func(cmd *cobra.Command, args []string) error {
 			i.cfg.Dir = args[len(args)-1]
-			return i.run(c.OutOrStdout(), c.ErrOrStderr(), args[:len(args)-1])
+			return i.run(cmd.OutOrStdout(), cmd.ErrOrStderr(), args[:len(args)-1])
 		}),
 	}
-	directories(c, 2, anyNumber, "the directory of an export and an empty one for the new node")
-	c.Flags().StringVar(&i.members, "members", "", "voters of the new cluster, `ID=HOST:PORT,...`")
-	c.Flags().Var(positive[engine.GroupID]{&i.group, "the ID of a group"}, "group", "`ID` of the group that a single export becomes (default: the one that it names)")
-	c.Flags().BoolVar(&i.resetTime, "reset-time", false, "take the entry time from the first leader's clock, not from the export")
-	i.addFlags(c, "snapshot-dir", "`ID` of the new node, one of --members", "`name` of the new cluster")
-	return c
+	directories(cmd, 2, anyNumber, "the directory of an export and an empty one for the new node")
+	cmd.Flags().StringVar(&i.members, "members", "", "voters of the new cluster, `ID=HOST:PORT,...`")
+	cmd.Flags().Var(positive[engine.GroupID]{&i.group, "the ID of a group"}, "group", "`ID` of the group that a single export becomes (default: the one that it names)")
+	cmd.Flags().BoolVar(&i.resetTime, "reset-time", false, "take the entry time from the first leader's clock, not from the export")
+	i.addFlags(cmd, "snapshot-dir", "`ID` of the new node, one of --members", "`name` of the new cluster")
+	return cmd
 }
 
 func (i *importing) run(stdout, stderr io.Writer, sources []string) error {

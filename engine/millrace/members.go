@@ -17,7 +17,7 @@ import (
 func addCommand() *cobra.Command {
 	var c cluster
 	var like admin.NewMember
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "add ID=HOST:PORT...",
 		Short: "Add nodes to a running cluster",
 		Long: `Add nodes to a running cluster. Start them first, with empty directories, the cluster's name, and IDs that were never used in it. Give the addresses
@@ -27,7 +27,7 @@ The command returns when the nodes have all data and vote. Until then they are l
 interrupted, repeat it to continue, or undo it with "millrace remove".`,
 		Example: "  millrace add 4=10.0.0.4:7001\n  millrace add 4=10.0.0.4:7001 5=10.0.0.5:7001 --at 10.0.0.1:8001",
 		Args:    atLeast("ID=HOST:PORT of each node to add"),
-		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
+		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			nodes, err := parseMembers("the argument", strings.Join(args, ","))
 			if err != nil {
 				return err
@@ -37,21 +37,21 @@ interrupted, repeat it to continue, or undo it with "millrace remove".`,
 				like.ID, like.Address = n.ID, n.Address
 				change.Add = append(change.Add, like)
 			}
-			return c.eachGroup(ctx, nil, 0, func() error { return c.change(ctx, to, "adding "+strings.Join(args, " "), nil, change) })
+			return c.eachGroup(ctx, nil, 0, func() error { return c.change(ctx, cmd, "adding "+strings.Join(args, " "), nil, change) })
 		}),
 	}
-	to.Flags().BoolVar(&like.Learner, "learner", false, "add learners, which have all data but don't vote")
-	to.Flags().BoolVar(&like.Witness, "witness", false, "add witnesses, which vote but have no data; their programs set Config.Witness")
-	c.completes(to, 0)
-	c.addFlags(to, whileStuck)
-	c.acceptsAll(to)
-	return to
+	cmd.Flags().BoolVar(&like.Learner, "learner", false, "add learners, which have all data but don't vote")
+	cmd.Flags().BoolVar(&like.Witness, "witness", false, "add witnesses, which vote but have no data; their programs set Config.Witness")
+	c.completes(cmd, 0)
+	c.addFlags(cmd, whileStuck)
+	c.acceptsAll(cmd)
+	return cmd
 }
 
 func removeCommand() *cobra.Command {
 	var c cluster
 	var change admin.Change
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "remove NODE...",
 		Short: "Remove nodes from a running cluster",
 		Long: `Remove nodes from a running cluster, whether or not they are running. NODE is an ID or a peer address. A leader transfers its leadership first.
@@ -60,27 +60,27 @@ Stop a removed node, and delete its data directory. To replace a node, use "mill
 node short.`,
 		Example: "  millrace remove 3\n  millrace remove 10.0.0.3:7001",
 		Args:    atLeast("the ID or address of each node to remove"),
-		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
+		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			for _, name := range args {
 				if err := checkMember(name); err != nil {
 					return err
 				}
 			}
 			change.Remove = args
-			return c.eachGroup(ctx, args, len(args), func() error { return c.change(ctx, to, "removing "+strings.Join(args, " "), args, change) })
+			return c.eachGroup(ctx, args, len(args), func() error { return c.change(ctx, cmd, "removing "+strings.Join(args, " "), args, change) })
 		}),
 	}
-	addForce(to, &change.Force)
-	c.completes(to, anyNumber)
-	c.addFlags(to, whileStuck)
-	c.acceptsAll(to)
-	return to
+	addForce(cmd, &change.Force)
+	c.completes(cmd, anyNumber)
+	c.addFlags(cmd, whileStuck)
+	c.acceptsAll(cmd)
+	return cmd
 }
 
 func replaceCommand() *cobra.Command {
 	var c cluster
 	var change admin.Change
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "replace OLD NEW=HOST:PORT",
 		Short: "Replace a node of a running cluster, for example one that has lost its disk",
 		Long: `Replace a node of a running cluster, whether or not it is running. OLD is its ID or its peer address. Start the new node first, with an empty
@@ -90,7 +90,7 @@ The command returns when the new node has all data. It takes the place of the ol
 interrupted, repeat it to continue.`,
 		Example: "  millrace replace 3 4=10.0.0.4:7001\n  millrace replace 3 4=10.0.0.4:7001 --group all",
 		Args:    exactly(2, "the ID or address of the old node, and ID=HOST:PORT of the new one"),
-		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
+		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			if err := checkMember(args[0]); err != nil {
 				return err
 			}
@@ -104,34 +104,34 @@ interrupted, repeat it to continue.`,
 			change.Add = []admin.NewMember{{ID: nodes[0].ID, Address: nodes[0].Address, Replaces: args[0]}}
 			either := []string{args[0], fmt.Sprint(nodes[0].ID)} // the latter alone if the command is repeated
 			return c.eachGroup(ctx, either, 1, func() error {
-				return c.change(ctx, to, fmt.Sprintf("replacing %s with %s", args[0], args[1]), nil, change)
+				return c.change(ctx, cmd, fmt.Sprintf("replacing %s with %s", args[0], args[1]), nil, change)
 			})
 		}),
 	}
-	addForce(to, &change.Force)
-	c.completes(to, 1)
-	c.addFlags(to, whileStuck)
-	c.acceptsAll(to)
-	return to
+	addForce(cmd, &change.Force)
+	c.completes(cmd, 1)
+	c.addFlags(cmd, whileStuck)
+	c.acceptsAll(cmd)
+	return cmd
 }
 
-func addForce(c *cobra.Command, force *bool) {
-	c.Flags().BoolVar(force, "force", false, "proceed even if the remaining voters that respond are too few for a quorum")
+func addForce(cmd *cobra.Command, force *bool) {
+	cmd.Flags().BoolVar(force, "force", false, "proceed even if the remaining voters that respond are too few for a quorum")
 }
 
 func atLeast(want string) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
+	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 || slices.Contains(args, "") {
-			return fmt.Errorf("%s with the arguments %.1000q, want %s", c.Name(), args, want)
+			return fmt.Errorf("%s with the arguments %.1000q, want %s", cmd.Name(), args, want)
 		}
 		return nil
 	}
 }
 
 func exactly(n int, want string) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
+	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n || slices.Contains(args, "") {
-			return fmt.Errorf("%s with the arguments %.1000q, want %s", c.Name(), args, want)
+			return fmt.Errorf("%s with the arguments %.1000q, want %s", cmd.Name(), args, want)
 		}
 		return nil
 	}
@@ -146,22 +146,22 @@ func checkMember(name string) error {
 }
 
 // change changes the membership and prints the new one. The named nodes must be members.
-func (c *cluster) change(ctx context.Context, to *cobra.Command, what string, names []string, change admin.Change) error {
+func (c *cluster) change(ctx context.Context, cmd *cobra.Command, what string, names []string, change admin.Change) error {
 	var done admin.Changed
 	t := task{path: "members", request: change, result: &done, progress: func(leader *admin.Status) string { return progressOf(leader, change.Add) }}
 	if !c.every { // otherwise a node need not be in each group
 		t.members = names
 	}
-	if err := c.do(ctx, to.ErrOrStderr(), oneLine(what), t); err != nil {
+	if err := c.do(ctx, cmd.ErrOrStderr(), oneLine(what), t); err != nil {
 		return err
 	}
 	if c.asJSON {
-		return printJSON(to.OutOrStdout(), done)
+		return printJSON(cmd.OutOrStdout(), done)
 	}
 	if c.every {
-		fmt.Fprintf(to.OutOrStdout(), "group %d, ", done.Group)
+		fmt.Fprintf(cmd.OutOrStdout(), "group %d, ", done.Group)
 	}
-	return printMembers(to.OutOrStdout(), done.Members)
+	return printMembers(cmd.OutOrStdout(), done.Members)
 }
 
 // progressOf says how far new nodes have come.
@@ -198,19 +198,19 @@ func printMembers(w io.Writer, members []admin.Member) error {
 
 func transferCommand() *cobra.Command {
 	var c cluster
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "transfer [NODE]",
 		Short: "Make another node the leader of a running cluster",
 		Long: `Make another node the leader of a running cluster: the one with this ID or peer address, or else the most up-to-date one. Writes pause
 briefly. A leader that shuts down transfers its leadership automatically.`,
 		Example: "  millrace transfer\n  millrace transfer 2",
-		Args: func(c *cobra.Command, args []string) error {
+		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return fmt.Errorf("%s with the arguments %.1000q, want the ID or address of the next leader, or none", c.Name(), args)
+				return fmt.Errorf("%s with the arguments %.1000q, want the ID or address of the next leader, or none", cmd.Name(), args)
 			}
 			return nil
 		},
-		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
+		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			var t admin.Transfer
 			if len(args) > 0 {
 				if err := checkMember(args[0]); err != nil {
@@ -231,17 +231,17 @@ briefly. A leader that shuts down transfers its leadership automatically.`,
 				}
 			}
 			var done admin.Transferred
-			if err := c.do(ctx, to.ErrOrStderr(), "transferring the leadership", task{path: "transfer", request: t, result: &done, members: args}); err != nil {
+			if err := c.do(ctx, cmd.ErrOrStderr(), "transferring the leadership", task{path: "transfer", request: t, result: &done, members: args}); err != nil {
 				return err
 			}
 			if c.asJSON {
-				return printJSON(to.OutOrStdout(), done)
+				return printJSON(cmd.OutOrStdout(), done)
 			}
-			_, err := fmt.Fprintf(to.OutOrStdout(), "node %d leads\n", done.Leader)
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "node %d leads\n", done.Leader)
 			return err
 		}),
 	}
-	c.completes(to, 1)
-	c.addFlags(to, whileStuck)
-	return to
+	c.completes(cmd, 1)
+	c.addFlags(cmd, whileStuck)
+	return cmd
 }

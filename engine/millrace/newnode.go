@@ -23,11 +23,11 @@ type newNode struct {
 	asJSON bool
 }
 
-func (n *newNode) addFlags(c *cobra.Command, snapshotDir, id, cluster string) {
-	c.Flags().StringVar(&n.cfg.ClusterID, "cluster", "", cluster)
-	c.Flags().Var(positive[engine.NodeID]{&n.cfg.NodeID, "the ID of a node"}, "id", id)
-	addSnapshotDir(c, &n.cfg.SnapshotDir, snapshotDir, "`directory` for the new node's snapshots, if the program sets Config.SnapshotDir")
-	addJSON(c, &n.asJSON)
+func (n *newNode) addFlags(cmd *cobra.Command, snapshotDir, id, cluster string) {
+	cmd.Flags().StringVar(&n.cfg.ClusterID, "cluster", "", cluster)
+	cmd.Flags().Var(positive[engine.NodeID]{&n.cfg.NodeID, "the ID of a node"}, "id", id)
+	addSnapshotDir(cmd, &n.cfg.SnapshotDir, snapshotDir, "`directory` for the new node's snapshots, if the program sets Config.SnapshotDir")
+	addJSON(cmd, &n.asJSON)
 }
 
 // ready is the result of a command that made a node. Its JSON form is part of the interface of this program.

@@ -26,7 +26,7 @@ type recovery struct {
 
 func recoverCommand() *cobra.Command {
 	var r recovery
-	c := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "recover OLD NEW --cluster NAME --address HOST:PORT",
 		Short: "Make a new cluster from the data of one stopped node",
 		Long: `Make the first node of a new cluster from the data directory OLD of a stopped node, after a cluster has lost its quorum for good, or from a copy of such a
@@ -44,20 +44,20 @@ lost. --older uses OLD anyway.
 --until leaves out every entry after an index, committed or not, for example one that stops every state machine. "millrace dump" shows the entries.`,
 		Example: `  millrace recover old/node-1 data/node-1 --cluster orders-2 --address 10.0.0.1:7001
   millrace recover old/node-1 data/node-1 --cluster orders-2 --address 10.0.0.1:7001 --until 4711`,
-		RunE: does(func(c *cobra.Command, args []string) error {
+		RunE: does(func(cmd *cobra.Command, args []string) error {
 			r.from.Dir, r.cfg.Dir = args[0], args[1]
-			return r.run(c.OutOrStdout(), c.ErrOrStderr())
+			return r.run(cmd.OutOrStdout(), cmd.ErrOrStderr())
 		}),
 	}
-	directories(c, 2, 2, "the directory of a stopped node and an empty one for the new node")
-	c.Flags().StringVar(&r.address, "address", "", "`HOST:PORT` at which other nodes will reach the new one")
-	c.Flags().Var(positive[engine.Index]{&r.from.UpTo, "the index of an entry"}, "until", "`index` of the last entry to keep (default: all)")
-	c.Flags().Var(positive[engine.GroupID]{&r.from.Group, "the ID of a group"}, "group", "`ID` of the group to which --until applies, if there are several")
-	c.Flags().Var(groupList{&r.groups}, "groups", "`IDs` of the groups to recover, such as 1,3 (default: all)")
-	c.Flags().BoolVar(&r.older, "older", false, "use OLD even if a directory near it holds more data")
-	addSnapshotDir(c, &r.from.SnapshotDir, "snapshot-dir", "`directory` of the old node's snapshots, if the program sets Config.SnapshotDir")
-	r.addFlags(c, "new-snapshot-dir", "`ID` of the new node (default: that of the old one)", "`name` of the new cluster, which must differ from all earlier names")
-	return c
+	directories(cmd, 2, 2, "the directory of a stopped node and an empty one for the new node")
+	cmd.Flags().StringVar(&r.address, "address", "", "`HOST:PORT` at which other nodes will reach the new one")
+	cmd.Flags().Var(positive[engine.Index]{&r.from.UpTo, "the index of an entry"}, "until", "`index` of the last entry to keep (default: all)")
+	cmd.Flags().Var(positive[engine.GroupID]{&r.from.Group, "the ID of a group"}, "group", "`ID` of the group to which --until applies, if there are several")
+	cmd.Flags().Var(groupList{&r.groups}, "groups", "`IDs` of the groups to recover, such as 1,3 (default: all)")
+	cmd.Flags().BoolVar(&r.older, "older", false, "use OLD even if a directory near it holds more data")
+	addSnapshotDir(cmd, &r.from.SnapshotDir, "snapshot-dir", "`directory` of the old node's snapshots, if the program sets Config.SnapshotDir")
+	r.addFlags(cmd, "new-snapshot-dir", "`ID` of the new node (default: that of the old one)", "`name` of the new cluster, which must differ from all earlier names")
+	return cmd
 }
 
 func (r *recovery) run(stdout, stderr io.Writer) error {

@@ -25,7 +25,7 @@ import (
 func statusCommand() *cobra.Command {
 	var c cluster
 	var wait bool
-	to := &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "status [NODE...]",
 		Short: "Show the members of a running cluster, and which of them don't answer",
 		Long: `Show the members of a running cluster, all or those with the given IDs or addresses: role, address, how many entries each is behind the leader, and why
@@ -45,27 +45,27 @@ If the program has several groups, each gets a line. --group shows the members o
   millrace status --wait 10.0.0.4:7001 && millrace remove 10.0.0.3:7001
   millrace status --json | jq '.members[] | select(.ready | not)'
   for group in $(millrace status 3 --json | jq .group); do millrace replace 3 4=10.0.0.4:7001 --group $group; done`,
-		RunE: c.runs(func(ctx context.Context, to *cobra.Command, args []string) error {
-			reports, err := c.reports(ctx, to.ErrOrStderr(), args, wait)
+		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			reports, err := c.reports(ctx, cmd.ErrOrStderr(), args, wait)
 			switch {
 			case len(reports) == 0:
 				return err
 			case c.asJSON:
 				for _, r := range reports {
-					err = errors.Join(err, printJSON(to.OutOrStdout(), r))
+					err = errors.Join(err, printJSON(cmd.OutOrStdout(), r))
 				}
 			case len(reports) == 1:
-				reports[0].write(to.OutOrStdout(), c.group != 0)
+				reports[0].write(cmd.OutOrStdout(), c.group != 0)
 			default:
-				writeGroups(to.OutOrStdout(), reports)
+				writeGroups(cmd.OutOrStdout(), reports)
 			}
 			return err
 		}),
 	}
-	to.Flags().BoolVar(&wait, "wait", false, "wait until they are ready")
-	c.completes(to, anyNumber)
-	c.addFlags(to, "with --wait, give up after this `duration`")
-	return to
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until they are ready")
+	c.completes(cmd, anyNumber)
+	c.addFlags(cmd, "with --wait, give up after this `duration`")
+	return cmd
 }
 
 // report is the state of a cluster. Its JSON form is part of the interface of this program.
