@@ -245,3 +245,19 @@ func TestSmallBodyDoesNotKeepItsNeighbors(t *testing.T) {
 		runtime.KeepAlive(kept)
 	}
 }
+
+func TestLargeReadIsSplitIntoBlocks(t *testing.T) {
+	want := []codec.Packet{forwardOf(0, 0, 100_000), forwardOf(0, 1, 20), forwardOf(0, 2, 100_000)}
+	got, err := feedAll(newParser(codec.LaneAppend), wire(want...), func(left int) int { return left })
+	if err != nil {
+		t.Fatal(err)
+	}
+	same(t, got, want, got[0].Node)
+	before, kept, after := weak.Make(&got[0].Body()[0]), got[1], weak.Make(&got[2].Body()[0])
+	clear(got)
+	runtime.GC()
+	if before.Value() != nil || after.Value() != nil {
+		t.Error("a small body keeps more than 64 KiB")
+	}
+	runtime.KeepAlive(kept)
+}
