@@ -46,6 +46,8 @@ type cluster struct {
 	isFlooded atomic.Bool
 	// readsSlowly delays the entries that any log reads from its disk.
 	readsSlowly atomic.Bool
+	// audited has the members that run, or were closed since the last [cluster.checkAllFree].
+	audited []*member
 }
 
 // group is a Raft group with its history.
@@ -67,6 +69,8 @@ type member struct {
 	effects atomic.Int64
 	// inPool counts the calls that are in the pool.
 	inPool atomic.Int64
+	// isPoolClosed is only for the test's goroutine.
+	isPoolClosed bool
 }
 
 func (m *member) leads() bool {
@@ -219,6 +223,9 @@ func (c *cluster) openMember(g *group, m *site.Machine) {
 	}
 	opened.pool = engine.NewSessionPool(opened.Raft)
 	g.members[m.ID-1].Store(opened)
+	if !detectsRaces() {
+		c.audited = append(c.audited, opened)
+	}
 }
 
 func (c *cluster) close(m *site.Machine) { c.end(m, c.running[m.ID].Close, c.groups...) }
@@ -310,6 +317,7 @@ func (g *group) settle() {
 	defer cancel()
 	for i := range g.members {
 		m := g.members[i].Load()
+		m.isPoolClosed = true
 		if err := m.pool.Close(ctx); err != nil {
 			g.failf("node %d of group %d can't close its pool: %v", m.NodeID(), g.id, err)
 		}

@@ -2,6 +2,7 @@ package histories
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -170,6 +171,8 @@ func (c *cluster) meet(kind crowd, f fault) {
 	}
 	h.isFaultOver.Store(true)
 	c.awaitAnswers(&h.running)
+	// A later fault may restart the node, which would hide a leak.
+	c.checkAllFree(fmt.Sprintf("after a crowd (%s, %s)", kind.name, f.name))
 }
 
 // warmUp lets a follower measure a rate at which it fills batches. The rate is in bytes, so a few

@@ -21,6 +21,10 @@
 // another path, let a crowd cross it, and add the event to allEvents. With -v, a test prints how
 // often each event happened.
 //
+// Whenever the clients have finished, and again after Close, an audit checks that all nodes and hosts
+// have given back what they borrowed. When the engine gets a counter, a queue or a permit, add it to
+// the tables in borrowed_test.go. The audit does not run under the race detector.
+//
 // The membership never changes, and the state machine is in memory.
 //
 // # Reading order
@@ -29,6 +33,7 @@
 // machine, and faults_test.go the faults. client_test.go makes the calls of writes_test.go,
 // sessions_test.go, pool_test.go and reads_test.go, and crowds_test.go makes many at once.
 // history_test.go records them, messages_test.go sees how they are forwarded, and check_test.go has
-// the checks at the end of a run. calls_test.go adds Config.CallsMax.
-// close_test.go tests faults that the histories found.
+// the checks at the end of a run. borrowed_test.go has the audit, which reads the nodes through
+// walk_test.go. calls_test.go adds Config.CallsMax. close_test.go tests faults that the histories
+// found.
 package histories

@@ -58,6 +58,7 @@ func (c *cluster) meetFaults() {
 		c.inject(faults[i])
 	}
 	stopClients()
+	c.checkAllFree("after the faults")
 }
 
 // inject aims a fault at a leader, or less often at any node.

@@ -106,9 +106,18 @@ func run(r *trial, seed uint64) {
 	for _, g := range c.groups {
 		g.settle()
 	}
+	c.checkAllFree("before Close")
+	if c.hosts != nil {
+		g := c.groups[0]
+		for _, m := range c.site.Machines() {
+			c.end(m, g.on(m).Close, g)
+		}
+		c.checkAllFree("after one group has closed")
+	}
 	for _, m := range c.site.Machines() {
 		c.close(m)
 	}
+	c.checkAllFree("after Close")
 	for _, g := range c.groups {
 		g.check()
 	}
@@ -191,7 +200,7 @@ func allEvents() []string {
 	for _, f := range faults {
 		events = append(events, f.name+" during a write")
 	}
-	return events
+	return append(events, auditEvents()...)
 }
 
 // trial is the test of one seed. Any goroutine may use it.

@@ -21,6 +21,8 @@ type state struct {
 	writes  atomic.Int64
 	// restores counts the calls of Restore.
 	restores atomic.Int64
+	// sources counts the results of Snapshot that are not closed yet.
+	sources atomic.Int64
 }
 
 func (s *state) count() int { return int(s.writes.Load()) }
@@ -36,12 +38,19 @@ func (s *state) Apply(entries []engine.Entry, results []engine.Result) error {
 	return nil
 }
 
-type savedCount struct{ *strings.Reader }
+type savedCount struct {
+	*strings.Reader
+	of *state
+}
 
-func (savedCount) Close() error { return nil }
+func (c savedCount) Close() error {
+	c.of.sources.Add(-1)
+	return nil
+}
 
 func (s *state) Snapshot() (engine.SnapshotSource, error) {
-	return savedCount{strings.NewReader(fmt.Sprint(s.count()))}, nil
+	s.sources.Add(1)
+	return savedCount{strings.NewReader(fmt.Sprint(s.count())), s}, nil
 }
 
 func (s *state) Restore(r io.Reader) error {

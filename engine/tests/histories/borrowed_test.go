@@ -1,0 +1,233 @@
+package histories
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing/synctest"
+	"time"
+)
+
+// alwaysFree lists, by type, the fields that must be zero or empty on an idle node and on a closed one.
+var alwaysFree = map[string]string{
+	// Each limit that a host's groups share is made of these, so a new one needs no entry.
+	"share.Limit": "held",
+	"share.Part":  "bytes counted",
+
+	// Calls and sessions.
+	"calls.Limit":           "running",
+	"engine.SessionPool":    "running waiting probing",
+	"engine.poolSlot":       "calls",
+	"engine.pooledSession":  "open results listed",
+	"engine.sharedSessions": "byID",
+	"watch.Hub":             "waiting",
+	"event.Hub":             "live streams",
+
+	// Writes and requests.
+	"pipeline.Intake":   "bytes covered copies answers",
+	"pipeline.filling":  "bytes open closed",
+	"pipeline.line":     "first last needsMemory length calls bytes counted",
+	"replica.admitting": "covered",
+	"replica.proposals": "bytes open watched",
+	"replica.requests":  "open writes",
+
+	// Snapshots.
+	"slots.Slots":        "tickets",
+	"snapshots.Limits":   "outgrown keptBytes backlogs backlogBytes",
+	"snapshots.skipping": "shared",
+	"histories.state":    "sources",
+}
+
+// freeWhenIdle lists the fields that a closed node may leave to the garbage collector. If one
+// of them also counts toward a total of the host, alwaysFree covers that.
+var freeWhenIdle = map[string]string{
+	"engine.readGate":      "open",
+	"node.Mailbox":         "forwardBytes mail.bytes",
+	"node.Stages":          "open",
+	"pipeline.Applier":     "bytes queue restores",
+	"pipeline.CommitStage": "bytes held unflushed",
+	"pipeline.StreamStage": "waiting",
+	"session.Table":        "pending shares",
+	"replica.reads":        "open waiting asked unapplied",
+	"replica.relay":        "bytes sent",
+	"replica.forwarding":   "sent gathered gatheredBytes",
+	"replica.callQueue":    "first last len",
+	"replica.upstream":     "bytes",
+	"replica.serving":      "bytes byPeer inLine expiring late traced",
+	"replica.requests":     "done",
+	"replica.applying":     "loading",
+	"consensus.Core":       "deferred reads.n",
+	"consensus.progress":   "inflightBytes inflight.n",
+	"peers.Table":          "held",
+	"snapshots.Group":      "mail restoring outgrown",
+	"snapshots.taking":     "running ticket asks",
+	"snapshots.loading":    "pending installing",
+	"snapshots.sending":    "sends",
+	"snapshots.skipping":   "bytes measuring",
+	"snapshots.receiving":  "arrived ticket",
+	"shipment.Receiver":    "bytes queue",
+	"snapshot.Store":       "unfinished toFree leaving",
+	"snapshot.file":        "pins",
+	"snapshots.keeping":    "bytes",
+	"wal.queue":            "items",
+	"wal.reader":           "requests",
+	"netio.admission":      "active waiting",
+	"netio.stream":         "queue queued unsent groups.queued",
+}
+
+// onePerGroup lists the fields that may have an element for each open group, and no more.
+var onePerGroup = map[string]string{
+	"engine.Host":       "groups",
+	"host.Network":      "members",
+	"host.Timers":       "heap",
+	"identity.Registry": "books",
+	"storage.Storage":   "members",
+}
+
+// auditEvents makes sure that a type can't escape the audit because it was renamed or hidden.
+func auditEvents() (events []string) {
+	if detectsRaces() {
+		return nil
+	}
+	for _, table := range []map[string]string{alwaysFree, freeWhenIdle, onePerGroup} {
+		for name := range table {
+			events = append(events, "audit of "+name)
+		}
+	}
+	return append(events, "audit of wal.Log", "audit of replica.uncommitted")
+}
+
+// checkAllFree fails unless all nodes, running or closed, soon give back everything that they have
+// borrowed. No call may be in progress.
+func (c *cluster) checkAllFree(when string) {
+	// The audit reads without locks, while all other goroutines wait for virtual time to pass. The
+	// race detector doesn't know that this orders the reads before their later writes.
+	if detectsRaces() || c.t.Failed() {
+		return
+	}
+	for began := time.Now(); ; c.pause(time.Millisecond + time.Since(began)/2) {
+		synctest.Wait()
+		leaks := c.findLeaks()
+		if len(leaks) == 0 {
+			break
+		}
+		if time.Since(began) > patience {
+			c.failf("not given back %s:\n%s", when, strings.Join(leaks, "\n"))
+			break
+		}
+	}
+	c.audited = slices.DeleteFunc(c.audited, func(m *member) bool { return m.isClosed.Load() })
+}
+
+func (c *cluster) findLeaks() []string {
+	a := audit{types: map[string]bool{}}
+	w := newWalker(a.inspect)
+	// Running members come first, since a closed one also points to the host that it has left.
+	var closed []*member
+	for _, m := range c.audited {
+		if m.isClosed.Load() {
+			closed = append(closed, m)
+			continue
+		}
+		a.subject = subject{fmt.Sprint("node ", m.NodeID()), c.openGroups(m), m.isPoolClosed}
+		w.walk(m.Raft, m.pool, m.state)
+	}
+	for _, m := range closed {
+		if w.hasVisited(m.Raft) {
+			a.leaks = append(a.leaks, fmt.Sprintf("host %d still points to a closed member", m.NodeID()))
+		}
+	}
+	for _, m := range closed {
+		a.subject = subject{fmt.Sprint("closed node ", m.NodeID()), 0, m.isPoolClosed}
+		w.walk(m.Raft, m.pool, m.state)
+	}
+	for name := range a.types {
+		c.saw("audit of " + name)
+	}
+	return a.leaks
+}
+
+// openGroups counts the running members on the machine of m.
+func (c *cluster) openGroups(m *member) (n int64) {
+	for _, g := range c.groups {
+		if !g.members[m.NodeID()-1].Load().isClosed.Load() {
+			n++
+		}
+	}
+	return n
+}
+
+// audit is one search for leaks.
+type audit struct {
+	subject
+	types map[string]bool
+	leaks []string
+}
+
+// subject is the member that an audit is searching.
+type subject struct {
+	owner string
+	// openGroups counts the groups on its machine. It is 0 if the member is closed.
+	openGroups   int64
+	isPoolClosed bool
+}
+
+func (a *audit) inspect(o object) {
+	a.wantAtMost(o, alwaysFree[o.name], 0)
+	a.wantAtMost(o, onePerGroup[o.name], a.openGroups)
+	if a.openGroups > 0 {
+		a.wantAtMost(o, freeWhenIdle[o.name], 0)
+	}
+	switch o.name {
+	case "engine.SessionPool":
+		a.want(o, "idle", o.amount("slots"))
+		if a.isPoolClosed {
+			a.want(o, "users", 0)
+		} else {
+			a.want(o, "users", 1)
+		}
+	case "replica.uncommitted":
+		a.want(o, "frames", o.amount("head"))
+	case "host.Network":
+		for _, groups := range o.field("told").Seq2() {
+			a.wantAtMost(object{"list.List", "host.Network.told", groups}, "len", a.openGroups)
+		}
+	case "wal.Log":
+		a.inspectCache(o)
+		if a.openGroups > 0 {
+			a.want(o, "queue.groups", a.openGroups)
+		}
+	}
+}
+
+// inspectCache checks that a log counts only the cached frames of its open groups.
+func (a *audit) inspectCache(log object) {
+	isShared := log.amount("recent") > 0
+	var bytes, counted int64
+	for _, v := range log.field("queue.groups").Seq2() {
+		g := object{"wal.Group", "wal.queue.groups", v}
+		bytes += g.amount("held.bytes")
+		if isShared {
+			a.want(g, "part.bytes", g.amount("held.bytes"))
+			counted += g.amount("part.counted")
+		}
+	}
+	a.want(log, "counters.recentBytes", bytes)
+	if isShared {
+		a.want(log, "recent.held", counted)
+	}
+}
+
+// wantAtMost also reports a negative amount, which means that something was given back twice.
+func (a *audit) wantAtMost(o object, fields string, most int64) {
+	for field := range strings.FieldsSeq(fields) {
+		a.want(o, field, min(max(0, o.amount(field)), most))
+	}
+}
+
+func (a *audit) want(o object, field string, want int64) {
+	a.types[o.name] = true
+	if got := o.amount(field); got != want {
+		a.leaks = append(a.leaks, fmt.Sprintf("%s: %s.%s (in %s) has %d, want %d", a.owner, o.name, field, o.holder, got, want))
+	}
+}
