@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -78,6 +77,7 @@ var alwaysSampled = []string{
 // TestChangingSites offers half of what a site can carry, and changes the site. Writes may fail
 // while admission adapts, but none after that.
 func TestChangingSites(t *testing.T) {
+	t.Parallel()
 	// No stride has a factor in common with the inner loops, so a sample has all of their values.
 	stride := byForm(0, 37, 7, 1)
 	cells := 0
@@ -91,8 +91,8 @@ func TestChangingSites(t *testing.T) {
 					if !onStride && !slices.Contains(alwaysSampled, name) {
 						continue
 					}
-					t.Run(name, func(t *testing.T) {
-						testbed.Watched(t, func(t *testing.T) { offerHalf(t, c, size, role) })
+					runParallel(t, name, func(t *testing.T) {
+						simulate(t, func(t *testing.T) { offerHalf(t, c, size, role) })
 					})
 				}
 			}
@@ -129,15 +129,19 @@ func offerHalf(t *testing.T, c change, size int, role string) {
 
 // TestAboveCapacityWithAsyncFollower: the follower's batches must not fill the leader with work
 // for callers that have left.
-func TestAboveCapacityWithAsyncFollower(t *testing.T) { overloadLeaderAndFollower(t, nil, 0.55) }
+func TestAboveCapacityWithAsyncFollower(t *testing.T) {
+	t.Parallel()
+	overloadLeaderAndFollower(t, nil, 0.55)
+}
 
 // TestAboveCapacityBelowLevel5: such a leader can't refuse late batches, so the follower must hold them back.
 func TestAboveCapacityBelowLevel5(t *testing.T) {
+	t.Parallel()
 	overloadLeaderAndFollower(t, func(cfg *engine.Config) { cfg.ProtocolLevel = 4 }, 0.8)
 }
 
 func overloadLeaderAndFollower(t *testing.T, adjust func(*engine.Config), usedMin float64) {
-	testbed.Watched(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		const perSecond, settled, end = 200, 20 * time.Second, time.Minute
 		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond})
 		s.Adjust = adjust
@@ -156,7 +160,8 @@ func overloadLeaderAndFollower(t *testing.T, adjust func(*engine.Config), usedMi
 // TestAboveCapacityWithDistantFollower: the leader must leave time for the way to that follower,
 // which is longer than the way to its quorum.
 func TestAboveCapacityWithDistantFollower(t *testing.T) {
-	testbed.Watched(t, func(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
 		const perSecond, settled, end = 100, 15 * time.Second, 40 * time.Second
 		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond})
 		s.Machine(2).Link.Set(300*ms, 0)
@@ -172,7 +177,8 @@ func TestAboveCapacityWithDistantFollower(t *testing.T) {
 // TestAboveCapacityWithLateCallbacks: they wait for the follower's state machine, which is as slow
 // as the leader's and so never catches up.
 func TestAboveCapacityWithLateCallbacks(t *testing.T) {
-	testbed.Watched(t, func(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
 		const perSecond, settled, end = 100, 15 * time.Second, time.Minute
 		nodes := site.New(t, site.Spec{RoundTrip: 170 * ms, SyncTime: ms, ApplyTime: time.Second / perSecond}).Start(3)
 		write := submitAsync(nodes[1], engine.Proposal{Data: make([]byte, 1000), Forward: true})
@@ -188,38 +194,42 @@ func TestAboveCapacityWithLateCallbacks(t *testing.T) {
 // waits for two. If that adds over a quarter of the election timeout, the leader takes it for a queue on the link.
 // A window that has shrunk to a few frames then stays there, and each sync carries only one or two.
 func TestCatchUpWithSlowSyncs(t *testing.T) {
+	t.Parallel()
 	const linkRate, size = 4 * site.MB, 140 << 10
 	for timeout, shareMin := range map[time.Duration]float64{time.Second: 0.07, 4 * time.Second: 0.4} {
-		testbed.RunVirtually(t, fmt.Sprint(timeout), func(t *testing.T) {
-			s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, Recycled: true})
-			s.Adjust = func(cfg *engine.Config) { cfg.ElectionTimeoutMin = timeout }
-			nodes := s.Start(3)
-			write := site.Submit(nodes[0], engine.Proposal{Data: make([]byte, size)})
-			catchUp := func(writes int) (bytesPerSecond float64) {
-				began := time.Now()
-				for _, call := range append(slices.Repeat([]site.Call{write}, writes), site.Read(nodes[2])) {
-					if err := call(t.Context()); err != nil {
-						t.Fatal(err)
+		runParallel(t, fmt.Sprint(timeout), func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, Recycled: true})
+				s.Adjust = func(cfg *engine.Config) { cfg.ElectionTimeoutMin = timeout }
+				nodes := s.Start(3)
+				write := site.Submit(nodes[0], engine.Proposal{Data: make([]byte, size)})
+				catchUp := func(writes int) (bytesPerSecond float64) {
+					began := time.Now()
+					for _, call := range append(slices.Repeat([]site.Call{write}, writes), site.Read(nodes[2])) {
+						if err := call(t.Context()); err != nil {
+							t.Fatal(err)
+						}
 					}
+					return float64(writes*size) / time.Since(began).Seconds()
 				}
-				return float64(writes*size) / time.Since(began).Seconds()
-			}
-			s.Machine(3).Link.Set(ms, linkRate/8) // which shrinks the window
-			for range 40 {
-				catchUp(4)
-			}
-			s.Machine(3).Change(site.Spec{RoundTrip: ms, SyncTime: 420 * ms, SyncTail: 0.3, LinkRate: linkRate, Recycled: true})
-			share := catchUp(100) / linkRate
-			if t.Logf("it catches up at %.2f of its link", share); share < shareMin {
-				t.Errorf("want at least %v", shareMin)
-			}
+				s.Machine(3).Link.Set(ms, linkRate/8) // which shrinks the window
+				for range 40 {
+					catchUp(4)
+				}
+				s.Machine(3).Change(site.Spec{RoundTrip: ms, SyncTime: 420 * ms, SyncTail: 0.3, LinkRate: linkRate, Recycled: true})
+				share := catchUp(100) / linkRate
+				if t.Logf("it catches up at %.2f of its link", share); share < shareMin {
+					t.Errorf("want at least %v", shareMin)
+				}
+			})
 		})
 	}
 }
 
 // TestHopelessDeadlinesAreNoOverload: some callers of a far follower leave before any answer could be back.
 func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
-	testbed.Watched(t, func(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
 		const trip, end = 150 * ms, 10 * time.Second
 		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: 50 * us})
 		s.Machine(3).Link.Set(trip, 0)
@@ -235,9 +245,10 @@ func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
 // TestSeveralFollowersForwardAnOverload pins a limit in Operations, and its remedy. The followers' windows
 // never stay full, so only the leader sheds load, and it can't know how long their callbacks wait.
 func TestSeveralFollowersForwardAnOverload(t *testing.T) {
+	t.Parallel()
 	const perSecond = 850
 	for at, unknownMax := range map[string]float64{"any": 0.33, "leader": 0.04} {
-		t.Run(at, func(t *testing.T) {
+		runParallel(t, at, func(t *testing.T) {
 			c := scenario{
 				After: site.Spec{RoundTrip: 70 * ms, Jitter: 0.05, SyncTime: 35 * ms, SyncTail: 0.6, Recycled: true},
 				Nodes: 5, Groups: 1, LeaderHosts: 1, LastNode: "dead",

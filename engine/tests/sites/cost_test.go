@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -18,6 +17,7 @@ type writeCost struct{ syncs, sends, sentBytes, diskBytes float64 }
 // TestCostPerWrite holds the price of batching, which latencies in virtual time don't show. A lower
 // cost fails too, so that the figures here and in docs/deployment.md stay true.
 func TestCostPerWrite(t *testing.T) {
+	t.Parallel()
 	const writes, tolerance = 2000, 1.1
 	farFollower := func(x trial) (site.Call, time.Duration) {
 		x.Machine(3).Link.Set(2*farTrip, x.spec.LinkRate)
@@ -41,8 +41,8 @@ func TestCostPerWrite(t *testing.T) {
 		{"forwarded", specOf(ms, 50*us), atFollower, 10_000, writeCost{2.73, 5.62, 1020, 6300}},
 		{"groups", specOf(ms, ms), anyGroup(3), 10_000, writeCost{0.29, 3.16, 740, 1320}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			testbed.Watched(t, func(t *testing.T) {
+		runParallel(t, c.name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
 				s := site.New(t, c.spec)
 				call, _ := c.start(trial{s, t, c.spec})
 				d := time.Duration(writes / c.perSecond * float64(time.Second))
@@ -154,6 +154,7 @@ func tripsToCatchUp(t *testing.T, leader *engine.Raft) (trips float64) {
 
 // The missed frames are a small part of WindowBytesMax, so one round trip can carry them all.
 func TestFarPeerCatchesUp(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		away   absence
@@ -169,8 +170,8 @@ func TestFarPeerCatchesUp(t *testing.T) {
 		{"explicit frames", absentVoter, func(cfg *engine.Config) { cfg.WindowFramesMax = 1024 }, 3},
 		{"explicit bytes", newLearner, func(cfg *engine.Config) { cfg.WindowBytesMax = 512 << 10 }, 2},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			testbed.Watched(t, func(t *testing.T) {
+		runParallel(t, c.name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
 				spec := specOf(100*us, 50*us)
 				s := site.New(t, spec)
 				s.Adjust = c.adjust

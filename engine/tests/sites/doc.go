@@ -27,4 +27,5 @@
 // capacity_test.go changes sites under load. cost_test.go holds the syncs, sends and bytes of a write,
 // and the time to catch up. latency_test.go checks
 // that the loads in loads_test.go take little more time than the network and the disk need.
+// parallel_test.go runs one site on each processor.
 package sites

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
 )
 
@@ -67,7 +66,7 @@ func specOf(trip, sync time.Duration) site.Spec {
 }
 
 func (l load) check(t *testing.T, spec site.Spec) (got latency) {
-	testbed.Watched(t, func(t *testing.T) { got = l.run(trial{site.New(t, spec), t, spec}) })
+	simulate(t, func(t *testing.T) { got = l.run(trial{site.New(t, spec), t, spec}) })
 	if limit := l.limit(spec); got.p50 > limit || got.p50 < 0.9 {
 		t.Errorf("%s, round trip %v, sync %v: the median is %.2f times the least, want 0.9 to %.2f",
 			l.name, spec.RoundTrip, spec.SyncTime, got.p50, limit)
@@ -77,13 +76,14 @@ func (l load) check(t *testing.T, spec site.Spec) (got latency) {
 
 // TestLatency sweeps round trips and sync times. The sample has each load on about one site.
 func TestLatency(t *testing.T) {
+	t.Parallel()
 	stride := byForm(23, 23, 7, 1)
 	cell := 0
 	for _, l := range append(variants, published...) {
 		for _, trip := range []time.Duration{300 * us, ms, 3 * ms, 8 * ms, 30 * ms} {
 			for _, sync := range []time.Duration{50 * us, 400 * us, 2 * ms, 5 * ms, 12 * ms} {
 				if cell++; cell%stride == 0 {
-					t.Run(fmt.Sprintf("%s,%v,%v", l.name, trip, sync), func(t *testing.T) { l.check(t, specOf(trip, sync)) })
+					runParallel(t, fmt.Sprintf("%s,%v,%v", l.name, trip, sync), func(t *testing.T) { l.check(t, specOf(trip, sync)) })
 				}
 			}
 		}
@@ -92,6 +92,7 @@ func TestLatency(t *testing.T) {
 
 // TestPublishedLatency holds the model's table in the manual. With -v it prints the rows.
 func TestPublishedLatency(t *testing.T) {
+	t.Parallel()
 	columns := []site.Spec{specOf(200*us, 50*us), specOf(ms, 50*us), specOf(500*us, ms), specOf(200*us, 5*ms), specOf(30*ms, ms)}
 	page, err := os.ReadFile("../../../docs/performance.md")
 	if err != nil {
@@ -118,6 +119,7 @@ func TestPublishedLatency(t *testing.T) {
 
 // Each group has its own waiting clients. If the groups took turns at the disks, a write would take two syncs.
 func TestGroupsShareSyncs(t *testing.T) {
+	t.Parallel()
 	for _, hosts := range []int{1, 3} {
 		run := func(x trial) latency {
 			d := 80 * x.spec.Latency()
@@ -137,7 +139,8 @@ func TestGroupsShareSyncs(t *testing.T) {
 
 // The quorum is near, so the leader could make more frames than fit on the way to the third node.
 func TestDistantFollowerKeepsUp(t *testing.T) {
-	testbed.Watched(t, func(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
 		const trip = 40 * ms
 		s := site.New(t, specOf(ms, 50*us))
 		s.Adjust = func(cfg *engine.Config) { cfg.WindowFramesMax = 128 }
@@ -153,6 +156,7 @@ func TestDistantFollowerKeepsUp(t *testing.T) {
 
 // The loads of TestLatency end before the slow follower's window has filled.
 func TestSlowFollowerBesideAFastQuorum(t *testing.T) {
+	t.Parallel()
 	run := func(x trial) latency {
 		call, least := slowFollower(x)
 		return x.measure(site.Repeat(64, turnaround, 400*ms, call), 400*ms, least)

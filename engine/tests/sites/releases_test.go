@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -52,8 +51,6 @@ func TestAgainstReleases(t *testing.T) {
 		bases[commit] = buildWith(t, checkout, commit)
 	}
 
-	// The default of -parallel suits tests that wait. These only compute, and need much memory.
-	processors := make(chan struct{}, runtime.GOMAXPROCS(0))
 	for seed := *seedFlag; seed < *seedFlag+*countFlag; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

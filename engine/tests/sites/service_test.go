@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
@@ -173,12 +172,7 @@ func drawIngesting(d *rand.Rand) scenario {
 // TestServicesBelowCapacity needs no release. Its control has no admission window, and calls Submit
 // instead of the pool. Only the kinds of service that leave ample capacity can match that.
 func TestServicesBelowCapacity(t *testing.T) {
-	// The process shares its zstd decoder, which has a channel. If a run in virtual time created
-	// it, synctest would forbid its use in the next run.
-	packed := codec.Compress(nil, []byte{0}, codec.CompressionZstd)
-	if _, err := codec.Decompress(nil, packed, codec.CompressionZstd, 1); err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()
 	for seed := *seedFlag; seed < *seedFlag+uint64(byForm(3, 16, 32, 96)); seed++ {
 		kind, c := drawService(seed)
 		if kind != "disturbed" && kind != "crowded" {
@@ -188,7 +182,7 @@ func TestServicesBelowCapacity(t *testing.T) {
 		if c.Call == "pool" {
 			control.Call = "Submit"
 		}
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		runParallel(t, fmt.Sprint(seed), func(t *testing.T) {
 			t.Logf("%s: %+v", kind, c)
 			for _, line := range confirmed(func(run int) findings {
 				got := c.figuresOf(c.withArrivals(run).run(t, nil))
