@@ -282,3 +282,22 @@ func ExampleRaft_ForgetLeader() {
 	// <nil>
 	// no leader to forget
 }
+
+// Read your own write on a follower.
+func ExampleRaft_WaitApplied() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	nodes, shelves, leader := openShelves(ctx, func(*engine.Config) {})
+	for _, node := range nodes {
+		defer node.Close()
+	}
+	result, err := nodes[leader].Propose(ctx, []byte("tea"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	follower := (leader + 1) % len(nodes)
+	err = nodes[follower].WaitApplied(ctx, result.LogID.Index)
+	fmt.Println(shelves[follower].get(), err)
+	// Output: tea <nil>
+}
