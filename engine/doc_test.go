@@ -91,6 +91,7 @@ var docLink = regexp.MustCompile(`(?:^|[\s(])\[\*?([A-Za-z]\w*(?:\.\w+){0,2})\]`
 
 // TestDocLinks: every link in a comment of this package names something that exists.
 func TestDocLinks(t *testing.T) {
+	t.Parallel()
 	fset, files, own := parseDir(t, ".")
 	known, imports := map[string]map[string]bool{}, map[string]string{}
 	for _, f := range files {
@@ -132,6 +133,7 @@ func TestDocLinks(t *testing.T) {
 
 // TestTypesInComments: go doc shows no fields of a type that is declared in another package, so comments repeat them.
 func TestTypesInComments(t *testing.T) {
+	t.Parallel()
 	_, files, _ := parseDir(t, ".")
 	checked := 0
 	for _, f := range files {

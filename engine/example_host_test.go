@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/millrace/millrace/engine"
 )
@@ -162,7 +163,11 @@ func ExampleRaft_Dissolve() {
 
 // openShards returns a host that leads groups 1 to n alone.
 func openShards(ctx context.Context, n int) (*engine.Host, []*engine.Raft) {
-	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "shards", Log: engine.MemoryLog(), Listen: "127.0.0.1:0"}})
+	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{
+		NodeID: 1, ClusterID: "shards", Log: engine.MemoryLog(), Listen: "127.0.0.1:0",
+		ElectionTimeoutMin: 250 * time.Millisecond, // the first Initialize waits this long
+		DiskStallTimeout:   time.Minute,            // a busy machine may pause
+	}})
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
@@ -175,6 +180,9 @@ func openShards(ctx context.Context, n int) (*engine.Host, []*engine.Raft) {
 			panic("BUG: " + err.Error())
 		}
 		if _, err := elected(ctx, shards[i]); err != nil {
+			panic("BUG: " + err.Error())
+		}
+		if _, err := shards[i].EnsureLinearizable(ctx); err != nil {
 			panic("BUG: " + err.Error())
 		}
 	}

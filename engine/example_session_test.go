@@ -165,6 +165,7 @@ func together(ctx context.Context, cluster string) (nodes []*engine.Raft, err er
 		node, err := engine.Open(engine.Config{
 			NodeID: id, ClusterID: cluster, Log: newSliceLog(), Transport: &port{net: net, id: id},
 			ElectionTimeoutMin: 5 * time.Second, // a busy machine may pause without causing an election
+			HeartbeatInterval:  50 * time.Millisecond,
 		}, &deposits{})
 		if err != nil {
 			return nil, err

@@ -22,6 +22,7 @@ func Example_ownLogAndTransport() {
 		node, err := engine.Open(engine.Config{
 			NodeID: id, ClusterID: "own", Log: newSliceLog(), Transport: &port{net: net, id: id},
 			ElectionTimeoutMin: 3 * time.Second, // a busy machine may pause without causing an election
+			HeartbeatInterval:  50 * time.Millisecond,
 		}, counter{})
 		if err != nil {
 			fmt.Println(err)

@@ -79,6 +79,7 @@ func (c *slowPeer) want(when string, purged codec.LogID, outpaced bool, warnings
 
 // TestLogKeptForASlowPeerIsBounded, and the peer is reported until it has caught up.
 func TestLogKeptForASlowPeerIsBounded(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := startSlowPeer(t, -1)
 		c.writeAndSnapshot(30, 1<<20)
@@ -98,6 +99,7 @@ func TestLogKeptForASlowPeerIsBounded(t *testing.T) {
 
 // TestLogIsKeptForAPeerThatIsNotToBlame, or a healthy one could get one snapshot after another.
 func TestLogIsKeptForAPeerThatIsNotToBlame(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := startSlowPeer(t, -1)
 		c.writeAndSnapshot(70, 1<<20)
@@ -115,6 +117,7 @@ func TestLogIsKeptForAPeerThatIsNotToBlame(t *testing.T) {
 
 // TestLogKeptForASlowPeerYieldsToTheDisk: the leader would stop otherwise.
 func TestLogKeptForASlowPeerYieldsToTheDisk(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := startSlowPeer(t, -1)
 		newest := c.writeAndSnapshot(4, 1<<20)
