@@ -44,7 +44,7 @@ const (
 	inTmpfs     = " --out /dev/shm/millrace"
 	independent = "peers three-zones --clients 1024" + libraries + inTmpfs
 	many        = "run durable" + briefAndFull
-	forwarding  = "peers service --peer etcd,dragonboat-tan"
+	forwarding  = "peers service --peer etcd,dragonboat-tan" + brief
 )
 
 const (
@@ -121,11 +121,11 @@ func byLoad(r *result.Result) string {
 }
 
 var sets = []set{
-	{"million", 6, each("run million" + brief), func(r *result.Result) string { return r.Row }},
+	{"million", 6, each("run million --duration 2s --warmup 2s"), func(r *result.Result) string { return r.Row }},
 	{"libraries", 8, byWarmup("peers one-in-flight"+libraries, "256"), byClients},
 	{"in-flight", 8, each("peers durable --payload 128,4KiB" + libraries + briefAndFull),
 		func(r *result.Result) string { return label(r.Target, r.Payload) }},
-	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 5s --warmup 300ms"),
+	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 2s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
 	{"deployed", 6, each("peers one-in-flight --clients 256 --net tcp,gnet" + apart + andRust + brief), byClientsAndLoops},
 	{eventLoops, 6, each(
@@ -177,7 +177,7 @@ var sets = []set{
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression", eventLoops},
+	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression", eventLoops, "libraries", "memory"},
 }
 
 // setNamed returns nil for an unknown name.

@@ -55,6 +55,16 @@ func pipelined(title string, payload int) column {
 
 const relativeToRust = "Millrace relative to raft-rs"
 
+// comparedRows has the set and series of each row of million whose load is also measured beside other
+// libraries. The README repeats those figures, since the machine's drift would make a second
+// measurement contradict them.
+var comparedRows = map[string][2]string{
+	"in memory, 256 goroutines":    {"memory", label(millrace, false, 256)},
+	"in memory, 256 callbacks":     {"memory", label(millrace, true, 256)},
+	"durable, 256 waiting clients": {"libraries", label(millrace, 256)},
+	"durable, 1 waiting client":    {"libraries", label(millrace, 1)},
+}
+
 // million has the rows of the profile, in its order.
 func million(d *data) string {
 	const set = "million"
@@ -63,12 +73,15 @@ func million(d *data) string {
 	plan, err := setting.ParseProfile(set, set, text)
 	d.missing = errors.Join(d.missing, unread, err)
 	for _, part := range plan.Parts() {
-		own := part.Row()
+		set, own := set, part.Row()
+		if same, found := comparedRows[own]; found {
+			set, own = same[0], same[1]
+		}
 		if d.awaits(set, own) {
-			t.row(own, awaited, "", "")
+			t.row(part.Row(), awaited, "", "")
 			continue
 		}
-		t.row(own, d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
+		t.row(part.Row(), d.count(set, own), d.time(set, own, p50), d.time(set, own, p99))
 	}
 	return t.String()
 }
@@ -171,7 +184,7 @@ func onDisk(d *data) string {
 	const set = "on-disk"
 	t := newTable("256 clients", "one write each, write/s", "p99", "16 in flight each, write/s", "p99")
 	for _, row := range [][2]string{
-		{titles[millrace] + ", only hashing writes", millrace}, {titles[millrace] + ", state in pebble", pebble},
+		{titles[millrace] + ", state in pebble", pebble},
 		{"dragonboat 4, state in pebble", dragonboatState}, {titles["hashicorp"] + ", state in pebble", hashicorpState},
 	} {
 		few, many := label(row[1], 1), label(row[1], 16)
