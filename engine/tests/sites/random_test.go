@@ -255,10 +255,14 @@ const usualShare = 0.78
 func TestAboveCapacity(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
-	var sum, sites float64
+	var sum, firstSum, sites float64
 	t.Cleanup(func() { // after the parallel subtests
 		if t.Logf("%.2f of the capacity is answered in time", sum/sites); sites > 1 && sum/sites < usualShare {
 			t.Errorf("want at least %v on average", usualShare)
+		}
+		// Repeating only low runs flatters that average. With enough sites, single runs must reach it too.
+		if sites >= 40 && firstSum/sites < usualShare {
+			t.Errorf("the first runs average %.2f, want at least %v", firstSum/sites, usualShare)
 		}
 	})
 	eachSeed(t, byForm(2, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
@@ -269,35 +273,39 @@ func TestAboveCapacity(t *testing.T) {
 		c.Deadline = max(oneOf(d, 400*ms, time.Second, 2*time.Second), 3*c.singleWrite())
 		c.Settled, c.End = recoveryTime, 2*recoveryTime
 		t.Logf("%+v", c)
-		share := c.meanShare(t, used)
+		share, first := c.meanShare(t, used)
 		if share < c.shareMin() {
 			t.Errorf("%.2f of the capacity is answered in time, want at least %v", share, c.shareMin())
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		sum, sites = sum+share, sites+1
+		firstSum += first
 	})
 }
 
 // meanShare returns the share of the capacity that is answered in time, if the load is used times the
 // capacity. Runs differ: a distant follower on a full link answers less than half in about one of 13.
-// So it adds runs while their mean is low.
-func (c scenario) meanShare(t *testing.T, used float64) float64 {
+// So it adds runs while their mean is low. It also returns the share of the first run.
+func (c scenario) meanShare(t *testing.T, used float64) (mean, first float64) {
 	const runsMax = 12
 	var sum float64
 	for runs := 1.0; ; runs++ {
 		got := c.run(t, nil)
 		share := used * (1 - got.failing())
 		t.Logf("%.2f of the capacity: %v", share, got)
+		if runs == 1 {
+			first = share
+		}
 		if sum += share; sum/runs >= usualShare || runs == runsMax {
-			return sum / runs
+			return sum / runs, first
 		}
 		c.End += ms // which gives other arrivals
 	}
 }
 
 // shareMin returns the bound for [scenario.meanShare]. It pins a limit in Operations: if followers
-// forward an overload to a full link or disk, the worst sites average 0.7, and distant ones just under half.
+// forward an overload to a full link or disk, the worst sites average 0.6, and distant ones just under half.
 func (c scenario) shareMin() float64 {
 	isApplyLimit := c.After.ApplyTime > ms
 	switch {
