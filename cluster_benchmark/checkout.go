@@ -62,6 +62,12 @@ func (c *checkout) git(ctx context.Context, args ...string) (string, error) {
 	return call(ctx, c.dir, nil, "git", args...)
 }
 
+// hasKeys reports whether the suite of a commit has the setting keys, which 0.13 and older lack.
+func (c *checkout) hasKeys(ctx context.Context, commit string) bool {
+	_, err := c.git(ctx, "grep", "--quiet", "--fixed-strings", `name:"keys"`, commit, "--", "cluster_benchmark/setting")
+	return err == nil
+}
+
 // side is one of the two builds, with its results.
 type side struct {
 	name    string // for people

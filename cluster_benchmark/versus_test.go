@@ -60,6 +60,15 @@ func TestVersus(t *testing.T) {
 	}
 }
 
+func TestVersusKnowsWhichCommitsHaveAMap(t *testing.T) {
+	t.Parallel()
+	skipWithoutCheckout(t)
+	c := checkout{".."}
+	if now, old := c.hasKeys(t.Context(), "HEAD"), c.hasKeys(t.Context(), "d7112318"); !now || old {
+		t.Errorf("this version has a map: %t; 0.13: %t", now, old)
+	}
+}
+
 func TestBadVersus(t *testing.T) {
 	t.Parallel()
 	skipWithoutCheckout(t)
