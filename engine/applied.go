@@ -40,8 +40,8 @@ func (r *Raft) awaitProgress(ctx context.Context, index Index) error {
 	if err := now.RemovedOrExcluded(); err != nil {
 		return err
 	}
-	progress := applier.Progress()
-	if applier.Applied() >= index {
+	progress := applier.Progress(index)
+	if progress == nil {
 		return nil
 	}
 	select {
