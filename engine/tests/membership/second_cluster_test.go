@@ -23,6 +23,7 @@ type unnamedNode struct {
 
 func openUnnamed(t *testing.T, m *site.Machine, hosted bool) (n unnamedNode) {
 	cfg := engine.Config{ClusterID: "test", Dir: t.TempDir(), Listen: fmt.Sprint("127.0.0.1:", 7000+m.ID)}
+	cfg.ElectionTimeoutMin, cfg.HeartbeatInterval = 50*time.Millisecond, 10*time.Millisecond // far below the pause between two dials
 	var err error
 	if !hosted {
 		n.Raft, err = testbed.OpenOn(m, cfg, testbed.NewRegister())
@@ -76,6 +77,29 @@ func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReplacementHostCreatesGroupsWhileItsPredecessorIsDialed(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		s := site.New(t, testbed.Nearby)
+		host, other := openUnnamed(t, s.Machine(1), true), openUnnamed(t, s.Machine(2), true)
+		if err := errors.Join(
+			initializeAlone(t, host.Raft),
+			initializeAlone(t, other.Raft),
+			testbed.Err(other.WaitLeader(t.Context())),
+			testbed.Err(other.ChangeMembership(t.Context(), engine.AddLearner(engine.Node{ID: 7, Address: host.Addr()}))),
+		); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(2 * time.Second)
+		group, err := host.host.Open(2, engine.GroupConfig{}, testbed.NewRegister())
+		if err == nil {
+			err = initializeAlone(t, group)
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestStartWithAnIDExplainsTheGeneratedOne(t *testing.T) {
