@@ -81,7 +81,8 @@ func testEndedContexts(t *testing.T) {
 	for _, w := range calls {
 		endsSaying(t, w, 20*time.Millisecond, w.says)
 	}
-	held := heldUpCalls(t, leader)
+	held := append(heldUpCalls(t, leader),
+		waiting{"Raft.WaitApplied", func(ctx context.Context) error { return leader.WaitApplied(ctx, 1000) }, "the read needs those up to 1000"})
 	for _, w := range held {
 		endsSaying(t, w, 0, "")
 	}
