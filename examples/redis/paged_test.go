@@ -42,9 +42,16 @@ func TestSnapshotSharesKeysAndKeepsItsFormat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if &source.(*captured).keys.pages[0].elements[0] != &s.keys.entries.pages[0].elements[0] {
-		t.Error("Snapshot has copied the keys")
+
+	// A change that bypasses copy-on-write shows in the snapshot only if that shares the page.
+	first := &s.keys.entries.pages[0].elements[0]
+	first.key = "shared"
+	var changed strings.Builder
+	if _, err := source.WriteTo(&changed); err != nil || !strings.Contains(changed.String(), "shared") {
+		t.Errorf("Snapshot has copied the keys, or failed: %v", err)
 	}
+	first.key = "k"
+
 	s.remove("k")
 	var written strings.Builder
 	if _, err := source.WriteTo(&written); err != nil || written.String() != released {
