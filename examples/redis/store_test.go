@@ -34,7 +34,7 @@ func TestStoreConforms(t *testing.T) {
 		State: func(m engine.StateMachine) (string, error) {
 			s := m.(*store)
 			var text bytes.Buffer
-			_, err := (&captured{s.clock, s.changes, s.keys.entries}).WriteTo(&text)
+			err := (&captured{s.clock, s.changes, s.keys.entries}).write(&text)
 			return fmt.Sprint(text.String(), s.expires.Items()), err
 		},
 	})
