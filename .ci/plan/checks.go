@@ -45,7 +45,7 @@ var alwaysRaced = []string{"pipeline", "wal", "netio", "engine/tests/histories"}
 func fixedChecks() []check {
 	checks := []check{{name: "fault injection with lease reads", command: "chaos 1 leases", always: true}}
 	for _, folder := range alwaysRaced {
-		checks = append(checks, check{name: "race " + folder, command: "race " + folder, always: true})
+		checks = append(checks, check{name: "race " + folder, command: raceCommand(folder), always: true})
 	}
 	return checks
 }
@@ -143,7 +143,14 @@ var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensu
 
 // inVirtualTime lists the packages whose tests only compute. Under the race detector they need up to
 // ten minutes of a core, so a slow machine would exceed the usual timeout.
-var inVirtualTime = []string{"engine/storagetest", "engine/tests/lifetime", "engine/tests/sites"}
+var inVirtualTime = []string{"engine/storagetest", "engine/tests/histories", "engine/tests/lifetime", "engine/tests/sites"}
+
+func raceCommand(folder string) string {
+	if slices.Contains(inVirtualTime, folder) {
+		return "race " + folder + " -timeout 1h"
+	}
+	return "race " + folder
+}
 
 // withPowerCuts lists the packages whose root tests cut the power of real file systems, or fail
 // their syncs. Any change in diskSources starts them.
@@ -189,10 +196,7 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		checks = append(checks, long)
 	}
 	if p.hasTests && !slices.Contains(withoutGoroutines, folder) && !slices.Contains(alwaysRaced, folder) {
-		command := "race " + folder
-		if slices.Contains(inVirtualTime, folder) {
-			command += " -timeout 1h"
-		}
+		command := raceCommand(folder)
 		if folder == "cluster_benchmark/chaos" {
 			// Each test keeps four processes busy. Several would starve each other until too many
 			// writes have an unknown outcome, which fails a run.
