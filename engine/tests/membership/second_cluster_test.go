@@ -102,6 +102,31 @@ func TestReplacementHostCreatesGroupsWhileItsPredecessorIsDialed(t *testing.T) {
 	})
 }
 
+// Programs choose large IDs too, for example from an IPv4 address and a counter.
+func TestFixedIDThatLooksGeneratedIsNotRefused(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		s := site.New(t, testbed.Nearby)
+		other := openUnnamed(t, s.Machine(2), false)
+		cfg := engine.Config{NodeID: other.NodeID() ^ 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:7001"}
+		fixed, err := testbed.OpenOn(s.Machine(1), cfg, testbed.NewRegister())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer fixed.Close()
+		if err := errors.Join(
+			initializeAlone(t, other.Raft),
+			testbed.Err(other.WaitLeader(t.Context())),
+			testbed.Err(other.ChangeMembership(t.Context(), engine.AddLearner(engine.Node{ID: 7, Address: fixed.Addr()}))),
+		); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(2 * time.Second)
+		if err := initializeAlone(t, fixed); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestStartWithAnIDExplainsTheGeneratedOne(t *testing.T) {
 	t.Parallel()
 	cfg := engine.Config{ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
