@@ -1,6 +1,6 @@
 "use strict";
-// What all pages of the suite do: they are light or dark as the reader's system is until told otherwise, and tables that scroll say so.
-// A page that draws listens for the event "theme".
+// Shared by all pages of the suite. The theme follows the system until the reader picks one, and tables that scroll get a hint.
+// A page with charts listens for the event "theme".
 (() => {
   const root = document.documentElement, dark = matchMedia("(prefers-color-scheme: dark)");
   const wear = theme => {

@@ -1,17 +1,17 @@
 "use strict";
-// Draws the charts from the data that stands in the page, and draws them anew when the theme, the width or the choice of
-// runs changes, and for a printer. Everything it shows also stands in the tables.
+// Draws the charts from the data embedded in the page, and redraws them when the theme, the width or the choice of
+// runs changes, and before printing. The tables contain the same figures.
 (() => {
   const data = JSON.parse(document.getElementById("data").textContent);
   const root = document.documentElement;
-  const dashes = [[], [9, 6], [3, 4], [12, 4, 3, 4]]; // as style draws them beside a name; beyond that, the same as thick lines
-  const printWidth = 700; // of what a printed page has room for; style fits it to the paper
+  const dashes = [[], [9, 6], [3, 4], [12, 4, 3, 4]]; // as in the style sheet; further runs reuse them with thick lines
+  const printWidth = 700; // in pixels; the style sheet scales charts to the paper
   let printing = false;
   let percentile = "p99";
   let sweep = 0;
   let plots = [];
 
-  // A target has one color everywhere or, where each file has one target, a file. Dashes tell apart what has the same color.
+  // Each target has its own color. If every file has one target, each file has. Dashes distinguish runs of the same color.
   const colors = 8, unique = list => [...new Set(list)];
   const letters = unique(data.runs.map(run => run.letter));
   // Named rows come with colors of their own.
@@ -31,7 +31,7 @@
   data.runs.forEach(run => run.others = run.row ?? others(run));
   mark(data.runs);
 
-  // spread returns at most so many of a list, from the first to the last.
+  // spread picks a limited number of evenly spaced items, including the first and the last.
   const spread = (list, most) => list.length <= most ? list : Array.from({ length: most }, (_, i) => list[Math.floor(i * (list.length - 1) / (most - 1))]);
   // Each run has a solid line unless an earlier one of its color is drawn too. The tables show the same lines.
   const dash = drawn => {
@@ -44,12 +44,12 @@
   };
   if (byFile) document.querySelectorAll("[data-file]").forEach(letter => letter.classList.add("c" + sides.indexOf(letter.dataset.file) % colors));
 
-  // A sweep has throughput and latency by a setting, with a line for each target and file whose other settings stayed the same.
+  // A sweep plots throughput and latency against a setting, with a line for each target and file whose other settings stayed the same.
   const sweeps = unique(data.runs.flatMap(run => run.settings.filter(s => s.number != null).map(s => s.name))).map(setting => {
     const families = new Map();
     for (const run of data.runs) {
       const x = run.settings.find(s => s.name === setting).number;
-      if (x == null) continue; // a closed loop is at no rate
+      if (x == null) continue; // a closed loop has no offered rate
       // A line stays within its row: two rows are separate loads, even if they differ in one number.
       const words = [run.rowName, others(run, setting)].filter(Boolean).join(", ");
       const line = { letter: run.letter, target: run.target, rowColor: run.rowColor, others: words, runs: [] }, key = JSON.stringify(line);
@@ -82,7 +82,7 @@
   const boxes = [...document.querySelectorAll("[data-run]")];
   const tick = ids => boxes.forEach(box => box.checked = ids.includes(+box.dataset.run));
   tick(data.featured);
-  // A scenario's button ticks its runs, and is on as long as exactly these are ticked.
+  // A scenario's button selects its runs, and stays on while exactly these are selected.
   const choices = [...document.querySelectorAll("[data-choices]")].map(place =>
     offer(place, data.choices.map(({ name }) => name), -1, i => tick(data.choices[i].runs)));
   const showChoice = () => {
@@ -98,7 +98,7 @@
   const rate = v => v == null ? "–" : Math.round(v).toLocaleString("en");
   const short = v => v >= 1e6 ? digits(v / 1e6) + " M" : v >= 1e3 ? digits(v / 1e3) + " k" : digits(v);
   const bytes = v => v >= 1 << 20 ? digits(v / (1 << 20)) + " MiB" : v >= 1024 ? digits(v / 1024) + " KiB" : v + " B";
-  // nines returns the percentile of a place on the axis, which is 1/(1-q): 1000 is 99.9 %.
+  // nines returns the percentile of a position on the axis, which is 1/(1-q): 1000 is 99.9 %.
   const nines = x => {
     if (x == null) return "–";
     const decimals = Math.max(0, Math.ceil(Math.log10(x) - 1e-9) - 2);
@@ -108,9 +108,9 @@
   const axis = values => ({
     size: 34, stroke: css("--dim"), font: "12px system-ui, sans-serif",
     grid: { stroke: css("--line"), width: 1 }, ticks: { stroke: css("--line"), width: 1 }, values,
-    filter: (u, splits) => splits, // uPlot's own for logarithmic axes leaves out labels where there are few
+    filter: (u, splits) => splits, // uPlot's default for logarithmic axes drops labels even if they fit
   });
-  // alone lists the points that no line reaches. Where runs have other places on the axis a value is undefined, not null.
+  // alone lists the points that no line reaches. A value is undefined, not null, at an x that only other runs have.
   const alone = (u, index) => {
     const told = u.data[index].map((v, i) => [v, i]).filter(([v]) => v !== undefined);
     return told.filter(([v], k) => v != null && told[k - 1]?.[0] == null && told[k + 1]?.[0] == null).map(([v, i]) => i);
@@ -129,7 +129,7 @@
     points: { show: false, filter: alone, size: 6, fill: color(line) },
   });
 
-  // powers are the ticks of a logarithmic axis: one a decade, fewer where there are many and more where there are few.
+  // powers are the ticks of a logarithmic axis: one per decade, fewer for a wide range and more for a narrow one.
   const powers = (u, index, from, to) => {
     const decades = Math.log10(to / from), all = [];
     for (let e = Math.floor(Math.log10(from)); e <= Math.ceil(Math.log10(to)); e += Math.ceil(decades / 8))
@@ -140,7 +140,7 @@
     return all;
   };
 
-  // snug is a logarithmic scale that ends at 1, 2 or 5 times a power of ten. uPlot's own ends at powers, which can waste half the chart.
+  // snug is a logarithmic scale that ends at 1, 2 or 5 times a power of ten. uPlot's default ends at a power, which can waste half the chart.
   const steps = v => [.5, 1, 2, 5, 10, 20].map(m => m * Math.pow(10, Math.floor(Math.log10(v))));
   const around = (low, high) => low > 0 ? [steps(low).findLast(v => v < low), steps(high).find(v => v > high)] : [1, 10];
   const snug = { distr: 3, range: (u, low, high) => around(low, high) };
@@ -156,7 +156,7 @@
       width, height: narrow || printing ? 260 : 340, padding: [10, narrow ? 32 : 36, 0, 0], cursor: { y: false, focus: { prox: 24 } }, focus: { alpha: .3 },
       legend: { live: true, markers: { show: false } }, ...options,
       hooks: { ...options.hooks, ready: [u => {
-        // Where the curves are on the page, for who looks at a picture of it.
+        // Record the plot's position, for tests that examine its pixels.
         const box = u.over.getBoundingClientRect();
         place.dataset.plot = [box.left, box.top + scrollY, box.width, box.height].map(Math.round).join(" ");
       }], setCursor: [u => u.cursor.idx == null ? delete place.dataset.at : place.dataset.at = u.cursor.idx, ...options.hooks?.setCursor ?? []] },
@@ -187,7 +187,7 @@
   });
   const dots = line => ({ show: true, size: 8, fill: color(line) });
 
-  // bands shows when something was done to the cluster of a run.
+  // bands marks the times of a run's events, such as a snapshot.
   const bands = (u, runs) => {
     runs.forEach(run => run.events.forEach(([from, to]) => {
       const { left, top, width, height } = u.bbox, end = left + width;
@@ -230,7 +230,7 @@
   const upwards = { range: (u, low, high) => [0, high > 0 ? high * 1.08 : 1] };
   const overTime = (id, field, value, tick, y) => {
     const runs = briefly(drawn().filter(run => run.t));
-    // 2: a gap of one run reaches over the places on the axis that only others have.
+    // Mode 2 extends a run's gaps over the x values that only other runs have.
     const joined = runs.length ? uPlot.join(runs.map(run => [run.t, run[field]]), runs.map(() => [0, 2])) : [[]];
     chart(id, joined[0], joined.slice(1), {
       scales: { x: { time: false }, y: y.scale }, hooks: { drawClear: [u => bands(u, drawn())] },
@@ -239,14 +239,14 @@
     });
   };
 
-  // apart returns values whose places on an axis from 0 to 1 leave room for a label each.
+  // apart returns values whose positions on an axis from 0 to 1 leave room for a label each.
   const apart = (values, place, room) => {
     const kept = [];
     for (const v of values) if (!kept.length || place(v) - place(kept[kept.length - 1]) >= room) kept.push(v);
     return kept;
   };
 
-  // against draws what became of each line while a setting varied: three charts with one legend, which says what is under the cursor.
+  // against plots each line against a setting, in three charts. Their shared legend shows the values under the cursor.
   const against = ({ setting, lines, left }) => {
     document.getElementById("sweep-left").textContent = left ? `${lines.length} lines are shown and ${left} are left out.` : "";
     const all = [...new Set(lines.flatMap(line => line.x))].sort((a, b) => a - b), least = all[0], most = all[all.length - 1];
@@ -286,7 +286,7 @@
     say(null);
   };
 
-  // ideal is the thin line of what can be answered at best.
+  // ideal is the thin line of the highest possible answered rate.
   const ideal = label => ({ label: `— ${label}`, value: (u, v) => rate(v), stroke: css("--dim"), width: 1, points: { show: false } });
   const rates = { ...axis((u, ticks) => ticks.map(short)), size: 64 };
 
@@ -338,7 +338,7 @@
     });
   };
 
-  // The percentiles that all open loops have. The chart begins with that of the goal.
+  // The percentiles that all open loops have. The chart first shows the percentile of the latency goal.
   const loadPercentiles = Object.keys(data.loads[0]?.points[0].latencies ?? {})
     .filter(name => data.loads.every(load => name in load.points[0].latencies)).sort((a, b) => a.slice(1) - b.slice(1));
   let loadPercentile = loadPercentiles.includes(data.loads[0]?.percentile) ? data.loads[0].percentile : "p99";
@@ -413,7 +413,7 @@
   boxes.forEach(box => box.addEventListener("change", draw));
   document.querySelectorAll("[name=p]").forEach(choice => choice.addEventListener("change", () => { percentile = choice.value; draw(); }));
   document.addEventListener("theme", draw);
-  // A link to a folded part unfolds it.
+  // A link to a collapsed section opens it.
   document.querySelectorAll(".status a").forEach(link => link.addEventListener("click", () => document.querySelector(link.hash).parentNode.open = true));
   let width = innerWidth;
   addEventListener("resize", () => { if (innerWidth !== width) { width = innerWidth; draw(); } });

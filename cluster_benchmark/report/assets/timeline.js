@@ -1,5 +1,5 @@
 "use strict";
-// Draws the timeline: how much was done in each second, and below that a bar for each thing that happened meanwhile.
+// Draws the timeline: the throughput of each second, and below it a bar for each event.
 (() => {
   const { unit, took, rate, rows } = JSON.parse(document.getElementById("timeline-data").textContent);
   const svg = document.querySelector(".timeline"), left = 130, right = 970, top = 20, zero = 130, high = 17;
@@ -13,7 +13,7 @@
   };
   svg.setAttribute("viewBox", `0 0 1000 ${bottom + 18}`);
 
-  // At most five marks above 0, apart by 1, 2 or 5 times a power of ten.
+  // At most five ticks above 0, spaced by 1, 2 or 5 times a power of ten.
   const most = Math.max(1, ...rate);
   let step = 1;
   for (let i = 0; most > 5 * step; i++) step *= [2, 2.5, 2][i % 3];
@@ -31,7 +31,7 @@
     add("text", { x: x(at), y: bottom + 14, "text-anchor": "middle" }, clock(at));
   }
 
-  // What was done in a second is a step as wide as it. Beyond 600 steps their outline would hide the area.
+  // Each second is drawn as one step. Beyond 600 steps their outline would hide the area.
   const path = `M${left} ${y(rate[0] ?? 0)}` + rate.map((n, i) => `V${y(n)}H${x(i + 1)}`).join("");
   add("path", { class: "c0 area" + (rate.length > 600 ? " dense" : ""), d: `${path}V${zero}H${left}Z` });
   if (rate.length <= 600) add("path", { class: "c0", d: path });
