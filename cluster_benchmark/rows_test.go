@@ -92,7 +92,10 @@ func TestLogFlagsApplyToDurableRows(t *testing.T) {
 	for _, c := range []struct {
 		flag, value    string
 		tidwall, named int
-	}{{"wal-backend", "tidwall", 6, 8}, {"wal-backend", "direct,tidwall", 6, 12}, {"store", "memory", 0, 2}} {
+	}{
+		{"wal-backend", "tidwall", 6, 8}, {"wal-backend", "direct,tidwall", 6, 12}, {"store", "memory", 0, 2},
+		{"wal-writes", "buffered", 1, 8}, {"wal-writes", "direct", 0, 7}, {"wal-writes", "buffered,direct", 0, 12},
+	} {
 		plan, _ := loadProfile("million")
 		if err := impose(&plan, func(string) bool { return false }, map[string]string{c.flag: c.value}, ""); err != nil {
 			t.Fatal(err)
