@@ -223,14 +223,14 @@ func (d *data) compressedRate(payloadBytes int, kind string) string {
 
 func compression(d *data) string {
 	const set = "compression"
-	t := newTable("writes", "write/s", "relative", "CPU time", "bytes on disk", "bytes sent")
+	t := newTable("writes", "relative throughput", "CPU time", "bytes on disk", "bytes sent")
 	for _, payload := range []struct {
 		title string
 		bytes int
 	}{{"128 bytes", 128}, {"4 KiB", 4 << 10}} {
 		for _, kind := range [][2]string{{payload.title, setting.CompressionNone}, {"with S2", "s2"}, {"with zstd", "zstd"}} {
 			own := label(payload.bytes, kind[1])
-			t.row(kind[0], d.count(set, own), d.compressedRate(payload.bytes, kind[1]),
+			t.row(kind[0], d.compressedRate(payload.bytes, kind[1]),
 				d.micros(set, own, cpu), d.number(set, own, diskBytes), d.number(set, own, wireBytes))
 		}
 	}
