@@ -12,11 +12,15 @@ import (
 
 // openNode opens a node in memory, on a network inside this process.
 func openNode(net *netio.Network, id engine.NodeID) *engine.Raft {
+	return openWithTimeout(net, id, 5*time.Second) // a busy machine may pause without causing an election
+}
+
+func openWithTimeout(net *netio.Network, id engine.NodeID, electionTimeout time.Duration) *engine.Raft {
 	log := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
 		NodeID: id, ClusterID: "examples", Log: log, Transport: net.Transport(id, "examples", log.Incarnation()),
-		ElectionTimeoutMin: 5 * time.Second, // a busy machine may pause without causing an election
-		NoTransferOnClose:  true,            // closing a node has the same effect as losing it
+		ElectionTimeoutMin: electionTimeout,
+		NoTransferOnClose:  true, // closing a node has the same effect as losing it
 	}, counter{})
 	if err != nil {
 		panic("BUG: " + err.Error())
@@ -43,7 +47,12 @@ func openCluster(ctx context.Context, ids ...engine.NodeID) (nodes map[engine.No
 	nodes = map[engine.NodeID]*engine.Raft{}
 	var members []engine.Node
 	for _, id := range ids {
-		nodes[id] = openNode(net, id)
+		if len(ids) == 1 {
+			// A lone voter can't lose an election, and its Initialize waits for this timeout.
+			nodes[id] = openWithTimeout(net, id, 100*time.Millisecond)
+		} else {
+			nodes[id] = openNode(net, id)
+		}
 		members = append(members, engine.Node{ID: id, Address: nodes[id].Addr()})
 	}
 	if err := nodes[ids[0]].Initialize(ctx, engine.NewMembership(members...)); err != nil {

@@ -166,6 +166,7 @@ func together(ctx context.Context, cluster string) (nodes []*engine.Raft, err er
 			NodeID: id, ClusterID: cluster, Log: newSliceLog(), Transport: &port{net: net, id: id},
 			ElectionTimeoutMin: 5 * time.Second, // a busy machine may pause without causing an election
 			HeartbeatInterval:  50 * time.Millisecond,
+			NoTransferOnClose:  true, // all nodes close together
 		}, &deposits{})
 		if err != nil {
 			return nil, err

@@ -23,6 +23,7 @@ func Example_ownLogAndTransport() {
 			NodeID: id, ClusterID: "own", Log: newSliceLog(), Transport: &port{net: net, id: id},
 			ElectionTimeoutMin: 3 * time.Second, // a busy machine may pause without causing an election
 			HeartbeatInterval:  50 * time.Millisecond,
+			NoTransferOnClose:  true, // all nodes close together
 		}, counter{})
 		if err != nil {
 			fmt.Println(err)
