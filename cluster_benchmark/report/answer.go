@@ -100,6 +100,9 @@ func with(r *run) string {
 	if r.Settings == "" {
 		return ""
 	}
+	if rowOf(r.group) != "" { // a name is free text, and may not fit after "With"
+		return "In the row “" + r.Settings + "”, "
+	}
 	return "With " + r.Settings + ", "
 }
 
