@@ -43,21 +43,27 @@ func initializeAlone(t *testing.T, r *engine.Raft) error {
 	return r.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: r.NodeID(), Address: r.Addr()}))
 }
 
+// growAndClose forms a cluster on the first node and adds the second. Then it closes the first, and
+// waits until the second dials it only rarely.
+func growAndClose(t *testing.T, first, second unnamedNode) {
+	if err := errors.Join(
+		initializeAlone(t, first.Raft),
+		testbed.Err(first.WaitLeader(t.Context())),
+		testbed.Err(first.ChangeMembership(t.Context(), engine.AddVoter(engine.Node{ID: second.NodeID(), Address: second.Addr()}))),
+		first.process.Close(),
+	); err != nil {
+		t.Fatal(err)
+	}
+	<-time.After(30 * time.Second)
+}
+
 func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
 	for _, hosted := range []bool{false, true} {
 		t.Run(fmt.Sprint("hosted=", hosted), func(t *testing.T) {
 			testbed.Virtually(t, func(t *testing.T) {
 				s := site.New(t, testbed.Nearby)
 				first, second := openUnnamed(t, s.Machine(1), hosted), openUnnamed(t, s.Machine(2), hosted)
-				if err := errors.Join(
-					initializeAlone(t, first.Raft),
-					testbed.Err(first.WaitLeader(t.Context())),
-					testbed.Err(first.ChangeMembership(t.Context(), engine.AddVoter(engine.Node{ID: second.NodeID(), Address: second.Addr()}))),
-					first.process.Close(),
-				); err != nil {
-					t.Fatal(err)
-				}
-				<-time.After(30 * time.Second)
+				growAndClose(t, first, second)
 
 				first = openUnnamed(t, s.Machine(1), hosted)
 				for range 20 {
@@ -73,6 +79,38 @@ func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
 				<-time.After(4 * time.Second)
 				if err := initializeAlone(t, first.Raft); err != nil {
 					t.Errorf("after the old cluster has stopped: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// slowDatabase is an empty state on disk that takes long to open.
+type slowDatabase struct{ *testbed.DiskRegister }
+
+func (slowDatabase) Applied() (engine.LogID, error) {
+	<-time.After(2 * time.Second)
+	return engine.LogID{}, nil
+}
+
+func TestSlowOpenFormsNoSecondCluster(t *testing.T) {
+	for _, id := range []engine.NodeID{0, 1} {
+		t.Run(fmt.Sprint("NodeID=", id), func(t *testing.T) {
+			testbed.Virtually(t, func(t *testing.T) {
+				s := site.New(t, testbed.Nearby)
+				openEmpty := func(sm engine.StateMachine) *engine.Raft {
+					r, err := testbed.OpenOn(s.Machine(1), engine.Config{NodeID: id, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:7001"}, sm)
+					if err != nil {
+						t.Fatal(err)
+					}
+					t.Cleanup(func() { _ = r.Close() })
+					return r
+				}
+				first := openEmpty(testbed.NewRegister())
+				growAndClose(t, unnamedNode{Raft: first, process: first}, openUnnamed(t, s.Machine(2), false))
+				err := initializeAlone(t, openEmpty(slowDatabase{testbed.NewDiskRegister(&testbed.RegisterDisk{})}))
+				if _, rejected := errors.AsType[*engine.IncarnationError](err); !rejected && !errors.Is(err, engine.ErrInitialized) {
+					t.Errorf("got %v, want a refusal", err)
 				}
 			})
 		})
