@@ -14,22 +14,28 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// unnamedNode is a lone node, or group 1 of a host, with an empty disk and a generated ID.
-type unnamedNode struct {
+// emptyNode is a lone node, or group 1 of a host, with an empty disk.
+type emptyNode struct {
 	*engine.Raft
 	host    *engine.Host
 	process io.Closer
 }
 
-func openUnnamed(t *testing.T, m *site.Machine, hosted bool) (n unnamedNode) {
-	cfg := engine.Config{ClusterID: "test", Dir: t.TempDir(), Listen: fmt.Sprint("127.0.0.1:", 7000+m.ID)}
-	cfg.ElectionTimeoutMin, cfg.HeartbeatInterval = 50*time.Millisecond, 10*time.Millisecond // far below the pause between two dials
+// openUnnamed opens a node with a generated ID. Its election timeout is far below the pause between two dials.
+func openUnnamed(t *testing.T, m *site.Machine, hosted bool) emptyNode {
+	cfg := engine.Config{ElectionTimeoutMin: 50 * time.Millisecond, HeartbeatInterval: 10 * time.Millisecond}
+	return openEmpty(t, m, hosted, cfg, testbed.NewRegister())
+}
+
+func openEmpty(t *testing.T, m *site.Machine, hosted bool, cfg engine.Config, sm engine.StateMachine) (n emptyNode) {
+	cfg.ClusterID, cfg.Dir = "test", t.TempDir()
+	cfg.Listen = fmt.Sprint("127.0.0.1:", 7000+m.ID)
 	var err error
 	if !hosted {
-		n.Raft, err = testbed.OpenOn(m, cfg, testbed.NewRegister())
+		n.Raft, err = testbed.OpenOn(m, cfg, sm)
 		n.process = n.Raft
 	} else if n.host, err = testbed.OpenHostOn(m, cfg); err == nil {
-		n.Raft, err = n.host.Open(1, engine.GroupConfig{}, testbed.NewRegister())
+		n.Raft, err = n.host.Open(1, engine.GroupConfig{}, sm)
 		n.process = n.host
 	}
 	if err != nil {
@@ -43,9 +49,8 @@ func initializeAlone(t *testing.T, r *engine.Raft) error {
 	return r.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: r.NodeID(), Address: r.Addr()}))
 }
 
-// growAndClose forms a cluster on the first node and adds the second. Then it closes the first, and
-// waits until the second dials it only rarely.
-func growAndClose(t *testing.T, first, second unnamedNode) {
+// growAndClose forms a cluster on the first node, adds the second, and closes the first.
+func growAndClose(t *testing.T, first, second emptyNode) {
 	if err := errors.Join(
 		initializeAlone(t, first.Raft),
 		testbed.Err(first.WaitLeader(t.Context())),
@@ -54,7 +59,6 @@ func growAndClose(t *testing.T, first, second unnamedNode) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	<-time.After(30 * time.Second)
 }
 
 func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
@@ -64,6 +68,7 @@ func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
 				s := site.New(t, testbed.Nearby)
 				first, second := openUnnamed(t, s.Machine(1), hosted), openUnnamed(t, s.Machine(2), hosted)
 				growAndClose(t, first, second)
+				<-time.After(30 * time.Second)
 
 				first = openUnnamed(t, s.Machine(1), hosted)
 				for range 20 {
@@ -85,35 +90,34 @@ func TestFirstNodeThatLostItsDiskFormsNoSecondCluster(t *testing.T) {
 	}
 }
 
-// slowDatabase is an empty state on disk that takes long to open.
-type slowDatabase struct{ *testbed.DiskRegister }
+// slowDatabase is an empty state on disk that opens once ready has a value.
+type slowDatabase struct {
+	*testbed.DiskRegister
+	ready <-chan time.Time
+}
 
-func (slowDatabase) Applied() (engine.LogID, error) {
-	<-time.After(2 * time.Second)
+func (d slowDatabase) Applied() (engine.LogID, error) {
+	<-d.ready
 	return engine.LogID{}, nil
 }
 
 func TestSlowOpenFormsNoSecondCluster(t *testing.T) {
-	for _, id := range []engine.NodeID{0, 1} {
-		t.Run(fmt.Sprint("NodeID=", id), func(t *testing.T) {
-			testbed.Virtually(t, func(t *testing.T) {
-				s := site.New(t, testbed.Nearby)
-				openEmpty := func(sm engine.StateMachine) *engine.Raft {
-					r, err := testbed.OpenOn(s.Machine(1), engine.Config{NodeID: id, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:7001"}, sm)
-					if err != nil {
-						t.Fatal(err)
+	for _, hosted := range []bool{false, true} {
+		for _, id := range []engine.NodeID{0, 1} {
+			t.Run(fmt.Sprint("hosted=", hosted, ",id=", id), func(t *testing.T) {
+				testbed.Virtually(t, func(t *testing.T) {
+					s, cfg := site.New(t, testbed.Nearby), engine.Config{NodeID: id}
+					growAndClose(t, openEmpty(t, s.Machine(1), hosted, cfg, testbed.NewRegister()), openUnnamed(t, s.Machine(2), hosted))
+					<-time.After(30 * time.Second)
+
+					slow := slowDatabase{testbed.NewDiskRegister(&testbed.RegisterDisk{}), time.After(2 * time.Second)}
+					err := initializeAlone(t, openEmpty(t, s.Machine(1), hosted, cfg, slow).Raft)
+					if _, rejected := errors.AsType[*engine.IncarnationError](err); !rejected && !errors.Is(err, engine.ErrInitialized) {
+						t.Errorf("got %v, want a refusal", err)
 					}
-					t.Cleanup(func() { _ = r.Close() })
-					return r
-				}
-				first := openEmpty(testbed.NewRegister())
-				growAndClose(t, unnamedNode{Raft: first, process: first}, openUnnamed(t, s.Machine(2), false))
-				err := initializeAlone(t, openEmpty(slowDatabase{testbed.NewDiskRegister(&testbed.RegisterDisk{})}))
-				if _, rejected := errors.AsType[*engine.IncarnationError](err); !rejected && !errors.Is(err, engine.ErrInitialized) {
-					t.Errorf("got %v, want a refusal", err)
-				}
+				})
 			})
-		})
+		}
 	}
 }
 
