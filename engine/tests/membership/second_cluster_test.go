@@ -121,6 +121,25 @@ func TestSlowOpenFormsNoSecondCluster(t *testing.T) {
 	}
 }
 
+func TestHostWaitsOnlyForItsFirstGroup(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		n := openUnnamed(t, site.New(t, testbed.Nearby).Machine(1), true)
+		began := time.Now()
+		for id := engine.GroupID(2); id < 7; id++ {
+			group, err := n.host.Open(id, engine.GroupConfig{}, testbed.NewRegister())
+			if err == nil {
+				err = errors.Join(initializeAlone(t, group), group.Close())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(began); took >= 2*time.Second {
+			t.Errorf("creating and closing five groups took %v, want a single wait of 1s", took)
+		}
+	})
+}
+
 func TestReplacementHostCreatesGroupsWhileItsPredecessorIsDialed(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		s := site.New(t, testbed.Nearby)
