@@ -121,9 +121,10 @@ func TestSlowOpenFormsNoSecondCluster(t *testing.T) {
 	}
 }
 
-func TestHostWaitsOnlyForItsFirstGroup(t *testing.T) {
+func TestRunningHostCreatesGroupsWithoutWaiting(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		n := openUnnamed(t, site.New(t, testbed.Nearby).Machine(1), true)
+		<-time.After(time.Second)
 		began := time.Now()
 		for id := engine.GroupID(2); id < 7; id++ {
 			group, err := n.host.Open(id, engine.GroupConfig{}, testbed.NewRegister())
@@ -134,8 +135,8 @@ func TestHostWaitsOnlyForItsFirstGroup(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(began); took >= 2*time.Second {
-			t.Errorf("creating and closing five groups took %v, want a single wait of 1s", took)
+		if took := time.Since(began); took >= time.Second {
+			t.Errorf("creating and closing five groups took %v, want no wait", took)
 		}
 	})
 }
