@@ -287,6 +287,27 @@ func (j *Job) startProfiles(t target.Target) (stop func(*result.Result) error, e
 	}, nil
 }
 
+// settle waits until all replicas have applied the same entries.
+//
+// A write whose caller has timed out can still be on its way to the log. If it commits while the
+// nodes close, only some of them apply it, and the safety check fails. So after a load with
+// deadlines, the log must also have stopped growing.
+func (j *Job) settle(ctx context.Context, t target.Target) error {
+	err := t.Settle(ctx)
+	if err != nil || j.Scenario.Deadline == 0 {
+		return err
+	}
+	quiet := 250*time.Millisecond + 2*time.Duration(j.Scenario.Delay)
+	return target.Await(ctx, func() error {
+		before := t.Counters().Entries
+		time.Sleep(quiet)
+		if t.Counters().Entries != before {
+			return errors.New("the log still grows after the load has ended")
+		}
+		return t.Settle(ctx)
+	})
+}
+
 // finish waits until everything outstanding is answered and applied, then closes and checks the target. If a part of that fails, it
 // returns false, and the failure is in the safety verdict, or for a ceiling in the error.
 func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (finished bool, err error) {
@@ -302,7 +323,7 @@ func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (fini
 	if drained {
 		settling, cancel := context.WithTimeout(context.Background(), settleTimeout)
 		defer cancel()
-		unsettled := t.Settle(settling)
+		unsettled := j.settle(settling, t)
 		if unsettled == nil && j.Settled != nil {
 			j.Settled(t)
 		}

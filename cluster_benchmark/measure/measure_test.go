@@ -255,6 +255,36 @@ func TestStuckIsNotLost(t *testing.T) {
 	})
 }
 
+// lateTarget appends an entry every 100 ms, until it has a given number.
+type lateTarget struct {
+	*fakeTarget
+	entries, applied uint64
+}
+
+func (l *lateTarget) Counters() target.Counters {
+	return target.Counters{Entries: min(l.entries, uint64(time.Since(l.started)/(100*time.Millisecond)))}
+}
+
+func (l *lateTarget) Settle(context.Context) error {
+	l.applied = l.Counters().Entries
+	return nil
+}
+
+func TestSettlingWaitsForWritesThatTimedOut(t *testing.T) {
+	for entries, settles := range map[uint64]bool{20: true, 1e6: false} {
+		synctest.Test(t, func(t *testing.T) {
+			late := &lateTarget{fakeTarget: newFakeTarget(0), entries: entries}
+			j := job(late.fakeTarget)
+			j.Scenario.Deadline = 1
+			ctx, cancel := context.WithTimeout(t.Context(), settleTimeout)
+			defer cancel()
+			if err := j.settle(ctx, late); (err == nil) != settles || (late.applied == entries) != settles {
+				t.Errorf("%d of %d entries are applied: %v", late.applied, entries, err)
+			}
+		})
+	}
+}
+
 // TestNotSettledIsNotLost: each of several causes has a line of its own.
 func TestNotSettledIsNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -45,8 +45,8 @@ func Replicas[N Node](nodes []N) []*safety.Machine {
 	return all
 }
 
-// Settle waits until all nodes have applied the leader's log. No write may be outstanding: a read by the leader then shows that its whole log
-// is committed, also writes with an unknown outcome.
+// Settle waits until all nodes have applied the leader's committed entries. It does not wait for writes that are still
+// uncommitted, such as those whose callers have timed out.
 func Settle[N Node](ctx context.Context, nodes []N) error {
 	return Await(ctx, func() error {
 		leader, err := Leader(nodes)
