@@ -232,3 +232,18 @@ var ErrNoAnswer = errors.New("the leader did not answer in time")
 // ErrReadAbandoned ends a confirmed read whose [Reader] no longer waited. Users never see it: a
 // caller that gets it all the same asks again.
 var ErrReadAbandoned = errors.New("nobody waited for the read")
+
+// SoughtError refuses a [Bootstrap] while members dial another ID at this node's address. Programs
+// see only the [consensus.ErrInitialized] that it wraps.
+type SoughtError struct {
+	By        string // the address of the dialing node
+	ClusterID string
+}
+
+func (e *SoughtError) Error() string {
+	return fmt.Sprintf("%v: the node at %s expects another member of cluster %q at this address, which has probably lost its disk; "+
+		"add this node to that cluster, or stop that cluster's nodes to form a new one", e.Unwrap(), e.By, e.ClusterID)
+}
+
+// Unwrap returns [consensus.ErrInitialized].
+func (e *SoughtError) Unwrap() error { return consensus.ErrInitialized }

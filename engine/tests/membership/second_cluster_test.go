@@ -1,9 +1,11 @@
 package membership
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -28,7 +30,7 @@ func openUnnamed(t *testing.T, m *site.Machine, hosted bool) emptyNode {
 }
 
 func openEmpty(t *testing.T, m *site.Machine, hosted bool, cfg engine.Config, sm engine.StateMachine) (n emptyNode) {
-	cfg.ClusterID, cfg.Dir = "test", t.TempDir()
+	cfg.ClusterID, cfg.Dir = "test", cmp.Or(cfg.Dir, t.TempDir())
 	cfg.Listen = fmt.Sprint("127.0.0.1:", 7000+m.ID)
 	var err error
 	if !hosted {
@@ -207,6 +209,45 @@ func TestStartWithAnIDExplainsTheGeneratedOne(t *testing.T) {
 		text := fmt.Sprint(err)
 		if !errors.Is(err, wal.ErrIdentity) || !strings.Contains(text, fmt.Sprint("generated ID ", r.NodeID())) || !strings.HasSuffix(text, "delete the directory") {
 			t.Errorf("got %v, want the cause and the remedy", err)
+		}
+	}
+}
+
+func TestOnlyARefusalForALostDiskWarns(t *testing.T) {
+	const warning = `level=WARN msg="Initialize was refused`
+	for _, hosted := range []bool{false, true} {
+		for id, remedy := range map[engine.NodeID]string{0: "stop all old nodes", 1: "a new ID and an empty directory"} {
+			for _, delay := range []time.Duration{0, 2 * time.Second} {
+				t.Run(fmt.Sprint("hosted=", hosted, ",id=", id, ",delay=", delay), func(t *testing.T) {
+					testbed.Virtually(t, func(t *testing.T) {
+						var lines testbed.LogLines
+						s := site.New(t, testbed.Nearby)
+						cfg := engine.Config{NodeID: id, Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&lines, nil))}
+						open := func() emptyNode {
+							n := openEmpty(t, s.Machine(1), hosted, cfg, testbed.NewRegister())
+							<-time.After(delay)
+							return n
+						}
+						growAndClose(t, open(), openUnnamed(t, s.Machine(2), hosted))
+
+						restarted := open()
+						if err := initializeAlone(t, restarted.Raft); !errors.Is(err, engine.ErrInitialized) || lines.Count(warning) > 0 {
+							t.Fatalf("after a restart: %v and %d warnings, want ErrInitialized and none", err, lines.Count(warning))
+						}
+						if err := restarted.process.Close(); err != nil {
+							t.Fatal(err)
+						}
+
+						cfg.Dir = t.TempDir()
+						lost := open()
+						for calls := 1; calls <= 2; calls++ {
+							if err := initializeAlone(t, lost.Raft); err == nil || lines.Count(warning) != calls || lines.Count(remedy) != calls {
+								t.Fatalf("call %d: %v and %d warnings, want each refusal logged with its remedy", calls, err, lines.Count(warning))
+							}
+						}
+					})
+				})
+			}
 		}
 	}
 }
