@@ -2,34 +2,25 @@ package engine
 
 import (
 	"testing"
-	"time"
 
-	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/node"
+	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/pipeline"
 )
 
-func TestSlowYieldsAreSkipped(t *testing.T) {
-	for name, c := range map[string]struct {
-		took               time.Duration
-		calls, wantSkipped int
-	}{
-		"idle processor": {took: 20 * time.Microsecond, calls: 2},
-		"busy processor": {took: 10 * time.Millisecond, calls: 2, wantSkipped: yieldsSkipped},
-		"many callers":   {took: 10 * time.Millisecond, calls: 2000},
-	} {
-		var y forwardYields
-		now := consensus.Instant(time.Hour)
-		y.noteWaiting(now)
-		y.noteWaiting(now.Add(c.took))
-		y.noteRound(c.calls)
-		skipped := 0
-		for ; y.skip > 0 && skipped <= yieldsSkipped; skipped++ {
-			y.noteRound(0) // a heartbeat does not count
-			now = now.Add(time.Second)
-			y.noteWaiting(now)
-			y.noteRound(1)
-		}
-		if skipped != c.wantSkipped {
-			t.Errorf("%s: %d yields are skipped, want %d", name, skipped, c.wantSkipped)
-		}
+// A call that isn't counted makes a useful yield look slow.
+func TestLoopCountsLocalAndForwardedCalls(t *testing.T) {
+	intake, err := pipeline.NewIntake(pipeline.IntakeConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := &loop{intake: intake, box: node.NewMailbox(func() {}, 0, nil)}
+	if err := intake.ProposeAsync(nil, func(Result, error) {}); err != nil {
+		t.Fatal(err)
+	}
+	l.box.Forward(&replica.Forward{})
+	l.box.Forward(&replica.Forward{})
+	if got := l.Calls(); got != 3 {
+		t.Errorf("the loop counts %d calls, want 3", got)
 	}
 }

@@ -453,3 +453,21 @@ func TestReadyWaitsForAsMuchAsIsAwaited(t *testing.T) {
 		t.Fatal("no token for the first proposal after a Take")
 	}
 }
+
+func TestCallsCountsAdmittedAndQueuedCalls(t *testing.T) {
+	in := newTestIntake(t, IntakeConfig{FrameEntriesMax: 2})
+	for calls := 1; calls <= 8; calls++ {
+		if calls == 6 {
+			in.Allow(Allowance{}) // the rest wait in line
+		}
+		if _, err := in.Enqueue(&Proposal{Bulk: calls == 8}, 0, func(Result, error) {}); err != nil {
+			t.Fatal(err)
+		}
+		if got := in.Calls(); got != calls {
+			t.Fatalf("Calls returns %d, want %d", got, calls)
+		}
+	}
+	if in.End(ErrStopped); in.Calls() != 0 {
+		t.Errorf("%d calls are left after End", in.Calls())
+	}
+}

@@ -8,6 +8,6 @@
 //
 // [Workers] run the rounds of all members. What a member sends in a round goes to its worker's [Outbox] first.
 //
-// Start with transport.go; log.go is the same for the log, and removes groups from it. Then workers.go, turn.go, timers.go, outbox.go. limits.go has the limits
+// Start with transport.go; log.go is the same for the log, and removes groups from it. Then workers.go, yield.go, turn.go, timers.go, outbox.go. limits.go has the limits
 // for the queues of all groups.
 package host

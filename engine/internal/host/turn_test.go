@@ -28,7 +28,9 @@ func join(ws *Workers) *scripted {
 	return m
 }
 
-func (m *scripted) Proposals() (waiting, frame int) { return 0, 0 }
+func (m *scripted) Proposals() Proposals { return Proposals{} }
+
+func (m *scripted) Calls() int { return 0 }
 
 func (m *scripted) Round(out *Outbox) {
 	m.rounds++

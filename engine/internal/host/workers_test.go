@@ -27,7 +27,9 @@ type busyMember struct {
 	ended   chan struct{}
 }
 
-func (m *busyMember) Proposals() (waiting, frame int) { return 0, 0 }
+func (m *busyMember) Proposals() Proposals { return Proposals{} }
+
+func (m *busyMember) Calls() int { return 0 }
 
 func (m *busyMember) Round(*Outbox) {
 	if m.driven.Swap(true) {
