@@ -1,7 +1,9 @@
 package netio
 
 import (
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -104,4 +106,55 @@ func TestNodeFoundAtHomeComesBeforeItsCopy(t *testing.T) {
 	if n := a.Stats().By[StreamReplaced]; int(n) != streams {
 		t.Errorf("%d connections replaced, want the copy's %d", n, streams)
 	}
+}
+
+// TestSilentConnectionsAreNoCopy: a path swallows one connection after another, with their ends.
+func TestSilentConnectionsAreNoCopy(t *testing.T) {
+	for _, timeout := range []time.Duration{time.Second, 2 * time.Second, peerTimeoutDefault} {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(testsBegan))
+			l, log := listenForCopies(t)
+			cfg := pipeConfig(1, newPipeListener(), dialPipe(l, new(atomic.Bool)))
+			cfg.PeerTimeout = timeout
+			a := start(t, cfg, newSink())
+			connect(t, a, 2, l.Addr().String())
+			for range 2 * replacementsMax {
+				o := outConnOf(a, codec.LaneAppend)
+				o.to.raw.(*proxied).dead.Store(true)
+				<-o.ended
+				waitUp(t, a, 2, codec.LaneAppend)
+			}
+			if log.count("two processes") > 0 {
+				t.Errorf("with a PeerTimeout of %v, one process is reported as two", timeout)
+			}
+		})
+	}
+}
+
+// TestIdleCopyAtTheSameAddressIsReported, also if the two wait long before they redial.
+func TestIdleCopyAtTheSameAddressIsReported(t *testing.T) {
+	for _, backoff := range []time.Duration{0, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(testsBegan))
+			l, log := listenForCopies(t)
+			for range 2 {
+				cfg := pipeConfig(1, newPipeListener(), dialPipe(l, new(atomic.Bool)))
+				cfg.BackoffMin, cfg.BackoffMax = backoff, backoff
+				start(t, cfg, newSink()).SetPeers([]codec.Node{{ID: 2, Address: l.Addr().String()}})
+				time.Sleep(15 * time.Second)
+			}
+			if log.count("two processes") == 0 {
+				t.Errorf("with a backoff of %v, the copy is not reported", backoff)
+			}
+		})
+	}
+}
+
+// listenForCopies starts node 2 in virtual time.
+func listenForCopies(t *testing.T) (*pipeListener, *logSink) {
+	l, log := newPipeListener(), newLogSink()
+	cfg := pipeConfig(2, l, noRoute)
+	cfg.Logger = log.logger()
+	start(t, cfg, newSink())
+	return l, log
 }
