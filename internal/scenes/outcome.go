@@ -17,11 +17,12 @@ const (
 	v011 version = "9efe6f7f"
 	v012 version = "91351bea"
 	v013 version = "d7112318"
+	v014 version = "cce348cb"
 )
 
 // bases are the releases that the checkout is compared with. With only the newest, each regression
 // that was released would become the baseline.
-var bases = []version{v06, v09, v010, v011, v012, v013}
+var bases = []version{v06, v09, v010, v011, v012, v013, v014}
 
 // kind says how an outcome is compared. For every kind but exact, less is better.
 type kind string
