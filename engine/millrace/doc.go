@@ -56,5 +56,5 @@
 //	3    recover found another directory that holds more data
 //
 // Read main.go first, then a file for each command. cluster.go finds and asks the nodes of a running cluster. describe.go turns what the
-// engine returns about files into output.
+// engine returns about files into output. stuck.go finds leaders that commit nothing.
 package main

@@ -38,7 +38,10 @@ restart or upgrade, run it before each node:
 
 It also waits for a named node that has yet to join. Without names, it waits only for the current members.
 
-Without --wait, the exit code is 0 if any node answers. To check once whether all is well, use --wait --timeout 0s.
+Without --wait, the exit code is 0 if any node answers. To check once whether all members are ready, use --wait --timeout 0s.
+
+If a leader has uncommitted entries, the command watches it until it commits one. After 5 seconds, it reports that the leader commits nothing, in JSON as
+"writes_stuck". The members may still be ready, since they can serve reads, so this doesn't affect the exit code.
 
 If the program has several groups, each gets a line. --group shows the members of one, or waits for a node to join that one.`,
 		Example: `  millrace status --at 10.0.0.1:8001
@@ -47,6 +50,9 @@ If the program has several groups, each gets a line. --group shows the members o
   for group in $(millrace status 3 --json | jq .group); do millrace replace 3 4=10.0.0.4:7001 --group $group; done`,
 		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			reports, err := c.reports(ctx, cmd.ErrOrStderr(), args, wait)
+			end := showing(cmd.ErrOrStderr(), "waiting for a commit", func() string { return "" })
+			c.markStuck(ctx, reports)
+			end()
 			switch {
 			case len(reports) == 0:
 				return err
@@ -82,7 +88,11 @@ type report struct {
 	Problem    string          `json:"problem,omitempty"` // why there is no leader
 	Members    []reportMember  `json:"members"`
 	Others     []engine.NodeID `json:"not_members,omitempty"` // nodes that answered but are not members
-	others     []view
+	// WritesStuck means that the leader had uncommitted entries, and committed none for stuckAfter.
+	WritesStuck bool `json:"writes_stuck,omitempty"`
+
+	leader view // zero if none answers
+	others []view
 }
 
 type reportMember struct {
@@ -206,7 +216,7 @@ func (s *survey) report(members []admin.Member, others bool) *report {
 	if leader, err := s.leader(); err != nil {
 		r.Problem = err.Error()
 	} else {
-		r.Leader = leader.status.Node
+		r.Leader, r.leader = leader.status.Node, leader
 	}
 	for i := range members {
 		m := reportMember{Member: members[i]}
@@ -278,6 +288,9 @@ func (r *report) write(w io.Writer, named bool) {
 	}
 	writeTable(w, t, taken+34, table.ColumnConfig{Name: "behind", Align: text.AlignRight})
 	writeVersions(w, r)
+	if r.WritesStuck {
+		fmt.Fprintln(w, stuckAdvice)
+	}
 }
 
 // writeVersions prints the version and protocol level of the members that have answered, with one line for all that are alike.
@@ -306,6 +319,8 @@ func writeVersions(w io.Writer, reports ...*report) {
 // outlook says how much a group that has a leader can bear.
 func (r *report) outlook() string {
 	switch {
+	case r.WritesStuck:
+		return r.stuckOutlook()
 	case !r.OneMayFail:
 		return "one more failure would stop it"
 	case !r.Ready:
@@ -316,7 +331,8 @@ func (r *report) outlook() string {
 
 // writeGroups prints a line for each of several groups.
 func writeGroups(w io.Writer, reports []*report) {
-	t, taken, leaderless, fragile, unready := newTable("group", "leader", "members", "state"), 0, 0, 0, 0
+	t := newTable("group", "leader", "members", "state")
+	var taken, leaderless, stuck, fragile, unready int
 	for _, r := range reports {
 		var members, absent []string
 		for i := range r.Members {
@@ -330,6 +346,9 @@ func writeGroups(w io.Writer, reports []*report) {
 		case r.Leader == 0:
 			leader, state = "none", r.Problem
 			leaderless++
+		case r.WritesStuck:
+			state = r.outlook()
+			stuck++
 		case !r.OneMayFail:
 			state = r.outlook()
 			fragile++
@@ -346,6 +365,8 @@ func writeGroups(w io.Writer, reports []*report) {
 	switch {
 	case leaderless > 0:
 		outlook = fmt.Sprintf("%d have no leader", leaderless)
+	case stuck > 0:
+		outlook = fmt.Sprintf("in %d of them the leader commits nothing", stuck)
 	case fragile > 0:
 		outlook = fmt.Sprintf("one more failure would stop %d of them", fragile)
 	case unready > 0:
@@ -354,6 +375,9 @@ func writeGroups(w io.Writer, reports []*report) {
 	fmt.Fprintf(w, "cluster %s, %d groups; %s\n", oneLine(reports[0].Cluster), len(reports), outlook)
 	writeTable(w, t, taken+24, table.ColumnConfig{Name: "leader", Align: text.AlignRight})
 	writeVersions(w, reports...)
+	if stuck > 0 {
+		fmt.Fprintln(w, stuckAdvice)
+	}
 }
 
 func newTable(columns ...any) table.Writer {
