@@ -349,6 +349,9 @@ type GroupMetrics struct {
 	WaitingBytes int
 	// AdmissionWait is [Admission].OldestWait.
 	AdmissionWait time.Duration
+	// CommitWait is how long this host, as the group's leader, has had uncommitted entries without
+	// committing any. It is 0 if the host doesn't lead the group.
+	CommitWait time.Duration
 }
 
 // GroupWork counts what a host has done for a group, as its leader or as another member.
@@ -464,6 +467,7 @@ func (h *Host) Metrics() HostMetrics {
 		g := GroupMetrics{
 			Group: r.group, Leader: leader, GroupWork: r.work(),
 			WaitingBytes: r.intake.Bytes() + r.parts.Unapplied.Held(), AdmissionWait: r.intake.Line().Oldest,
+			CommitWait: time.Duration(r.hosted.commitWait.waited.Load()),
 		}
 		m.Groups[i], m.Total, m.WaitingBytes = g, m.Total.add(g.GroupWork), m.WaitingBytes+g.WaitingBytes
 		switch {

@@ -41,6 +41,8 @@
 //   - count by (version) (millrace_build_info): which versions of the engine run, for example during an upgrade.
 //     millrace_node_protocol_level: what each node can do. millrace_cluster_protocol_level: what every member needs.
 //   - millrace_node_leader_heard is 0: the node can't serve clients. On all nodes: there is no quorum.
+//   - A leader's millrace_log_committed_index stands still below millrace_log_last_index: writes
+//     are stuck. On hosts, millrace_host_commit_waiting_seconds grows.
 //   - rate(millrace_events_total{event="leader-changed"}): 0 in a healthy cluster.
 //   - millrace_disk_free_bytes: a node stops when the volume of its log is full.
 //   - millrace_last_event_timestamp_seconds{event=~"rejoined|disk-went-back"}: when the node last repaired itself, or saw an older

@@ -170,6 +170,13 @@ func hostSeries() []series[engine.HostMetrics] {
 			}
 			return longest.Seconds()
 		}),
+		gauge("host_commit_waiting_seconds", "Longest time that a group led by the host has had uncommitted entries without committing any.", func(m *m) float64 {
+			longest := time.Duration(0)
+			for i := range m.Groups {
+				longest = max(longest, m.Groups[i].CommitWait)
+			}
+			return longest.Seconds()
+		}),
 		counter("host_shed_proposals", "Proposals of all groups that were refused under overload, or whose callers left before their admission, and calls beyond CallsMax.",
 			func(m *m) float64 { return float64(m.Total.Shed) }),
 		counter("host_stray_messages", "Messages from peers dropped because their group is not open on the host.", func(m *m) float64 { return float64(m.Strays) }),
