@@ -29,7 +29,7 @@ func dialPipe(l *pipeListener, blocked *atomic.Bool) DialFunc {
 }
 
 func TestStalledGroupIsWithheld(t *testing.T) {
-	const stalled, committing, idle = 1, 2, 3
+	const stalled, committing, idle, pausing = 1, 2, 3, 4
 	for _, missing := range []string{"outgoing", "incoming"} {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(time.Until(testsBegan))
@@ -42,7 +42,7 @@ func TestStalledGroupIsWithheld(t *testing.T) {
 				if commit++; deposed.Load() {
 					return nil
 				}
-				return map[codec.GroupID]codec.Index{stalled: 7, committing: commit}
+				return map[codec.GroupID]codec.Index{stalled: 7, committing: commit, pausing: commit / 5}
 			}
 			if err := a.Start(link); err != nil {
 				t.Fatal(err)
@@ -78,6 +78,7 @@ func TestStalledGroupIsWithheld(t *testing.T) {
 			want("stalled", 0, beat)
 			want("stalled", 1, codec.Message{Kind: codec.MessageHeartbeat, Group: committing})
 			want("stalled", 1, codec.Message{Kind: codec.MessageHeartbeat, Group: idle})
+			want("stalled", 1, codec.Message{Kind: codec.MessageHeartbeat, Group: pausing})
 			want("stalled", 1, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusOK, Group: stalled})
 
 			deposed.Store(true)
@@ -87,7 +88,7 @@ func TestStalledGroupIsWithheld(t *testing.T) {
 			want("long after it", 1, vote)
 
 			deposed.Store(false)
-			time.Sleep(3 * time.Second)
+			time.Sleep(7 * time.Second)
 			want("elected again", 0, beat)
 			blocked.Store(false)
 			time.Sleep(100 * time.Millisecond)
