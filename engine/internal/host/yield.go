@@ -12,9 +12,9 @@ const (
 	yieldsTimeMax = 20 * time.Millisecond
 	// yieldTimePerCall is how long the yields may take for each call that waits after them.
 	yieldTimePerCall = time.Millisecond
-	// intakeSlack, one of Go's time slices, is added to that for calls in an intake. Small frames
-	// cost every node a sync, so a short delay must not end the yields that fill them.
-	intakeSlack = 10 * time.Millisecond
+	// intakeSlack is by how much consecutive rounds may exceed that in total, for calls in an intake.
+	// Small frames cost every node a sync, so a short burst must not end the yields that fill them.
+	intakeSlack = 50 * time.Millisecond
 	// yieldsSkipped is the number of rounds with calls that begin without a yield after slow ones.
 	yieldsSkipped = 256
 )
@@ -48,6 +48,8 @@ type Yielder struct {
 	// The kinds of calls pause separately, or a few forwarded calls would end the yields that the
 	// leaders on the same host need.
 	intake, forwarded yieldPause
+	// excess is the time that slow yields have wasted since the last quick ones.
+	excess time.Duration
 	// yield replaces [runtime.Gosched] if it is set.
 	yield func()
 }
@@ -63,14 +65,19 @@ func (y *Yielder) YieldToCallers(callers Callers) {
 		return
 	}
 	took := y.gather(callers, p)
-	if took <= yieldTimePerCall {
-		return // quick enough for any number of calls, so don't take the locks to count them
+	allowed := yieldTimePerCall
+	if took > allowed { // otherwise don't take the locks to count the calls
+		allowed *= time.Duration(callers.Calls())
 	}
-	excess := took - time.Duration(callers.Calls())*yieldTimePerCall
-	if excess > 0 {
+	if took <= allowed {
+		y.excess = 0
+		return
+	}
+	y.excess += took - allowed
+	if p.Forwarded > 0 {
 		y.forwarded = yieldsSkipped
 	}
-	if excess > intakeSlack {
+	if y.excess > intakeSlack {
 		y.intake = yieldsSkipped
 	}
 }

@@ -75,20 +75,37 @@ func TestSlowYieldsAreSkipped(t *testing.T) {
 			{took: 20 * time.Microsecond, calls: 2},
 			{took: 2 * time.Millisecond, calls: 2},
 			{took: 3 * time.Millisecond, calls: 2, follower: 256},
-			{took: 12 * time.Millisecond, calls: 2, follower: 256},
-			{took: 13 * time.Millisecond, calls: 2, leader: 256, follower: 256},
+			{took: 52 * time.Millisecond, calls: 2, follower: 256},
+			{took: 53 * time.Millisecond, calls: 2, leader: 256, follower: 256},
 			{took: 160 * time.Millisecond, calls: 80, leader: 256, follower: 256},
 			{took: 160 * time.Millisecond, calls: 2000},
 		} {
-			for _, first := range []Proposals{atLeader, atFollower} {
-				var y Yielder
-				crowd{step: first, calls: c.calls, yieldTime: c.took}.round(&y)
-				leader, follower := skippedRounds(&y, atLeader), skippedRounds(&y, atFollower)
-				if leader != c.leader || follower != c.follower {
-					t.Errorf("%d calls after %v: a leader skips %d rounds and a follower %d, want %d and %d",
-						c.calls, c.took, leader, follower, c.leader, c.follower)
-				}
+			var y Yielder
+			crowd{step: atLeader, calls: c.calls, yieldTime: c.took}.round(&y)
+			if got := skippedRounds(&y, atFollower); got != 0 {
+				t.Errorf("a follower skips %d rounds after a leader's yield of %v", got, c.took)
 			}
+			leader := skippedRounds(&y, atLeader)
+			crowd{step: atFollower, calls: c.calls, yieldTime: c.took}.round(&y)
+			if follower := skippedRounds(&y, atFollower); leader != c.leader || follower != c.follower {
+				t.Errorf("%d calls after %v: a leader skips %d rounds and a follower %d, want %d and %d",
+					c.calls, c.took, leader, follower, c.leader, c.follower)
+			}
+		}
+	})
+}
+
+func TestLeaderKeepsYieldingThroughShortBursts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var y Yielder
+		quick, slow := crowd{step: atLeader, calls: 1}, crowd{step: atLeader, calls: 1, yieldTime: 20 * time.Millisecond}
+		for i, c := range []crowd{slow, slow, quick, slow, slow, quick, slow, slow, slow} {
+			if c.round(&y) == 0 {
+				t.Fatalf("round %d begins without a yield", i)
+			}
+		}
+		if slow.round(&y) != 0 {
+			t.Error("the leader still yields after three slow rounds")
 		}
 	})
 }
