@@ -29,6 +29,13 @@ func TestImportedModulesRequireTheNewestRelease(t *testing.T) {
 	}
 }
 
+// TestRootModuleHasNoGRPC: only examples/ledger needs it, and programs would inherit its version.
+func TestRootModuleHasNoGRPC(t *testing.T) {
+	if strings.Contains(readText(t, "go.mod"), "google.golang.org/grpc") {
+		t.Error("go.mod requires gRPC")
+	}
+}
+
 // TestMaintainedVersionsAreRequired: a program that does not use these modules itself gets the
 // versions in go.mod. Old ones bring known vulnerabilities, and module graphs that conflict with
 // current libraries.

@@ -63,6 +63,7 @@ var mayImport = map[string][]string{
 	"internal/site":               {"codec", "engine", "wal/..."},
 	"examples/...":                withLowerLayers("engine", "engine/admin", "engine/health", "engine/metrics", "engine/storagetest"),
 	"examples/events/...":         withLowerLayers("engine", "engine/admin", "engine/storagetest", "examples/events/..."),
+	"examples/ledger/...":         withLowerLayers("engine", "engine/storagetest", "examples/ledger/..."),
 
 	// The benchmark suite, which nothing else imports.
 	"cluster_benchmark/...":              withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),
@@ -162,6 +163,7 @@ var sleepFiles = map[string]string{
 	"engine/tests/membership/handover_test.go":            "clients that pause, so that virtual time passes",
 	"examples/events/cluster_test.go":                     "repeats HTTP requests, as a client does while no node leads",
 	"examples/events/counter/main_test.go":                "repeats HTTP requests until the service listens and a node leads",
+	"examples/kv/guard_test.go":                           "leaves connections idle, in virtual time",
 	"pipeline/pace_test.go":                               "a state machine that takes its time, in virtual time",
 	"engine/tests/crash/load_test.go":                     "rests between puts, which are part of the load, and looks for a leader among nodes that are exchanged meanwhile",
 }

@@ -1,0 +1,9 @@
+// Command ledger is one node of a replicated ledger that serves gRPC. "ledger demo" starts three,
+// loads them and audits them. README.md describes the service for its clients.
+//
+//	request -> overload.go -> decode.go -> service.go -> Raft log -> package accounts
+//	stream  <- watch.go <--------------------------------------------------'
+//
+// Begin with ledgerpb/ledger.proto and service.go. errors.go chooses the status codes, main.go has
+// the flags, and server.go starts and stops the server.
+package main
