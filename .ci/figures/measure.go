@@ -49,7 +49,7 @@ func (s *set) measureInTurn() (map[string]series, error) {
 	for round := range s.rounds {
 		for i := range s.calls {
 			next := (round + i) % len(s.calls)
-			results, err := bench(commands[next] + " --target millrace --rounds 1")
+			results, err := oneRound(commands[next])
 			if err != nil {
 				return nil, err
 			}
@@ -57,6 +57,13 @@ func (s *set) measureInTurn() (map[string]series, error) {
 		}
 	}
 	return all, nil
+}
+
+func oneRound(command string) ([]result.Result, error) {
+	if isLedger(command) {
+		return runLedger(command)
+	}
+	return bench(command + " --target millrace --rounds 1")
 }
 
 // bench runs a command of the suite. It may have invalid results, which are left out later, but no unsafe one.

@@ -23,7 +23,7 @@ type set struct {
 // awakeFlag keeps the cores from halting. It is no part of any set, since it helps only while the host is busy.
 const awakeFlag = " --awake"
 
-// call is a command line of ./bench.sh. Its name labels its series, unless the set has a label.
+// call is a command line of ./bench.sh, or of the ledger. Its name labels its series, unless the set has a label.
 type call struct{ name, arguments string }
 
 // The warm-up of a durable run lasts until the heap and the log's files are reused.
@@ -171,13 +171,14 @@ var sets = []set{
 		timedInPools+brief, offering(timedInPools, offeredInPools),
 	), func(r *result.Result) string { return label(r.Sessions, int(r.Rate), r.CallsMax) }},
 	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},
+	{ledger, 6, ledgerCalls(), nil},
 	{idleGroups, 6, nil, nil},
 	{largeState, 6, each(largeSize), nil},
 }
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression", eventLoops, "libraries", "memory"},
+	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression", eventLoops, "libraries", "memory", ledger},
 }
 
 // setNamed returns nil for an unknown name.
@@ -193,7 +194,7 @@ func (s *set) takesTurns() bool { return s.label == nil && s.name != largeState 
 
 // keptAwake returns the set with [awakeFlag] in each call.
 func (s set) keptAwake() set {
-	if s.name == largeState {
+	if s.name == largeState || s.name == ledger {
 		return s // its program has no such flag
 	}
 	s.calls = slices.Clone(s.calls)
@@ -242,6 +243,9 @@ func (s *set) commands() (lines []string) {
 	}
 	for _, c := range s.calls {
 		line := "./bench.sh " + c.arguments
+		if isLedger(c.arguments) {
+			line = c.arguments
+		}
 		if s.label != nil {
 			line += fmt.Sprint(" --rounds ", s.rounds)
 		}

@@ -17,7 +17,7 @@ var tables = map[string]func(*data) string{
 	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
 	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
 	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses,
-	eventLoops: loopsTable, "deployed": deployed, "method": methodTable,
+	eventLoops: loopsTable, "deployed": deployed, "method": methodTable, ledger: ledgerTable, "ledger-summary": ledgerSummary,
 }
 
 const (
