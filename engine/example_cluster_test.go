@@ -11,7 +11,7 @@ import (
 )
 
 // memoryCluster opens a node in memory for each state machine. Node i has the ID i+1.
-func memoryCluster(t *testing.T, network *netio.Network, states ...engine.StateMachine) []*engine.Raft {
+func memoryCluster(t testing.TB, network *netio.Network, states ...engine.StateMachine) []*engine.Raft {
 	var nodes []*engine.Raft
 	var members []engine.Node
 	for i, state := range states {

@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -73,6 +74,41 @@ func route(c net.Conn, branches map[byte]*branch) {
 	c.Close()
 }
 
+// routeAll routes the connections of a port until the port is closed.
+func routeAll(port net.Listener, branches map[byte]*branch) {
+	var routing sync.WaitGroup
+	defer routing.Wait()
+	for {
+		switch c, err := port.Accept(); {
+		case err == nil:
+			routing.Go(func() { route(c, branches) })
+		case errors.Is(err, net.ErrClosed):
+			return
+		default: // clients may have used up the file descriptors; giving up would lock out the peers
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+}
+
+// newAddServer returns a server that writes the form value "add" of each request.
+func newAddServer(node *engine.Raft) *http.Server {
+	add := func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+		defer cancel()
+		result, err := node.Submit(ctx, engine.Proposal{Data: []byte(r.FormValue("add")), Forward: true})
+		fmt.Fprintln(w, string(result.Data), err)
+	}
+	return &http.Server{Handler: http.HandlerFunc(add), ReadTimeout: time.Minute, WriteTimeout: time.Minute}
+}
+
+// finishRequests stops a server once its clients know the outcomes of their writes.
+func finishRequests(web *http.Server) {
+	defer web.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 6*time.Second)
+	defer cancel()
+	web.Shutdown(ctx)
+}
+
 // Raft and an HTTP server share one port on each of two nodes. A multiplexer that looks at the first
 // bytes without consuming them needs no Dial: connections of peers begin with "MLRC", or with a TLS
 // handshake. If closing one of its listeners closes the whole port, as with github.com/soheilhy/cmux,
@@ -98,11 +134,7 @@ func ExampleConfig_listener() {
 		}
 		defer port.Close()
 		branches := map[byte]*branch{forRaft: newBranch(port), forHTTP: newBranch(port)}
-		running.Go(func() {
-			for c, err := port.Accept(); err == nil; c, err = port.Accept() {
-				running.Go(func() { route(c, branches) })
-			}
-		})
+		running.Go(func() { routeAll(port, branches) })
 
 		node, err := engine.Open(engine.Config{
 			NodeID: id, ClusterID: "ports", Dir: filepath.Join(dir, fmt.Sprint(id)),
@@ -115,11 +147,8 @@ func ExampleConfig_listener() {
 		defer node.Close()
 		nodes, members = append(nodes, node), append(members, engine.Node{ID: id, Address: node.Addr()})
 
-		web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			result, err := node.Submit(r.Context(), engine.Proposal{Data: []byte(r.FormValue("add")), Forward: true})
-			fmt.Fprintln(w, string(result.Data), err)
-		})}
-		defer web.Close()
+		web := newAddServer(node)
+		defer finishRequests(web)
 		running.Go(func() { web.Serve(branches[forHTTP]) })
 	}
 	if err := nodes[0].Initialize(ctx, engine.NewMembership(members...)); err != nil {

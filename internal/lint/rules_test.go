@@ -137,6 +137,8 @@ var sleepFiles = map[string]string{
 	"cluster_benchmark/chaos/testbed/testbed_test.go":     "looks whether another process listens, and whether a link was in use",
 	"cluster_benchmark/chaos/testbed/whole_linux_test.go": "looks whether a thread of another process waits for its disk",
 	"engine/example_class_test.go":                        "shows the loop of a program, which rests between two attempts",
+	"engine/example_port_test.go":                         "shows a server, which pauses after a failed Accept",
+	"engine/example_server_test.go":                       "shows a server, which pauses after a failed Accept",
 	"engine/tests/hosts/cost_test.go":                     "measures groups at rest, only with a flag",
 	"engine/tests/hosts/scale_test.go":                    "a benchmark of groups at rest",
 	"engine/tests/writes/distance_bench_test.go":          "a benchmark whose proposals take their time",

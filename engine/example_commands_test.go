@@ -1,0 +1,52 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/netio"
+)
+
+// seats is the set of booked seats.
+type seats map[string]bool
+
+// Apply books the seats that each entry lists, and answers y or n for each seat.
+func (s seats) Apply(entries []engine.Entry, results []engine.Result) error {
+	for i, entry := range entries {
+		var answers []byte
+		for seat := range strings.FieldsSeq(string(entry.Data)) {
+			if s[seat] {
+				answers = append(answers, 'n')
+				continue
+			}
+			s[strings.Clone(seat)] = true // a substring would keep the whole entry in memory
+			answers = append(answers, 'y')
+		}
+		results[i].Data = answers
+	}
+	return nil
+}
+
+// Put several commands in one entry. They share its cost, and take effect together and only once.
+func ExampleSessionPool_Do_severalCommands() {
+	ctx, log := context.Background(), engine.MemoryLog()
+	transport := netio.NewNetwork().Transport(1, "seats", log.Incarnation())
+	node, err := engine.Open(engine.Config{NodeID: 1, ClusterID: "seats", Log: log, Transport: transport}, seats{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer node.Close()
+	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
+		fmt.Println(err)
+		return
+	}
+	pool := engine.NewSessionPool(node)
+	defer pool.Close(ctx)
+
+	result, err := pool.Do(ctx, []byte("1A 1B 1A"))
+	fmt.Println(string(result.Data), err)
+	// Output: yyn <nil>
+}
