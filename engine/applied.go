@@ -14,6 +14,9 @@ import (
 // It sends nothing, and [Config].CallsMax does not apply. Give ctx a deadline, since a node that is
 // cut off, or an index that no write has returned, can make it wait forever.
 //
+// Don't let many watchers wait for the next index, since every write would wake them all. Use one
+// dispatcher for the node; see "Following changes" in docs/guide.md.
+//
 // On a witness, it returns an error that wraps [ErrNoState]. Elsewhere it always succeeds if the index
 // is already applied. The other errors say nothing about the write, so don't repeat that:
 //

@@ -50,7 +50,8 @@
 //
 //   - [Raft.Submit] is the usual choice. It waits until the entry is applied.
 //   - [Raft.SubmitAsync] calls a function instead. Use it with hundreds of writes in flight, as in
-//     a pipelining server or for bulk writes.
+//     a pipelining server or for bulk writes. A leader's failure can leave all their outcomes
+//     unknown.
 //   - [SessionPool.Do] retries across leader changes, and no write takes effect twice. It needs no
 //     option, and manages each [Session] for you.
 //
@@ -63,6 +64,9 @@
 //   - [Raft.ProposeBatch] writes several entries and waits for all. It is not atomic.
 //   - [Raft.ProposeAsync] and [Raft.ProposeAsyncContext] are like SubmitAsync, but their writes
 //     can't be canceled and are exempt from load shedding.
+//
+// The fastest way to write is to put several commands in one entry, which Apply splits.
+// "Writing a lot" in docs/guide.md compares the ways.
 //
 // # Guarantees
 //
