@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -49,38 +50,81 @@ func TestWebPagesAreKeptOut(t *testing.T) {
 	w.want(leader, request{method: "GET", path: keyPath("k")}, http.StatusOK, "<script>alert(1)</script>")
 }
 
-// TestSilentClients: silent connections don't keep out active clients.
-func TestSilentClients(t *testing.T) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	web := newWebServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
-	served := make(chan error, 1)
-	go func() { served <- web.Serve(listener) }()
-	defer func() {
-		if err := web.Close(); err != nil {
-			t.Error(err)
+// limitedServer starts a server for two clients, whose path /slow takes twice idleMin.
+func limitedServer(t *testing.T) (dial func() net.Conn) {
+	web := newWebServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/slow" {
+			time.Sleep(2 * idleMin)
 		}
-		<-served
-	}()
-	var first net.Conn
-	for i := range clientsMax + 20 {
-		conn, err := net.Dial("tcp", listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+	}), 2)
+	listener := make(pipes)
+	go web.Serve(listener)
+	t.Cleanup(func() {
+		close(listener)
+		web.Close()
+	})
+	return func() net.Conn {
+		synctest.Wait()
+		ours, theirs := net.Pipe()
+		listener <- theirs
+		synctest.Wait()
+		return ours
+	}
+}
+
+// answered sends a request, and reports whether it got a response.
+func answered(conn net.Conn, path string) bool {
+	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n", path)
+	_, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	return err == nil
+}
+
+// TestOnlyIdleClientsAreEvicted: silent and idle connections don't keep out new clients, and new
+// clients don't cut off connections that were just opened or used.
+func TestOnlyIdleClientsAreEvicted(t *testing.T) {
+	for _, kind := range []string{"silent", "used"} {
+		for _, idle := range []time.Duration{0, idleMin - 1, idleMin, 2 * idleMin} {
+			synctest.Test(t, func(t *testing.T) {
+				dial := limitedServer(t)
+				older, newer := dial(), dial()
+				if kind == "used" { // the last use counts, not the order of arrival
+					time.Sleep(idleMin)
+					older, newer = newer, older
+					answered(older, "/")
+					synctest.Wait()
+					answered(newer, "/")
+				}
+				time.Sleep(idle)
+				got := [3]bool{answered(dial(), "/"), answered(older, "/"), answered(newer, "/")}
+				if want := [3]bool{idle >= idleMin, idle < idleMin, true}; got != want {
+					t.Errorf("%s, idle for %v: the third, older and newer are answered: %v, want %v", kind, idle, got, want)
+				}
+				newer.Close()
+				if !answered(dial(), "/") || answered(dial(), "/") {
+					t.Errorf("%s, idle for %v: a closed connection did not free exactly one place", kind, idle)
+				}
+			})
 		}
-		defer conn.Close()
-		if i == 0 {
-			first = conn
+	}
+}
+
+func TestLongRequestsAreNotEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dial, results := limitedServer(t), make(chan bool)
+		for range 2 {
+			conn := dial()
+			go func() { results <- answered(conn, "/slow") }()
 		}
-	}
-	if _, body, err := (request{method: "GET", path: "/"}).send(t.Context(), listener.Addr().String()); err != nil || body != "here" {
-		t.Errorf("a request beside silent clients: %q, %v", body, err)
-	}
-	if _, err := first.Read(make([]byte, 1)); err == nil {
-		t.Error("the oldest silent connection is still open")
-	}
+		time.Sleep(idleMin)
+		if answered(dial(), "/") {
+			t.Error("a client beyond the limit was answered")
+		}
+		for range 2 {
+			if !<-results {
+				t.Error("a request was cut off")
+			}
+		}
+	})
 }
 
 // pipes is a listener whose connections come from a test.
@@ -107,7 +151,7 @@ func TestSlowClients(t *testing.T) {
 				if _, err := io.ReadAll(r.Body); err == nil {
 					t.Errorf("%s: an incomplete request was accepted", name)
 				}
-			}))
+			}), 1)
 			listener := make(pipes)
 			served := make(chan error, 1)
 			go func() { served <- web.Serve(listener) }()

@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -87,12 +86,15 @@ func serve(ctx context.Context, args []string) error {
 	expect := flags.Int("expect", 0, "`number` of nodes that form a new cluster, with -join")
 	every := flags.Uint64("snapshot-entries", 10000, "`entries` between two snapshots, and kept in the log for nodes that were away; 0: by size, for a large state")
 	callsMax := flags.Int("calls-max", 0, "`number` of writes and reads in progress, such as 2048, beyond which requests get status 503 at once; 0: no limit")
+	clientsMax := flags.Int("clients-max", 4096, "`number` of client connections, beyond which a new one replaces an idle one or is closed")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	switch {
 	case flags.NArg() > 0 || *id == 0 && *join == "":
 		return fmt.Errorf("-id %d and arguments %.100q, want an id above 0 and no arguments", *id, flags.Args())
+	case *clientsMax < 1:
+		return fmt.Errorf("-clients-max %d, want a number above 0", *clientsMax)
 	case *first != "" && *join != "":
 		return fmt.Errorf("-init %.100q and -join %.100q, want one of them", *first, *join)
 	}
@@ -142,7 +144,7 @@ func serve(ctx context.Context, args []string) error {
 		err = node.Initialize(ctx, engine.NewMembership(members...))
 	}
 	if err == nil || errors.Is(err, engine.ErrInitialized) {
-		err = answerClients(ctx, clients, &server{node, store, called}, protected)
+		err = answerClients(ctx, clients, &server{node, store, called}, protected, *clientsMax)
 	}
 	return errors.Join(err, node.Close())
 }
@@ -164,12 +166,19 @@ func parseID(text string) (uint64, error) {
 }
 
 // answerClients serves HTTP, with TLS unless protected is nil, until ctx ends or the node stops. It then completes the requests in progress.
-func answerClients(ctx context.Context, address *net.TCPAddr, s *server, protected *tls.Config) error {
+func answerClients(ctx context.Context, address *net.TCPAddr, s *server, protected *tls.Config, clientsMax int) error {
 	listener, err := net.ListenTCP("tcp", address)
 	if err != nil {
 		return err
 	}
-	web, scheme, serve := newWebServer(s.handler()), "http", (*http.Server).Serve
+	if possible := clientsPossible(descriptorsMax()); clientsMax > possible {
+		fmt.Fprintf(os.Stderr, "kv: too few file descriptors for -clients-max %d, using %d; raise ulimit -n\n", clientsMax, possible)
+		clientsMax = possible
+	}
+	web, scheme, serve := newWebServer(s.handler(), clientsMax), "http", (*http.Server).Serve
+	requests, abort := context.WithCancel(context.Background())
+	defer abort()
+	web.BaseContext = func(net.Listener) context.Context { return requests }
 	if protected != nil {
 		web.TLSConfig, scheme = protected, "https"
 		serve = func(web *http.Server, on net.Listener) error { return web.ServeTLS(on, "", "") }
@@ -183,7 +192,5 @@ func answerClients(ctx context.Context, address *net.TCPAddr, s *server, protect
 	case <-s.node.Done():
 	case <-ctx.Done():
 	}
-	end, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	return errors.Join(err, web.Shutdown(end))
+	return errors.Join(err, shutDown(web, abort))
 }
