@@ -3,12 +3,14 @@ package main
 import (
 	"net"
 	"sync"
+	"time"
 )
 
 // outbox sends answers while the client's next commands are read and executed. Most client libraries write a whole pipeline before they read
 // the first answer: both sides would otherwise wait for each other for ever.
 type outbox struct {
 	net.Conn
+	lingerMax time.Duration // how long Close may wait for the client to stop sending
 
 	mu      sync.Mutex // the connection's goroutine writes, and another one sends
 	changed sync.Cond
@@ -65,5 +67,25 @@ func (o *outbox) Close() error {
 	for o.sending {
 		o.changed.Wait()
 	}
+	o.linger()
 	return o.Conn.Close()
+}
+
+// lingerQuiet is the silence after which a client is assumed to have stopped sending.
+const lingerQuiet = 500 * time.Millisecond
+
+// linger signals the end of the answers, and discards the client's further commands. Closing a
+// socket with unread input resets it, which loses the answers that are still on their way.
+func (o *outbox) linger() {
+	conn, ok := o.Conn.(*net.TCPConn)
+	if !ok || o.err != nil || conn.CloseWrite() != nil {
+		return
+	}
+	discarded := make([]byte, 4<<10)
+	for end := time.Now().Add(o.lingerMax); time.Now().Before(end); {
+		_ = conn.SetReadDeadline(time.Now().Add(lingerQuiet))
+		if _, err := conn.Read(discarded); err != nil {
+			return
+		}
+	}
 }

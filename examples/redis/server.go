@@ -21,7 +21,8 @@ type visitors struct {
 	open      sync.WaitGroup
 }
 
-// serve serves clients until the listener is closed. When the node's context has ended, each gets the answers to what it has sent.
+// serve serves clients until the listener is closed. When the node's context has ended, each gets
+// the answers to the commands that the node has read. Later commands have no effect.
 func (n *node) serve() error {
 	handle := func(conn redcon.Conn, first redcon.Command) {
 		conn.Context().(*client).serve(conn, append([]redcon.Command{first}, conn.ReadPipeline()...))
@@ -33,6 +34,8 @@ func (n *node) serve() error {
 		}
 		n.connected.Add(1)
 		n.open.Add(1)
+		// Only admitted connections linger: a refused one is closed by the goroutine that accepts.
+		conn.NetConn().(*boundedConn).Conn.(*outbox).lingerMax = n.timeout
 		// Goroutine: interrupts the connection when the node stops; returns at once.
 		unregister := context.AfterFunc(n.ctx, func() {
 			_ = conn.NetConn().SetReadDeadline(time.Now())
