@@ -12,10 +12,13 @@ import (
 	"log"
 	"maps"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tidwall/btree"
@@ -236,12 +239,17 @@ func main() {
 	dir := flag.String("dir", "shards-data", "`directory` for the data of all hosts")
 	web := flag.Int("http", 8100, "host N answers Prometheus and command millrace on `port`+N")
 	flag.Parse()
-	if err := run(context.Background(), engine.NodeID(*id), *port, *web, *dir, os.Stdin, os.Stdout); err != nil {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, engine.NodeID(*id), *port, *web, *dir, os.Stdin, os.Stdout); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// run runs a host until the input ends.
+// stopGrace is how long commands and requests may continue when the host is told to stop.
+const stopGrace = 2 * time.Second
+
+// run runs a host until the input or ctx ends.
 func run(ctx context.Context, id engine.NodeID, port, web int, dir string, in io.Reader, out io.Writer) error {
 	s := &store{}
 	for n := engine.NodeID(1); n <= 4; n++ {
@@ -260,37 +268,73 @@ func run(ctx context.Context, id engine.NodeID, port, web int, dir string, in io
 	}
 	defer s.host.Close()
 	collector.Attach(s.host)
-	server, err := serve(fmt.Sprintf("127.0.0.1:%d", web+int(id)), s.host, registry)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	work, abort := context.WithCancel(context.Background())
+	defer abort()
+	// Goroutine: cancels the work that still waits, so that it gets an answer; returns at once.
+	context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, abort) })
+	server, err := serve(work, fmt.Sprintf("127.0.0.1:%d", web+int(id)), s.host, registry)
 	if err != nil {
 		return err
 	}
-	defer server.Close()
-	if err := s.open(ctx); err != nil {
+	defer func() {
+		stop()
+		shutDown(server)
+	}()
+	if err := s.open(ctx); ctx.Err() != nil {
+		return nil // told to stop while it waited for the other hosts
+	} else if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "host %d is ready; type key=value, key, load, busy or move\n", id)
-	for lines := bufio.NewScanner(in); lines.Scan(); {
-		line := lines.Text()
-		if key, value, write := strings.Cut(line, "="); write {
-			if err := s.set(ctx, key, value); err != nil {
-				fmt.Fprintln(out, err)
+	lines := make(chan string)
+	// Goroutine: reads the input, which no signal interrupts; ends with it, or with the process.
+	go readLines(ctx, in, lines)
+	for ctx.Err() == nil {
+		select {
+		case line, more := <-lines:
+			if !more {
+				return nil
 			}
-		} else if line == "busy" {
-			fmt.Fprint(out, s.busy())
-		} else if order, is := strings.CutPrefix(line, "create "); is {
-			fmt.Fprintln(out, s.create(ctx, order))
-		} else if order, is := strings.CutPrefix(line, "load "); is {
-			// Goroutine: writes while further lines are read; ends when it is done, or with ctx.
-			go func() { fmt.Fprintln(out, s.load(ctx, order)) }()
-		} else if order, is := strings.CutPrefix(line, "move "); is {
-			// Goroutine: moves a shard while further lines are read; ends when it is done, or with
-			// ctx.
-			go func() { fmt.Fprintln(out, s.move(ctx, order)) }()
-		} else if value, err := s.get(ctx, line); err != nil {
-			fmt.Fprintln(out, err)
-		} else {
-			fmt.Fprintf(out, "%s=%s\n", line, value)
+			s.execute(work, line, out)
+		case <-ctx.Done():
 		}
 	}
 	return nil
+}
+
+func readLines(ctx context.Context, in io.Reader, lines chan<- string) {
+	defer close(lines)
+	for scanner := bufio.NewScanner(in); scanner.Scan(); {
+		select {
+		case lines <- scanner.Text():
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// execute executes one line of the input.
+func (s *store) execute(ctx context.Context, line string, out io.Writer) {
+	if key, value, write := strings.Cut(line, "="); write {
+		if err := s.set(ctx, key, value); err != nil {
+			fmt.Fprintln(out, err)
+		}
+	} else if line == "busy" {
+		fmt.Fprint(out, s.busy())
+	} else if order, is := strings.CutPrefix(line, "create "); is {
+		fmt.Fprintln(out, s.create(ctx, order))
+	} else if order, is := strings.CutPrefix(line, "load "); is {
+		// Goroutine: writes while further lines are read; ends when it is done, or with ctx.
+		go func() { fmt.Fprintln(out, s.load(ctx, order)) }()
+	} else if order, is := strings.CutPrefix(line, "move "); is {
+		// Goroutine: moves a shard while further lines are read; ends when it is done, or with
+		// ctx.
+		go func() { fmt.Fprintln(out, s.move(ctx, order)) }()
+	} else if value, err := s.get(ctx, line); err != nil {
+		fmt.Fprintln(out, err)
+	} else {
+		fmt.Fprintf(out, "%s=%s\n", line, value)
+	}
 }

@@ -225,7 +225,8 @@ func observe(cfg *engine.HostConfig) (*metrics.HostCollector, *prometheus.Regist
 }
 
 // serve answers Prometheus and command millrace at an address until the server is closed.
-func serve(address string, host *engine.Host, registry *prometheus.Registry) (*http.Server, error) {
+// Requests are canceled when ctx ends.
+func serve(ctx context.Context, address string, host *engine.Host, registry *prometheus.Registry) (*http.Server, error) {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
@@ -233,7 +234,7 @@ func serve(address string, host *engine.Host, registry *prometheus.Registry) (*h
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	mux.Handle("/millrace/", admin.NewHost(host, admin.Config{DeleteGroup: host.Abandon}))
-	server := &http.Server{Handler: mux}
+	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
 	// Goroutine: serves metrics and operators; ends when the caller closes the server.
 	go func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -241,4 +242,12 @@ func serve(address string, host *engine.Host, registry *prometheus.Registry) (*h
 		}
 	}()
 	return server, nil
+}
+
+// shutDown answers the requests in progress, and closes the server.
+func shutDown(server *http.Server) {
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 2*stopGrace)
+	defer cancel()
+	_ = server.Shutdown(ctx) // a stalled client is not a failure of the host
 }
