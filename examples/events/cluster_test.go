@@ -69,7 +69,7 @@ func (c *cluster) start(i int) {
 	cfg.EntryTime, cfg.Keep.Entries = 50*time.Millisecond, -1
 	s, err := open(cfg, c.dirs[i])
 	check(c.t, err)
-	c.nodes[i] = &member{s, httptest.NewServer(s.handler())}
+	c.nodes[i] = &member{s, httptest.NewServer(s.handler(c.ctx))}
 }
 
 func (c *cluster) stop(i int) {

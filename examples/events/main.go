@@ -53,7 +53,21 @@ func run(ctx context.Context, cfg engine.Config, dir, api string) (err error) {
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
 
-	web := &http.Server{Handler: s.handler(), ReadHeaderTimeout: requestTimeout}
+	return s.serve(ctx, listener)
+}
+
+// stopGrace is how long the writes in progress may continue when the node is told to stop.
+const stopGrace = 2 * time.Second
+
+// serve serves clients until ctx ends or the node fails. It then answers the writes in progress.
+func (s *server) serve(ctx context.Context, listener net.Listener) error {
+	streams, endStreams := context.WithCancel(context.Background())
+	defer endStreams()
+	requests, abort := context.WithCancel(context.Background())
+	defer abort()
+	web := &http.Server{Handler: s.handler(streams), ReadHeaderTimeout: requestTimeout}
+	web.BaseContext = func(net.Listener) context.Context { return requests }
+	web.RegisterOnShutdown(endStreams) // consumers never finish by themselves
 	served := make(chan error, 1)
 	// Goroutine: serves clients; ends when web is closed below.
 	go func() { served <- web.Serve(listener) }()
@@ -63,9 +77,13 @@ func run(ctx context.Context, cfg engine.Config, dir, api string) (err error) {
 	case <-s.node.Done():
 	case <-ctx.Done():
 	}
-	err = web.Close() // Shutdown would wait for consumers, which never finish
+	// Goroutine: cancels the writes that still wait, so that they get a status; returns at once.
+	defer time.AfterFunc(stopGrace, abort).Stop()
+	end, cancel := context.WithTimeout(context.Background(), 2*stopGrace)
+	defer cancel()
+	_ = web.Shutdown(end) // a stalled client is not a failure of the node
 	<-served
-	return err
+	return web.Close()
 }
 
 // open opens the database and then the node, each in its own part of dir.

@@ -27,12 +27,33 @@ type server struct {
 	events eventlog.Log
 }
 
-func (s *server) handler() http.Handler {
+// handler returns the API. The streams of consumers end when the context does.
+func (s *server) handler(streams context.Context) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /events", s.handleAppend)
-	mux.HandleFunc("GET /events", s.handleFollow)
+	mux.HandleFunc("GET /events", endWith(streams, s.handleFollow))
 	mux.HandleFunc("PUT /retention", s.handleRetain)
 	return mux
+}
+
+// endWith returns a handler that ends its stream when streams ends.
+func endWith(streams context.Context, stream http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		interrupted := make(chan struct{})
+		// Goroutine: interrupts the stream; awaited below, since w is invalid afterwards.
+		unregister := context.AfterFunc(streams, func() {
+			defer close(interrupted)
+			cancel()
+			// A consumer that doesn't read blocks the stream in Write, which ignores ctx.
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(stopGrace / 4))
+		})
+		stream(w, r.WithContext(ctx))
+		if !unregister() {
+			<-interrupted
+		}
+	}
 }
 
 func (s *server) handleAppend(w http.ResponseWriter, r *http.Request) {

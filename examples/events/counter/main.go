@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -104,6 +105,9 @@ func run(ctx context.Context, cfg engine.Config, dir, api string) (err error) {
 
 	web := &http.Server{Addr: api, Handler: handler(node, counters{store}), ReadHeaderTimeout: 10 * time.Second}
 	defer web.Close()
+	requests, abort := context.WithCancel(context.Background())
+	defer abort()
+	web.BaseContext = func(net.Listener) context.Context { return requests }
 	failed := make(chan error, 1)
 	// Goroutine: serves clients; ends when web is closed.
 	go func() { failed <- web.ListenAndServe() }()
@@ -112,6 +116,12 @@ func run(ctx context.Context, cfg engine.Config, dir, api string) (err error) {
 	case <-node.Done():
 	case <-ctx.Done():
 	}
+	// Answer the requests in progress, or their clients won't know whether they were counted.
+	end, cancel := context.WithTimeout(context.Background(), 4*time.Second)
+	defer cancel()
+	// Goroutine: cancels the requests that still wait, so that they get a status; returns at once.
+	defer time.AfterFunc(2*time.Second, abort).Stop()
+	_ = web.Shutdown(end) // a stalled client is not a failure of the node
 	return err
 }
 

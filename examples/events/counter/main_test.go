@@ -1,10 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"strconv"
@@ -112,6 +114,48 @@ func TestService(t *testing.T) {
 			if err := <-ended; err != nil {
 				t.Error(err)
 			}
+		}
+	}
+}
+
+// TestStopAnswersRequests uses an operator's request, since the others have no body to wait for.
+func TestStopAnswersRequests(t *testing.T) {
+	addresses := loopback.Addresses(t, 4)
+	peers, apis := addresses[:2], addresses[2:]
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, len(peers))
+	for i := range peers {
+		cfg, dir := engine.Config{ClusterID: "counters", Listen: peers[i], Join: peers, JoinExpect: 2}, t.TempDir()
+		go func() { ended <- run(ctx, cfg, dir, apis[i]) }()
+	}
+	call(t, "POST", apis[0])
+	conn, err := net.Dial("tcp", apis[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	// The server sends "100 Continue" once the handler runs.
+	fmt.Fprint(conn, "POST /millrace/v1/transfer HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+	responses := bufio.NewReader(conn)
+	if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != http.StatusContinue {
+		t.Fatal(response, err)
+	}
+	stop()
+	for { // until the server has begun to stop
+		probe, err := net.Dial("tcp", apis[0])
+		if err != nil {
+			break
+		}
+		probe.Close()
+	}
+	fmt.Fprint(conn, "{}")
+	if _, err := http.ReadResponse(responses, nil); err != nil {
+		t.Errorf("the request in progress got no response: %v", err)
+	}
+	for range peers {
+		if err := <-ended; err != nil {
+			t.Error(err)
 		}
 	}
 }
