@@ -9,24 +9,14 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestStopAnswersWrites: a write that waits for a quorum gets a status.
+// TestStopAnswersWrites: a write that began before the stop gets a response.
 func TestStopAnswersWrites(t *testing.T) {
 	t.Parallel()
-	peers := loopback.Addresses(t, 2)
-	// The long election timeout keeps the engine from giving up on the write by itself.
-	cfg := config(peers[0], nil)
-	cfg.NodeID, cfg.ElectionTimeoutMin = 1, time.Minute
-	s, err := open(cfg, t.TempDir())
-	check(t, err)
-	defer s.close()
-	members := engine.NewMembership(engine.Node{ID: 1, Address: peers[0]}, engine.Node{ID: 2, Address: peers[1]})
-	check(t, s.node.Initialize(t.Context(), members))
+	c := newCluster(t)
+	c.produce(0, 1)
+	s := c.nodes[0].server
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	ctx, stop := context.WithCancel(t.Context())
@@ -44,8 +34,15 @@ func TestStopAnswersWrites(t *testing.T) {
 	if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != http.StatusContinue {
 		t.Fatal(response, err)
 	}
-	fmt.Fprint(conn, "42")
 	stop()
+	for { // until the server has begun to stop
+		probe, err := net.Dial("tcp", listener.Addr().String())
+		if err != nil {
+			break
+		}
+		probe.Close()
+	}
+	fmt.Fprint(conn, "42")
 	check(t, <-ended)
 	if _, err := http.ReadResponse(responses, nil); err != nil {
 		t.Errorf("the request in progress got no response: %v", err)
