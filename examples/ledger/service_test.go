@@ -114,7 +114,16 @@ func TestBadRequestsReachNoLog(t *testing.T) {
 	wantCode(t, codes.ResourceExhausted, post(slices.Repeat(good.Transfers, 800_000)...)) // gRPC's own limit
 	largest := []*pb.Transfer{{From: accounts.Last, To: accounts.Last, Amount: math.MaxInt64}}
 	check(t, post(slices.Repeat(largest, itemsMax)...))
-	if entries := must(s.node.ReadIndex(ctx)) - before; entries != 1 {
+	entries := 0
+	for entry, err := range s.node.ReadLog(ctx, before+1, 0) {
+		check(t, err)
+		if entry.Kind == engine.EntrySession || entry.Kind == engine.EntryNormal {
+			entries++
+		} else {
+			t.Logf("the engine added an entry of its own: %v", entry.Kind)
+		}
+	}
+	if entries != 1 {
 		t.Errorf("%d entries, want one for the valid request", entries)
 	}
 }
