@@ -87,6 +87,9 @@ func checkFileNames(t *tree) []string {
 		paths[s.path] = true
 	}
 	for _, s := range t.files {
+		if ast.IsGenerated(s.file) {
+			continue // its comments are not ours to correct
+		}
 		for _, c := range s.file.Comments {
 			for _, name := range fileNames.FindAllString(c.Text(), -1) {
 				if !paths[path.Join(s.folder(), name)] && !paths[name] {
