@@ -134,6 +134,7 @@ var forPrograms = []string{
 
 // sleepFiles lists the test files that may sleep, because they poll something without an event.
 var sleepFiles = map[string]string{
+	"engine/internal/host/yield_test.go":                  "yields that take their time, in virtual time",
 	"cluster_benchmark/chaos/testbed/testbed_test.go":     "looks whether another process listens, and whether a link was in use",
 	"cluster_benchmark/chaos/testbed/whole_linux_test.go": "looks whether a thread of another process waits for its disk",
 	"engine/example_class_test.go":                        "shows the loop of a program, which rests between two attempts",
