@@ -142,7 +142,7 @@ func (r *run) latency(name string) string {
 // lacksP99 reports whether a run has too few samples for a p99.
 func (r *run) lacksP99() bool { return !hasP99(r.group.Rounds...) }
 
-// answerLatency summarizes a page with histogram files, which contain only latencies.
+// answerLatency summarizes a page with histogram files by its latencies.
 func (p *page) answerLatency(usable []*run) (string, []*run) {
 	if r := usable[0]; len(p.Runs) == 1 && r.lacksP99() {
 		return fmt.Sprintf("Of %s, too few for a p99, the slowest took %s.", setting.Plural(r.group.Rounds[0].Samples(), "operation"), r.latency("max")), usable
@@ -158,7 +158,7 @@ func (p *page) answerLatency(usable []*run) (string, []*run) {
 	}
 	var items []string
 	for _, r := range featured {
-		items = append(items, r.latency(figure)+" for "+p.label(r)+aside(r.Settings))
+		items = append(items, r.latency(figure)+" for "+p.label(r)+aside(r.Settings)+p.atRate(r))
 	}
 	return start + enumerate(items) + ".", featured
 }

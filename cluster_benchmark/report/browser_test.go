@@ -379,3 +379,11 @@ func TestPrintInBrowser(t *testing.T) {
 		t.Errorf("of %d pixels %d are white and %d are dark, want most and some", size.X*size.Y, white, black)
 	}
 }
+
+// TestShortSweepInBrowser: each run has its own color, but the chart by clients still joins them.
+func TestShortSweepInBrowser(t *testing.T) {
+	marks, legends := lines(t, sweepOfClients(3))
+	if marks["millrace 3 clients"] != "c2 d0" || !strings.Contains(legends, "Throughput and latency by clients") {
+		t.Errorf("want a color for each run, and a chart by clients: %v, %.2000s", marks, legends)
+	}
+}

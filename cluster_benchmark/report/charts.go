@@ -19,6 +19,8 @@ type data struct {
 	Featured []int    `json:"featured"`
 	Choices  []choice `json:"choices"`
 	Loads    []load   `json:"loads"`
+	// ShortSweep is set if each RowColor belongs to a single run of a sweep.
+	ShortSweep bool `json:"shortSweep,omitempty"`
 	// Each flag tells the template whether any run has that kind of data.
 	Curves, Reads, Series, Events, Overload, Stall, Disturbed bool `json:"-"`
 }
@@ -79,7 +81,7 @@ const (
 // charts returns the chart data. The featured runs are selected initially, or a subset if there are
 // too many.
 func (p *page) charts(featured []*run) data {
-	d := data{Choices: []choice{}, Loads: p.loads()}
+	d := data{Choices: []choice{}, Loads: p.loads(), ShortSweep: p.isShortSweep()}
 	for i := range curveNines*curveSteps + 1 {
 		d.Axis = append(d.Axis, math.Pow(10, float64(i)/curveSteps))
 	}
@@ -152,7 +154,7 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 	}
 	for _, s := range differ {
 		one := value{Name: s.Title}
-		if s.Of(&g.Key) != "" && !r.imported() {
+		if (s.Of(&g.Key) != "" || r.isNamedBy(&s)) && !r.imported() {
 			one.Text = s.Say(&g.Key)
 		}
 		if number, ok := s.Number(&g.Key); ok && !r.imported() {

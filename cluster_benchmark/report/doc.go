@@ -25,9 +25,9 @@
 //   - One template renders every [Page], both benchmark reports and fault injection reports with
 //     their [Timeline].
 //   - A report starts with any unusable results. Next comes the answer: a one-sentence summary of
-//     the usable results, and a chart of the runs that it mentions. If the profile has named rows,
-//     each gets a color and a throughput bar above that chart. Tables and other charts follow.
-//     Warnings and setup details come last, collapsed.
+//     the usable results, and a chart of the runs that it mentions. If the profile has named rows
+//     or is a short sweep, each row gets a color and a throughput bar above that chart. Tables and
+//     other charts follow. Warnings and setup details come last, collapsed.
 //   - Each table of ratios names its baseline. Paths in messages are shortened to the file name.
 //   - The page loads no external resources, which its content security policy enforces. All text is
 //     escaped.
@@ -45,6 +45,7 @@
 // figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks; share.go, interval.go and judge.go,
 // verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
 // results, with answer.go, page_tables.go and charts.go; rates.go, open loops at several rates; imported.go, histogram
-// files; rows.go, named rows; machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go and
+// files; names.go and rows.go, the names of runs, named rows and short sweeps;
+// machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go and
 // histograms_svg.go, the SVG images. browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

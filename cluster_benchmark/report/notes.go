@@ -310,26 +310,6 @@ func common(groups []result.Group) (same []string, differ []setting.Dimension) {
 	return setting.Common(scenarios)
 }
 
-// settings returns for each group the settings by which it differs from the others, in words.
-func settings(groups []result.Group) (all []string) {
-	_, differ := common(groups)
-	for i := range groups {
-		words, told := []string(nil), differ
-		if row := rowOf(&groups[i]); row != "" {
-			// The row's name replaces its settings, except those that vary within the row.
-			words = append(words, row)
-			_, told = common(slices.DeleteFunc(slices.Clone(groups), func(g result.Group) bool { return rowOf(&g) != row }))
-		}
-		for _, d := range told {
-			if d.Of(&groups[i].Key) != "" {
-				words = append(words, d.Say(&groups[i].Key))
-			}
-		}
-		all = append(all, strings.Join(words, ", "))
-	}
-	return all
-}
-
 // Safe returns sentences that describe what the safety checks proved, or nil if any check did not
 // pass.
 func Safe(results []result.Result) []string {

@@ -60,19 +60,21 @@ func (t *Table) addSections() {
 	}
 }
 
-// countImported shows the sample count of histogram files in the throughput column, since they have
-// no throughput.
+// countImported shows the sample count of histogram files in the throughput column, below any rate.
 func countImported(summary *Table) {
 	measured := slices.ContainsFunc(summary.Rows, func(r Row) bool { return !r.Run.imported() })
-	if !measured {
+	rates := slices.ContainsFunc(summary.Rows, func(r Row) bool { return hasImportedRate(*r.Run.group) })
+	if rates {
+		summary.Columns[0].Title = rateTitle
+	} else if !measured {
 		summary.Columns[0].Title = "values"
 	}
 	for _, r := range summary.Rows {
 		switch count := r.Run.group.Rounds[0].Samples(); {
-		case !measured:
+		case !measured && !rates:
 			r.Cells[0] = Cell{Text: setting.Count(count)}
 		case r.Run.imported():
-			r.Cells[0] = Cell{Text: "–", Small: setting.Plural(count, "value")}
+			r.Cells[0] = Cell{Text: importedRateText(r.Run.group), Strong: hasImportedRate(*r.Run.group), Small: setting.Plural(count, "value")}
 		}
 	}
 }
@@ -284,6 +286,7 @@ func comparedTable(pairs []pair, number int) *Table {
 		}
 		t.Rows = append(t.Rows, row)
 	}
+	t.addImportedRates(pairs)
 	if len(missing) > 0 {
 		about = about.add("Where a verdict is missing: " + strings.Join(missing, "; or ") + ".")
 	}

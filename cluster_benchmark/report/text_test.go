@@ -117,7 +117,7 @@ func TestWhatTheLatencyLeavesOut(t *testing.T) {
 	for _, one := range notes[0].Of {
 		got = append(got, one.Text)
 	}
-	want := []string{"millrace, round 2: 300 writes failed, first error: lost 300", "millrace, round 3: 1,200 writes failed, first error: lost 1200",
+	want := []string{"millrace, no fixed rate, round 2: 300 writes failed, first error: lost 300", "millrace, no fixed rate, round 3: 1,200 writes failed, first error: lost 1200",
 		"millrace, 5,000 put/s due, round 2: 300 writes failed, first error: lost 300", "millrace, 5,000 put/s due, round 3: 1,200 writes failed, first error: lost 1200"}
 	if len(notes) != 1 || !strings.HasPrefix(notes[0].Text, "Not included in the latency: ") || !slices.Equal(got, want) {
 		t.Errorf("got  %+v\nwant %q", notes, want)

@@ -53,8 +53,10 @@ func WriteHLog(w io.Writer, r *Result) error {
 	return err
 }
 
-// comments returns the conditions and, if any writes failed, their number, which no histogram shows.
-func (r *Result) comments() []Condition { return append(r.Conditions(), r.known("errors")...) }
+// comments returns the conditions, the rate and the number of any failed writes.
+func (r *Result) comments() []Condition {
+	return append(r.Conditions(), r.known("put_per_s errors")...)
+}
 
 type loggedInterval struct {
 	from, to  time.Duration

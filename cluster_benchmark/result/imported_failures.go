@@ -77,14 +77,7 @@ func findTableFailures(all []*Histogram, lines []string) {
 	summaryFirst := slices.ContainsFunc(lines[:all[0].line], errorTotal.MatchString)
 	from := 0
 	for i, h := range all {
-		later := all[i+1:]
-		if h.Tag == "recorded" && len(later) > 0 && later[0].Tag == "uncorrected" {
-			later = later[1:] // both tables are of one run of wrk2
-		}
-		to := len(lines)
-		if len(later) > 0 {
-			to = later[0].line
-		}
+		to := endOfRun(all[i:], len(lines))
 		h.failures.readWrk2(lines[h.line:to])
 		switch {
 		case len(h.failures.kinds) > 0: // a script's own total would count them twice
@@ -97,6 +90,18 @@ func findTableFailures(all []*Histogram, lines []string) {
 		}
 		from = h.line
 	}
+}
+
+// endOfRun returns the line of the first table that is of another run than tables[0], or else end.
+func endOfRun(tables []*Histogram, end int) int {
+	later := tables[1:]
+	if tables[0].Tag == "recorded" && len(later) > 0 && later[0].Tag == "uncorrected" {
+		later = later[1:] // both tables are of one run of wrk2
+	}
+	if len(later) > 0 {
+		return later[0].line
+	}
+	return end
 }
 
 // readWrk2 reads the first summary below a table. Later ones are of runs that printed no table.

@@ -61,6 +61,7 @@ func readTables(lines []string) (all []*Histogram, problem *setting.FileError) {
 		all, from, at = append(all, h), end, end-1
 	}
 	findTableFailures(all, lines)
+	findTableRates(all, lines)
 	tagTables(all)
 	return all, nil
 }

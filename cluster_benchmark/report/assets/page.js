@@ -16,6 +16,8 @@
   const letters = unique(data.runs.map(run => run.letter));
   // Named rows come with colors of their own.
   const byRow = data.runs.some(run => run.rowColor != null);
+  // So do the runs of a short sweep, but a line that joins several of them has the color of its target.
+  const lineColor = run => data.shortSweep ? undefined : run.rowColor;
   const byFile = !byRow && letters.length > 1 && letters.every(letter => unique(data.runs.filter(run => run.letter === letter).map(run => run.target)).length === 1);
   const side = line => byFile ? line.letter : line.target, sides = unique(data.runs.map(side));
   const mark = lines => {
@@ -52,7 +54,7 @@
       if (x == null) continue; // a closed loop has no offered rate
       // A line stays within its row: two rows are separate loads, even if they differ in one number.
       const words = [run.rowName, others(run, setting)].filter(Boolean).join(", ");
-      const line = { letter: run.letter, target: run.target, rowColor: run.rowColor, others: words, runs: [] }, key = JSON.stringify(line);
+      const line = { letter: run.letter, target: run.target, rowColor: lineColor(run), others: words, runs: [] }, key = JSON.stringify(line);
       if (!families.has(key)) families.set(key, line);
       families.get(key).runs.push({ x, disturbed: run.disturbed, ...run.medians });
     }
@@ -348,7 +350,7 @@
   // order of their offered rates, not from left to right as uPlot would.
   const loads = () => {
     const lines = data.loads.map(({ run, settings, points }) => ({
-      letter: data.runs[run].letter, target: data.runs[run].target, rowColor: data.runs[run].rowColor, others: settings,
+      letter: data.runs[run].letter, target: data.runs[run].target, rowColor: lineColor(data.runs[run]), others: settings,
       points: points.map(point => ({ ...point, y: point.latencies[loadPercentile] })).filter(point => point.y > 0),
     })).filter(line => line.points.length);
     if (!lines.length) return;
