@@ -258,7 +258,7 @@ func (f *rateFinder) begin() string {
 		f.timeLimit = (timeLimitFactor * usual).Truncate(time.Minute) + time.Minute
 	}
 	return fmt.Sprintf("Searching for the highest rate with %v. This takes about %s; no probe starts after %s.",
-		f.search.goal, roughly(usual), roughly(f.timeLimit))
+		f.search.goal, roughly(usual), exactly(f.timeLimit))
 }
 
 // next returns the rate of a subject's next probe, or false if its search has ended.

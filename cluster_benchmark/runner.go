@@ -152,15 +152,26 @@ func (r *runner) longRunNotice() string {
 	return ""
 }
 
-// roughly returns a time in words, rounded up to whole seconds, minutes or hours.
+// roughly returns a time in words, rounded to the nearest second, minute or hour. Below three
+// minutes it uses half minutes, since whole ones would be off by up to a third.
 func roughly(d time.Duration) string {
-	switch {
+	switch halves := d.Round(30 * time.Second); {
 	case d < time.Minute:
-		return setting.Plural(int(math.Ceil(d.Seconds())), "second")
+		return setting.Plural(max(1, int(math.Round(d.Seconds()))), "second")
+	case d < 3*time.Minute && halves%time.Minute != 0:
+		return fmt.Sprintf("%.1f minutes", halves.Minutes())
 	case d <= 3*time.Hour:
-		return setting.Plural(int(math.Ceil(d.Minutes())), "minute")
+		return setting.Plural(int(math.Round(d.Minutes())), "minute")
 	}
-	return setting.Plural(int(math.Ceil(d.Hours())), "hour")
+	return setting.Plural(int(math.Round(d.Hours())), "hour")
+}
+
+// exactly returns a time without rounding it, in words if it is whole minutes.
+func exactly(d time.Duration) string {
+	if d%time.Minute != 0 {
+		return d.String()
+	}
+	return setting.Plural(int(d/time.Minute), "minute")
 }
 
 // estimate returns about how long the run takes.
