@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
@@ -38,6 +39,15 @@ func (g *group) proposer() load.Proposer {
 	return g.Replica
 }
 
+// readCommands reads those of a workload if this node will have clients. Reading them in
+// startClients would make these start later than the clients of other processes.
+func (n *Node) readCommands() (err error) {
+	if n.cfg.Workload != "" && n.cfg.WriteAt == setting.WriteAtAny {
+		n.commands, err = own.RegisteredCommands()
+	}
+	return err
+}
+
 // startClients starts this node's share of the clients. It succeeds only once per node.
 func (n *Node) startClients(cfg load.Config) error {
 	n.mu.Lock()
@@ -45,7 +55,7 @@ func (n *Node) startClients(cfg load.Config) error {
 	if n.load != nil || n.ctx.Err() != nil {
 		return fmt.Errorf("node %d has had its clients, or is closing", n.cfg.Node)
 	}
-	cfg.Only = int(n.cfg.Node)
+	cfg.Only, cfg.Commands = int(n.cfg.Node), n.commands
 	n.load = load.Start(cfg, n)
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -44,11 +45,13 @@ type Node struct {
 	serving   sync.WaitGroup
 
 	// These fields are only used with Millrace.
-	actor  target.Actor
-	raft   *engine.Raft // replica of group 1
-	host   *engine.Host // nil with one group
-	stages target.Stages
-	web    *http.Server // serves metrics and probes; nil if disabled
+	actor    target.Actor
+	raft     *engine.Raft // replica of group 1
+	host     *engine.Host // nil with one group
+	stages   target.Stages
+	states   target.States
+	commands *own.Commands // for the clients in this process; nil without a workload
+	web      *http.Server  // serves metrics and probes; nil if disabled
 
 	// mu guards load and claims, which maps each connection that has claimed the node to its run.
 	// There is no single owner: each connection has its own goroutine. Invariant: all claims belong
@@ -210,7 +213,7 @@ func (n *Node) Close() (err error) {
 	}
 	// This needs no timeout, since closing the replica has answered all outstanding writes.
 	_, stopped := n.stopClients(context.Background())
-	err = errors.Join(err, stopped, n.clients.Close())
+	err = errors.Join(err, stopped, n.clients.Close(), n.states.Close())
 	if n.web != nil {
 		err = errors.Join(err, n.web.Close())
 	}

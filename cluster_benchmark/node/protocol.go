@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -91,16 +92,46 @@ func appendApplied(dst []byte, applied []pipeline.Result) []byte {
 	return dst
 }
 
-// readApplied decodes the log IDs of puts writes, reusing the results slice. Errors wrap
-// [codec.ErrCorrupt].
+// appendData appends the result of each write, after its length (4 bytes). Only a node with a user's
+// workload sends these, behind the log IDs.
+func appendData(dst []byte, applied []pipeline.Result) []byte {
+	for i := range applied {
+		dst = binary.LittleEndian.AppendUint32(dst, uint32(len(applied[i].Data)))
+		dst = append(dst, applied[i].Data...)
+	}
+	return dst
+}
+
+// readData gives each result its part of src, and reports whether src is valid.
+func readData(src []byte, results []pipeline.Result) bool {
+	for i := range results {
+		if len(src) < 4 {
+			return false
+		}
+		size, rest := binary.LittleEndian.Uint32(src), src[4:]
+		if uint64(size) > uint64(len(rest)) {
+			return false
+		}
+		results[i].Data, src = rest[:size:size], rest[size:]
+	}
+	return len(src) == 0
+}
+
+// readApplied decodes the log IDs and any data of puts writes, reusing the results slice. Errors
+// wrap [codec.ErrCorrupt].
 func readApplied(src []byte, puts int, results []pipeline.Result) ([]pipeline.Result, error) {
-	if len(src) != puts*idBytes {
+	if len(src) < puts*idBytes {
 		return results, fmt.Errorf("results of %d bytes for %d puts: %w", len(src), puts, codec.ErrCorrupt)
 	}
+	src, data := src[:puts*idBytes], src[puts*idBytes:]
 	results = results[:0]
 	for le := binary.LittleEndian; len(src) > 0; src = src[idBytes:] {
 		leader := codec.LeaderID{Term: codec.Term(le.Uint64(src)), Node: codec.NodeID(le.Uint64(src[8:]))}
 		results = append(results, pipeline.Result{LogID: codec.LogID{Leader: leader, Index: codec.Index(le.Uint64(src[16:]))}})
+	}
+	// The data is copied, since the connection reuses its buffer.
+	if len(data) > 0 && !readData(bytes.Clone(data), results) {
+		return results, fmt.Errorf("%d bytes of data for %d puts: %w", len(data), puts, codec.ErrCorrupt)
 	}
 	return results, nil
 }

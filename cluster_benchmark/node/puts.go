@@ -39,6 +39,7 @@ func (n *Node) put(g *member.Guest, m member.Message) error {
 	}
 	*room = entries
 	p := newPending(g, m.Number, len(entries))
+	p.withData = n.cfg.Workload != ""
 	p.propose(to, entries, p.answers[:len(entries)], !g.OnLoop())
 	return nil
 }
@@ -79,6 +80,9 @@ type pending struct {
 	refused atomic.Int32
 	failure atomic.Pointer[error] // error of any one failed write
 	room    []byte                // buffer for the answer
+
+	// withData adds the state machine's results to the answer.
+	withData bool
 }
 
 var pendings = sync.Pool{New: func() any { return new(pending) }}
@@ -119,6 +123,9 @@ func (p *pending) end() {
 	}
 	if err == nil {
 		p.room = appendApplied(p.room[:0], p.applied)
+		if p.withData {
+			p.room = appendData(p.room, p.applied)
+		}
 	}
 	p.from.Answer(p.number, p.room, err, 0)
 	p.from = nil

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+
+	"github.com/millrace/millrace/cluster_benchmark/own"
 )
 
 // Build identifies the measured program.
@@ -14,6 +16,8 @@ type Build struct {
 	// Dirty reports changes that are not in the commit; nil if unknown.
 	Dirty *bool  `json:"dirty"`
 	Go    string `json:"go"`
+	// WorkloadVersion is a checksum of the source files of a user's workload, "" without one.
+	WorkloadVersion string `json:"workload_version,omitempty"`
 }
 
 const unknown = "unknown"
@@ -33,6 +37,7 @@ func ThisBuild() Build {
 		settings[s.Key] = s.Value
 	}
 	b := Build{Version: cmp.Or(version, info.Main.Version, unknown), Commit: cmp.Or(commit, settings["vcs.revision"], unknown), Go: runtime.Version()}
+	b.WorkloadVersion = own.Version
 	if is, err := strconv.ParseBool(cmp.Or(modified, settings["vcs.modified"])); err == nil && b.Commit != unknown {
 		b.Dirty = &is
 	}

@@ -159,8 +159,8 @@ func (r *Result) known(names string) (list []Condition) {
 const (
 	scenarioFields = `target nodes groups clients inflight batch payload_bytes rate arrivals store wal_backend net processes connect read_ratio read event
 		gomaxprocs_set profiling capacity deadline_s attempts delay_s connections embedded callbacks front_end wal_writes compute_s awake write_at sync_time_s hosts
-		content compression sessions gogc_set calls_max keys`
-	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration"
+		content compression sessions gogc_set calls_max keys workload workload_mean_bytes`
+	buildFields = " version commit go gogc gomaxprocs wal_prepared_bytes snapshot_interval_bytes library configuration workload_version"
 )
 
 // Conditions returns target, settings, build, machine and time, omitting empty or unknown values.
@@ -215,6 +215,9 @@ var callsColumns = []string{"calls_max"}
 // stateColumns follow those if a state machine has a map.
 var stateColumns = []string{"keys"}
 
+// workloadColumns follow those if a result has a user's workload.
+var workloadColumns = strings.Fields(`workload workload_mean_bytes workload_version`)
+
 // optionalColumns has the sets of columns in their order, each with the results that need it.
 var optionalColumns = []struct {
 	names    []string
@@ -233,6 +236,7 @@ var optionalColumns = []struct {
 	{[]string{"row"}, func(r Result) bool { return r.Row != "" }},
 	{callsColumns, func(r Result) bool { return r.CallsMax > 0 }},
 	{stateColumns, func(r Result) bool { return r.Keys > 0 }},
+	{workloadColumns, func(r Result) bool { return r.Workload != "" }},
 }
 
 // columnsFor returns all columns up to the last that a result needs, so that each keeps its position.

@@ -52,11 +52,14 @@ const ballastBytes = 64 << 20
 
 // OpenActor opens a node that is prepared for an event, "" for none. For the snapshot event, snapshots go to the directory snapshots, created
 // when needed. Errors are those of [engine.Open], which has then closed the log.
-func OpenActor(cfg engine.Config, machine *safety.Machine, event, snapshots string) (a Actor, err error) {
+func OpenActor(cfg engine.Config, machine engine.StateMachine, event, snapshots string) (a Actor, err error) {
 	switch event {
 	case setting.EventSnapshot:
 		cfg.Snapshot.Bytes = -1 // taken when the event says so, not by policy
-		cfg.SnapshotDir, machine.Ballast = snapshots, ballastBytes
+		cfg.SnapshotDir = snapshots
+		if plain, ok := machine.(*safety.Machine); ok {
+			plain.Ballast = ballastBytes
+		}
 	case setting.EventSlowFollower:
 		a.disk = &slowDisk{}
 		cfg.Log = a.disk.under(cfg.Log)

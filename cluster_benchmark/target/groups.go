@@ -121,7 +121,11 @@ func (h *hosts) open(node int) error {
 	h.hosts = append(h.hosts, host)
 	return EachGroup(h.Groups, func(i int, c *cluster) error {
 		machine := NewMachine(s, i)
-		raft, err := host.Open(codec.GroupID(i+1), engine.GroupConfig{}, machine)
+		sm, err := h.nodes.states.Open(s.Workload, machine, h.nodes.site.StateDir(cfg.NodeID), i)
+		if err != nil {
+			return err
+		}
+		raft, err := host.Open(codec.GroupID(i+1), engine.GroupConfig{}, sm)
 		if err == nil {
 			c.members[node] = member{Actor: Actor{node: raft}, machine: machine, forwarder: NewForwarder(raft, s)}
 		}
@@ -175,7 +179,7 @@ func (h *hosts) Close() error {
 			errs = append(errs, fmt.Errorf("node %d: %w", i+1, err))
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, h.nodes.states.Close())...)
 }
 
 // TakeStages implements [Staged].

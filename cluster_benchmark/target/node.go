@@ -2,6 +2,7 @@ package target
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -48,8 +49,13 @@ func Replicas[N Node](nodes []N) []*safety.Machine {
 // Settle waits until all nodes have applied the leader's committed entries. It does not wait for writes that are still
 // uncommitted, such as those whose callers have timed out.
 func Settle[N Node](ctx context.Context, nodes []N) error {
-	return Await(ctx, func() error {
+	var gone error
+	err := Await(ctx, func() error {
 		leader, err := Leader(nodes)
+		if errors.Is(err, load.ErrGone) { // as after a panic in Apply; waiting would only delay the message
+			gone = err
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -64,6 +70,7 @@ func Settle[N Node](ctx context.Context, nodes []N) error {
 		}
 		return nil
 	})
+	return errors.Join(err, gone)
 }
 
 // awaitPause is the time between two looks at a condition that has no event.

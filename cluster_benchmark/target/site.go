@@ -35,6 +35,9 @@ func (s Site) NodeDir(id codec.NodeID) string {
 	return filepath.Join(s.Dir, fmt.Sprintf("node-%d", id))
 }
 
+// StateDir returns the directory for the files of a node's state machines.
+func (s Site) StateDir(id codec.NodeID) string { return s.NodeDir(id) + "-state" }
+
 // WithLinks returns the site with links for at least so many nodes. Missing ones are free addresses without a relay.
 func (s Site) WithLinks(nodes int) (Site, error) {
 	for len(s.Links) < nodes {
