@@ -19,6 +19,7 @@
 //	profile    CPU profiles and traces                pause      precise timers
 //	compute    goroutines beside the nodes            awake      keeps the cores from halting
 //	simdisk    disks with a given sync time           hosts      measurements on other machines, over ssh
+//	meter      the machine's own pauses               cgroup     CPU limits and throttling
 //	chaos      fault injection        cleanup    signals, and the leftovers of killed runs
 //
 // # Promises

@@ -95,7 +95,7 @@ func TestInterruptedWhileALeaderIsDead(t *testing.T) {
 	run := start(t, dir, slices.Concat([]string{binary}, args, cheaper("--rate 200"))...)
 	var nodes []int
 	await(t, filepath.Join(dir, "results", "data-*", "data", "node-3"), func(string) bool {
-		nodes = slices.DeleteFunc(processesOf(binary), func(pid int) bool { return pid == run.process.Process.Pid })
+		nodes = slices.DeleteFunc(processesOf(binary), func(pid int) bool { return !isNode(pid) })
 		return len(nodes) == 3
 	})
 	await(t, filepath.Join(dir, "results", "data-*"), func(string) bool {

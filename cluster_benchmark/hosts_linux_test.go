@@ -36,7 +36,7 @@ func resultsOnHosts(t *testing.T, binary string, args ...string) (string, []resu
 			t.Errorf("%s: floor %g, leader %d of %+v, safety %+v", r.Measurement(), r.Floor, r.Leader, r.NodeDetails, r.Safety)
 		}
 		for _, n := range r.NodeDetails {
-			if (n.CPU == nil && r.Event == "") || n.Stolen == nil || n.Others == nil || n.Sync <= 0 || n.RoundTrip <= 0 || n.Machine.Filesystem != "tmpfs" {
+			if (n.CPU == nil && r.Event == "") || n.Stolen == nil || n.Pauses == nil || n.Others == nil || n.Sync <= 0 || n.RoundTrip <= 0 || n.Machine.Filesystem != "tmpfs" {
 				t.Errorf("%s: node %+v", r.Measurement(), n)
 			}
 		}

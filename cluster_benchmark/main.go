@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
 	"github.com/millrace/millrace/cluster_benchmark/hosts"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/meter"
 	"github.com/millrace/millrace/cluster_benchmark/node"
 	"github.com/millrace/millrace/cluster_benchmark/relay"
 	"github.com/millrace/millrace/cluster_benchmark/result"
@@ -90,6 +91,8 @@ func serve(args []string, in io.Reader, stdout, stderr io.Writer) (code int, is 
 		err = relay.Child(in, stdout)
 	case len(args) == 1 && args[0] == awakeName:
 		err = awake.Child(in, stdout)
+	case len(args) == 1 && args[0] == meter.Command:
+		err = meter.Child(in, stdout)
 	case len(args) == 1 && hosts.IsPrompt():
 		err = hosts.RefusePrompt(args[0], stderr)
 	case len(args) == 2 && args[0] == hosts.AgentCommand:

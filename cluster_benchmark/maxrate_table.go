@@ -87,6 +87,7 @@ func (f *rateFinder) printConditions(w io.Writer) {
 		fmt.Fprintf(w, "The machine was disturbed in %d of %s, and a miss there does not count. The first: %s.\n",
 			len(disturbed), setting.Plural(len(f.results), "probe"), disturbed[0].Disturbed)
 	}
+	report.PrintPauses(w, f.results, f.search.goal)
 	title := "Safety:"
 	for _, line := range report.Safe(f.results) {
 		fmt.Fprintf(w, "%-7s %s\n", title, line)

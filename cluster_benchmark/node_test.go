@@ -261,6 +261,12 @@ func TestNodeRefused(t *testing.T) {
 	}
 }
 
+// isNode tells the process of a node from the other processes of a run.
+func isNode(pid int) bool {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return slices.Contains(strings.Split(string(line), "\x00"), nodeName)
+}
+
 // childrenOf returns the IDs of a process's children.
 func childrenOf(pid int) []int {
 	var all []int
@@ -290,7 +296,7 @@ func TestNodeKilledDuringARun(t *testing.T) {
 		"--warmup", "0s", "--duration", "1h")
 	var nodes []int
 	await(t, filepath.Join(dir, "results", "data-*", "data", "node-3"), func(string) bool {
-		nodes = childrenOf(run.process.Process.Pid)
+		nodes = slices.DeleteFunc(childrenOf(run.process.Process.Pid), func(pid int) bool { return !isNode(pid) })
 		return len(nodes) == 3
 	})
 	// Writes begin once node 1 has written part of its log.

@@ -210,17 +210,34 @@ func (d *data) machines(sets []string) (all []string) {
 // sample has the values of the valid rounds that count for a figure, in ascending order.
 type sample struct {
 	values []float64
-	// mark is disturbedMark if there were too few quiet rounds, so that the others count too.
+	// mark is disturbedMark if there were too few quiet rounds, so that the others count too. It
+	// ends with pausedMark if pauses could explain at least half of the values, and so their median.
 	mark string
 }
 
 const disturbedMark = "†"
 
+// reading is the value of a figure in one round.
+type reading struct {
+	value            float64
+	quiet, explained bool
+}
+
 // newSample returns the quiet values if there are enough, and otherwise all.
-func newSample(set string, all, quiet []float64) sample {
-	s := sample{values: quiet}
-	if len(quiet) < min(quietMin(set), len(all)) {
-		s = sample{all, disturbedMark}
+func newSample(set string, all []reading) (s sample) {
+	counted := slices.DeleteFunc(slices.Clone(all), func(r reading) bool { return !r.quiet })
+	if len(counted) < min(quietMin(set), len(all)) {
+		counted, s.mark = all, disturbedMark
+	}
+	byPauses := 0
+	for _, r := range counted {
+		s.values = append(s.values, r.value)
+		if r.explained {
+			byPauses++
+		}
+	}
+	if byPauses > 0 && 2*byPauses >= len(counted) {
+		s.mark += pausedMark
 	}
 	slices.Sort(s.values)
 	return s
@@ -236,17 +253,15 @@ func (s sample) median() float64 {
 
 // sample returns the values of a figure.
 func (d *data) sample(set, label, figure string) sample {
-	var all, quiet []float64
+	var all []reading
 	s := d.series(set, label)
 	for round, v := range s[figure] {
 		if v == absent {
 			continue
 		}
-		if all = append(all, v); s.isQuiet(round) {
-			quiet = append(quiet, v)
-		}
+		all = append(all, reading{v, s.isQuiet(round), s.isExplained(figure, round)})
 	}
-	return newSample(set, all, quiet)
+	return newSample(set, all)
 }
 
 func (d *data) median(set, label, figure string) float64 {
@@ -255,16 +270,18 @@ func (d *data) median(set, label, figure string) float64 {
 
 // ratios returns the ratios of two series within each round that has both.
 func (d *data) ratios(set, of, to, figure string) sample {
-	var all, quiet []float64
+	var all []reading
 	above, below := d.series(set, of), d.series(set, to)
 	for round := range min(len(above[figure]), len(below[figure])) {
 		a, b := above[figure][round], below[figure][round]
 		if a == absent || b <= 0 {
 			continue
 		}
-		if all = append(all, a/b); above.isQuiet(round) && below.isQuiet(round) {
-			quiet = append(quiet, a/b)
-		}
+		all = append(all, reading{
+			value:     a / b,
+			quiet:     above.isQuiet(round) && below.isQuiet(round),
+			explained: above.isExplained(figure, round) || below.isExplained(figure, round),
+		})
 	}
-	return newSample(set, all, quiet)
+	return newSample(set, all)
 }

@@ -12,7 +12,7 @@
 // says so until these are measured. If the sets are from several machines, a table names its own unless that is the usual one.
 //
 // Disturbed rounds don't count. A set with too many gets more rounds after the other sets, as far as -attempts and -within allow. A figure that
-// still lacks quiet rounds is the median of all, and is marked.
+// still lacks quiet rounds is the median of all, and is marked. A latency that the machine's pauses could explain gets another mark; see pauses.go.
 //
 // -awake passes --awake to the suite. That helps on a busy host, and harms on a quiet one that limits the machine's processor time.
 //

@@ -127,7 +127,8 @@ func (d *data) extend(s *set, at origin, anew bool) error {
 	}
 	d.add(s.name, more)
 	d.Methods[s.name] = s.method(at)
-	fmt.Printf("%s: took %v; CPU steal: %s; finished: %v\n", s.name, time.Since(begun).Round(time.Second), d.steal(s.name), d.finished(s))
+	fmt.Printf("%s: took %v; CPU steal: %s; pauses: %s; finished: %v\n",
+		s.name, time.Since(begun).Round(time.Second), d.steal(s.name), d.pausedShare(s.name), d.finished(s))
 	return d.save()
 }
 

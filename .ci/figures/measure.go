@@ -123,6 +123,7 @@ func record(all map[string]series, label string, round int, r *result.Result) {
 	put(rate, math.Round(r.PutPerS))
 	put(p50, math.Round(r.Latency.P50))
 	put(p99, math.Round(r.Latency.P99))
+	all[label].putPauses(round, r)
 	if r.CPU > 0 {
 		put(cpu, hundredths(r.Value("cpu_us_per_put")))
 	}

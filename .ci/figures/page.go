@@ -83,7 +83,7 @@ func (d *data) render(name string) string {
 
 // legend says once what holds for the tables of a page.
 func legend(d *data) string {
-	return fmt.Sprintf("Measured on %s, unless noted.\n%s\n", d.usualMachine(), disturbedNote)
+	return fmt.Sprintf("Measured on %s, unless noted.\n%s\n", d.usualMachine(), disturbedNote) + d.pausedLegend()
 }
 
 const disturbedNote = disturbedMark + " Includes rounds disturbed by other load."

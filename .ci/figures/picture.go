@@ -76,7 +76,11 @@ func (d *data) picture() (svg string, complete bool) {
 				d.due, complete = including(d.due, load.set), false
 			}
 			if strings.HasSuffix(row.Label, disturbedMark) {
-				picture.Notes = []string{report.PooledNote, disturbedNote}
+				picture.Notes = including(picture.Notes, disturbedNote)
+			}
+			if strings.HasSuffix(d.sample(load.set, label, p99).mark, pausedMark) {
+				row.Label += pausedMark
+				picture.Notes = including(picture.Notes, pausedMark+" Pauses of the machine could explain this p99.")
 			}
 			panel.Rows = append(panel.Rows, row)
 		}

@@ -360,7 +360,7 @@ func methodTable(d *data) string {
 			platforms = including(platforms, m.platform)
 		}
 	}
-	t := newTable("command", "commit", "machine", "CPU steal")
+	t := newTable("command", "commit", "machine", "CPU steal", "pauses")
 	for _, s := range sets {
 		m, measured := d.Methods[s.name]
 		if !measured {
@@ -372,7 +372,7 @@ func methodTable(d *data) string {
 		} else if m.Turns > 0 {
 			commands += fmt.Sprintf("<br>%d times", m.Turns)
 		}
-		t.row(commands, m.Commit, fmt.Sprint(1+slices.Index(platforms, m.platform)), d.steal(s.name))
+		t.row(commands, m.Commit, fmt.Sprint(1+slices.Index(platforms, m.platform)), d.steal(s.name), d.pausedShare(s.name))
 	}
 	text := ""
 	for i, p := range platforms {

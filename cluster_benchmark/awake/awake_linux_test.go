@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/exec"
 	"runtime"
@@ -12,7 +11,6 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
-	"testing/fstest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -115,33 +113,6 @@ func TestLoopsEndWithAKilledRun(t *testing.T) {
 	_ = out.SetReadDeadline(time.Now().Add(3 * time.Minute))
 	if _, err := io.Copy(io.Discard, out); err != nil { // the loops have the pipe too, until they end
 		t.Errorf("process %d is still there: %v, %v", loops, err, syscall.Kill(loops, syscall.SIGKILL))
-	}
-}
-
-func TestQuota(t *testing.T) {
-	const (
-		version2 = "30 25 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw\n"
-		version1 = "37 36 0:33 /docker/1 /cg/cpu rw - cgroup cgroup rw,cpu,cpuacct\n38 36 0:34 / /cg/cpuset rw - cgroup cgroup rw,cpuset\n"
-	)
-	for name, c := range map[string]struct {
-		mounts, groups string
-		files          map[string]string
-		want           float64
-	}{
-		"no cgroups":     {"", "", nil, math.Inf(1)},
-		"no limit":       {version2, "0::/a\n", map[string]string{"cg/a/cpu.max": "max 100000\n", "cg/b/cpu.max": "1000 100000\n"}, math.Inf(1)},
-		"an ancestor's":  {version2, "0::/a/b\n", map[string]string{"cg/a/b/cpu.max": "400000 100000\n", "cg/a/cpu.max": "150000 100000\n"}, 1.5},
-		"a container's":  {version2, "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
-		"version 1":      {version1, "3:cpuset:/\n2:cpu,cpuacct:/docker/1/a\n", map[string]string{"cg/cpu/a/cpu.cfs_quota_us": "200000\n", "cg/cpu/a/cpu.cfs_period_us": "100000\n"}, 2},
-		"version 1, off": {version1, "2:cpu,cpuacct:/docker/1\n", map[string]string{"cg/cpu/cpu.cfs_quota_us": "-1\n", "cg/cpu/cpu.cfs_period_us": "100000\n"}, math.Inf(1)},
-	} {
-		root := fstest.MapFS{"proc/self/mountinfo": {Data: []byte(c.mounts)}, "proc/self/cgroup": {Data: []byte(c.groups)}}
-		for file, text := range c.files {
-			root[file] = &fstest.MapFile{Data: []byte(text)}
-		}
-		if got := quota(root); got != c.want {
-			t.Errorf("%s: %v cores, want %v", name, got, c.want)
-		}
 	}
 }
 

@@ -21,5 +21,5 @@
 //
 // # Reading order
 //
-// awake.go; loops_linux.go; quota.go.
+// awake.go; loops_linux.go.
 package awake

@@ -8,12 +8,14 @@ import (
 	"runtime/debug"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/millrace/millrace/cluster_benchmark/cgroup"
 )
 
 // Check returns the reason why the cores can't be kept awake here, or nil.
 func Check() error {
 	cores := runtime.NumCPU()
-	if limit := quota(os.DirFS("/")); limit < float64(cores) {
+	if limit := cgroup.Cores(os.DirFS("/")); limit > 0 && limit < float64(cores) {
 		return fmt.Errorf("a cgroup limits this process to %.3g of %d cores, and the loops would use up that quota", limit, cores)
 	}
 	return nil

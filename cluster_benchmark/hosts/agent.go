@@ -10,12 +10,14 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/xtaci/smux"
 
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
+	"github.com/millrace/millrace/cluster_benchmark/meter"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/internal/brief"
@@ -41,6 +43,8 @@ type agent struct {
 	using sync.RWMutex
 	// last is the previous reading for opLoad. It needs the write lock of using.
 	last reading
+	// meter runs from opMeter to opTrace.
+	meter atomic.Pointer[meter.Meter]
 }
 
 // Agent moves this program into a new directory in folder, and serves a [Cluster] until it is gone.
@@ -131,6 +135,11 @@ func (a *agent) do(t *task) (r reply, err error) {
 		err = errors.Join(a.checkSpace(), a.dir.Empty())
 	case opLoad:
 		r.Load = a.load()
+	case opMeter:
+		a.meter.Swap(meter.Start(t.aborted, Suite)).Stop()
+	case opTrace:
+		r.Now = time.Now()
+		r.Trace = a.meter.Swap(nil).Stop()
 	case opSync:
 		r.Time, err = target.SyncTime(dataDir)
 	case opListen:
@@ -172,6 +181,7 @@ func writeFiles(files map[string][]byte) error {
 
 // remove waits for the processes, which have been killed, and removes the directory.
 func (a *agent) remove() error {
+	a.meter.Swap(nil).Stop()
 	a.using.Lock() // for ever, so that no further process starts
 	// The children of a killed measurement end a moment after it, and may still create files.
 	ctx, cancel := context.WithTimeout(context.Background(), reasonTimeout)

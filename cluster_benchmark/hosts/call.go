@@ -11,6 +11,7 @@ import (
 	"github.com/xtaci/smux"
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
+	"github.com/millrace/millrace/cluster_benchmark/meter"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
@@ -48,6 +49,8 @@ const (
 	opLoopback                  // Addresses -> Data, the loopback address that the first means there, or empty
 	opMeasure                   // Command, Measure -> notes of its progress, then Data
 	opNode                      // Host, Path, Files, Data -> a note once it serves; runs until it is stopped
+	opMeter                     // starts the pause meter
+	opTrace                     // stops it -> Now, and Trace if it has recorded
 )
 
 // request begins a call. Each call has a stream of its own. A second request asks the operation to
@@ -70,6 +73,8 @@ type reply struct {
 	Err     *agentError
 	Machine result.Machine
 	Load    load
+	Trace   *meter.Trace
+	Now     time.Time
 	Time    time.Duration
 	Data    []byte
 }

@@ -123,12 +123,19 @@ func (c *Cluster) measureOnce(ctx context.Context, command measure.Command, node
 	if _, err := c.loads(); err != nil {
 		return nil, err
 	}
+	if _, err := c.askAll(request{Op: opMeter}); err != nil {
+		return nil, err
+	}
 	r, failure := c.call(&task{
 		request: request{Op: opMeasure, Command: append([]string{command.Path}, command.Args...), Measure: q},
 		stopped: ctx, aborted: c.alive, note: func(text []byte) { c.Show(string(text)) },
 	}, placed[0])
+	recorded, lost := c.stopMeters()
 	one, err := c.collect(r.Data, placed, wanted)
-	if err == nil {
+	if one != nil && lost == nil {
+		c.addPauses(one, placed, recorded)
+	}
+	if err = cmp.Or(err, lost); err == nil {
 		_, err = c.askAll(request{Op: opEmpty})
 	}
 	if troubled := failure != nil || (one != nil && !one.OK()); troubled && err == nil && ctx.Err() == nil {

@@ -144,6 +144,7 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 		stopComputing()
 		return nil, errors.Join(err, t.Close())
 	}
+	one.Started = time.Now().Add(-begun.Elapsed()) // preparing many clients takes a while
 	readErr := j.observe(ctx, begun, t, one)
 	stopComputing()
 	release(t, s)

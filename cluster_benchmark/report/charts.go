@@ -22,7 +22,7 @@ type data struct {
 	// ShortSweep is set if each RowColor belongs to a single run of a sweep.
 	ShortSweep bool `json:"shortSweep,omitempty"`
 	// Each flag tells the template whether any run has that kind of data.
-	Curves, Reads, Series, Events, Overload, Stall, Disturbed bool `json:"-"`
+	Curves, Reads, Series, Events, Overload, Stall, Machine, Disturbed bool `json:"-"`
 }
 
 // choice is a scenario whose runs a reader can draw with one click.
@@ -46,6 +46,8 @@ type drawn struct {
 	Disturbed bool `json:"disturbed,omitempty"`
 	// Curve is the write latency at each point of the axis, or null if there are too few samples.
 	Curve []*float64 `json:"curve"`
+	// Machine is like Curve for the machine's pauses alone; see [machineCurve].
+	Machine []*float64 `json:"machine,omitempty"`
 	// Reads is like Curve for reads, if there were any.
 	Reads []*float64 `json:"reads,omitempty"`
 	// T is the end of each interval in seconds. Ops, P50, P99 and Max have one value per interval.
@@ -93,6 +95,7 @@ func (p *page) charts(featured []*run) data {
 		}
 		d.Curves, d.Reads = d.Curves || one.Curve != nil, d.Reads || one.Reads != nil
 		d.Series, d.Events = d.Series || len(one.T) > 0, d.Events || len(one.Events) > 0
+		d.Machine = d.Machine || one.Machine != nil
 		d.Disturbed = d.Disturbed || one.Disturbed
 		d.Runs = append(d.Runs, one)
 	}
@@ -170,6 +173,7 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 		"p99":  some(g.Value("latency_us.p99"), answered && figuresNamed("p99")[0].isReached(g)),
 	}
 	d.Curve = curve(g.Rounds, axis, func(r *result.Result) string { return r.Histogram })
+	d.Machine = machineCurve(g, axis, d.Curve)
 	d.Reads = curve(g.Rounds, axis, func(r *result.Result) string { return cmp.Or(r.Reads, &result.Reads{}).Histogram })
 	d.overTime(g.Rounds)
 	return d

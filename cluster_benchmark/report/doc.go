@@ -42,7 +42,7 @@
 //
 // # Reading order
 //
-// figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks; share.go, interval.go and judge.go,
+// figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks, with pauses.go; share.go, interval.go and judge.go,
 // verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
 // results, with answer.go, page_tables.go and charts.go; rates.go, open loops at several rates; imported.go, histogram
 // files; names.go and rows.go, the names of runs, named rows and short sweeps;

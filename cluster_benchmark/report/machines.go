@@ -70,4 +70,4 @@ func nodeName(r *result.Result, id int) string {
 }
 
 // machineConditions are the conditions that describe [result.Result.Machine].
-var machineConditions = []string{"os", "arch", "cpu", "cores", "memory_bytes", "kernel", "filesystem"}
+var machineConditions = []string{"os", "arch", "cpu", "cores", "cpu_limit", "memory_bytes", "kernel", "filesystem"}

@@ -20,8 +20,8 @@ type Note struct {
 	Of   []Saying
 }
 
-// notes prints all remarks about results, problems first.
-func notes(w io.Writer, results []result.Result) {
+// notes prints all remarks about results, problems first. shown has the [tails] in the tables.
+func notes(w io.Writer, results []result.Result, shown []Figure) {
 	rounds := 0
 	for i := range results {
 		rounds = max(rounds, results[i].Round)
@@ -32,7 +32,7 @@ func notes(w io.Writer, results []result.Result) {
 			}
 		}
 	}
-	remarks(w, Source{Results: results})
+	printNotes(w, notesOn(shown, Source{Results: results}))
 	if rounds > 1 {
 		fmt.Fprintf(w, "Medians over %d rounds; max is the highest of any round.\n", rounds)
 	}
@@ -47,8 +47,10 @@ func notes(w io.Writer, results []result.Result) {
 }
 
 // remarks prints the notes about sources.
-func remarks(w io.Writer, sources ...Source) {
-	for _, n := range Notes(sources...) {
+func remarks(w io.Writer, sources ...Source) { printNotes(w, Notes(sources...)) }
+
+func printNotes(w io.Writer, all []Note) {
+	for _, n := range all {
 		fmt.Fprintf(w, "%s:\n", n.Text)
 		for i, one := range n.Of {
 			if i == distinctMax { // the HTML report lists them all
@@ -72,8 +74,10 @@ const (
 // Notes returns remarks on missing, incomplete and disturbed measurements, events, the setup of
 // other libraries, and the highest open-loop rates. A remark that applies to several sources
 // appears once.
-func Notes(sources ...Source) []Note {
-	return collect(sources, noteWarnings, noteEvents, noteLeaders, noteLibraries, noteHighestRates)
+func Notes(sources ...Source) []Note { return notesOn(comparedTails(), sources...) }
+
+func notesOn(shown []Figure, sources ...Source) []Note {
+	return collect(sources, noteWarnings, notePauses(shown), noteEvents, noteLeaders, noteLibraries, noteHighestRates)
 }
 
 // A noter examines the results of one source and calls say for each remark. text is the general
@@ -125,9 +129,6 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 		if r.Compression != "" && r.Content == "" && r.Payload > 0 {
 			say("Warning: each client repeats its random payload, which compresses far better than real data, or not at all",
 				"use --content json to measure --compression")
-		}
-		if r.HasSteal() && !r.Awake && !r.Connect && !isRemote(r) && r.Machine.OS == "linux" {
-			say("Much CPU steal can be the time that the host takes to wake a halted core", "--awake keeps the cores from halting; --awake=false,true shows whether that helps here")
 		}
 		for _, c := range []struct {
 			asked    setting.Seconds

@@ -272,7 +272,7 @@ func (p *page) addRemarks(sources []Source) {
 	}
 	// Put safety problems first, since the end of a long list is collapsed.
 	slices.SortStableFunc(p.Problems, func(a, b Saying) int { return severity(b.Text) - severity(a.Text) })
-	p.Warnings = collect(sources, noteStatedFailures, noteWarnings, noteInvalidProbes)
+	p.Warnings = collect(sources, noteStatedFailures, noteWarnings, notePauses(tails()), noteInvalidProbes)
 	p.SetUps = collect(sources, noteLibraries, noteNodes, noteLeaders, noteHistograms)
 	for _, note := range slices.Concat(p.Warnings, p.SetUps) {
 		for i := range note.Of {
@@ -289,6 +289,11 @@ func severity(problem string) int {
 	return slices.IndexFunc([]string{"SAFETY NOT PROVEN", "SAFETY CHECK FAILED"}, func(title string) bool {
 		return strings.HasPrefix(problem, title)
 	})
+}
+
+// Paused reports whether the page warns that pauses could explain a latency.
+func (p *page) Paused() bool {
+	return slices.ContainsFunc(p.Warnings, func(n Note) bool { return n.Text == pausesWarning })
 }
 
 // Mixed reports whether the page has both results and histogram files.

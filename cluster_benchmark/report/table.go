@@ -144,7 +144,7 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	}
 	printRows(w, groups)
 	explain(w, groups)
-	notes(w, results)
+	notes(w, results, only(tails(), func(f Figure) bool { return all || f.far == 0 }))
 }
 
 // printed returns the tables for a terminal. compared says that the groups have several targets.
@@ -328,7 +328,7 @@ func machine(m *result.Machine) string { return join(Machine(m), m.Kernel, m.Fil
 func Machine(m *result.Machine) string {
 	cores := ""
 	if m.Cores > 0 {
-		cores = setting.Plural(m.Cores, "core")
+		cores = setting.Plural(m.Cores, "core") + m.Limit()
 	}
 	return cmp.Or(join(m.CPU, cores), "an unknown machine")
 }

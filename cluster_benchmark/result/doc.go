@@ -31,6 +31,7 @@
 //     the leader's process and the mean of the followers', if one node led all groups.
 //   - "disturbance" has other load on the machine. [FindDisturbed] decides when that is too much. The loops of "awake" count
 //     neither there nor in cpu_s.
+//   - "pauses" has the times at which the machine itself stood still; see [Pauses.Explains]. They affect no verdict.
 //
 // # Validity
 //
@@ -44,7 +45,7 @@
 // # Reading order
 //
 // result.go, the line, with the fields of [setting.Scenario]; histogram.go; event.go; overload.go; file.go; group.go, rounds and medians; ratio.go, ratios within
-// a round; disturbance.go; field.go, with CSV, benchfmt.go and hgrm.go, files for other tools; build.go and machine.go.
+// a round; disturbance.go; pauses.go; field.go, with CSV, benchfmt.go and hgrm.go, files for other tools; build.go and machine.go.
 // sustained.go finds the highest rate that met a latency goal.
 // imported.go reads histogram files, by imported_table.go and imported_log.go;
 // imported_rate.go finds their rates.

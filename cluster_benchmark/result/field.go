@@ -166,7 +166,7 @@ const (
 // Conditions returns target, settings, build, machine and time, omitting empty or unknown values.
 func (r *Result) Conditions() []Condition {
 	return r.known("profile " + scenarioFields + " round warmup_s duration_s" + buildFields +
-		" machine.os machine.arch machine.cpu machine.cores machine.memory_bytes machine.kernel machine.filesystem started")
+		" machine.os machine.arch machine.cpu machine.cores machine.cpu_limit machine.memory_bytes machine.kernel machine.filesystem started")
 }
 
 // columns of CSV are fields of the line and derived figures, with another name before a "=" where the unit or more would be missing. New columns go at the end:

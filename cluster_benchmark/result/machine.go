@@ -17,6 +17,8 @@ import (
 	"github.com/shirou/gopsutil/v4/host"
 	"github.com/shirou/gopsutil/v4/mem"
 	"github.com/shirou/gopsutil/v4/process"
+
+	"github.com/millrace/millrace/cluster_benchmark/cgroup"
 )
 
 // Machine describes the machine that ran the measurement. Values that the system does not report are "unknown" or 0.
@@ -28,6 +30,16 @@ type Machine struct {
 	Memory     uint64 `json:"memory_bytes"`
 	Kernel     string `json:"kernel"`
 	Filesystem string `json:"filesystem"` // of the data directories
+	// CPULimit is the processor time that a cgroup allows, in cores; 0 if no limit is known.
+	CPULimit float64 `json:"cpu_limit,omitempty"`
+}
+
+// Limit returns the CPU limit in words that follow the number of cores, or "" without one.
+func (m Machine) Limit() string {
+	if m.CPULimit <= 0 {
+		return ""
+	}
+	return fmt.Sprintf(" with a CPU limit of %.4g", m.CPULimit)
 }
 
 // Kind identifies machines with comparable figures by system, architecture, CPU and number of cores. It is usable as a folder
@@ -42,6 +54,7 @@ func (m Machine) Kind() string {
 // ThisMachine describes this machine and the filesystem of dir, which is "" for a log in memory.
 func ThisMachine(dir string) Machine {
 	m := Machine{OS: runtime.GOOS, Arch: runtime.GOARCH, CPU: unknown, Cores: runtime.NumCPU(), Kernel: unknown, Filesystem: filesystem(dir)}
+	m.CPULimit = cgroup.Cores(os.DirFS("/"))
 	if info, err := cpu.Info(); err == nil && len(info) > 0 && info[0].ModelName != "" {
 		m.CPU = info[0].ModelName
 	}

@@ -16,12 +16,14 @@ type Node struct {
 	GOGC       int     `json:"gogc,omitempty"`
 	// CPU is the processor time of its process in seconds, as in a [Result]; nil if it was restarted or did not answer.
 	CPU *float64 `json:"cpu_s,omitempty"`
-	// Host is its machine's name in --hosts. The next four fields are set only with it.
+	// Host is its machine's name in --hosts. The next five fields are set only with it.
 	Host string `json:"host,omitempty"`
 	// Stolen is the machine's CPU steal from the node's start to its end, as in a [Disturbance].
 	Stolen *float64 `json:"stolen,omitempty"`
 	// Others is the number of its cores that other programs kept busy in that time; nil if unknown.
 	Others *float64 `json:"others_cores,omitempty"`
+	// Pauses has those of its machine; nil if they could not be measured.
+	Pauses *Pauses `json:"pauses,omitempty"`
 	// RoundTrip, from the first host, and Sync are medians in microseconds, from just before the round.
 	RoundTrip float64 `json:"round_trip_us,omitempty"`
 	Sync      float64 `json:"sync_us,omitempty"`
@@ -35,10 +37,10 @@ type Node struct {
 func (n *Node) Place() string {
 	m := &n.Machine
 	if n.Host != "" { // the line is the same for all libraries
-		return fmt.Sprintf("host %s: %s, %d cores, %s, %s; sync %.0f µs, round trip from the first host %.0f µs",
-			n.Host, m.CPU, m.Cores, m.Kernel, m.Filesystem, n.Sync, n.RoundTrip)
+		return fmt.Sprintf("host %s: %s, %d cores%s, %s, %s; sync %.0f µs, round trip from the first host %.0f µs",
+			n.Host, m.CPU, m.Cores, m.Limit(), m.Kernel, m.Filesystem, n.Sync, n.RoundTrip)
 	}
-	line := fmt.Sprintf("node %d at %s: %s, %d cores, %s, %s, %s %s", n.ID, n.Address, m.CPU, m.Cores, m.Kernel, m.Filesystem, n.Build.Version, n.Build.Commit)
+	line := fmt.Sprintf("node %d at %s: %s, %d cores%s, %s, %s, %s %s", n.ID, n.Address, m.CPU, m.Cores, m.Limit(), m.Kernel, m.Filesystem, n.Build.Version, n.Build.Commit)
 	if n.Library != "" {
 		line += ", " + n.Library
 	}

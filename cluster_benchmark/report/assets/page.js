@@ -94,7 +94,7 @@
   const drawn = () => boxes.filter(box => box.checked).map(box => data.runs[+box.dataset.run]);
 
   const css = name => getComputedStyle(root).getPropertyValue(name).trim();
-  const color = line => css("--c" + line.color);
+  const color = line => css(line.color === colors ? "--s2" : "--c" + line.color);
   const digits = v => v.toLocaleString("en", { maximumSignificantDigits: 3, useGrouping: v >= 1000 });
   const time = us => us == null ? "–" : us >= 1e6 ? digits(us / 1e6) + " s" : us >= 1e3 ? digits(us / 1e3) + " ms" : digits(us) + " µs";
   const rate = v => v == null ? "–" : Math.round(v).toLocaleString("en");
@@ -209,8 +209,15 @@
   const briefly = runs => choices[0]?.some(button => button.checked)
     ? runs.map(run => ({ ...run, name: `${run.letter} ${run.target}`.trim() })) : runs;
 
+  // machineAlone returns one gray line for the pauses of all runs, since a line for each would hide the targets.
+  const machineAlone = runs => {
+    const curve = data.axis.map((x, i) => Math.max(0, ...runs.map(run => run.machine?.[i] ?? 0)) || null);
+    return curve.some(Boolean) ? [{ name: "the machine alone", color: colors, dash: 0, curve }] : [];
+  };
+
   const percentiles = (id, field) => {
     const runs = briefly(drawn().filter(run => run[field]));
+    if (field === "curve") runs.push(...machineAlone(runs));
     // The part of the axis that some curve reaches.
     let end = 1;
     runs.forEach(run => run[field].forEach((v, i) => { if (v != null) end = Math.max(end, i + 1); }));

@@ -218,10 +218,11 @@ fn report<C: Cluster>(
     let machine = Machine::this(&q.dir);
     let (cores, build) = (machine.cores, system::build());
     let (own_cpu, others_cpu) = (after.cpu - before.cpu, to.cpu - from.cpu);
+    let started = chrono::Utc::now() - chrono::Duration::nanoseconds(run.now() as i64);
     let mut line = json!({
         "schema": 1, "profile": q.profile, "target": C::OFFER.target, "round": q.round,
         "version": build["version"], "commit": build["commit"], "dirty": build["dirty"], "go": build["go"],
-        "machine": machine, "started": chrono::Utc::now().to_rfc3339(),
+        "machine": machine, "started": started.to_rfc3339(),
         "nodes": s.nodes, "groups": 1, "clients": s.clients, "inflight": s.inflight, "batch": s.batch,
         "payload_bytes": s.payload_bytes, "rate": s.rate, "arrivals": s.arrivals, "generator": generator,
         "sync_time_s": s.sync_time_s, "store": s.store, "wal_backend": wal_backend, "net": s.net,

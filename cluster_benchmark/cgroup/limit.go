@@ -1,30 +1,48 @@
-//go:build linux
-
-package awake
+package cgroup
 
 import (
 	"io/fs"
-	"math"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
-// quota returns the number of cores to which the cgroups of this process and their ancestors limit it, +Inf without a limit.
-// See cgroups(7), and proc(5) for the formats.
-func quota(root fs.FS) float64 {
-	least := math.Inf(1)
+// Limit allows a cgroup a Quota of processor time in each Period.
+type Limit struct {
+	// Dir is the cgroup's directory, relative to the root of the filesystem.
+	Dir           string
+	Quota, Period time.Duration
+}
+
+// Cores returns the lowest of the [Limits] in cores, or 0 if there is none.
+func Cores(root fs.FS) (least float64) {
+	for _, l := range Limits(root) {
+		if cores := float64(l.Quota) / float64(l.Period); least == 0 || cores < least {
+			least = cores
+		}
+	}
+	return least
+}
+
+// Limits returns those of this process's cgroup and of its ancestors.
+func Limits(root fs.FS) (all []Limit) {
 	for membership := range strings.Lines(text(root, "proc/self/cgroup")) {
 		parts := strings.SplitN(strings.TrimSpace(membership), ":", 3) // hierarchy, controllers, path
 		if len(parts) < 3 {
 			continue
 		}
 		for _, dir := range directories(root, parts[1], parts[2]) {
-			least = min(least, quotaOf(root, dir))
+			if l, ok := limitOf(root, dir); ok {
+				all = append(all, l)
+			}
+		}
+		if len(all) > 0 {
+			break // only one hierarchy has the controller
 		}
 	}
-	return least
+	return all
 }
 
 // directories returns those of a cgroup and of its visible ancestors, if it may have a CPU quota. controllers is "" in version 2.
@@ -53,8 +71,8 @@ func directories(root fs.FS, controllers, group string) (all []string) {
 	return all
 }
 
-// quotaOf returns the limit of one cgroup in cores.
-func quotaOf(root fs.FS, dir string) float64 {
+// limitOf returns the limit of one cgroup, if it has one.
+func limitOf(root fs.FS, dir string) (Limit, bool) {
 	both := strings.Fields(text(root, dir+"/cpu.max"))
 	if len(both) == 0 {
 		both = strings.Fields(text(root, dir+"/cpu.cfs_quota_us") + " " + text(root, dir+"/cpu.cfs_period_us"))
@@ -64,10 +82,10 @@ func quotaOf(root fs.FS, dir string) float64 {
 		allowed, _ := strconv.ParseFloat(both[0], 64)
 		period, _ := strconv.ParseFloat(both[1], 64)
 		if allowed > 0 && period > 0 {
-			return allowed / period
+			return Limit{dir, time.Duration(allowed) * time.Microsecond, time.Duration(period) * time.Microsecond}, true
 		}
 	}
-	return math.Inf(1)
+	return Limit{}, false
 }
 
 // text returns a file, or "" if it can't be read, as for a controller that is not enabled.
