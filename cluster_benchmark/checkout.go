@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,7 +118,12 @@ func (c *checkout) make(ctx context.Context, b *side, dir string) error {
 	// The toolchain can stamp only one of the two.
 	const now = "github.com/millrace/millrace/cluster_benchmark/result"
 	stamp := fmt.Sprintf("-X %s.commit=%s -X %[1]s.modified=%[3]t -X main.commit=%[2]s -X main.dirty=%[3]t", now, b.commit, b.dirty) // the last two for older commits
-	if _, err := call(ctx, from, nil, "go", "build", "-buildvcs=false", "-ldflags", stamp, "-o", b.program, "./cluster_benchmark"); err != nil {
+	env, flags, err := linkWorkload(ctx, from, b.program+"-workload")
+	if err == nil {
+		build := []string{"build", "-buildvcs=false", "-ldflags", stamp, "-o", b.program}
+		_, err = call(ctx, from, env, "go", slices.Concat(build, flags, []string{"./cluster_benchmark"})...)
+	}
+	if err != nil {
 		return usagef("versus: %s can't be built: %v", b.name, brief.Error(err))
 	}
 	return nil

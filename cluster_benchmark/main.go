@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/meter"
 	"github.com/millrace/millrace/cluster_benchmark/node"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/relay"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -24,10 +25,15 @@ import (
 )
 
 func main() {
-	if code, is := serve(os.Args[1:], os.Stdin, os.Stdout, os.Stderr); is {
+	// A workload that prints would break the answers of nodes, and --json -. An agent runs none of its code.
+	stdout := os.Stdout
+	if own.Linked() && !slices.Contains(os.Args, hosts.AgentCommand) {
+		os.Stdout = os.Stderr
+	}
+	if code, is := serve(os.Args[1:], os.Stdin, stdout, os.Stderr); is {
 		os.Exit(code)
 	}
-	os.Exit(execute(os.Args[1:], os.Stdout, os.Stderr))
+	os.Exit(execute(os.Args[1:], stdout, os.Stderr))
 }
 
 // execute runs a command line and returns the exit code.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
@@ -18,6 +19,12 @@ func (j *Job) startClients(ctx context.Context, s setting.Scenario, t target.Tar
 		Rate: s.Rate, Arrivals: s.Arrivals, Warmup: result.Seconds(j.Warmup), Duration: result.Seconds(j.Duration),
 		ReadRatio: s.ReadRatio, Intervals: j.Intervals, Interval: j.interval(), Deadline: time.Duration(s.Deadline), Attempts: s.Attempts,
 		Coarse: s.Capacity > 0, // the state machines sleep in milliseconds too
+	}
+	if s.Workload != "" {
+		var err error
+		if cfg.Commands, err = own.RegisteredCommands(); err != nil {
+			return nil, err
+		}
 	}
 	if s.WritesAnywhere() {
 		cfg.Nodes = s.Nodes

@@ -126,7 +126,7 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 		if r.Disturbed != "" {
 			say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
 		}
-		if r.Compression != "" && r.Content == "" && r.Payload > 0 {
+		if r.Compression != "" && r.Content == "" && r.Workload == "" && r.Payload > 0 {
 			say("Warning: each client repeats its random payload, which compresses far better than real data, or not at all",
 				"use --content json to measure --compression")
 		}

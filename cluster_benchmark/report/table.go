@@ -318,7 +318,11 @@ func buildOf(r *result.Result) string {
 	if r.Modified() == "true" && !strings.HasSuffix(r.Version, "+dirty") {
 		modified = "modified"
 	}
-	return join(r.Version, commit, modified)
+	workload := ""
+	if r.WorkloadVersion != "" {
+		workload = "workload version " + r.WorkloadVersion
+	}
+	return join(r.Version, commit, modified, workload)
 }
 
 // machine returns processor, kernel and filesystem, as far as known.

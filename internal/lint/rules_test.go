@@ -64,8 +64,11 @@ var mayImport = map[string][]string{
 	"examples/...":                withLowerLayers("engine", "engine/admin", "engine/health", "engine/metrics", "engine/storagetest"),
 	"examples/events/...":         withLowerLayers("engine", "engine/admin", "engine/storagetest", "examples/events/..."),
 	"examples/ledger/...":         withLowerLayers("engine", "engine/storagetest", "examples/ledger/..."),
+	"examples/ledger/bench":       {"cluster_benchmark/workload", "engine", "examples/ledger/accounts"},
 
-	// The benchmark suite, which nothing else imports.
+	// The benchmark suite. Programs import only its package workload, which must add no dependencies.
+	"cluster_benchmark/workload":         {"cluster_benchmark/own", "pipeline"},
+	"cluster_benchmark/own":              {"internal/brief", "pipeline"},
 	"cluster_benchmark/...":              withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),
 	"cluster_benchmark/peers/events/...": withLowerLayers("cluster_benchmark/...", "engine", "examples/events/..."),
 	"profiles/...":                       {"internal/brief"},
@@ -128,7 +131,7 @@ var portableErrors = layer{name: "portableErrors", subtrees: []string{"."}}
 // forPrograms lists the packages that programs are meant to import. Any other package that they
 // could import says in its first sentence that it is not for them.
 var forPrograms = []string{
-	".", "codec", "engine", "engine/admin", "engine/consensus", "engine/health", "engine/metrics",
+	".", "cluster_benchmark/workload", "codec", "engine", "engine/admin", "engine/consensus", "engine/health", "engine/metrics",
 	"engine/storagetest", "engine/tracing", "examples/events/pebblestate", "netio", "wal", "wal/vfs",
 }
 
