@@ -226,7 +226,7 @@ func TestLongRemarks(t *testing.T) {
 		all = append(all, r)
 	}
 	var out bytes.Buffer
-	notes(&out, all)
+	notes(&out, all, tails())
 	if text := out.String(); strings.Count(text, "other programs") != distinctMax || !strings.Contains(text, "\n    and 2 more\n") {
 		t.Errorf("of ten scenarios it is said\n%s", text)
 	}

@@ -26,7 +26,8 @@ import (
 
 func sample() Result {
 	return Result{
-		Schema: Schema, Profile: "quick", Build: Build{"v1", "abc", new(true), "go1"}, Machine: Machine{"linux", "amd64", "cpu", 2, 1 << 30, "6", "ext4"},
+		Schema: Schema, Profile: "quick", Build: Build{Version: "v1", Commit: "abc", Dirty: new(true), Go: "go1"},
+		Machine: Machine{OS: "linux", Arch: "amd64", CPU: "cpu", Cores: 2, Memory: 1 << 30, Kernel: "6", Filesystem: "ext4"},
 		Started: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Round: 1,
 		Key: Key{Target: "millrace", Nodes: 3, Groups: 1, Clients: 256, Inflight: 1, Batch: 1, Payload: 128, Store: "wal",
 			WALBackend: "tidwall", Net: "tcp"},
