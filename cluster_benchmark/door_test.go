@@ -203,6 +203,7 @@ func TestDoorStamps(t *testing.T) {
 	d.write(d.root, "go.mod", "module "+module+"\n\ngo 1.26\n")
 	d.write(d.root, ".gitignore", "/bin/\n/exported/\n")
 	d.write(d.root, "cluster_benchmark/result/build.go", string(build))
+	d.write(d.root, "cluster_benchmark/own/own.go", "package own\n\nvar Version string\n")
 	d.write(d.root, "cluster_benchmark/main.go", "package main\n\nimport \""+module+"/cluster_benchmark/result\"\n\n"+
 		"func main() {\n\tb := result.ThisBuild()\n\tprint(b.Commit, \" \", b.Modified())\n}\n")
 	git("init", "-q")

@@ -18,7 +18,7 @@ func TestEverySettingIsExported(t *testing.T) {
 			t.Errorf("add %s to the end of scenarioFields", name)
 		}
 		has := func(column string) bool { return column == name || strings.HasSuffix(column, "="+name) }
-		if !slices.ContainsFunc(slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns, compressionColumns, serviceColumns, callsColumns, stateColumns), has) {
+		if !slices.ContainsFunc(slices.Concat(columns, overloadColumns, deploymentColumns, processorColumns, forwardColumns, diskColumns, hostColumns, compressionColumns, serviceColumns, callsColumns, stateColumns, workloadColumns), has) {
 			t.Errorf("add %s to the columns of CSV", name)
 		}
 	}
