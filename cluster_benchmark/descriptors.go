@@ -11,7 +11,7 @@ const (
 	descriptorsOwn   = 10 // standard streams, the runtime and result files
 	descriptorsLog   = 6  // of a node with a log in files
 	descriptorsPeer  = 6  // of a node for each peer: three connections in each direction
-	descriptorsChild = 5  // of this process for a node in another
+	descriptorsChild = 5  // of this process for a node in another, or for the pause meter
 )
 
 // descriptorsNeeded returns the file descriptors of the busiest process in a scenario.
@@ -35,7 +35,7 @@ func descriptorsNeeded(s setting.Scenario) int {
 	if s.Delay > 0 { // the relay has an end of two connections for each that it delays
 		relay = s.Nodes + 2*descriptorsPeer*s.Nodes*(s.Nodes-1)
 	}
-	return descriptorsOwn + max(busiest, relay)
+	return descriptorsOwn + max(busiest+descriptorsChild, relay)
 }
 
 // checkDescriptors refuses a cluster that needs more file descriptors than a process may have.

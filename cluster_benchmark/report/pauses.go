@@ -22,6 +22,12 @@ func tails() []Figure {
 	return only(Figures(), func(f Figure) bool { return f.slower > 0 || strings.HasSuffix(f.field, ".max") })
 }
 
+// has reports whether a table has a column for one of the [tails].
+func (t *Table) has(f *Figure) bool {
+	title, ofReads := strings.CutPrefix(f.Name, "read ")
+	return ofReads == (t.ID == "reads") && slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Title == title })
+}
+
 // comparedTails is tails for a comparison, which shows the median of the rounds' maxima.
 func comparedTails() []Figure {
 	all := tails()
@@ -66,10 +72,10 @@ func warnOfPauses(results []result.Result, shown []Figure, say func(text, of str
 			if m.host != "" {
 				run += ", host " + m.host
 			}
-			var names []string
+			var names distinct
 			for _, f := range shown {
 				if f.isExplained(g, m.host) {
-					names = append(names, f.Name)
+					names = names.add(f.Name)
 				}
 			}
 			if len(names) > 0 {

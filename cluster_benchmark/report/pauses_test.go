@@ -80,3 +80,12 @@ func TestMachineIsDrawnForFixedRates(t *testing.T) {
 		t.Error("a curve for a closed loop, or without pauses")
 	}
 }
+
+func TestOnlyPrintedPercentilesAreNamed(t *testing.T) {
+	r := pausedRound(t, 1)
+	r.Deadline, r.Overload = 1e9, &result.Overload{Offered: r.Ops}
+	var text strings.Builder
+	if Print(&text, []result.Result{r}, false); !strings.Contains(text.String(), "millrace: p99 (1 pause") {
+		t.Errorf("the table of an overload ends at p99:\n%s", &text)
+	}
+}

@@ -129,6 +129,7 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	}
 	fmt.Fprintf(w, "%s: %s\n", results[0].Profile, strings.Join(append(targets, same...), ", "))
 	fmt.Fprintf(w, "%s\n\n", strings.Join(machines(results), "\n"))
+	var shown []Figure
 	for _, t := range printed(groups, len(targets) > 1, all) {
 		if len(t.Rows) == 0 {
 			continue
@@ -137,6 +138,7 @@ func Print(w io.Writer, results []result.Result, all bool) {
 			t.Rows[i].Name = names[t.Rows[i].group]
 		}
 		t.Print(w, all)
+		shown = append(shown, only(tails(), func(f Figure) bool { return t.has(&f) && (all || f.far == 0) })...)
 		if t.About != "" {
 			fmt.Fprintln(w, t.About)
 		}
@@ -144,7 +146,7 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	}
 	printRows(w, groups)
 	explain(w, groups)
-	notes(w, results, only(tails(), func(f Figure) bool { return all || f.far == 0 }))
+	notes(w, results, shown)
 }
 
 // printed returns the tables for a terminal. compared says that the groups have several targets.
