@@ -254,8 +254,10 @@ func (p program) check(t *testing.T, q measure.Request, one *result.Result) {
 	if durable := q.Scenario.Store == setting.StoreWAL; durable != (one.WALSyncs > 0) || durable != (one.WALBytes > 0) || durable != (one.WALBackend != "") {
 		t.Errorf("%d bytes and %d syncs of the log %q", one.WALBytes, one.WALSyncs, one.WALBackend)
 	}
-	if want := result.ThisMachine(q.Dir); one.Machine != want {
-		t.Errorf("machine is %+v, want %+v", one.Machine, want)
+	thisMachine := result.ThisMachine(q.Dir)
+	thisMachine.CPULimit = one.Machine.CPULimit // the suite fills it in, so a program need not
+	if one.Machine != thisMachine {
+		t.Errorf("machine is %+v, want %+v", one.Machine, thisMachine)
 	}
 	if delay := time.Duration(q.Scenario.Delay); one.Latency.P50 < float64(delay.Microseconds()) {
 		t.Errorf("p50 is %g µs with %v between the nodes", one.Latency.P50, delay)
