@@ -27,7 +27,7 @@ type route struct {
 	forwards bool                   // the embedded clients write at a follower
 	current  atomic.Pointer[stream] // connection to the leader; nil if none is known
 	lost     chan struct{}          // capacity 1; signals that the leader was lost
-	gone     atomic.Bool            // set when the search gives up, after goneAfter
+	gone     atomic.Bool            // set when the search gives up
 }
 
 // setRoutes creates a route for each group. It must be called before the first write.
@@ -105,8 +105,8 @@ func (r *route) statuses(ctx context.Context, all bool) (heard []*member.Status,
 // goneAfter is the time without a leader after which clients give up.
 const goneAfter = 30 * time.Second
 
-// errGone is returned for writes, and by settle, once there has been no leader for goneAfter.
-var errGone = fmt.Errorf("no leader within %v: %w", goneAfter, load.ErrGone)
+// errGone is returned for writes, and by settle, once the search for a leader has given up.
+var errGone = fmt.Errorf("no leader within %v, or too few nodes to elect one: %w", goneAfter, load.ErrGone)
 
 // If a leader has outstanding requests and sends nothing, its machine may be down. After
 // silenceDoubts intervals of lookPause, the nodes are asked whether there is a new leader. If there
@@ -149,6 +149,10 @@ func (r *route) look() {
 		}
 		ctx, cancel := context.WithTimeout(r.ctx, goneAfter)
 		err := target.Await(ctx, func() error {
+			if r.mostHaveExited() { // as after a panic in a workload's Apply
+				cancel()
+				return errGone
+			}
 			leader, err := r.leader(ctx)
 			if err != nil {
 				return err
@@ -162,6 +166,17 @@ func (r *route) look() {
 		}
 		since = time.Now()
 	}
+}
+
+// mostHaveExited reports whether the processes of most nodes have ended, which no event causes.
+func (r *route) mostHaveExited() bool {
+	nodes, exited := r.all(), 0
+	for _, n := range nodes {
+		if n.process != nil && !n.process.Runs() {
+			exited++
+		}
+	}
+	return exited > len(nodes)/2
 }
 
 // follow directs the clients to the leader. If another node must lead (r.home), it requests a
