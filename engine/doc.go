@@ -29,8 +29,12 @@
 //   - [Snapshotter] is a state machine that can be saved. Without it, the log grows forever.
 //   - [Raft.Close] stops the node.
 //
-// To run a single node, or to manage the members yourself, set [Config].NodeID instead of Join and
-// see [Raft.Initialize].
+// A server usually needs three more. [Config].CallsMax limits the calls that wait in an overloaded
+// node, [Raft.WaitApplied] lets a client read its own writes on any node, and [SnapshotFunc] turns
+// a function into a snapshot.
+//
+// To run a single node, or to manage the members yourself, leave Join unset and see
+// [Raft.Initialize].
 //
 // The repository has a complete program in examples/embed, and a manual:
 //
@@ -38,6 +42,8 @@
 //   - docs/configuration.md says which fields of [Config] matter.
 //   - docs/deployment.md covers disks, processors, memory, ports and systemd.
 //   - docs/operations.md explains how to operate a cluster with the command engine/millrace.
+//   - docs/backup.md covers backups and restores, and docs/logs.md alerts and log lines.
+//   - docs/groups.md shows how to run several groups on a [Host].
 //   - docs/compatibility.md covers upgrades, and clusters with older versions.
 //   - docs/design.md explains how the protocol differs from the Raft paper.
 //

@@ -91,7 +91,7 @@ func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remov
 // closed group's state machine is freed once the program drops it and the group's [Raft].
 //
 // To delete a group, call [Raft.Dissolve] on its leader, and then Abandon on each host, beginning
-// with that one; see "Deleting a group" in docs/guide.md. A host that was down meanwhile and opens
+// with that one; see "Deleting a group" in docs/groups.md. A host that was down meanwhile and opens
 // the group, while the others don't, reports [EventRemoved] after about five times
 // [Config].ElectionTimeoutMax. If a host opens a group that it has abandoned, the member stays empty
 // and waits for a leader.

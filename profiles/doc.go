@@ -3,8 +3,14 @@
 //
 //	quick.yaml      what this machine does in under a minute, with the ceilings beside it
 //	minimized.yaml  openraft's published benchmark, to the letter
+//	million.yaml    the loads with which this machine may reach a million writes a second
+//	service.yaml    the guide's program: a process per node, forwarded writes, deadlines
 //	durable.yaml    many puts in flight, every one fsynced on a quorum
 //	latency.yaml    one client, one put at a time
+//	one-in-flight.yaml
+//	                several clients, each with one put at a time
+//	many-groups.yaml
+//	                the same load on 1, 16 and 256 groups
 //	pipelined.yaml, batch.yaml, sweep-clients.yaml, sweep-payload.yaml
 //	                one setting varied: puts in flight, puts in a call, clients, payload
 //	one-rack.yaml, three-zones.yaml, three-regions.yaml
@@ -16,7 +22,7 @@
 //	snapshot-under-load.yaml, slow-follower.yaml, leader-kill.yaml
 //	                something happens to the cluster meanwhile, beside the same load without it
 //	baselines/KIND/ results to compare with, by kind of machine: NAME.jsonl of "run --save-baseline NAME"; micro.txt of
-//	                go test -bench, as README.md shows it
+//	                go test -bench, as cluster_benchmark/README.md shows it
 //
 // # Promises
 //

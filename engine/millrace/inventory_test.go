@@ -102,7 +102,7 @@ func wantGroups(t *testing.T, backup string, want ...engine.GroupID) {
 	}
 }
 
-// TestBringBackADeletedGroup follows docs/operations.md. Each wrong attempt names that procedure.
+// TestBringBackADeletedGroup follows docs/groups.md. Each wrong attempt names that procedure.
 func TestBringBackADeletedGroup(t *testing.T) {
 	t.Parallel()
 	s := startTables(t, nil)

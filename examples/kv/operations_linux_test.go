@@ -62,12 +62,17 @@ untilLeaderless() { until ./millrace status | grep -q 'no quorum without voters 
 export TZ=UTC
 `
 
-// TestOperationsPage runs procedures of docs/operations.md as they stand there. Steps that begin with $ are what happens in between.
+// TestOperationsPage runs the manual's procedures as they stand there. Steps that begin with $ are
+// what happens in between.
 func TestOperationsPage(t *testing.T) {
 	t.Parallel()
-	data, err := os.ReadFile("../../docs/operations.md")
-	if err != nil {
-		t.Fatal(err)
+	var data []byte
+	for _, name := range []string{"operations.md", "backup.md", "compatibility.md"} {
+		page, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		data = append(data, page...)
 	}
 	for _, tool := range []string{"bash", "curl", "flock", "ip"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -75,7 +80,7 @@ func TestOperationsPage(t *testing.T) {
 		}
 	}
 	const (
-		start, ready, recovery = "Commands on this page", "$./millrace status --wait", "Recover from the node that is left"
+		start, ready, recovery = "A cluster to practice on", "$./millrace status --wait", "Recover from the node that is left"
 		wayBack                = " and back" // runs the way back of the section, too
 	)
 	millrace := buildTool(t)
@@ -110,6 +115,9 @@ func TestOperationsPage(t *testing.T) {
 				step, again := strings.CutPrefix(step, "again: ")
 				step, back := strings.CutSuffix(step, wayBack)
 				commands, shown := pageBlocks(t, string(data), step)
+				if len(commands) == 0 {
+					t.Fatalf("the section %q has no commands", step)
+				}
 				if step == recovery && !back {
 					commands = commands[:len(commands)-1]
 				}
@@ -153,7 +161,7 @@ func TestStopSparesOtherPrograms(t *testing.T) {
 			t.Skip(err)
 		}
 	}
-	commands, _ := pageBlocks(t, string(data), "Commands on this page")
+	commands, _ := pageBlocks(t, string(data), "A cluster to practice on")
 	runApart(t, prelude+commands[0]+`
 start 1 -init 1=127.0.0.1:7001
 stop 1

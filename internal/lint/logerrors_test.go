@@ -93,37 +93,71 @@ func checkErrorMessages(t *tree, page string, folders ...string) []string {
 		}
 		for _, message := range errorMessages(f) {
 			if !listed[message] && !used[message] {
-				problems = append(problems, fmt.Sprintf("%s: logs %q at level error; say in the table of docs/operations.md what an operator does about it", t.at(f), message))
+				problems = append(problems, fmt.Sprintf("%s: logs %q at level error; say in the table of docs/logs.md what an operator does about it", t.at(f), message))
 			}
 			used[message] = true
 		}
 	})
 	for message := range listed {
 		if !used[message] {
-			problems = append(problems, fmt.Sprintf("docs/operations.md: nothing logs %q at level error; remove the row, or correct it", message))
+			problems = append(problems, fmt.Sprintf("docs/logs.md: nothing logs %q at level error; remove the row, or correct it", message))
 		}
 	}
 	slices.Sort(problems)
 	return problems
 }
 
-func TestErrorMessagesAreExplained(t *testing.T) {
-	_, table, found := strings.Cut(readText(t, "docs/operations.md"), "\n## Log lines at level error\n")
+// monitoringSection returns the text below a heading of docs/logs.md.
+func monitoringSection(t *testing.T, heading string) string {
+	t.Helper()
+	_, text, found := strings.Cut(readText(t, "docs/logs.md"), "\n## "+heading+"\n")
 	if !found {
-		t.Fatal("docs/operations.md has no section \"Log lines at level error\"")
+		t.Fatalf("docs/logs.md has no section %q", heading)
 	}
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// TestListedWarningsExist: each phrase in the table of warnings is part of a string in the code.
+func TestListedWarningsExist(t *testing.T) {
+	var texts []string
+	module(t).code(func(s source, n ast.Node) {
+		if e, ok := n.(ast.Expr); ok {
+			if text, ok := constant(e); ok && s.below("internal", "wal", "netio", "engine") {
+				texts = append(texts, text)
+			}
+		}
+	})
+	all := strings.Join(texts, "\n")
+	rows := listedMessages.FindAllStringSubmatch(monitoringSection(t, "Warnings"), -1)
+	if len(rows) == 0 {
+		t.Fatal("docs/logs.md lists no warnings")
+	}
+	for _, row := range rows {
+		for phrase := range strings.SplitSeq(row[1], "`, `") {
+			if !strings.Contains(all, phrase) {
+				t.Errorf("docs/logs.md: no message contains %q; remove it, or correct it", phrase)
+			}
+		}
+	}
+}
+
+func TestErrorMessagesAreExplained(t *testing.T) {
+	table := monitoringSection(t, "Log lines at level error")
 	report(t, checkErrorMessages(module(t), table, "codec", "internal", "pipeline", "wal", "netio", "engine"))
 }
 
 // metricNames finds the names of metrics.
 var metricNames = regexp.MustCompile(`\bmillrace_[a-z_]+`)
 
-// TestOperationsNamesMetrics: the metrics that the page names exist.
+// TestOperationsNamesMetrics: the metrics that the operator's pages name exist.
 func TestOperationsNamesMetrics(t *testing.T) {
 	known := readText(t, "engine/metrics/testdata/names.txt")
-	for _, name := range metricNames.FindAllString(readText(t, "docs/operations.md"), -1) {
-		if !strings.Contains("\n"+known, "\n"+strings.TrimSuffix(name, "_bucket")+" ") {
-			t.Errorf("docs/operations.md: there is no metric %s", name)
+	for _, page := range []string{"operations", "backup", "groups", "logs", "configuration", "compatibility"} {
+		for _, name := range metricNames.FindAllString(readText(t, "docs/"+page+".md"), -1) {
+			if !strings.Contains("\n"+known, "\n"+strings.TrimSuffix(name, "_bucket")+" ") {
+				t.Errorf("docs/%s.md: there is no metric %s", page, name)
+			}
 		}
 	}
 }

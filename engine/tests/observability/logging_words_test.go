@@ -24,8 +24,9 @@ func logKeys(t *testing.T) map[string]bool {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, table, _ := strings.Cut(string(doc), "\n## Attributes\n")
 	keys := map[string]bool{}
-	for _, row := range regexp.MustCompile("(?m)^\\| (`.+?`) \\|").FindAllStringSubmatch(string(doc), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| (`.+?`) \\|").FindAllStringSubmatch(table, -1) {
 		for _, key := range strings.Split(row[1], ", ") {
 			keys[strings.Trim(key, "`")] = true
 		}
