@@ -23,9 +23,9 @@ type Client struct {
 // Group returns a client of another group of the node, which uses the same connection.
 func (c *Client) Group(id engine.GroupID) *Client { return &Client{c.Conn, id} }
 
-// patience returns the node's time limit in milliseconds, 0 for none: nine tenths of the caller's, since the node's error mostly says
-// more than the end of a context.
-func patience(ctx context.Context) uint32 {
+// timeoutMillis returns the node's time limit in milliseconds, or 0 for none. It is nine tenths of
+// the caller's, since the node's error is usually more informative than an expired context.
+func timeoutMillis(ctx context.Context) uint32 {
 	deadline, limited := ctx.Deadline()
 	if !limited {
 		return 0
@@ -36,7 +36,7 @@ func patience(ctx context.Context) uint32 {
 
 // call sends a request and waits for the answer.
 func (c *Client) call(ctx context.Context, k Kind, r request) ([]byte, error) {
-	r.Millis = patience(ctx)
+	r.Millis = timeoutMillis(ctx)
 	body, err := r.bytes()
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (c *Client) Append(ctx context.Context, way Way, value uint64) (place uint3
 	return ask[uint32](ctx, c, kindAppend, request{fields: fields{Way: way, Value: value}})
 }
 
-// Length returns the length of the list, by any way to read.
+// Length returns the length of the list, using the given kind of read.
 func (c *Client) Length(ctx context.Context, way Way) (uint32, error) {
 	return ask[uint32](ctx, c, kindRead, request{fields: fields{Way: way}})
 }
@@ -170,8 +170,8 @@ func (c *Client) Export(ctx context.Context, dir string) (engine.Index, error) {
 	return ask[engine.Index](ctx, c, kindExport, request{dir: dir})
 }
 
-// Session applies each append once, however often it is sent, over any connections and to any nodes. It has one at a time, and is for one
-// goroutine at a time.
+// Session applies each append once, however often it is sent, over any connections and to any
+// nodes. It allows one append at a time, and is not safe for concurrent use.
 type Session struct {
 	newest  fields
 	unknown bool // an attempt of the newest append may have taken effect

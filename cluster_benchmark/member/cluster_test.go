@@ -15,8 +15,8 @@ import (
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) } // a worker pool of netio's starts with the program and stays
 
-// patient bounds a call that is to succeed, on however slow a machine.
-func patient(t *testing.T) context.Context {
+// longContext bounds a call that must succeed, even on a slow machine.
+func longContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
@@ -47,7 +47,7 @@ func start(t *testing.T, cfg Config) *running {
 
 func (n *running) dial() *Client {
 	n.t.Helper()
-	c, err := Dial(patient(n.t), n.cfg.Clients, Options{})
+	c, err := Dial(longContext(n.t), n.cfg.Clients, Options{})
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func configured(t *testing.T, id engine.NodeID) Config {
 		Config: engine.Config{
 			NodeID: id, ClusterID: "member", Dir: t.TempDir(), Listen: loopback.Address(t), LeaseReads: true,
 			Keep: engine.LogKeep{Entries: -1, Bytes: -1}, Logger: slog.New(slog.DiscardHandler),
-			ElectionTimeoutMin: 3 * time.Second, ElectionTimeoutMax: 6 * time.Second, // a leader that stands still for a moment stays one
+			ElectionTimeoutMin: 3 * time.Second, ElectionTimeoutMax: 6 * time.Second, // a short stall must not cause an election
 		},
 		Clients: loopback.Address(t),
 	}
@@ -90,7 +90,7 @@ type cluster struct {
 	nodes []*running
 }
 
-// startCluster starts three nodes and makes them one.
+// startCluster starts three nodes and forms a cluster of them.
 func startCluster(t *testing.T, change func(*Config)) *cluster {
 	t.Helper()
 	c := &cluster{t, make([]*running, 4)}
@@ -103,7 +103,7 @@ func startCluster(t *testing.T, change func(*Config)) *cluster {
 		c.nodes[id] = start(t, cfg)
 		members = append(members, engine.Node{ID: id, Address: c.nodes[id].cfg.Listen})
 	}
-	c.must(c.nodes[1].Initialize(patient(t), members...))
+	c.must(c.nodes[1].Initialize(longContext(t), members...))
 	return c
 }
 
@@ -120,21 +120,21 @@ func (c *cluster) leader() (leader, follower *running) {
 	var id engine.NodeID
 	for _, n := range c.nodes[1:] { // the others hear of it from the first entry
 		var err error
-		id, err = n.Leader(patient(c.t))
+		id, err = n.Leader(longContext(c.t))
 		c.must(err)
 	}
 	return c.nodes[id], c.nodes[id%3+1]
 }
 
-// alike waits until all nodes have applied what the leader has in its log, and compares their states.
-func (c *cluster) alike() *state {
+// awaitEqualStates waits until all nodes have applied what the leader has in its log, and compares their states.
+func (c *cluster) awaitEqualStates() *state {
 	c.t.Helper()
 	leader, _ := c.leader()
-	stands, err := leader.Status(patient(c.t))
+	stands, err := leader.Status(longContext(c.t))
 	c.must(err)
 	var first *state
 	for _, n := range c.nodes[1:] {
-		c.must(n.Settle(patient(c.t), stands.Last))
+		c.must(n.Settle(longContext(c.t), stands.Last))
 		s := n.state()
 		if first == nil {
 			first = s
@@ -148,7 +148,7 @@ func (c *cluster) alike() *state {
 
 func (n *running) state() *state {
 	n.t.Helper()
-	lists, applied, err := n.State(patient(n.t))
+	lists, applied, err := n.State(longContext(n.t))
 	if err != nil {
 		n.t.Fatal(err)
 	}

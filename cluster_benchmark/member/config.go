@@ -38,7 +38,8 @@ const (
 	FaultForgetSession Fault = "forget-session"
 	// FaultAnswerBeforeSync reports log writes as durable at once. Only nodes that lose power together lose data by it.
 	FaultAnswerBeforeSync Fault = "answer-before-sync"
-	// FaultReadAsLeader makes a node that believes to be the leader answer reads without a quorum, even if another one leads.
+	// FaultReadAsLeader makes a node that considers itself the leader answer reads without a
+	// quorum, even if another one leads.
 	FaultReadAsLeader Fault = "read-as-leader"
 	// FaultTrustClocks ignores clock drift in leases.
 	FaultTrustClocks Fault = "trust-clocks"

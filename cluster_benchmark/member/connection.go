@@ -122,7 +122,7 @@ func (c *Conn) read() {
 		}
 		answer := c.pending(m.Number, m.Kind != Piece)
 		switch {
-		case answer == nil: // nobody waits any more
+		case answer == nil: // the caller has given up
 		case m.Kind == Failed:
 			answer(m, readFailure(c.address, m.Body))
 		default:
@@ -139,7 +139,8 @@ func (c *Conn) read() {
 	}
 }
 
-// pending returns the function of a call without an answer, nil if there is none, and forgets it if this is the end of the call.
+// pending returns the callback of an unanswered call, or nil. It removes the callback if the call
+// is ending.
 func (c *Conn) pending(number uint64, ends bool) func(Message, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,9 +151,10 @@ func (c *Conn) pending(number uint64, ends bool) func(Message, error) {
 	return answer
 }
 
-// Send sends a request. answer is called with each piece of the result, and at last with its end, or with the node's error or the
-// [ConnectionError] that leaves the outcome open. It must not block, nor keep the message. After an error of Send itself, a [ConnectionError],
-// the node has not received the request, and answer is not called.
+// Send sends a request. answer is called with each piece of the result, and finally with the last
+// piece, the node's error, or a [ConnectionError] that leaves the outcome unknown. It must not
+// block or keep the message. If Send itself returns a [ConnectionError], the node has not received
+// the request, and answer is not called.
 func (c *Conn) Send(k Kind, body []byte, answer func(Message, error)) (number uint64, err error) {
 	c.mu.Lock()
 	open := c.calls != nil
@@ -191,7 +193,7 @@ func (c *Conn) Call(ctx context.Context, k Kind, body []byte, changes bool) ([]b
 	select {
 	case err = <-answered:
 	case <-ctx.Done():
-		if c.pending(number, true) == nil { // it is answered at this moment
+		if c.pending(number, true) == nil { // the answer is being delivered
 			err = <-answered
 		} else {
 			err = pipeline.EndedWaiting(ctx, c.address+" to answer")

@@ -1,13 +1,14 @@
-// Package member is a part of the benchmark suite and not for programs: it runs a node in a process
-// of its own: for fault injection, tests of upgrades and, through package node, measurements.
+// Package member is a part of the benchmark suite and not for programs: it runs a node in its own
+// process, for fault injection, upgrade tests and, through package node, measurements.
 //
 //	Client   --- requests --->  [Node]  ---  engine.Raft  ---  machine: a list that only grows
 //	Session      by a [Way]        |              |
 //	         <--- answers -----    +-- Fault      +-- other members, log and snapshots in Config.Dir
 //
-// [Run] serves a node until it is told to end; a node's process is this call. A program that has requests and a state machine of its own uses a [Server]
-// instead. [Dial] connects to a node. A [Client] appends and reads by every way of the engine, initializes clusters, changes memberships, transfers
-// leadership, takes snapshots and exports, and fetches the whole state.
+// [Run] serves a node until it is told to stop, and is all that a node's process does. A program
+// with its own requests and state machine uses a [Server] instead. [Dial] connects to a node. A
+// [Client] makes every kind of append and read, initializes clusters, changes memberships,
+// transfers leadership, takes snapshots and exports, and fetches the whole state.
 //
 // # Promises
 //
@@ -30,8 +31,9 @@
 //
 // # Engines of released commits
 //
-// Tests of upgrades build this package with them, and with the tag released. Files without a build constraint therefore use only what version 0.1
-// exports; newest.go has the rest, and released.go what stands in for it.
+// Upgrade tests build this package with those engines, and with the tag released. Files without a
+// build constraint therefore use only the API of version 0.1. newest.go has the rest, and
+// released.go has substitutes for it.
 //
 // # Reading order
 //

@@ -27,26 +27,27 @@ func (e *Error) Error() string { return e.Address + ": " + e.Text }
 // Unwrap returns an equivalent error of the engine.
 func (e *Error) Unwrap() error { return e.like }
 
-// likenesses has an error for each meaning; its index is sent. The first two are distinguished from others of their class: after a lost
-// session a client opens another, and after a repeated initialization nothing remains to be done.
-var likenesses = []error{
+// wireErrors has one error for each meaning, and only the index is sent. The first two are kept
+// apart from the rest of their class: after a lost session a client opens another, and after a
+// repeated initialization nothing remains to be done.
+var wireErrors = []error{
 	&engine.SessionExpiredError{}, engine.ErrInitialized,
 	&engine.UnknownError{}, &engine.AppliedError{}, engine.ErrBusy, &engine.NotLeaderError{}, engine.ErrPurged, context.DeadlineExceeded,
 	&engine.ForwardError{}, codec.ErrCorrupt, wal.ErrPoisoned, engine.ErrStopped,
-	engine.ErrNotMember, // which who removes a node for the second time wants no more than that
+	engine.ErrNotMember, // a caller that repeats a removal treats this as success
 }
 
-// likeness returns the index of the equivalent error.
-func likeness(err error) int {
+// wireErrorIndex returns the index of the equivalent error.
+func wireErrorIndex(err error) int {
 	switch {
 	case errors.As(err, new(*engine.SessionExpiredError)):
 		return 0
 	case errors.Is(err, engine.ErrInitialized):
 		return 1
 	case errors.Is(err, engine.ErrNotMember) && classOf(err) == classOf(engine.ErrNotMember):
-		return len(likenesses) - 1
+		return len(wireErrors) - 1
 	}
-	return 2 + max(0, slices.IndexFunc(likenesses[2:], func(like error) bool {
+	return 2 + max(0, slices.IndexFunc(wireErrors[2:], func(like error) bool {
 		return classOf(like) == classOf(err) && engine.FateOf(like) == engine.FateOf(err)
 	}))
 }
@@ -56,17 +57,17 @@ const textBytesMax = 1000
 
 // appendFailure appends the body of a [Failed]: the index of the equivalent error (1 byte), the leader's id (8), the message.
 func appendFailure(dst []byte, err error, leader codec.NodeID) []byte {
-	dst = binary.LittleEndian.AppendUint64(append(dst, byte(likeness(err))), uint64(leader))
+	dst = binary.LittleEndian.AppendUint64(append(dst, byte(wireErrorIndex(err))), uint64(leader))
 	text := err.Error()
 	return append(dst, text[:min(len(text), textBytesMax)]...)
 }
 
 // readFailure decodes an error from a node.
 func readFailure(address string, body []byte) error {
-	if len(body) < 1+8 || int(body[0]) >= len(likenesses) {
+	if len(body) < 1+8 || int(body[0]) >= len(wireErrors) {
 		return &engine.UnknownError{Cause: fmt.Errorf("%s: an error of %d bytes: %w", address, len(body), codec.ErrCorrupt)}
 	}
-	e := &Error{Address: address, Leader: codec.NodeID(binary.LittleEndian.Uint64(body[1:])), Text: string(body[9:]), like: likenesses[body[0]]}
+	e := &Error{Address: address, Leader: codec.NodeID(binary.LittleEndian.Uint64(body[1:])), Text: string(body[9:]), like: wireErrors[body[0]]}
 	if _, is := e.like.(*engine.NotLeaderError); is {
 		e.like = &engine.NotLeaderError{Leader: codec.Node{ID: e.Leader}}
 	}

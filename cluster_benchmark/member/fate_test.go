@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// lossy is a way to a node on which the answer to the first write gets lost, once it is there.
-func lossy(t *testing.T, n *running) *Client {
+// lossyProxy is a proxy for a node that drops the answer to the first write.
+func lossyProxy(t *testing.T, n *running) *Client {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -23,14 +23,14 @@ func lossy(t *testing.T, n *running) *Client {
 			t.Error(err)
 			return err
 		}
-		if _, err := n.call(patient(t), m.Kind, *r); err != nil {
+		if _, err := n.call(longContext(t), m.Kind, *r); err != nil {
 			t.Error(err)
 		}
 		return errors.New("the answer is lost")
 	}}
 	s.Serve()
 	t.Cleanup(func() { _ = s.Close() })
-	c, err := Dial(patient(t), l.Addr().String(), Options{})
+	c, err := Dial(longContext(t), l.Addr().String(), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,60 +38,62 @@ func lossy(t *testing.T, n *running) *Client {
 	return c
 }
 
-// TestSessions: a retry after a lost answer finds out what became of the first attempt, and writes nothing twice; but with the fault it does.
+// TestSessions: a retry after a lost answer returns the outcome of the first attempt. It writes
+// twice only with the planted bug.
 func TestSessions(t *testing.T) {
 	t.Parallel()
 	for fault, want := range map[Fault][]uint64{"": {5, 6}, FaultForgetSession: {5, 5, 6}} {
 		t.Run(string(fault), func(t *testing.T) {
 			c := startCluster(t, func(cfg *Config) { cfg.Fault = fault })
 			leader, follower := c.leader()
-			session, err := leader.OpenSession(patient(t))
+			session, err := leader.OpenSession(longContext(t))
 			c.must(err)
-			if _, err := session.Append(patient(t), lossy(t, leader), 5); engine.FateOf(err) != engine.FateUnknown {
+			if _, err := session.Append(longContext(t), lossyProxy(t, leader), 5); engine.FateOf(err) != engine.FateUnknown {
 				t.Fatalf("the answer is lost: %v", err)
 			}
 			gone := leader.dial()
 			gone.Close()
-			if _, err := session.Retry(patient(t), gone); engine.FateOf(err) != engine.FateUnknown {
+			if _, err := session.Retry(longContext(t), gone); engine.FateOf(err) != engine.FateUnknown {
 				t.Errorf("a retry that was not sent says nothing of the first attempt: %v", err)
 			}
-			place, err := session.Retry(patient(t), follower.Client)
+			place, err := session.Retry(longContext(t), follower.Client)
 			if c.must(err); place != uint32(len(want)-1) {
 				t.Errorf("place %d, want %d", place, len(want)-1)
 			}
-			_, err = session.Append(patient(t), leader.Client, 6)
+			_, err = session.Append(longContext(t), leader.Client, 6)
 			c.must(err)
-			if got := c.alike().list; !slices.Equal(got, want) {
+			if got := c.awaitEqualStates().list; !slices.Equal(got, want) {
 				t.Errorf("%v, want %v", got, want)
 			}
 		})
 	}
 }
 
-// TestReadWithoutQuorum: with the fault a node reads that belongs to no cluster.
+// TestReadWithoutQuorum: with the planted bug, even a node outside any cluster answers reads.
 func TestReadWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	cfg := configured(t, 1)
 	honest := start(t, cfg)
-	if _, err := honest.Length(patient(t), ReadOnLeader); engine.ClassOf(err) != engine.ClassLeader {
+	if _, err := honest.Length(longContext(t), ReadOnLeader); engine.ClassOf(err) != engine.ClassLeader {
 		t.Errorf("%v, want a refusal", err)
 	}
 	honest.cfg.Fault = FaultReadWithoutQuorum
 	n := honest.restart()
 	for _, way := range []Way{ReadOnLeader, ReadByLease, ReadOnFollower, ReadStale} {
-		if _, err := n.Length(patient(t), way); err != nil {
+		if _, err := n.Length(longContext(t), way); err != nil {
 			t.Errorf("%v: %v", way, err)
 		}
 	}
 }
 
-// TestAcknowledgeEarly: a leader that is alone acknowledges nothing, but with the fault it does, for as long as it takes itself for one.
+// TestAcknowledgeEarly: an isolated leader acknowledges writes only with the planted bug, and only
+// until it steps down.
 func TestAcknowledgeEarly(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []Fault{"", FaultAcknowledgeEarly} {
 		c := startCluster(t, func(cfg *Config) { cfg.Fault = fault })
 		leader, _ := c.leader()
-		_, err := leader.Append(patient(t), WriteOnLeader, 1)
+		_, err := leader.Append(longContext(t), WriteOnLeader, 1)
 		if engine.FateOf(err) != engine.FateDone {
 			t.Fatal(err)
 		}
@@ -100,7 +102,7 @@ func TestAcknowledgeEarly(t *testing.T) {
 				n.stop()
 			}
 		}
-		_, err = leader.Append(patient(t), WriteOnLeader, 2)
+		_, err = leader.Append(longContext(t), WriteOnLeader, 2)
 		done := engine.FateOf(err) == engine.FateDone
 		if late := engine.ClassOf(err) == engine.ClassLeader; !late && done != (fault != "") {
 			t.Errorf("fault %q: %v", fault, err)
@@ -129,16 +131,16 @@ func TestBadRequests(t *testing.T) {
 		"a bad membership": {kindAdd, append(slices.Clone(status), 1, 2, 3)},
 	} {
 		c := n.dial()
-		if _, err := c.Call(patient(t), bad.kind, bad.body, false); !errors.As(err, new(*ConnectionError)) {
+		if _, err := c.Call(longContext(t), bad.kind, bad.body, false); !errors.As(err, new(*ConnectionError)) {
 			t.Errorf("%s: %v, want the end of the connection", name, err)
 		}
-		if s, err := n.Status(patient(t)); err != nil || s.Node != 1 {
+		if s, err := n.Status(longContext(t)); err != nil || s.Node != 1 {
 			t.Fatalf("after %s: %+v, %v", name, s, err)
 		}
 	}
 }
 
-// FuzzRequest: whatever is taken for a question is one that a client would have sent so.
+// FuzzRequest: every request that the server accepts is one that a client could have encoded.
 func FuzzRequest(f *testing.F) {
 	for k, r := range map[Kind]request{
 		kindAppend:     {fields: fields{Millis: 1, Way: WriteInSession, Value: 3, Session: 4, Serial: 5}},

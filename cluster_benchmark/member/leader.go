@@ -22,9 +22,10 @@ func AtOnce[T any](all []T, do func(i int, one T) error) []error {
 	return errs
 }
 
-// Look asks nodes where they stand, through the connections that connect returns, and returns the place of the leader, -1 for none. A node without an answer
-// has a nil status and an error. Unless all are wanted, Look returns when a majority has answered and one of them leads: a silent node does not delay the
-// news of its successor.
+// Look asks nodes for their status, through the connections that connect returns, and returns the
+// leader's index, or -1. A node that doesn't answer has a nil status and an error. Unless all are
+// wanted, Look returns once a majority has answered and one of them leads, so that an unresponsive
+// leader does not delay finding its successor.
 func Look(ctx context.Context, nodes int, all bool, connect func(ctx context.Context, i int) (*Client, error)) (heard []*Status, leader int, errs []error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -43,17 +44,17 @@ func Look(ctx context.Context, nodes int, all bool, connect func(ctx context.Con
 		mu.Lock()
 		defer mu.Unlock()
 		heard[i] = &s
-		if answered++; !all && answered > nodes/2 && leading(heard) >= 0 {
+		if answered++; !all && answered > nodes/2 && leaderIndex(heard) >= 0 {
 			cancel()
 		}
 		return nil
 	})
-	return heard, leading(heard), errs
+	return heard, leaderIndex(heard), errs
 }
 
-// leading returns the place of the leader according to the answers, -1 if the newest leader that any node follows has not confirmed it: an isolated one may
-// believe to lead for a while.
-func leading(heard []*Status) int {
+// leaderIndex returns the index of the newest leader that any node follows, or -1 if that leader
+// has not confirmed its role. An isolated node may still consider itself the leader for a while.
+func leaderIndex(heard []*Status) int {
 	leader, last := -1, Status{}
 	for i, s := range heard {
 		if s == nil || s.Leader == 0 {

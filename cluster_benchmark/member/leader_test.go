@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// TestNewestLeader: whoever was cut off and takes itself for the leader is not believed against those that follow another one.
+// TestNewestLeader: an isolated node's claim to lead is ignored if others follow a newer leader.
 func TestNewestLeader(t *testing.T) {
 	leads := func(term engine.Term, id engine.NodeID) *Status {
 		return &Status{Term: term, Leader: id, Role: engine.RoleLeader}
@@ -24,7 +24,7 @@ func TestNewestLeader(t *testing.T) {
 		{[]*Status{nil, follows(5, 1), follows(5, 1)}, 0},
 		{[]*Status{{Term: 9}, leads(5, 2), follows(5, 2)}, 2}, // the first one campaigns
 	} {
-		if got := engine.NodeID(leading(c.heard) + 1); got != c.want {
+		if got := engine.NodeID(leaderIndex(c.heard) + 1); got != c.want {
 			t.Errorf("%+v: %d, want %d", c.heard, got, c.want)
 		}
 	}

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// writeTimeout is the time for the other end to take what it is sent; then it is taken for dead.
+// writeTimeout is how long a write may block before the other end is considered dead.
 const writeTimeout = 30 * time.Second
 
 // link writes the messages of one end of a connection.
 type link struct {
 	conn  net.Conn
-	ready chan struct{} // holds one when something may wait to be written
+	ready chan struct{} // signals that messages may be waiting
 	fill  func()        // adds messages before each write; nil for none
 
 	// mu guards the fields below. There is no single owner: any goroutine sends, and another one writes.
@@ -21,9 +21,9 @@ type link struct {
 	wake    func() // replaces ready for a connection on an event loop
 	woken   bool   // wake was called since the waiting messages were taken
 	waiting []byte
-	filling bool  // what is sent now is written without another call of fill
-	closing bool  // the connection ends when all of that is written
-	ended   error // why nothing is sent any more
+	filling bool  // fill is running, so new messages need no further call of it
+	closing bool  // close the connection once all messages are written
+	ended   error // why the link has ended
 }
 
 // send queues a message. After an error it will not be sent.
@@ -33,14 +33,14 @@ func (l *link) send(m Message) error {
 	if l.ended == nil {
 		l.waiting = m.Append(l.waiting)
 		if !l.filling {
-			l.poke()
+			l.wakeWriter()
 		}
 	}
 	return l.ended
 }
 
-// poke tells the writer that there is work. mu is held.
-func (l *link) poke() {
+// wakeWriter tells the writer that there is work. mu is held.
+func (l *link) wakeWriter() {
 	if l.wake != nil {
 		if !l.woken && l.ended == nil {
 			l.woken = true
@@ -106,7 +106,7 @@ func (l *link) finish() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closing = true
-	l.poke()
+	l.wakeWriter()
 }
 
 // end closes the connection. It returns the first reason.
@@ -116,7 +116,7 @@ func (l *link) end(why error) error {
 	if l.ended == nil {
 		l.ended = why
 		_ = l.conn.Close() // whatever it says, nothing more is sent or read
-		l.poke()
+		l.wakeWriter()
 	}
 	return l.ended
 }

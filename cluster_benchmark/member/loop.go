@@ -22,32 +22,32 @@ type eventLoop struct {
 	server *Server
 	client *gnet.Client
 
-	requests []received // of this turn
-	bodies   []byte     // of those; gnet reuses its buffer for the next connection
-	written  []*looped
+	requests []received // the requests of this turn
+	bodies   []byte     // copies of their bodies, since gnet reuses its buffer
+	written  []*loopGuest
 
 	// mu guards the fields below. There is no single owner: any goroutine answers.
 	mu        sync.Mutex
-	unwritten []*looped // guests with answers
-	scheduled bool      // Run follows
+	unwritten []*loopGuest // guests with answers
+	scheduled bool         // a call of Run is pending
 }
 
-// looped is a guest of an event loop.
+// loopGuest is a client that an event loop serves.
 //
 // Owner: the loop.
-type looped struct {
+type loopGuest struct {
 	*Guest
-	conn    gnet.Conn
-	partial []byte        // the beginning of a request
-	spare   []byte        // for the next answers
-	behind  time.Time     // since when the client has not taken all answers; zero if it has
-	deaf    chan struct{} // closed once no more requests are taken
-	gone    chan struct{} // closed with the connection
+	conn     gnet.Conn
+	partial  []byte        // the beginning of a request
+	spare    []byte        // for the next answers
+	behind   time.Time     // when the client fell behind in reading answers; zero if it has not
+	readDone chan struct{} // closed once no more requests are taken
+	gone     chan struct{} // closed with the connection
 }
 
 // received is a request whose body is in [eventLoop].bodies.
 type received struct {
-	from       *looped
+	from       *loopGuest
 	number     uint64
 	kind       Kind
 	start, end int
@@ -65,7 +65,7 @@ func startLoop(s *Server) (*eventLoop, error) {
 
 // enroll moves a greeted guest to the loop. See [Server.open] for the results.
 func (l *eventLoop) enroll(g *Guest) (read, await func(), err error) {
-	c := &looped{Guest: g, deaf: make(chan struct{}), gone: make(chan struct{})}
+	c := &loopGuest{Guest: g, readDone: make(chan struct{}), gone: make(chan struct{})}
 	if _, err := l.client.EnrollContext(g.under, c); err != nil {
 		return nil, nil, err
 	}
@@ -74,17 +74,17 @@ func (l *eventLoop) enroll(g *Guest) (read, await func(), err error) {
 	}
 	read = func() {
 		select {
-		case <-c.deaf:
+		case <-c.readDone:
 		case <-g.dismissed.Done():
 			l.execute(c, gnet.RunnableFunc(func(context.Context) error { c.stopReading(); return nil }))
-			<-c.deaf
+			<-c.readDone
 		}
 	}
 	return read, func() { <-c.gone }, nil
 }
 
 // execute runs a task on the loop, after the connections that are ready were read.
-func (l *eventLoop) execute(c *looped, task gnet.Runnable) {
+func (l *eventLoop) execute(c *loopGuest, task gnet.Runnable) {
 	if err := c.conn.EventLoop().Execute(context.Background(), task); err != nil {
 		panic("BUG: an event loop ended before its guests: " + err.Error())
 	}
@@ -92,7 +92,7 @@ func (l *eventLoop) execute(c *looped, task gnet.Runnable) {
 
 // OnOpen implements [gnet.EventHandler].
 func (l *eventLoop) OnOpen(conn gnet.Conn) ([]byte, gnet.Action) {
-	c := conn.Context().(*looped)
+	c := conn.Context().(*loopGuest)
 	c.conn = conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,7 +102,7 @@ func (l *eventLoop) OnOpen(conn gnet.Conn) ([]byte, gnet.Action) {
 
 // OnClose implements [gnet.EventHandler].
 func (l *eventLoop) OnClose(conn gnet.Conn, _ error) gnet.Action {
-	c := conn.Context().(*looped)
+	c := conn.Context().(*loopGuest)
 	c.mu.Lock()
 	if c.ended == nil { // so that nobody closes it again
 		c.ended = io.EOF
@@ -113,24 +113,24 @@ func (l *eventLoop) OnClose(conn gnet.Conn, _ error) gnet.Action {
 	return gnet.None
 }
 
-func (c *looped) reads() bool {
+func (c *loopGuest) reads() bool {
 	select {
-	case <-c.deaf:
+	case <-c.readDone:
 		return false
 	default:
 		return true
 	}
 }
 
-func (c *looped) stopReading() {
+func (c *loopGuest) stopReading() {
 	if c.reads() {
-		close(c.deaf)
+		close(c.readDone)
 	}
 }
 
 // OnTraffic implements [gnet.EventHandler]. It takes all bytes, so that gnet buffers none.
 func (l *eventLoop) OnTraffic(conn gnet.Conn) gnet.Action {
-	c := conn.Context().(*looped)
+	c := conn.Context().(*loopGuest)
 	chunk, err := conn.Next(-1)
 	if err != nil || !c.reads() {
 		return gnet.None
@@ -152,7 +152,7 @@ func (l *eventLoop) OnTraffic(conn gnet.Conn) gnet.Action {
 }
 
 // collect adds the whole requests at the start of chunk to those of the turn, and returns the other bytes.
-func (l *eventLoop) collect(c *looped, chunk []byte) (rest []byte, err error) {
+func (l *eventLoop) collect(c *loopGuest, chunk []byte) (rest []byte, err error) {
 	for {
 		m, size, err := cutMessage(chunk)
 		if size == 0 || err != nil {
@@ -167,7 +167,7 @@ func (l *eventLoop) collect(c *looped, chunk []byte) (rest []byte, err error) {
 }
 
 // schedule makes sure that Run follows, and that it writes the guest's answers if it has any.
-func (l *eventLoop) schedule(c *looped, answers bool) {
+func (l *eventLoop) schedule(c *loopGuest, answers bool) {
 	l.mu.Lock()
 	if answers {
 		l.unwritten = append(l.unwritten, c)
@@ -200,11 +200,12 @@ func (l *eventLoop) Run(context.Context) error {
 	return nil
 }
 
-// closingPause is the time between two checks whether a connection that is to close has sent everything. gnet does not tell.
+// closingPause is how often the loop checks whether a closing connection has sent everything, since
+// gnet has no event for that.
 const closingPause = 5 * time.Millisecond
 
 // write passes the waiting answers to gnet. That buffers without a limit, so a client that doesn't take them is disconnected.
-func (c *looped) write() {
+func (c *loopGuest) write() {
 	out, closing, ended := c.takeWaiting(c.spare)
 	if ended != nil {
 		return

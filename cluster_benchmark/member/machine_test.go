@@ -33,7 +33,7 @@ func TestMachineConforms(t *testing.T) {
 	})
 }
 
-// TestStates: what was written is read, also where it takes many pieces, and nothing else is taken for a state.
+// TestStates: states of any size survive encoding, and other bytes are rejected.
 func TestStates(t *testing.T) {
 	s := &state{7, make([]uint64, 200_000)}
 	text := written(t, s)

@@ -30,14 +30,14 @@ func greet(conn net.Conn) error {
 	return nil
 }
 
-// Kind is the kind of a message. Requests have all numbers but those of answers.
+// Kind is the kind of a message. Requests may use any number that answers don't.
 type Kind uint8
 
 // Kinds of answers.
 const (
-	Done   Kind = 15 + iota // the result, or its end
-	Failed                  // why there is none, see appendFailure
-	Piece                   // of a result; more follows
+	Done   Kind = 15 + iota // the result, or its last piece
+	Failed                  // an error; see appendFailure
+	Piece                   // a part of the result; more follows
 )
 
 func (k Kind) answers() bool { return k >= Done && k <= Piece }
@@ -54,8 +54,8 @@ const headerBytes = 8 + 1
 // Bounds of a message: the largest are frames of writes.
 const (
 	messageBytesMax = 20 << 20
-	pieceBytesMax   = 1 << 20 // of an answer; what is longer comes in several
-	bufferKeptMax   = 2 << 20 // for the next message
+	pieceBytesMax   = 1 << 20 // longer answers are split
+	bufferKeptMax   = 2 << 20 // larger buffers are not reused
 )
 
 // Append appends the message's bytes.
@@ -88,18 +88,18 @@ func (r *Reader) Next() (Message, error) {
 	if r.body.Reset(); r.body.Cap() > bufferKeptMax {
 		r.body = bytes.Buffer{}
 	}
-	if size <= r.from.Size() { // as for nearly all
+	if size <= r.from.Size() { // the common case
 		if m.Body, err = r.from.Peek(size); err == nil {
 			_, err = r.from.Discard(size)
 		}
 		return m, err
 	}
-	_, err = io.CopyN(&r.body, r.from, int64(size)) // the buffer grows with what arrives, whatever a client announces
+	_, err = io.CopyN(&r.body, r.from, int64(size)) // allocate only as bytes arrive, whatever size was announced
 	m.Body = r.body.Bytes()
 	return m, err
 }
 
-// prefixBytes stand before a message's body: its size and its header.
+// prefixBytes is the length of the size and the header that precede a message's body.
 const prefixBytes = 4 + headerBytes
 
 // readHeader returns a message without its body, and the size of that. Errors wrap [codec.ErrCorrupt].

@@ -27,7 +27,7 @@ func (n *Node) prepare() error {
 	return c.plant()
 }
 
-// drifting returns a clock that is fast or slow by a part of the true rate.
+// drifting returns a clock that is fast or slow by a fraction of the true rate.
 func drifting(part float64, slow func() bool) func() time.Duration {
 	var mu sync.Mutex // the engine reads the clock from any goroutine
 	asked, shows := time.Now(), time.Duration(0)
@@ -80,7 +80,7 @@ func (m *replica) leave(ctx context.Context, _ *request) ([]byte, error) {
 	if err != nil {
 		m.leaving.Store(false)
 		select {
-		case <-m.raft.Done(): // it is neither here nor there
+		case <-m.raft.Done(): // the old member has closed, and no new one has opened
 			m.end()
 		default:
 		}

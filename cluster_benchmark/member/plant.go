@@ -24,35 +24,35 @@ func (c *Config) plant() error {
 			return err
 		}
 		c.SnapshotDir = filepath.Join(c.Dir, "snapshot")
-		c.Dir, c.Log = "", hastyLog{log}
+		c.Dir, c.Log = "", earlyReportLog{log}
 	}
 	return nil
 }
 
-// hastyLog reports each write as durable at once.
-type hastyLog struct{ *wal.Log }
+// earlyReportLog reports each write as durable at once.
+type earlyReportLog struct{ *wal.Log }
 
 // OffersReports lets the engine call Purged and Damage, as it does for its own log.
-func (hastyLog) OffersReports() {}
+func (earlyReportLog) OffersReports() {}
 
 // Group implements [engine.Log].
-func (l hastyLog) Group(id codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
+func (l earlyReportLog) Group(id codec.GroupID, flushed func(uint64, error)) (engine.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(id, func(seq uint64, err error) {
 		if err != nil {
 			flushed(seq, err)
 		}
 	})
-	return hastyGroup{group, flushed}, state, err
+	return earlyReportGroup{group, flushed}, state, err
 }
 
-type hastyGroup struct {
+type earlyReportGroup struct {
 	*wal.Group
 	flushed func(uint64, error)
 }
 
 // Submit implements [engine.GroupLog].
-func (g hastyGroup) Submit(w *codec.LogWrite) {
-	seq := w.Seq // which is the log's from here on
+func (g earlyReportGroup) Submit(w *codec.LogWrite) {
+	seq := w.Seq // the log owns w after Submit
 	g.Group.Submit(w)
 	g.flushed(seq, nil)
 }

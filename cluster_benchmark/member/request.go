@@ -16,7 +16,7 @@ type Way uint8
 const (
 	WriteOnLeader  Way = iota + 1 // proposed by the node that is asked, which has to lead
 	WriteForwarded                // by any node, through the leader
-	WriteInSession                // the same, and once however often it is asked for; see [Session]
+	WriteInSession                // forwarded, and applied once despite retries; see [Session]
 )
 
 // Kinds of reads.
@@ -24,7 +24,7 @@ const (
 	ReadOnLeader   Way = iota + 21 // by a read index, of a node that leads
 	ReadByLease                    // by the leader's lease, on any node; needs LeaseReads in every node's Config
 	ReadOnFollower                 // by a read index, on any node
-	ReadStale                      // by what any node has, no older than [StaleMax]
+	ReadStale                      // from any node's own state, no older than [StaleMax]
 )
 
 // StaleMax is the maximum age of a [ReadStale]: it sees everything committed that long before it began.
@@ -104,7 +104,7 @@ func (m *Message) TakeGroup() codec.GroupID {
 		return 1
 	}
 	group := codec.GroupID(binary.LittleEndian.Uint64(m.Body))
-	if group > 1 { // otherwise the kind stays one that nobody serves
+	if group > 1 { // otherwise the kind stays kindTo, which is refused
 		m.Kind, m.Body = Kind(m.Body[8]), m.Body[9:]
 	}
 	return group
@@ -131,7 +131,7 @@ func readRequest(m *Message) (*request, error) {
 		r.dir, rest = string(rest), nil
 	}
 	if len(rest) > 0 {
-		return nil, fmt.Errorf("a request with %d bytes behind it: %w", len(rest), codec.ErrCorrupt)
+		return nil, fmt.Errorf("a request with %d trailing bytes: %w", len(rest), codec.ErrCorrupt)
 	}
 	return r, nil
 }
@@ -170,8 +170,8 @@ type Status struct {
 	Role     engine.Role
 	Term     codec.Term
 	Leader   codec.NodeID // 0 for none known
-	Last     codec.Index  // in its log
-	Applied  codec.Index  // whatever kind the entry has
+	Last     codec.Index  // the last entry in its log
+	Applied  codec.Index  // the last applied entry of any kind
 	Snapshot codec.Index  // last one in the newest snapshot
 }
 

@@ -18,7 +18,7 @@ import (
 // Bounds for clients.
 const (
 	connectionsMax = 5000 // a run has up to 4,096
-	callsMax       = 4096 // concurrent ones of a client; more must wait
+	callsMax       = 4096 // concurrent calls of one client; more must wait
 	greetTimeout   = 10 * time.Second
 	refusedBytes   = 32 << 10 // read from a client whose certificate is refused, since closing a connection with unread bytes discards the reason
 )
@@ -35,7 +35,8 @@ type Server struct {
 	Take func(*Guest, Message) error
 	// Refused, if not nil, is called with the reason why a client was not served.
 	Refused func(remote net.Addr, err error)
-	// Uses, if not nil, reports whether a client uses the node. One that doesn't gives way to the next client where there is no other place.
+	// Uses, if not nil, reports whether a client uses the node. A full server disconnects one that
+	// doesn't, to admit a new client.
 	Uses func(*Guest) bool
 	// Left, if not nil, is called when a client is gone and all of its requests are answered.
 	Left func(*Guest)
@@ -51,7 +52,7 @@ type Server struct {
 	closing  atomic.Bool
 }
 
-// Guest is a client at the node's end.
+// Guest is the server's side of a client's connection.
 type Guest struct {
 	link
 	under *net.TCPConn
@@ -60,7 +61,7 @@ type Guest struct {
 	ctx   context.Context
 	loop  *eventLoop // nil for a guest with its own goroutines
 
-	dismissed context.Context // ends when the server takes no more requests of it
+	dismissed context.Context // ends when the server stops taking its requests
 	dismiss   context.CancelFunc
 }
 
@@ -97,7 +98,7 @@ func (g *Guest) Answer(number uint64, result []byte, err error, leader codec.Nod
 	if err != nil {
 		m.Kind, m.Body = Failed, appendFailure(nil, err, leader)
 	}
-	_ = g.send(m) // it fails where nobody is there any more
+	_ = g.send(m) // fails only if the client is gone
 	g.calls.Done()
 }
 
@@ -126,7 +127,7 @@ func (s *Server) Serve() {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			if err != nil { // too many open files, say: others may end
+			if err != nil { // such as too many open files, which may pass
 				time.Sleep(10 * time.Millisecond)
 				continue
 			}
@@ -144,7 +145,7 @@ func (s *Server) admit(conn *net.TCPConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closing.Load() || len(s.guests) >= s.places && !s.makeRoom() {
-		_ = conn.Close() // nothing was said on it
+		_ = conn.Close() // nothing was sent on it
 		return
 	}
 	if s.admitted++; len(s.loops) > 0 && s.Secure == nil {
@@ -160,7 +161,7 @@ func (s *Server) admit(conn *net.TCPConn) {
 func (s *Server) makeRoom() bool {
 	for g := range s.guests {
 		if s.Uses != nil && !s.Uses(g) {
-			_ = g.under.Close() // whatever it says, the place is free
+			_ = g.under.Close() // the slot is free even if this fails
 			g.dismiss()
 			delete(s.guests, g)
 			return true
@@ -244,7 +245,7 @@ func (s *Server) greet(g *Guest) error {
 	}
 	if secure, ok := g.conn.(*tls.Conn); ok {
 		if err := secure.Handshake(); err != nil {
-			_ = g.under.CloseWrite() // it is refused whether or not it hears why
+			_ = g.under.CloseWrite() // the client is refused even if this fails
 			_, _ = io.CopyN(io.Discard, g.under, refusedBytes)
 			return err
 		}

@@ -166,7 +166,7 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// TestDial: there is no connection with an end that does not answer, or speaks another version.
+// TestDial: dialing fails if the server does not answer, or speaks another version.
 func TestDial(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -198,7 +198,7 @@ func TestDial(t *testing.T) {
 	<-ended
 }
 
-// TestBadBytes: a client that sends what is no message loses its connection, and no other client does.
+// TestBadBytes: a client that sends a malformed message loses its connection, and no other does.
 func TestBadBytes(t *testing.T) { eachFrontEnd(t, testBadBytes) }
 
 func testBadBytes(t *testing.T, loops int) {
@@ -227,7 +227,7 @@ func testBadBytes(t *testing.T, loops int) {
 	}
 }
 
-// TestErrorsKeepTheirMeaning: class and fate are the same at both ends.
+// TestErrorsKeepTheirMeaning: class and outcome are the same at both ends.
 func TestErrorsKeepTheirMeaning(t *testing.T) {
 	for _, err := range []error{
 		&engine.UnknownError{Cause: io.EOF}, &engine.OpenCommandError{Cause: engine.ErrBusy}, &engine.SessionExpiredError{Session: 3}, &engine.SessionAnsweredError{},
@@ -259,7 +259,7 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 	}
 }
 
-// TestIdleClientsGiveWay: clients that don't use the node keep nobody out, and one that does stays.
+// TestIdleClientsGiveWay: a full server disconnects idle clients, but not active ones.
 func TestIdleClientsGiveWay(t *testing.T) { eachFrontEnd(t, testIdleClientsGiveWay) }
 
 func testIdleClientsGiveWay(t *testing.T, loops int) {

@@ -71,12 +71,12 @@ func completeDirectory(cmd *cobra.Command) {
 	}
 }
 
-// saved is a backup. Its JSON form is part of the interface of this program.
+// saved describes a finished backup. Its JSON form is part of the interface of this program.
 type saved struct {
 	Directory string        `json:"directory"`
 	Cluster   string        `json:"cluster"`
-	Node      engine.NodeID `json:"node"` // from which it came
-	Last      engine.Index  `json:"last"` // entry in it
+	Node      engine.NodeID `json:"node"` // the node that sent it
+	Last      engine.Index  `json:"last"` // the last entry that it contains
 	Bytes     int64         `json:"bytes"`
 
 	Group engine.GroupID `json:"group,omitempty"` // with --group all
@@ -107,7 +107,7 @@ func groupsIn(backup string) (groups []engine.GroupID) {
 	if filepath.Ext(filepath.Clean(backup)) == ".partial" {
 		return nil // it may lack groups
 	}
-	files, _ := os.ReadDir(backup) // whoever opens it as an export reports the error
+	files, _ := os.ReadDir(backup) // opening it as an export reports the error
 	for _, f := range files {
 		id, err := strconv.ParseUint(strings.TrimPrefix(f.Name(), groupPrefix), 10, 64)
 		if err == nil && id > 0 && f.Name() == fmt.Sprint(groupPrefix, id) {
@@ -138,7 +138,7 @@ func (c *cluster) save(ctx context.Context, stderr io.Writer, dir string) ([]*sa
 	if err := (&newNode{cfg: engine.Config{Dir: dir}}).checkEmpty(); err != nil {
 		return nil, err
 	}
-	if info, err := os.Stat(dir); err == nil && len(desktopFiles(dir)) == 0 { // better now than after a long transfer
+	if info, err := os.Stat(dir); err == nil && len(desktopFiles(dir)) == 0 { // fail before a long transfer
 		if err := os.Remove(dir); err != nil {
 			return nil, usagef("%s can't be replaced, perhaps because a disk is mounted there: %v; name a directory below it", oneLine(dir), err)
 		}
@@ -146,7 +146,7 @@ func (c *cluster) save(ctx context.Context, stderr io.Writer, dir string) ([]*sa
 			return nil, err
 		}
 	}
-	if c.every {
+	if c.allGroups {
 		return c.saveAll(ctx, stderr, dir)
 	}
 	one, err := c.saveGroup(ctx, stderr, dir)
@@ -180,13 +180,13 @@ func (c *cluster) saveAll(ctx context.Context, stderr io.Writer, dir string) (al
 		if err != nil {
 			return err
 		}
-		for _, group := range second.where(holding.deleted) {
+		for _, group := range second.where(groupPresence.deleted) {
 			if _, known := first.groups[group]; !known {
 				return fmt.Errorf("no backup was made: group %d was created and deleted meanwhile, and a saved catalog may name it; repeat the command", group)
 			}
 		}
 		warnOfGaps(stderr, second, done)
-		for _, group := range second.where(holding.running) {
+		for _, group := range second.where(groupPresence.running) {
 			if done[group] == nil {
 				// Saving the group syncs the directory, and with it this name.
 				if err := writeFile(lateFile(partial, group), strings.NewReader("")); err != nil {
@@ -210,11 +210,11 @@ func (c *cluster) saveAll(ctx context.Context, stderr io.Writer, dir string) (al
 // saveRest saves the groups of an inventory that are not in done, and adds them to it.
 func (c *cluster) saveRest(ctx context.Context, stderr io.Writer, in *inventory, dir string, done map[engine.GroupID]*saved) error {
 	isDone := func(group engine.GroupID) bool { return done[group] != nil }
-	if stopped := slices.DeleteFunc(in.where(holding.stopped), isDone); len(stopped) > 0 {
+	if stopped := slices.DeleteFunc(in.where(groupPresence.stopped), isDone); len(stopped) > 0 {
 		return fmt.Errorf("no backup was made: the groups %d have data, but are open on no host; "+
 			`open them, delete them with "millrace delete-group", or save the others with --group ID`, stopped)
 	}
-	for _, group := range slices.DeleteFunc(in.where(holding.running), isDone) {
+	for _, group := range slices.DeleteFunc(in.where(groupPresence.running), isDone) {
 		c.group = group
 		one, err := c.saveGroup(ctx, stderr, groupDir(dir, group))
 		if kept := (*keptError)(nil); errors.As(err, &kept) {
@@ -236,7 +236,7 @@ func warnOfGaps(stderr io.Writer, in *inventory, done map[engine.GroupID]*saved)
 	for _, address := range slices.Sorted(maps.Keys(in.unlisted)) {
 		fmt.Fprintf(stderr, "millrace: warning: %s does not list its groups (%v); the backup may lack groups that only it has\n", address, in.unlisted[address])
 	}
-	for _, group := range in.where(holding.deleted) {
+	for _, group := range in.where(groupPresence.deleted) {
 		if in.groups[group].open && done[group] == nil {
 			fmt.Fprintf(stderr, "millrace: warning: group %d is left out: it was deleted, although the program still opens it; %s\n", group, bringBack)
 		}
@@ -258,7 +258,7 @@ func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string) (
 		if errors.As(err, new(*keptError)) {
 			return nil, err
 		}
-		if here := (*fs.PathError)(nil); errors.As(err, &here) && !errors.Is(err, fs.ErrNotExist) { // such as a full disk: no other node helps
+		if here := (*fs.PathError)(nil); errors.As(err, &here) && !errors.Is(err, fs.ErrNotExist) { // a local error, such as a full disk
 			return nil, fmt.Errorf("no backup was made: %w", err)
 		}
 		failed = append(failed, fmt.Errorf("from node %d at %s: %w", from.status.Node, from.address, err))
@@ -273,10 +273,10 @@ func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string) (
 // itself, which this program may not reach.
 func (c *cluster) sources(ctx context.Context, stderr io.Writer) ([]view, error) {
 	var why reason
-	end := showing(stderr, "looking for a node that is ready", why.String)
+	end := startProgress(stderr, "looking for a node that is ready", why.String)
 	defer end()
 	for began := time.Now(); ; {
-		s, err := c.look(ctx)
+		s, err := c.surveyGroup(ctx)
 		if err == nil {
 			nodes := s.sources()
 			if _, err = s.leader(); err == nil || slices.ContainsFunc(nodes, func(v view) bool { return v.status.NotReady == "" }) {
@@ -286,9 +286,9 @@ func (c *cluster) sources(ctx context.Context, stderr io.Writer) ([]view, error)
 		if errors.As(err, new(*usageError)) || errors.As(err, new(*admin.Failure)) {
 			return nil, err
 		}
-		if time.Since(began) > c.patient {
+		if time.Since(began) > c.timeout {
 			return nil, fmt.Errorf("gave up after %v: %w; if the quorum is lost for good, \"millrace recover\" makes a new cluster from the data of a stopped node",
-				c.patient, err)
+				c.timeout, err)
 		}
 		why.set(err)
 		if ended := pause(ctx, 200*time.Millisecond); ended != nil {
@@ -324,7 +324,7 @@ func (c *cluster) saveFrom(ctx context.Context, stderr io.Writer, from view, dir
 	done := &saved{Directory: dir, Node: from.status.Node}
 	return done, writeAtomically(dir, func(partial string) error {
 		moved := newMotion()
-		end := showing(stderr, fmt.Sprintf("saving the state of node %d", from.status.Node), moved.String)
+		end := startProgress(stderr, fmt.Sprintf("saving the state of node %d", from.status.Node), moved.String)
 		defer end()
 		if err := c.fetch(ctx, from, partial, moved); err != nil {
 			return err
@@ -357,7 +357,7 @@ func writeAtomically(dir string, write func(partial string) error) error {
 	return errors.Join(err, vfs.OS{}.SyncDir(filepath.Dir(dir)))
 }
 
-// keptError says that a backup lacks only its name.
+// keptError says that a backup is complete, but could not be renamed.
 type keptError struct {
 	dir   string
 	cause error
@@ -391,7 +391,7 @@ func desktopFiles(dir string) []string {
 
 // fetch writes the export that a node sends.
 func (c *cluster) fetch(ctx context.Context, from view, dir string, moved *motion) error {
-	ctx, end := c.attend(ctx, from.address, moved, func(s *admin.Status) string {
+	ctx, end := c.watchRequest(ctx, from.address, moved, func(s *admin.Status) string {
 		if s.TakingBytes > 0 {
 			return "it has written " + size(s.TakingBytes) + " of a snapshot"
 		}

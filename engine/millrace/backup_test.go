@@ -33,8 +33,8 @@ func (c *running) wantState(id int, want string) {
 	}
 }
 
-// TestBackupAndRestore: a restored backup replaces the state on all nodes, and the way back is saved before. Another cluster's backup needs
-// --force.
+// TestBackupAndRestore: a restore saves the current state, and then replaces it on all nodes.
+// Another cluster's backup needs --force.
 func TestBackupAndRestore(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -87,7 +87,7 @@ func TestBackupAndRestore(t *testing.T) {
 // TestSlowBackup: a program's time limits for HTTP requests don't end those that take long because a state is large.
 func TestSlowBackup(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 1, func(c *running) { c.slowly, c.hurry = 1<<20, 1500*time.Millisecond })
+	c := startCluster(t, 1, func(c *running) { c.snapshotRate, c.httpTimeout = 1<<20, 1500*time.Millisecond })
 	large := strings.Repeat("x", 3<<20)
 	c.put(large)
 	backup := filepath.Join(c.dir, "backup")
@@ -140,7 +140,7 @@ func TestForeignBackup(t *testing.T) {
 		{1, one.String(), ""}, {1, "", ""}, {2, two.String(), ""},
 		{3, two.String(), "node 3 had another data directory"}, {4, two.String(), "none of its members is still a member"},
 	} {
-		if got := differs(saved, []admin.Member{{ID: c.id, Incarnation: c.disk}, {ID: 5}}); got != c.want {
+		if got := whyForeign(saved, []admin.Member{{ID: c.id, Incarnation: c.disk}, {ID: 5}}); got != c.want {
 			t.Errorf("with node %d on disk %q: %q, want %q", c.id, c.disk, got, c.want)
 		}
 	}

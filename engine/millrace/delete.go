@@ -40,8 +40,8 @@ type deletion struct {
 	cluster
 	acceptLoss bool
 
-	survey *survey        // of the group; nil if it is open nowhere
-	hosts  []deletionHost // that answer
+	survey *survey        // nil if the group is open nowhere
+	hosts  []deletionHost // the hosts that answer
 }
 
 // deletionHost is a host with its last answer.
@@ -94,7 +94,7 @@ func (d *deletion) findHosts(ctx context.Context, cmd *cobra.Command) error {
 	// Former members are in no membership of this group, but other groups still name them.
 	group := d.group
 	d.group = 0
-	all, err := d.lookAll(ctx) // also fails if no group is open, which leaves the addresses in --at
+	all, err := d.surveyAll(ctx) // also fails if no group is open, which leaves the addresses in --at
 	d.group = group
 	if errors.As(err, new(*usageError)) || ctx.Err() != nil {
 		return err

@@ -352,7 +352,7 @@ func counted(w io.Writer, n engine.StoppedNode) (_ engine.StoppedNode, end func(
 	return n, showProgress(w, "reading "+oneLine(n.Dir), n.BytesRead.Load)
 }
 
-// mostCompleteFirst sorts nodes by what they hold.
+// mostCompleteFirst sorts nodes so that the one with the most complete log comes first.
 func mostCompleteFirst(list []description) {
 	slices.SortStableFunc(list, func(a, b description) int { return b.last.Compare(a.last) })
 }

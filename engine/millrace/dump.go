@@ -43,7 +43,7 @@ verified first, and nothing is changed. For an export, dump prints only the firs
 A line has the index of the entry, the term and ID of the leader that proposed it, its kind, and its data. Text is printed as it is, with control
 codes escaped; other data as hex digits after "hex:". With --json, data is in the field "text", "hex" or "base64", complete and exact.`,
 		Example: "  millrace dump kv-data/1 --from 100 --to 200\n  millrace dump kv-data/1 --json | jq -r 'select(.kind == \"normal\").text'",
-		RunE: does(func(cmd *cobra.Command, args []string) error {
+		RunE: markFailures(func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(dataForms, form) {
 				return usagef("--data is %s, want %s", readable([]byte(form)), strings.Join(dataForms, ", "))
 			}
@@ -131,7 +131,7 @@ type entry struct {
 	Kind      string       `json:"kind"`
 	Committed bool         `json:"committed"` // as far as the node knows
 	Session   *sessionInfo `json:"session,omitempty"`
-	Time      string       `json:"time,omitempty"` // of the entries behind this one
+	Time      string       `json:"time,omitempty"` // the time of the entries that follow
 	Quorum    []string     `json:"quorum,omitempty"`
 	Members   []member     `json:"members,omitempty"`
 	Text      *string      `json:"text,omitempty"`

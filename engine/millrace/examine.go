@@ -27,7 +27,7 @@ recovered from. The last entry is compared by the leader that proposed it, then 
 
 The dates are those of the files, so a copy has them only if it was made with cp -a or the like.`,
 		Example: "  millrace examine kv-data/*\n  millrace examine --json backup/2026-12-22 | jq .snapshot",
-		RunE: does(func(cmd *cobra.Command, args []string) error {
+		RunE: markFailures(func(cmd *cobra.Command, args []string) error {
 			if from.SnapshotDir != "" && len(args) > 1 {
 				return usagef("--snapshot-dir %s with %d directories, want one", oneLine(from.SnapshotDir), len(args))
 			}

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// fake is a server that answers as a node of a cluster of two would, or as nothing of the kind.
+// fake is a server that imitates a node in a cluster of two, or an unrelated service.
 func fake(t *testing.T, status string, other http.HandlerFunc) string {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -24,7 +24,8 @@ func fake(t *testing.T, status string, other http.HandlerFunc) string {
 	return strings.TrimPrefix(server.URL, "http://")
 }
 
-// TestFailingServers: the command says what is wrong with a server that is no node's, and repeats what another answer may complete.
+// TestFailingServers: the command explains why a server is not a node, and retries requests that
+// may still succeed.
 func TestFailingServers(t *testing.T) {
 	t.Parallel()
 	fails := func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "lost in space", http.StatusNotFound) }
@@ -62,7 +63,7 @@ func TestFailingServers(t *testing.T) {
 	}
 }
 
-// TestWrongArguments of the commands for running clusters end before anything is asked.
+// TestWrongArguments: commands for running clusters reject them before sending any request.
 func TestWrongArguments(t *testing.T) {
 	t.Parallel()
 	for want, args := range map[string][]string{

@@ -29,18 +29,18 @@ func (g groupOrAll) Set(text string) error {
 // acceptsAll lets a command take --group all. addFlags must have been called.
 func (c *cluster) acceptsAll(cmd *cobra.Command) {
 	f := cmd.Flags().Lookup("group")
-	f.Value, f.Usage = groupOrAll{f.Value, &c.every}, "`ID` of the group, if the program has several, or all to process each group in turn"
+	f.Value, f.Usage = groupOrAll{f.Value, &c.allGroups}, "`ID` of the group, if the program has several, or all to process each group in turn"
 }
 
-// eachGroup does something in the group that was named, or with --group all in each one that has
-// any of the members, or in all if none are given. least is the minimum number of the members that
-// must exist. A group that fails doesn't keep the others from being done; those without a leader
-// come last. What was done is skipped or confirmed when the command is repeated.
+// eachGroup runs an action in the named group. With --group all, it runs the action in each group
+// that has any of the members, or in all if none are given. least is the minimum number of the
+// members that must exist. A failure in one group doesn't stop the others, and groups without a
+// leader come last. A repeated command skips or confirms the finished groups.
 func (c *cluster) eachGroup(ctx context.Context, members []string, least int, work func() error) error {
-	if !c.every {
+	if !c.allGroups {
 		return work()
 	}
-	all, err := c.lookAll(ctx)
+	all, err := c.surveyAll(ctx)
 	if err != nil {
 		return err
 	}

@@ -127,7 +127,8 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// TestAllGroupsDespiteOne: a group that can't be changed doesn't keep the others from it, and the next one like it isn't waited for again.
+// TestAllGroupsDespiteOne: a group that can't be changed doesn't stop the others, and the command
+// doesn't wait again for a second such group.
 func TestAllGroupsDespiteOne(t *testing.T) {
 	t.Parallel()
 	var changed atomic.Int32

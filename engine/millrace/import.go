@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/offline"
 )
 
-// importing is one call of the command.
-type importing struct {
+// importJob is one run of the import command.
+type importJob struct {
 	newNode
 	members   string
 	group     engine.GroupID // 0 for the one that each export names
@@ -21,7 +21,7 @@ type importing struct {
 }
 
 func importCommand() *cobra.Command {
-	var i importing
+	var i importJob
 	cmd := &cobra.Command{
 		Use:   "import EXPORT... NEW --cluster NAME --id ID --members ID=HOST:PORT,...",
 		Short: "Make a new cluster from exports",
@@ -34,7 +34,7 @@ Until the host is first started, further imports add groups to NEW. A node that 
 Import the exports for one member, or for several with the same --members. The others start with empty directories and get the state from the
 leader. The new cluster rejects commands from the old cluster's sessions.`,
 		Example: "  millrace import backup/2026-12-22 data/node-1 --cluster orders-2 --id 1 --members 1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001",
-		RunE: does(func(cmd *cobra.Command, args []string) error {
+		RunE: markFailures(func(cmd *cobra.Command, args []string) error {
 			i.cfg.Dir = args[len(args)-1]
 			return i.run(cmd.OutOrStdout(), cmd.ErrOrStderr(), args[:len(args)-1])
 		}),
@@ -47,7 +47,7 @@ leader. The new cluster rejects commands from the old cluster's sessions.`,
 	return cmd
 }
 
-func (i *importing) run(stdout, stderr io.Writer, sources []string) error {
+func (i *importJob) run(stdout, stderr io.Writer, sources []string) error {
 	nodes, err := i.nodes()
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (i *importing) run(stdout, stderr io.Writer, sources []string) error {
 }
 
 // nodes checks the flags, and returns the voters of the new cluster.
-func (i *importing) nodes() ([]engine.Node, error) {
+func (i *importJob) nodes() ([]engine.Node, error) {
 	switch {
 	case i.cfg.ClusterID == "":
 		return nil, usagef("--cluster is missing, want the name of the new cluster")
@@ -106,7 +106,7 @@ func (i *importing) nodes() ([]engine.Node, error) {
 }
 
 // exports returns the exports in directories, each of which is an export or a backup of all groups.
-func (i *importing) exports(sources []string) (exports []engine.GroupExport, err error) {
+func (i *importJob) exports(sources []string) (exports []engine.GroupExport, err error) {
 	for _, dir := range exportsOfBackups(sources) {
 		if exists(filepath.Join(dir, identityFile)) {
 			return nil, usagef(`%s is the data directory of a node, want an export; "millrace recover" makes a cluster from a data directory`, oneLine(dir))
@@ -119,7 +119,7 @@ func (i *importing) exports(sources []string) (exports []engine.GroupExport, err
 	return exports, nil
 }
 
-// parseMembers parses a list of nodes, which a user gave as what.
+// parseMembers parses a list of nodes. Errors refer to the list by the name in what.
 func parseMembers(what, text string) ([]engine.Node, error) {
 	nodes, err := engine.ParseNodes(text)
 	if err != nil {
@@ -133,7 +133,7 @@ func parseMembers(what, text string) ([]engine.Node, error) {
 	return nodes, nil
 }
 
-// bytesIn returns the size of the files in a directory and below, as far as they can be seen.
+// bytesIn returns the total size of the accessible files in a directory tree.
 func bytesIn(dir string) (sum int64) {
 	if dir == "" {
 		return 0

@@ -17,13 +17,13 @@ const bringBack = `see "Bring back a deleted group" in docs/operations.md`
 
 // inventory says which groups the hosts have, or have had.
 type inventory struct {
-	groups map[engine.GroupID]holding
+	groups map[engine.GroupID]groupPresence
 	// unlisted has the reason for each address that did not list its groups.
 	unlisted map[string]error
 }
 
-// holding is what the hosts together have of one group.
-type holding struct {
+// groupPresence summarizes the state of one group on all hosts.
+type groupPresence struct {
 	open, closed, removed bool // each on at least one host
 	// empty means that all hosts have answered, and none that has it open knows a member.
 	empty bool
@@ -31,14 +31,14 @@ type holding struct {
 
 // deleted reports whether only the ID is left. A removal alone proves nothing, since a host records
 // the same when the group moves to another.
-func (h holding) deleted() bool { return h.removed && !h.closed && (!h.open || h.empty) }
+func (h groupPresence) deleted() bool { return h.removed && !h.closed && (!h.open || h.empty) }
 
-func (h holding) running() bool { return h.open && !h.deleted() }
+func (h groupPresence) running() bool { return h.open && !h.deleted() }
 
-func (h holding) stopped() bool { return h.closed && !h.open }
+func (h groupPresence) stopped() bool { return h.closed && !h.open }
 
 // advice returns a line to append to the error of a group that can't be saved, or "".
-func (h holding) advice() string {
+func (h groupPresence) advice() string {
 	if !h.removed && !h.empty {
 		return ""
 	}
@@ -46,7 +46,7 @@ func (h holding) advice() string {
 }
 
 // where returns the groups that meet a condition, in ascending order.
-func (in *inventory) where(is func(holding) bool) []engine.GroupID {
+func (in *inventory) where(is func(groupPresence) bool) []engine.GroupID {
 	all := slices.Sorted(maps.Keys(in.groups))
 	return slices.DeleteFunc(all, func(group engine.GroupID) bool { return !is(in.groups[group]) })
 }
@@ -55,11 +55,11 @@ func (in *inventory) where(is func(holding) bool) []engine.GroupID {
 func (c *cluster) takeInventory(ctx context.Context) (*inventory, error) {
 	defer func(named engine.GroupID) { c.group = named }(c.group)
 	c.group = 0
-	surveyed, err := c.lookAll(ctx)
+	surveyed, err := c.surveyAll(ctx)
 	if err != nil {
 		return nil, err
 	}
-	in := &inventory{groups: map[engine.GroupID]holding{}, unlisted: map[string]error{}}
+	in := &inventory{groups: map[engine.GroupID]groupPresence{}, unlisted: map[string]error{}}
 	openAt := map[string][]engine.GroupID{} // by address
 	// Each survey has a view of every address that was asked.
 	for _, v := range surveyed[0].views {
@@ -68,9 +68,9 @@ func (c *cluster) takeInventory(ctx context.Context) (*inventory, error) {
 			in.unlisted[v.address] = err
 		}
 		openAt[v.address] = held.Open
-		in.note(held.Open, func(h *holding) { h.open = true })
-		in.note(held.Closed, func(h *holding) { h.closed = true })
-		in.note(slices.Concat(held.Removed, held.Reopened), func(h *holding) { h.removed = true })
+		in.note(held.Open, func(h *groupPresence) { h.open = true })
+		in.note(held.Closed, func(h *groupPresence) { h.closed = true })
+		in.note(slices.Concat(held.Removed, held.Reopened), func(h *groupPresence) { h.removed = true })
 	}
 	if ctx.Err() != nil {
 		return nil, errors.New("interrupted")
@@ -106,7 +106,7 @@ func (c *cluster) groupsHeld(ctx context.Context, at *view) (held admin.GroupsHe
 	return held, err
 }
 
-func (in *inventory) note(groups []engine.GroupID, set func(*holding)) {
+func (in *inventory) note(groups []engine.GroupID, set func(*groupPresence)) {
 	for _, group := range groups {
 		h := in.groups[group]
 		set(&h)

@@ -42,7 +42,7 @@ interrupted, repeat it to continue, or undo it with "millrace remove".`,
 	}
 	cmd.Flags().BoolVar(&like.Learner, "learner", false, "add learners, which have all data but don't vote")
 	cmd.Flags().BoolVar(&like.Witness, "witness", false, "add witnesses, which vote but have no data; their programs set Config.Witness")
-	c.completes(cmd, 0)
+	c.completeMembers(cmd, 0)
 	c.addFlags(cmd, whileStuck)
 	c.acceptsAll(cmd)
 	return cmd
@@ -71,7 +71,7 @@ node short.`,
 		}),
 	}
 	addForce(cmd, &change.Force)
-	c.completes(cmd, anyNumber)
+	c.completeMembers(cmd, anyNumber)
 	c.addFlags(cmd, whileStuck)
 	c.acceptsAll(cmd)
 	return cmd
@@ -109,7 +109,7 @@ interrupted, repeat it to continue.`,
 		}),
 	}
 	addForce(cmd, &change.Force)
-	c.completes(cmd, 1)
+	c.completeMembers(cmd, 1)
 	c.addFlags(cmd, whileStuck)
 	c.acceptsAll(cmd)
 	return cmd
@@ -149,7 +149,7 @@ func checkMember(name string) error {
 func (c *cluster) change(ctx context.Context, cmd *cobra.Command, what string, names []string, change admin.Change) error {
 	var done admin.Changed
 	t := task{path: "members", request: change, result: &done, progress: func(leader *admin.Status) string { return progressOf(leader, change.Add) }}
-	if !c.every { // otherwise a node need not be in each group
+	if !c.allGroups { // otherwise a node need not be in each group
 		t.members = names
 	}
 	if err := c.do(ctx, cmd.ErrOrStderr(), oneLine(what), t); err != nil {
@@ -158,13 +158,13 @@ func (c *cluster) change(ctx context.Context, cmd *cobra.Command, what string, n
 	if c.asJSON {
 		return printJSON(cmd.OutOrStdout(), done)
 	}
-	if c.every {
+	if c.allGroups {
 		fmt.Fprintf(cmd.OutOrStdout(), "group %d, ", done.Group)
 	}
 	return printMembers(cmd.OutOrStdout(), done.Members)
 }
 
-// progressOf says how far new nodes have come.
+// progressOf describes how far new nodes have caught up.
 func progressOf(leader *admin.Status, added []admin.NewMember) string {
 	var parts []string
 	for _, m := range leader.Members {
@@ -218,7 +218,7 @@ briefly. A leader that shuts down transfers its leadership automatically.`,
 				}
 			}
 			if len(args) == 0 || (positive[engine.NodeID]{value: &t.To}).Set(args[0]) != nil {
-				s, err := c.look(ctx)
+				s, err := c.surveyGroup(ctx)
 				if err != nil {
 					return err
 				}
@@ -241,7 +241,7 @@ briefly. A leader that shuts down transfers its leadership automatically.`,
 			return err
 		}),
 	}
-	c.completes(cmd, 1)
+	c.completeMembers(cmd, 1)
 	c.addFlags(cmd, whileStuck)
 	return cmd
 }

@@ -11,17 +11,18 @@ import (
 	"github.com/millrace/millrace/engine/admin"
 )
 
-// motion is how many bytes have been moved, and when that last changed. Work, its progress and its time limit run on goroutines of their own.
+// motion counts transferred bytes, and records when the count last changed. The transfer, the
+// progress display and the timeout use it from different goroutines.
 type motion struct {
 	mu    sync.Mutex
 	bytes int64
-	what  string // in place of the bytes
+	what  string // shown instead of the count
 	last  time.Time
 }
 
 func newMotion() *motion { return &motion{last: time.Now()} }
 
-// say replaces the number of bytes until it changes.
+// say shows a text instead of the number of bytes, until that number changes.
 func (m *motion) say(what string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,8 +35,8 @@ func (m *motion) add(bytes int) {
 	m.bytes, m.what, m.last = m.bytes+int64(bytes), "", time.Now()
 }
 
-// rests returns for how long nothing has moved.
-func (m *motion) rests() time.Duration {
+// idleTime returns the time since the last progress.
+func (m *motion) idleTime() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Since(m.last)
@@ -65,29 +66,29 @@ func (r *countedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// stuckError is the cause for which [cluster.attend] ends a request.
+// stuckError is the cause for which [cluster.watchRequest] ends a request.
 type stuckError time.Duration
 
 func (e stuckError) Error() string {
 	return fmt.Sprintf("gave up after %v without progress", time.Duration(e))
 }
 
-// attend returns a context for a long request to a node. It ends when no bytes have moved and the node has not answered other requests for
-// c.patient. While no bytes move, tell says what the node is doing. Call end when the request is over.
-func (c *cluster) attend(ctx context.Context, address string, moved *motion, tell func(*admin.Status) string) (_ context.Context, end func()) {
+// watchRequest returns a context for a long request to a node. It ends when no bytes have moved and the node has not answered other requests for
+// c.timeout. While no bytes move, tell says what the node is doing. Call end when the request is over.
+func (c *cluster) watchRequest(ctx context.Context, address string, moved *motion, tell func(*admin.Status) string) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	// Goroutine: checks that the node still answers; ended and awaited by end.
 	watching.Go(func() {
 		for pause(ctx, time.Second/2) == nil {
 			var s admin.Status
-			if moved.rests() < time.Second/2 {
+			if moved.idleTime() < time.Second/2 {
 				continue
 			}
 			if c.ask(ctx, http.MethodGet, address, "status", nil, &s) == nil {
 				moved.say(tell(&s))
-			} else if moved.rests() > c.patient {
-				cancel(stuckError(c.patient))
+			} else if moved.idleTime() > c.timeout {
+				cancel(stuckError(c.timeout))
 			}
 		}
 	})

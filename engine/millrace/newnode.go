@@ -35,10 +35,10 @@ type ready struct {
 	Directory string        `json:"directory"`
 	Cluster   string        `json:"cluster"`
 	Node      engine.NodeID `json:"node"`
-	Last      engine.Index  `json:"last,omitempty"`     // of the old log that the new cluster has
+	Last      engine.Index  `json:"last,omitempty"`     // the last entry kept from the old log
 	LeftOut   engine.Index  `json:"left_out,omitempty"` // number of entries after it
 
-	Groups []engine.GroupID `json:"groups,omitempty"` // of a host with several, which have different last entries
+	Groups []engine.GroupID `json:"groups,omitempty"` // set for a host with several groups, whose last entries differ
 
 	// NeedsFiles lists the groups whose state is in the files of their state machines.
 	NeedsFiles []engine.GroupID `json:"needs_state_files,omitempty"`

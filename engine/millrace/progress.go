@@ -13,23 +13,24 @@ import (
 	"golang.org/x/term"
 )
 
-// showProgress writes to w what is done and how many bytes of it; see [showing].
+// showProgress is [startProgress] for progress that is measured in bytes.
 func showProgress(w io.Writer, what string, bytes func() int64) (end func()) {
-	return showing(w, what, func() string { return size(bytes()) })
+	return startProgress(w, what, func() string { return size(bytes()) })
 }
 
-// showing writes to w what is done and how far it has come, once that takes longer than a second. On a terminal it updates one line,
-// elsewhere it adds one every ten seconds. The returned function ends it, and may be called again.
-func showing(w io.Writer, what string, far func() string) (end func()) {
+// startProgress writes an activity and its progress to w, once it has taken longer than a second.
+// On a terminal it updates one line, and elsewhere it adds one every ten seconds. The returned
+// function stops the display, and may be called more than once.
+func startProgress(w io.Writer, what string, far func() string) (end func()) {
 	const soon, rarely = time.Second, 10 * time.Second
 	began, over := time.Now(), make(chan struct{})
 	pause, before, after := rarely, "", "\n"
 	if isTerminal(w) {
 		pause, before, after = soon/2, "\r\x1b[K", ""
 	}
-	var showing sync.WaitGroup
+	var display sync.WaitGroup
 	// Goroutine: shows the progress; ended and awaited by the returned function.
-	showing.Go(func() {
+	display.Go(func() {
 		timer := time.NewTimer(soon)
 		defer timer.Stop()
 		for shown := false; ; shown = true {
@@ -51,7 +52,7 @@ func showing(w io.Writer, what string, far func() string) (end func()) {
 	})
 	return sync.OnceFunc(func() {
 		close(over)
-		showing.Wait()
+		display.Wait()
 	})
 }
 
@@ -63,7 +64,7 @@ func isTerminal(w io.Writer) bool {
 // size formats a number of bytes, such as 1.20MB.
 func size(bytes int64) string { return progress.FormatBytes(bytes) }
 
-// reason is why something has not been done yet. Its progress is shown by another goroutine.
+// reason holds the error that delays an activity. Another goroutine displays it.
 type reason struct{ text atomic.Pointer[string] }
 
 func (r *reason) set(err error) {

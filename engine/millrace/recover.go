@@ -44,7 +44,7 @@ lost. --older uses OLD anyway.
 --until leaves out every entry after an index, committed or not, for example one that stops every state machine. "millrace dump" shows the entries.`,
 		Example: `  millrace recover old/node-1 data/node-1 --cluster orders-2 --address 10.0.0.1:7001
   millrace recover old/node-1 data/node-1 --cluster orders-2 --address 10.0.0.1:7001 --until 4711`,
-		RunE: does(func(cmd *cobra.Command, args []string) error {
+		RunE: markFailures(func(cmd *cobra.Command, args []string) error {
 			r.from.Dir, r.cfg.Dir = args[0], args[1]
 			return r.run(cmd.OutOrStdout(), cmd.ErrOrStderr())
 		}),
@@ -82,7 +82,7 @@ func (r *recovery) run(stdout, stderr io.Writer) error {
 	reading.Group = r.from.Group
 	var warnings strings.Builder // they would mix with the progress
 	if !r.older {
-		err = mostComplete(&warnings, kept, reading, len(r.groups) == 0)
+		err = checkMostComplete(&warnings, kept, reading, len(r.groups) == 0)
 	}
 	if whole[0].Missing != nil {
 		fmt.Fprintf(&warnings, "millrace: warning: the end of the log is missing, and the rest is used: %s\n", oneLine(whole[0].Missing.Error()))

@@ -16,7 +16,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// TestRepeatedAfterCrash: recover and import replace what an earlier call has left that was killed, and no file that may be anybody else's.
+// TestRepeatedAfterCrash: recover and import replace the files that a killed run has left, and no
+// others.
 func TestRepeatedAfterCrash(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -78,7 +79,8 @@ func TestRepeatedAfterCrash(t *testing.T) {
 	}
 }
 
-// TestWaitForHungMember: a member that has hung, and calls itself ready as soon as it goes on, is waited for until the leader hears it.
+// TestWaitForHungMember: a member that has hung reports itself ready as soon as it resumes. The
+// command still waits until the leader hears from it.
 func TestWaitForHungMember(t *testing.T) {
 	t.Parallel()
 	resumed := fake(t, `{"cluster": "a", "node": 2, "role": "follower", "leader": 1, "term": 2, "members": [{"id": 2, "role": "voter"}]}`, http.NotFound)
@@ -224,7 +226,7 @@ func TestRestoreWithNextLeader(t *testing.T) {
 				restore(w, r)
 			})
 		}
-		c := cluster{patient: time.Minute, at: []string{
+		c := cluster{timeout: time.Minute, at: []string{
 			serve(0, func(_ http.ResponseWriter, r *http.Request) {
 				_, _ = io.CopyN(io.Discard, r.Body, 1000)
 				if dies {
@@ -241,7 +243,7 @@ func TestRestoreWithNextLeader(t *testing.T) {
 		if err := c.connect(); err != nil {
 			t.Fatal(err)
 		}
-		r := restoring{Directory: backup}
+		r := restoreJob{Directory: backup}
 		err := c.replaceState(t.Context(), io.Discard, &r)
 		c.client.CloseIdleConnections()
 		if dies && (err != nil || r.Entry != 9) {

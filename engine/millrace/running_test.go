@@ -28,12 +28,12 @@ type running struct {
 	nodes map[int]*served
 	flags []string         // of each command
 	signs *trust.Authority // of the nodes' certificates, nil for plain connections
-	// slowly limits how many bytes of a snapshot are written each second, 0 for the usual rate.
-	slowly int
+	// snapshotRate limits how many bytes of a snapshot are written each second, 0 for the usual rate.
+	snapshotRate int
 	// full is the node whose snapshots find a full disk, 0 for none.
 	full int
-	// hurry is the time limit for requests and answers that the program gives its HTTP server, 0 for none.
-	hurry time.Duration
+	// httpTimeout is the time limit for requests and answers that the program gives its HTTP server, 0 for none.
+	httpTimeout time.Duration
 	// entryTime is the setting of all nodes.
 	entryTime time.Duration
 }
@@ -90,7 +90,7 @@ func (c *running) certificate(id int) trust.Source {
 func (c *running) start(id int) {
 	c.Helper()
 	cfg := engine.Config{
-		NodeID: engine.NodeID(id), ClusterID: c.name, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Listen: c.peer(id), SnapshotWriteBytesPerSecond: c.slowly,
+		NodeID: engine.NodeID(id), ClusterID: c.name, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Listen: c.peer(id), SnapshotWriteBytesPerSecond: c.snapshotRate,
 		EntryTime: c.entryTime,
 	}
 	if id == c.full {
@@ -108,7 +108,7 @@ func (c *running) start(id int) {
 		c.Fatal(err)
 	}
 	m := &served{node, state, &http.Server{
-		Handler: admin.New(node, admin.Config{}), ReadTimeout: c.hurry, WriteTimeout: c.hurry,
+		Handler: admin.New(node, admin.Config{}), ReadTimeout: c.httpTimeout, WriteTimeout: c.httpTimeout,
 	}, make(chan error, 1)}
 	c.nodes[id] = m
 	if c.signs == nil {

@@ -50,7 +50,7 @@ If the program has several groups, each gets a line. --group shows the members o
   for group in $(millrace status 3 --json | jq .group); do millrace replace 3 4=10.0.0.4:7001 --group $group; done`,
 		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			reports, err := c.reports(ctx, cmd.ErrOrStderr(), args, wait)
-			end := showing(cmd.ErrOrStderr(), "waiting for a commit", func() string { return "" })
+			end := startProgress(cmd.ErrOrStderr(), "waiting for a commit", func() string { return "" })
 			c.markStuck(ctx, reports)
 			end()
 			switch {
@@ -69,7 +69,7 @@ If the program has several groups, each gets a line. --group shows the members o
 		}),
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until they are ready")
-	c.completes(cmd, anyNumber)
+	c.completeMembers(cmd, anyNumber)
 	c.addFlags(cmd, "with --wait, give up after this `duration`")
 	return cmd
 }
@@ -82,7 +82,7 @@ type report struct {
 	Group      engine.GroupID  `json:"group"`
 	Leader     engine.NodeID   `json:"leader,omitempty"` // 0 if none answers
 	Term       engine.Term     `json:"term"`
-	Ready      bool            `json:"ready"` // all Members are
+	Ready      bool            `json:"ready"` // true if all Members are ready
 	OneMayFail bool            `json:"one_may_fail"`
 	Quorum     []string        `json:"quorum"`
 	Problem    string          `json:"problem,omitempty"` // why there is no leader
@@ -114,13 +114,13 @@ type reportMember struct {
 // reports and an error.
 func (c *cluster) reports(ctx context.Context, stderr io.Writer, names []string, wait bool) ([]*report, error) {
 	var why reason
-	end := showing(stderr, "asking the nodes", why.String)
+	end := startProgress(stderr, "asking the nodes", why.String)
 	defer end()
 	pause := time.NewTicker(200 * time.Millisecond)
 	defer pause.Stop()
 	for began := time.Now(); ; {
 		var reports []*report
-		all, err := c.lookAll(ctx)
+		all, err := c.surveyAll(ctx)
 		if err == nil && wait {
 			err = yetToJoin(all, names)
 		}
@@ -133,8 +133,8 @@ func (c *cluster) reports(ctx context.Context, stderr io.Writer, names []string,
 		if !wait || errors.As(err, new(*usageError)) {
 			return nil, err
 		}
-		if time.Since(began) > c.patient {
-			return reports, fmt.Errorf("gave up after %v: %w", c.patient, err)
+		if time.Since(began) > c.timeout {
+			return reports, fmt.Errorf("gave up after %v: %w", c.timeout, err)
 		}
 		if ctx.Err() == nil {
 			why.set(err)
@@ -251,7 +251,7 @@ func (s *survey) report(members []admin.Member, others bool) *report {
 	return r
 }
 
-// write prints the report for people, with the group if they named one.
+// write prints the report as text. It includes the group if the user named one.
 func (r *report) write(w io.Writer, named bool) {
 	fmt.Fprintf(w, "cluster %s, ", oneLine(r.Cluster))
 	if named || r.Group != 1 {
@@ -316,7 +316,7 @@ func writeVersions(w io.Writer, reports ...*report) {
 	}
 }
 
-// outlook says how much a group that has a leader can bear.
+// outlook summarizes the health and fault tolerance of a group that has a leader.
 func (r *report) outlook() string {
 	switch {
 	case r.WritesStuck:
@@ -401,7 +401,7 @@ func writeTable(w io.Writer, t table.Writer, others int, columns ...table.Column
 }
 
 func (m *reportMember) role() string {
-	if m.Role == "voter" && m.State != "learner" { // as a voter calls itself that has lost its data
+	if m.Role == "voter" && m.State != "learner" { // a voter without its data reports that state
 		return cmp.Or(m.State, m.Role)
 	}
 	return m.Role

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// reports collects the calls of a group's flushed function, and the mistakes in them.
+// reports records the calls of a group's flushed function, and any that break the contract.
 type reports struct {
 	mu        sync.Mutex
 	submitted uint64
@@ -53,7 +53,7 @@ func (r *reports) check(s *logRun) {
 	}
 }
 
-func (r *reports) told() (seq uint64, calls int, err error) {
+func (r *reports) lastReport() (seq uint64, calls int, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.seq, r.calls, r.err
@@ -261,7 +261,7 @@ func (g *group) close() {
 	if err := l.Close(); err != nil {
 		g.s.Fatalf("group %d: Close: %v", g.id, err)
 	}
-	if seq, _, err := g.reports.told(); seq != g.seq || err != nil {
+	if seq, _, err := g.reports.lastReport(); seq != g.seq || err != nil {
 		g.s.Fatalf("group %d: reported up to %d with %v when Close returned, want %d", g.id, seq, err, g.seq)
 	}
 }
@@ -321,9 +321,9 @@ type answer struct {
 // readBack calls ReadFrame. It fails if done is called more than once.
 func (g *group) readBack(i codec.Index) (codec.Frame, error) {
 	g.s.Helper()
-	told := expect[answer](fmt.Sprintf("ReadFrame(%d)", i), 1)
-	g.log.ReadFrame(i, func(f codec.Frame, err error) { told.put(answer{f, err}) })
-	a := told.only(g.s)
+	replies := expect[answer](fmt.Sprintf("ReadFrame(%d)", i), 1)
+	g.log.ReadFrame(i, func(f codec.Frame, err error) { replies.put(answer{f, err}) })
+	a := replies.only(g.s)
 	return a.frame, a.err
 }
 

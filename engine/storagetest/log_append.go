@@ -214,7 +214,7 @@ var appendCases = []logCase{
 			g.append(3, 200)
 			for i := before + 1; i <= g.last(); i++ {
 				f, ok := g.log.Frame(i)
-				if seq, _, _ := g.reports.told(); !ok && seq < g.seq {
+				if seq, _, _ := g.reports.lastReport(); !ok && seq < g.seq {
 					s.Fatalf("Frame(%d) returned nothing before its write was reported", i)
 				}
 				if ok {
@@ -285,13 +285,13 @@ var readCases = []logCase{
 			index codec.Index
 			answer
 		}
-		told := expect[numbered]("200 calls of ReadFrame", 200)
+		replies := expect[numbered]("200 calls of ReadFrame", 200)
 		for i := codec.Index(1); i <= 200; i++ {
-			g.log.ReadFrame(i, func(f codec.Frame, err error) { told.put(numbered{i, answer{f, err}}) })
+			g.log.ReadFrame(i, func(f codec.Frame, err error) { replies.put(numbered{i, answer{f, err}}) })
 		}
 		seen := map[codec.Index]bool{}
 		for range 200 {
-			a := told.next(s)
+			a := replies.next(s)
 			if a.err != nil || seen[a.index] {
 				s.Fatalf("ReadFrame(%d), one of 200 concurrent reads: %v, answered before: %v", a.index, a.err, seen[a.index])
 			}
@@ -322,7 +322,7 @@ var randomCases = func() (out []logCase) {
 			r := rand.New(rand.NewPCG(c.seed, 7))
 			groups := []*group{s.group(1), s.group(2)}
 			for range 150 {
-				groups[r.IntN(2)].chance(r)
+				groups[r.IntN(2)].randomOperation(r)
 			}
 			for _, g := range groups {
 				g.wait(g.seq)
@@ -334,8 +334,7 @@ var randomCases = func() (out []logCase) {
 	return out
 }()
 
-// chance does one random operation.
-func (g *group) chance(r *rand.Rand) {
+func (g *group) randomOperation(r *rand.Rand) {
 	base, last := g.base.ID.Index, g.last()
 	switch n := r.IntN(20); {
 	case n < 9:

@@ -4,8 +4,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// eleven returns a log with entries 1 to 11 in frames of 1, 2, 3, 4 and 1 entries.
-func (s *logRun) eleven() *group {
+// elevenEntries returns a log with entries 1 to 11 in frames of 1, 2, 3, 4 and 1 entries.
+func (s *logRun) elevenEntries() *group {
 	g := s.group(1)
 	for _, n := range []int{1, 2, 3, 4, 1} {
 		g.append(n, 40)
@@ -17,7 +17,7 @@ func (s *logRun) eleven() *group {
 // truncateTo returns a case that truncates such a log and continues it.
 func truncateTo(to codec.Index) func(s *logRun) {
 	return func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.wait(g.truncate(to))
 		g.check()
 		s.restartIfKept()
@@ -42,7 +42,7 @@ var truncateCases = []logCase{
 		s.restartIfKept()
 	}},
 	{name: "a conflict at the same index", run: func(s *logRun) { // truncation and frame in one write
-		g := s.eleven()
+		g := s.elevenEntries()
 		for n := range codec.Index(6) {
 			to := 10 - 2*n
 			g.leader.Term++
@@ -55,7 +55,7 @@ var truncateCases = []logCase{
 		s.restartIfKept()
 	}},
 	{name: "the same index again and again", run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		for range 20 {
 			g.leader.Term++
 			g.truncateModel(5)
@@ -103,7 +103,7 @@ var truncateCases = []logCase{
 // purgeTo returns a case that purges such a log and continues it.
 func purgeTo(to codec.Index) func(s *logRun) {
 	return func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.wait(g.purge(to))
 		g.check()
 		s.restartIfKept()
@@ -115,7 +115,7 @@ func purgeTo(to codec.Index) func(s *logRun) {
 
 var purgeCases = []logCase{
 	{name: "nothing", run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		s.restartIfKept()
 		if g.base.ID.Index != 0 || g.read(1).IsZero() {
 			s.Fatal("the first entry is gone")
@@ -136,7 +136,7 @@ var purgeCases = []logCase{
 		s.restartIfKept()
 	}},
 	{name: "together with its last frame", run: func(s *logRun) { // the frame comes before the purge
-		g := s.eleven()
+		g := s.elevenEntries()
 		w := codec.LogWrite{Frame: g.normal(2, 40)}
 		w.Purge = g.purgeModel(13)
 		g.wait(g.submit(w))
@@ -146,7 +146,7 @@ var purgeCases = []logCase{
 		g.check()
 	}},
 	{name: "later entries can be truncated", run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.purge(3)
 		g.wait(g.truncate(8))
 		g.check()
@@ -158,7 +158,7 @@ var purgeCases = []logCase{
 		g.check()
 	}},
 	{name: "up to a truncation inside a frame", run: func(s *logRun) { // a truncated frame ends at the truncation
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.truncate(8)
 		g.append(2, 40)
 		g.wait(g.purge(8))
@@ -176,7 +176,7 @@ var purgeCases = []logCase{
 		s.restartIfKept()
 	}},
 	{name: "purged entries can't be read", run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.purge(6)
 		for i := range codec.Index(7) {
 			g.checkNotHeld(i)
@@ -187,7 +187,7 @@ var purgeCases = []logCase{
 // jumpOver returns a case that jumps in such a log and continues it.
 func jumpOver(to codec.Index) func(s *logRun) {
 	return func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.leader.Term++
 		g.wait(g.jump(codec.LogID{Leader: g.leader, Index: to}, "a:5"))
 		g.check()
@@ -215,7 +215,7 @@ var jumpCases = []logCase{
 	{name: "to the last index", run: jumpOver(11)},
 	{name: "back, over later entries", run: jumpOver(5)},
 	{name: "with vote, frame and purge in one write", run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.leader = codec.LeaderID{Term: 8, Node: 2}
 		w := codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: g.leader, Committed: true}}
 		w.Jump = g.jumpModel(codec.LogID{Leader: codec.LeaderID{Term: 7, Node: 3}, Index: 50}, "a:5")
@@ -225,7 +225,7 @@ var jumpCases = []logCase{
 		s.restartIfKept()
 	}},
 	{name: "twice", run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.jump(codec.LogID{Leader: g.leader, Index: 50}, "a:5")
 		g.append(3, 40)
 		g.leader.Term++
@@ -234,7 +234,7 @@ var jumpCases = []logCase{
 		s.restartIfKept()
 	}},
 	{name: "then purge and truncate", run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.jump(codec.LogID{Leader: g.leader, Index: 50}, "a:5")
 		g.append(3, 40)
 		g.append(3, 40)
@@ -249,7 +249,7 @@ var jumpCases = []logCase{
 	{name: "another group is unaffected", run: func(s *logRun) {
 		other := s.group(2)
 		other.appendMany(5, 40)
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.wait(g.jump(codec.LogID{Leader: g.leader, Index: 50}, "a:5"))
 		other.check()
 		s.restartIfKept()

@@ -67,7 +67,7 @@ var reportCases = []logCase{
 			g.append(1, 40)
 		}
 		g.wait(g.seq)
-		if seq, _, err := g.reports.told(); seq != g.seq || err != nil {
+		if seq, _, err := g.reports.lastReport(); seq != g.seq || err != nil {
 			s.Fatalf("reported up to %d with %v, want %d", seq, err, g.seq)
 		}
 	}},
@@ -95,7 +95,7 @@ var reportCases = []logCase{
 		b.wait(b.seq)
 		idle := s.group(3)
 		a.wait(a.append(1, 40))
-		if _, calls, _ := idle.reports.told(); calls > 0 {
+		if _, calls, _ := idle.reports.lastReport(); calls > 0 {
 			s.Fatalf("a group without writes got %d reports", calls)
 		}
 	}},
@@ -158,9 +158,9 @@ var peerCases = []logCase{
 	{name: "not after Close", run: func(s *logRun) {
 		l := s.log
 		s.close()
-		told := expect[error]("RememberPeer", 1)
-		l.RememberPeer(9, codec.Incarnation{1}, told.put)
-		if err := told.only(s); err == nil {
+		replies := expect[error]("RememberPeer", 1)
+		l.RememberPeer(9, codec.Incarnation{1}, replies.put)
+		if err := replies.only(s); err == nil {
 			s.Fatal("RememberPeer after Close succeeded")
 		}
 	}},
@@ -174,7 +174,7 @@ var closeCases = []logCase{
 		}
 		g.submit(codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: g.leader, Committed: true}})
 		s.close()
-		if seq, _, err := g.reports.told(); seq != g.seq || err != nil {
+		if seq, _, err := g.reports.lastReport(); seq != g.seq || err != nil {
 			s.Errorf("reported up to %d with %v when Close returned, want %d", seq, err, g.seq)
 		}
 		s.reopen()
@@ -185,10 +185,10 @@ var closeCases = []logCase{
 			g.append(2, 100)
 		}
 		s.close()
-		_, before, _ := g.reports.told()
+		_, before, _ := g.reports.lastReport()
 		s.open()
 		s.close()
-		if _, after, _ := g.reports.told(); after != before {
+		if _, after, _ := g.reports.lastReport(); after != before {
 			s.Errorf("flushed was called after Close")
 		}
 	}},
@@ -374,12 +374,12 @@ var poisonCases = []logCase{
 			s.Fatal("a write was reported as durable although the storage fails")
 		}
 		s.place.Repair() // a later success proves nothing about the lost writes
-		before, _, _ := g.reports.told()
+		before, _, _ := g.reports.lastReport()
 		g.append(1, 40)
 		if err := s.remember(9, codec.Incarnation{1}); err == nil {
 			s.Error("RememberPeer succeeded on a log that has failed")
 		}
-		if after, _, _ := g.reports.told(); after != before {
+		if after, _, _ := g.reports.lastReport(); after != before {
 			s.Errorf("write %d was reported after an error", after)
 		}
 		s.closePoisoned()

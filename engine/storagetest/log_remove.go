@@ -4,8 +4,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// furnished returns a log with entries, a base, memberships, a vote, a commit index, and a frame that was truncated.
-func (s *logRun) furnished() *group {
+// populatedGroup returns a log with entries, a base, memberships, a vote, a commit index, and a frame that was truncated.
+func (s *logRun) populatedGroup() *group {
 	g := s.group(1)
 	g.submit(codec.LogWrite{Frame: g.membership("a:1")})
 	g.append(3, 40)
@@ -18,7 +18,7 @@ func (s *logRun) furnished() *group {
 
 var reopenCases = []logCase{
 	{name: "a group keeps everything", needs: needRemoves, run: func(s *logRun) {
-		g := s.furnished()
+		g := s.populatedGroup()
 		for range 3 {
 			g.close()
 			g.openInSameLog()
@@ -39,17 +39,17 @@ var reopenCases = []logCase{
 		a, b := s.group(1), s.group(2)
 		a.append(1, 40)
 		a.close()
-		_, before, _ := a.reports.told()
+		_, before, _ := a.reports.lastReport()
 		for range 50 {
 			b.wait(b.append(1, 40))
 		}
-		if _, after, _ := a.reports.told(); after != before {
+		if _, after, _ := a.reports.lastReport(); after != before {
 			s.Errorf("flushed was called after the group was closed")
 		}
 	}},
 	{name: "during writes of another group", needs: needRemoves, run: func(s *logRun) {
 		a, b := s.group(1), s.group(2)
-		s.together(b.churn(30), func(own *logRun) {
+		s.concurrently(b.churn(30), func(own *logRun) {
 			a.s = own
 			for range 30 {
 				a.append(2, 100)
@@ -68,13 +68,13 @@ var reopenCases = []logCase{
 
 var removeCases = []logCase{
 	{name: "only the vote is left", needs: needRemoves, run: func(s *logRun) {
-		g := s.furnished()
+		g := s.populatedGroup()
 		g.remove()
 		g.openInSameLog()
 		s.restartIfKept()
 	}},
 	{name: "a group that never voted", needs: needRemoves, run: func(s *logRun) {
-		g := s.eleven()
+		g := s.elevenEntries()
 		g.remove()
 		g.openInSameLog()
 		s.restartIfKept()
@@ -82,7 +82,7 @@ var removeCases = []logCase{
 	{name: "another group is unaffected", needs: needRemoves, run: func(s *logRun) {
 		other := s.group(2)
 		other.appendMany(5, 40)
-		g := s.furnished()
+		g := s.populatedGroup()
 		g.remove()
 		other.check()
 		other.wait(other.append(2, 40))
@@ -91,7 +91,7 @@ var removeCases = []logCase{
 		}
 	}},
 	{name: "the group starts again", needs: needRemoves, run: func(s *logRun) { // and is removed again
-		g := s.furnished()
+		g := s.populatedGroup()
 		for range 4 {
 			g.remove()
 			g.openInSameLog()
@@ -103,7 +103,7 @@ var removeCases = []logCase{
 		}
 	}},
 	{name: "a new log is as good as the old one", needs: needRemoves, run: func(s *logRun) {
-		g := s.furnished()
+		g := s.populatedGroup()
 		g.remove()
 		g.openInSameLog()
 		g.leader.Term++
@@ -118,7 +118,7 @@ var removeCases = []logCase{
 		s.restartIfKept()
 	}},
 	{name: "long ago", needs: needRemoves | needKeeps, run: func(s *logRun) { // logs may move the removal to free space
-		g, other := s.furnished(), s.group(2)
+		g, other := s.populatedGroup(), s.group(2)
 		g.remove()
 		for range 3 {
 			other.appendMany(other.last()+200, 400)
@@ -127,7 +127,7 @@ var removeCases = []logCase{
 		}
 	}},
 	{name: "a removal outlives a power cut", needs: needRemoves | needKeeps | needCrash, run: func(s *logRun) {
-		g := s.furnished()
+		g := s.populatedGroup()
 		for range 4 {
 			g.remove()
 			s.crash()

@@ -12,28 +12,28 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// side is the [testing.TB] of one of several goroutines in a case. A failure ends the goroutine. The case reports it
+// goroutineTB is the [testing.TB] of one of several goroutines in a case. A failure ends the goroutine. The case reports it
 // when all goroutines have ended, because only the test's own goroutine may end the test.
-type side struct {
+type goroutineTB struct {
 	testing.TB
 	problems []string
 }
 
-func (d *side) Helper() {}
-func (d *side) Errorf(format string, args ...any) {
+func (d *goroutineTB) Helper() {}
+func (d *goroutineTB) Errorf(format string, args ...any) {
 	d.problems = append(d.problems, fmt.Sprintf(format, args...))
 }
-func (d *side) Fatalf(format string, args ...any) { d.Errorf(format, args...); runtime.Goexit() }
-func (d *side) Fatal(args ...any)                 { d.Fatalf("%s", fmt.Sprint(args...)) }
+func (d *goroutineTB) Fatalf(format string, args ...any) { d.Errorf(format, args...); runtime.Goexit() }
+func (d *goroutineTB) Fatal(args ...any)                 { d.Fatalf("%s", fmt.Sprint(args...)) }
 
-// together runs functions concurrently and waits for all of them. Each group is used by one of them, as by its loop
-// in a node. All of them use the log.
-func (s *logRun) together(parts ...func(s *logRun)) {
+// concurrently runs functions in parallel and waits for all of them. They share the log, but each
+// group is used by only one function, just as one loop owns it in a node.
+func (s *logRun) concurrently(parts ...func(s *logRun)) {
 	s.Helper()
-	sides := make([]*side, len(parts))
+	sides := make([]*goroutineTB, len(parts))
 	var all sync.WaitGroup
 	for i, part := range parts {
-		sides[i] = &side{TB: s.TB}
+		sides[i] = &goroutineTB{TB: s.TB}
 		own := *s
 		own.TB = sides[i]
 		// Goroutine: one part of the case; awaited below.
@@ -100,7 +100,7 @@ var togetherCases = []logCase{
 	{name: "two groups", run: func(s *logRun) {
 		a, b := s.group(1), s.group(2)
 		b.leader = codec.LeaderID{Term: 3, Node: 9}
-		s.together(a.churn(60), b.churn(60))
+		s.concurrently(a.churn(60), b.churn(60))
 		a.check()
 		b.check()
 		s.restartIfKept()
@@ -117,7 +117,7 @@ var togetherCases = []logCase{
 			}
 			parts = append(parts, storePeers(first, each, maps.Clone(want)))
 		}
-		s.together(parts...)
+		s.concurrently(parts...)
 		s.checkPeers(want)
 		if s.restartIfKept(); !s.config.Forgets {
 			s.checkPeers(want)
@@ -132,7 +132,7 @@ var togetherCases = []logCase{
 				opened[i].wait(opened[i].append(2, 50))
 			}
 		}
-		s.together(a.churn(20), open)
+		s.concurrently(a.churn(20), open)
 		for _, g := range opened {
 			g.s = s
 			s.groups = append(s.groups, g)
@@ -143,7 +143,7 @@ var togetherCases = []logCase{
 	}},
 	{name: "reads during truncations", run: func(s *logRun) {
 		a, b := s.group(1), s.group(2)
-		s.together(a.readsBeside(func() (sure bool) {
+		s.concurrently(a.readsDuring(func() (sure bool) {
 			a.leader.Term++
 			a.truncate(a.last() - 20)
 			for range 7 { // with other frames than before
@@ -155,7 +155,7 @@ var togetherCases = []logCase{
 	}},
 	{name: "reads during purges", run: func(s *logRun) {
 		a, b := s.group(1), s.group(2)
-		s.together(a.readsBeside(func() (sure bool) {
+		s.concurrently(a.readsDuring(func() (sure bool) {
 			a.purge(a.starts[10] - 1)
 			for range 12 {
 				a.append(1, 300)
@@ -166,10 +166,10 @@ var togetherCases = []logCase{
 	}},
 }
 
-// readsBeside returns a function that requests frames and changes the log before the answers arrive. An answer must
+// readsDuring returns a function that requests frames and changes the log before the answers arrive. An answer must
 // be the old or the new frame, or an error. change reports whether frames that it didn't touch must be returned: a
 // truncation may cause an error for every read before it.
-func (g *group) readsBeside(change func() (sure bool)) func(*logRun) {
+func (g *group) readsDuring(change func() (sure bool)) func(*logRun) {
 	return func(s *logRun) {
 		g.s = s
 		for g.last() < 60 {
@@ -177,16 +177,16 @@ func (g *group) readsBeside(change func() (sure bool)) func(*logRun) {
 		}
 		for range 12 {
 			from, old := g.base.ID.Index+1, slices.Clone(g.entries)
-			told := make([]answers[answer], g.last()+1-from)
-			for n := range told {
+			replies := make([]answers[answer], g.last()+1-from)
+			for n := range replies {
 				i := from + codec.Index(n)
-				told[n] = expect[answer](fmt.Sprintf("ReadFrame(%d)", i), 1)
-				g.log.ReadFrame(i, func(f codec.Frame, err error) { told[n].put(answer{f, err}) })
+				replies[n] = expect[answer](fmt.Sprintf("ReadFrame(%d)", i), 1)
+				g.log.ReadFrame(i, func(f codec.Frame, err error) { replies[n].put(answer{f, err}) })
 			}
 			sure := change()
-			for n := range told {
+			for n := range replies {
 				i := from + codec.Index(n)
-				switch a := told[n].only(s); {
+				switch a := replies[n].only(s); {
 				case a.err == nil:
 					g.checkEither(a.frame, i, old)
 				case sure && i > g.base.ID.Index:

@@ -222,7 +222,7 @@ type instance struct {
 	renumbered bool
 }
 
-// kept is an answer of Apply and a copy of it.
+// kept holds an answer of Apply and a copy, to detect later changes.
 type kept struct{ given, copy []byte }
 
 // instance creates a storage and opens it.

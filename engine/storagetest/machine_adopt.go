@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// adopted describes a state taken from another log: it has n commands, all of which count as one entry of this log,
-// at. Before, the instance had applied that many.
+// adopted describes a state taken from another log. Its n commands together count as the entry at
+// in this log. It also records how many commands the instance had applied before.
 type adopted struct {
 	n, before int
 	at        codec.LogID
@@ -71,7 +71,7 @@ func sameAnswers(a, b []kept) bool {
 func (l *instance) twin() *instance {
 	l.s.Helper()
 	twin, a := l.s.instance(), l.adopted
-	twin.adopt(l.s.another(a.n), a.n, a.at)
+	twin.adopt(l.s.foreignState(a.n), a.n, a.at)
 	for twin.n < l.n {
 		before := twin.state()
 		twin.apply(1)
@@ -120,25 +120,25 @@ func (l *instance) adoptFrom(r io.Reader, n int, at codec.LogID) {
 	l.n, l.adopted = n, adopted{n, before, at}
 }
 
-// another returns a written state with n commands of another log.
-func (s *machineRun) another(n int) []byte {
+// foreignState returns a written state with n commands of another log.
+func (s *machineRun) foreignState(n int) []byte {
 	s.Helper()
 	l := s.instance()
 	l.applyTo(n)
 	return s.written(l.capture())
 }
 
-// places are log ids for an adopted state: for a new log, which has no leader yet, and for entries of a running log.
+// adoptionIDs are log ids for an adopted state: for a new log, which has no leader yet, and for entries of a running log.
 // Some are lower than those in the other log, some higher.
-var places = []codec.LogID{
+var adoptionIDs = []codec.LogID{
 	{Index: 5}, {Index: 1 << 40},
 	{Leader: codec.LeaderID{Term: 1, Node: 9}, Index: 12}, {Leader: codec.LeaderID{Term: 1 << 40, Node: 9}, Index: 1 << 50},
 }
 
 var adoptCases = []machineCase{
 	{"the state is kept with its new log id", func(s *machineRun) {
-		state := s.another(commands)
-		for _, at := range places {
+		state := s.foreignState(commands)
+		for _, at := range adoptionIDs {
 			to := s.instance()
 			to.adopt(state, commands, at)
 			to.check()
@@ -148,21 +148,21 @@ var adoptCases = []machineCase{
 		}
 	}},
 	{"replaces the old state", func(s *machineRun) {
-		small, large := s.another(2), s.another(commands)
+		small, large := s.foreignState(2), s.foreignState(commands)
 		to := s.instance()
-		to.applyTo(7) // idOf(7) precedes places[2]
+		to.applyTo(7) // idOf(7) precedes adoptionIDs[2]
 		to.sync()
-		to.adopt(large, commands, places[2])
+		to.adopt(large, commands, adoptionIDs[2])
 		to.check()
-		to.adopt(small, 2, places[3])
+		to.adopt(small, 2, adoptionIDs[3])
 		to.check()
 		to.sync()
 		to.restart(2)
 	}},
 	{"continues after it", func(s *machineRun) {
-		for _, at := range places {
+		for _, at := range adoptionIDs {
 			to := s.instance()
-			to.adopt(s.another(10), 10, at)
+			to.adopt(s.foreignState(10), 10, at)
 			to.replay(15)
 			to.sync()
 			to.applyTo(18)
@@ -176,14 +176,14 @@ var adoptCases = []machineCase{
 		// The log ids stay the same here, so even states and answers that contain them must equal
 		// those of a state machine that has adopted nothing.
 		to := s.instance()
-		to.adopt(s.another(10), 10, idOf(9))
+		to.adopt(s.foreignState(10), 10, idOf(9))
 		to.check()
 		to.replay(commands)
 	}},
 	{"a snapshot contains the new log id", func(s *machineRun) { // in the log that both now share
-		for _, at := range places {
+		for _, at := range adoptionIDs {
 			l, to := s.instance(), s.instance()
-			l.adopt(s.another(10), 10, at)
+			l.adopt(s.foreignState(10), 10, at)
 			to.restore(s.written(l.capture()), 10)
 			to.adopted = l.adopted
 			to.check()
@@ -195,7 +195,7 @@ var adoptCases = []machineCase{
 		l, to := s.instance(), s.instance()
 		l.applyTo(commands)
 		source := l.capture()
-		l.adopt(s.another(5), 5, places[1])
+		l.adopt(s.foreignState(5), 5, adoptionIDs[1])
 		l.applyTo(7)
 		l.sync()
 		to.restore(s.written(source), commands)
@@ -204,19 +204,19 @@ var adoptCases = []machineCase{
 	}},
 	{"reads to the end", func(s *machineRun) {
 		for _, slow := range []func(io.Reader) io.Reader{iotest.OneByteReader, iotest.HalfReader, iotest.DataErrReader} {
-			r := &watched{r: slow(bytes.NewReader(s.another(commands)))}
+			r := &eofRecorder{r: slow(bytes.NewReader(s.foreignState(commands)))}
 			to := s.instance()
-			if to.adoptFrom(r, commands, places[0]); !r.ended {
+			if to.adoptFrom(r, commands, adoptionIDs[0]); !r.ended {
 				s.Fatalf("Adopt read %d bytes, but not to the end", r.n)
 			}
 			to.check()
 		}
 	}},
 	{"a reader's error is returned", func(s *machineRun) {
-		state := s.another(commands)
+		state := s.foreignState(commands)
 		for _, n := range []int{0, len(state) / 2, len(state)} {
 			r := io.MultiReader(bytes.NewReader(state[:n]), iotest.ErrReader(errOfTest{}))
-			if err := s.instance().tryAdopt(r, places[0]); err == nil {
+			if err := s.instance().tryAdopt(r, adoptionIDs[0]); err == nil {
 				s.Fatalf("Adopt accepted a state that failed after %d of %d bytes", n, len(state))
 			}
 		}
@@ -225,8 +225,8 @@ var adoptCases = []machineCase{
 
 var adoptPowerCases = []machineCase{
 	{"is atomic", func(s *machineRun) { // the state is the old or the new one, as Applied says
-		state := s.another(commands)
-		for _, at := range places {
+		state := s.foreignState(commands)
+		for _, at := range adoptionIDs {
 			to := s.instance()
 			to.applyTo(3) // idOf(3) precedes all places
 			to.sync()
@@ -239,7 +239,7 @@ var adoptPowerCases = []machineCase{
 	}},
 	{"synced entries are kept", func(s *machineRun) {
 		to := s.instance()
-		to.adopt(s.another(10), 10, places[1])
+		to.adopt(s.foreignState(10), 10, adoptionIDs[1])
 		to.sync()
 		to.cut(10)
 		to.applyTo(15)

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// commands is the number of commands in a case where it doesn't matter.
+// commands is the default number of commands in a case.
 const commands = 24
 
 var applyCases = []machineCase{
@@ -89,9 +89,9 @@ func (w *brokenWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// writing starts to write a captured state on another goroutine, as a node does. The returned function waits for the
+// startWriting starts to write a captured state on another goroutine, as a node does. The returned function waits for the
 // end.
-func (s *machineRun) writing(source pipeline.SnapshotSource) (written func() []byte) {
+func (s *machineRun) startWriting(source pipeline.SnapshotSource) (written func() []byte) {
 	s.Helper()
 	var state bytes.Buffer
 	var n int64
@@ -137,7 +137,7 @@ var snapshotCases = []machineCase{
 	{"is written while entries are applied", func(s *machineRun) {
 		l := s.instance()
 		l.applyTo(commands)
-		written := s.writing(l.capture())
+		written := s.startWriting(l.capture())
 		for range 20 {
 			l.apply(commands)
 		}
@@ -165,9 +165,9 @@ var snapshotCases = []machineCase{
 		l := s.instance()
 		l.applyTo(commands)
 		first := l.capture()
-		l.restore(s.another(2*commands), 2*commands)
+		l.restore(s.foreignState(2*commands), 2*commands)
 		second := l.capture()
-		l.restore(s.another(5), 5)
+		l.restore(s.foreignState(5), 5)
 		l.applyTo(8)
 		for _, c := range []struct {
 			source pipeline.SnapshotSource
@@ -180,9 +180,9 @@ var snapshotCases = []machineCase{
 		l.check()
 	}},
 	{"is written while states are restored", func(s *machineRun) {
-		l, five, none := s.instance(), s.another(5), s.another(0)
+		l, five, none := s.instance(), s.foreignState(5), s.foreignState(0)
 		l.applyTo(commands)
-		written := s.writing(l.capture())
+		written := s.startWriting(l.capture())
 		for range 5 {
 			l.restore(five, 5)
 			l.applyTo(10)
@@ -316,7 +316,7 @@ var restoreCases = []machineCase{
 		}
 		for _, n := range []int{0, commands} {
 			l.applyTo(n)
-			r := &watched{r: bytes.NewReader(s.written(l.capture()))}
+			r := &eofRecorder{r: bytes.NewReader(s.written(l.capture()))}
 			if s.instance().restoreFrom(r, n); !r.ended {
 				s.Fatalf("Restore read %d bytes, but not to the end", r.n)
 			}
@@ -338,14 +338,14 @@ var restoreCases = []machineCase{
 	}},
 }
 
-// watched records whether its reader was read to the end.
-type watched struct {
+// eofRecorder records whether its reader was read to the end.
+type eofRecorder struct {
 	r     io.Reader
 	n     int
 	ended bool
 }
 
-func (w *watched) Read(p []byte) (int, error) {
+func (w *eofRecorder) Read(p []byte) (int, error) {
 	n, err := w.r.Read(p)
 	w.n += n
 	w.ended = w.ended || err == io.EOF

@@ -8,9 +8,9 @@ import (
 // waitName stands for the function that StartSync returns, in messages.
 const waitName = "the function from StartSync"
 
-// syncBeside starts a sync, and calls before. It then waits for the sync on another goroutine, while it calls during.
+// syncDuring starts a sync, and calls before. It then waits for the sync on another goroutine, while it calls during.
 // It returns how many commands the state machine has reported as durable.
-func (l *instance) syncBeside(before, during func()) int {
+func (l *instance) syncDuring(before, during func()) int {
 	l.s.Helper()
 	asked := l.n
 	wait, err := ask(l.s, "StartSync", l.m.(pipeline.BackgroundSyncer).StartSync)
@@ -47,14 +47,14 @@ var backgroundCases = []machineCase{
 		l := s.instance()
 		for _, n := range []int{0, 3, 3, 7} {
 			l.applyTo(n)
-			l.syncBeside(nothing, nothing)
+			l.syncDuring(nothing, nothing)
 		}
 		l.restart(7)
 	}},
 	{"entries are applied meanwhile", func(s *machineRun) {
 		l := s.instance()
 		l.applyTo(3)
-		l.syncBeside(l.applying(2), l.applying(4))
+		l.syncDuring(l.applying(2), l.applying(4))
 		l.check()
 		l.sync()
 		l.restart(9)
@@ -62,16 +62,16 @@ var backgroundCases = []machineCase{
 	{"a snapshot is captured meanwhile", func(s *machineRun) {
 		l, to := s.instance(), s.instance()
 		l.applyTo(3)
-		l.syncBeside(l.applying(2), func() { to.restore(s.written(l.capture()), 5) })
+		l.syncDuring(l.applying(2), func() { to.restore(s.written(l.capture()), 5) })
 		to.check()
 	}},
 	{"reports a restored state", func(s *machineRun) {
 		l := s.instance()
 		l.applyTo(3)
-		l.syncBeside(nothing, nothing)
-		l.restore(s.another(11), 11)
+		l.syncDuring(nothing, nothing)
+		l.restore(s.foreignState(11), 11)
 		l.sync()
-		l.restart(l.syncBeside(nothing, nothing))
+		l.restart(l.syncDuring(nothing, nothing))
 	}},
 }
 
@@ -80,14 +80,14 @@ var backgroundPowerCases = []machineCase{
 		l := s.instance()
 		for _, n := range []int{1, 9, 17} {
 			l.applyTo(n)
-			l.cut(l.syncBeside(l.applying(1), l.applying(1)))
+			l.cut(l.syncDuring(l.applying(1), l.applying(1)))
 			l.replay(n + 2)
 		}
 	}},
 	{"Sync keeps the entries that came meanwhile", func(s *machineRun) {
 		l := s.instance()
 		l.applyTo(5)
-		l.syncBeside(l.applying(2), nothing)
+		l.syncDuring(l.applying(2), nothing)
 		l.sync()
 		l.cut(7)
 	}},

@@ -41,9 +41,9 @@ func (c *caller) end() {
 	}
 }
 
-// outcome is the end of a call.
+// outcome says how a call ended.
 type outcome struct {
-	err     error // that the method returned
+	err     error // the method's own error
 	aborted error // why it did not return
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// clusters runs clusters with a state machine, and without what its failure does not need.
+// clusters simulates clusters of the user's state machine, and shrinks a failing run.
 type clusters struct {
 	t        *testing.T
 	config   *Simulation
@@ -105,8 +105,8 @@ func (c *clusters) runOnce(w *watchedWork, seed uint64, tested simulation.Tested
 
 // watchedWork is work that calls the user's code, and may therefore hang.
 type watchedWork struct {
-	label string       // of its goroutine in profiles, which the goroutines that it starts inherit
-	calls atomic.Int64 // of the user's code so far
+	label string       // marks its goroutine in profiles, and all goroutines started from there
+	calls atomic.Int64 // counts the calls of the user's code
 }
 
 // watch returns the error of work, or an error with its stacks once it has made no call for the timeout.

@@ -228,7 +228,7 @@ func (a answers[T]) only(s *logRun) (v T) {
 // remember stores a peer and returns the error passed to done.
 func (s *logRun) remember(id codec.NodeID, incarnation codec.Incarnation) error {
 	s.Helper()
-	told := expect[error]("RememberPeer", 1)
-	s.log.RememberPeer(id, incarnation, told.put)
-	return told.only(s)
+	replies := expect[error]("RememberPeer", 1)
+	s.log.RememberPeer(id, incarnation, replies.put)
+	return replies.only(s)
 }

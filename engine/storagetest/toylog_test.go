@@ -247,15 +247,15 @@ func (l *toyLog) Close() error {
 // toyGroup is one group of a toyLog.
 type toyGroup struct {
 	*toyState
-	log     *toyLog
-	id      codec.GroupID
-	flushed func(uint64, error)
-	seq     uint64
-	told    bool
-	count   uint64
-	late    func()          // done with the next write, or by Close
-	kept    *codec.LogWrite // belongs to the caller
-	reads   int
+	log           *toyLog
+	id            codec.GroupID
+	flushed       func(uint64, error)
+	seq           uint64
+	errorReported bool
+	count         uint64
+	late          func()          // done with the next write, or by Close
+	kept          *codec.LogWrite // belongs to the caller
+	reads         int
 }
 
 func (g *toyGroup) report(seq uint64) {
@@ -287,8 +287,8 @@ func (g *toyGroup) fail() {
 		g.log.err = errors.New("failed")
 	}
 	for _, o := range g.log.live {
-		if !o.told || d.is("an error is told twice") {
-			o.told = true
+		if !o.errorReported || d.is("an error is told twice") {
+			o.errorReported = true
 			o.flushed(0, g.log.err)
 		}
 		if d.is("only the writer is told") {
