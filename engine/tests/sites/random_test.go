@@ -255,14 +255,10 @@ const usualShare = 0.78
 func TestAboveCapacity(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
-	var sum, firstSum, sites float64
+	var sum, sites float64
 	t.Cleanup(func() { // after the parallel subtests
 		if t.Logf("%.2f of the capacity is answered in time", sum/sites); sites > 1 && sum/sites < usualShare {
 			t.Errorf("want at least %v on average", usualShare)
-		}
-		// Repeating only low runs flatters that average. With enough sites, single runs must reach it too.
-		if sites >= 40 && firstSum/sites < usualShare {
-			t.Errorf("the first runs average %.2f, want at least %v", firstSum/sites, usualShare)
 		}
 	})
 	eachSeed(t, byForm(2, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
@@ -273,48 +269,46 @@ func TestAboveCapacity(t *testing.T) {
 		c.Deadline = max(oneOf(d, 400*ms, time.Second, 2*time.Second), 3*c.singleWrite())
 		c.Settled, c.End = recoveryTime, 2*recoveryTime
 		t.Logf("%+v", c)
-		share, first := c.meanShare(t, used)
-		if share < c.shareMin() {
-			t.Errorf("%.2f of the capacity is answered in time, want at least %v", share, c.shareMin())
+		shareMin, runs := c.shareBound()
+		share := c.meanShare(t, used, runs)
+		if share < shareMin {
+			t.Errorf("%.2f of the capacity is answered in time, want at least %v", share, shareMin)
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		sum, sites = sum+share, sites+1
-		firstSum += first
 	})
 }
 
-// meanShare returns the share of the capacity that is answered in time, if the load is used times the
-// capacity. Runs differ: a distant follower on a full link answers less than half in about one of 13.
-// So it adds runs while their mean is low. It also returns the share of the first run.
-func (c scenario) meanShare(t *testing.T, used float64) (mean, first float64) {
-	const runsMax = 12
+// meanShare returns the share of the capacity that is answered in time, averaged over the runs. The
+// load is used times the capacity.
+func (c scenario) meanShare(t *testing.T, used float64, runs int) float64 {
 	var sum float64
-	for runs := 1.0; ; runs++ {
+	for range runs {
 		got := c.run(t, nil)
 		share := used * (1 - got.failing())
 		t.Logf("%.2f of the capacity: %v", share, got)
-		if runs == 1 {
-			first = share
-		}
-		if sum += share; sum/runs >= usualShare || runs == runsMax {
-			return sum / runs, first
-		}
+		sum += share
 		c.End += ms // which gives other arrivals
 	}
+	return sum / float64(runs)
 }
 
-// shareMin returns the bound for [scenario.meanShare]. It pins a limit in Operations: if followers
-// forward an overload to a full link or disk, the worst sites average 0.6, and distant ones just under half.
-func (c scenario) shareMin() float64 {
+// shareBound returns the bound for [scenario.meanShare], and the number of runs to average. Sites
+// whose runs vary more get more runs.
+//
+// It pins one of the manual's known limits: if followers forward an overload to a full link or
+// disk, the worst sites average at least 0.5, or 0.3 with round trips of 70 ms or more. Seeds 181
+// and 147 of the long form are such sites. They average about 0.65 and 0.4.
+func (c scenario) shareBound() (shareMin float64, runs int) {
 	isApplyLimit := c.After.ApplyTime > ms
 	switch {
 	case c.At == "leader" || isApplyLimit:
-		return 0.7
+		return 0.7, 1
 	case c.After.RoundTrip < 70*ms:
-		return 0.5
+		return 0.5, 3
 	}
-	return 0.3
+	return 0.3, byForm(3, 3, 3, 12)
 }
 
 // TestAboveCapacityWithTightDeadline: a queue of half the path would make every write late.
