@@ -27,7 +27,8 @@ var (
 // ignores secured, so an expensive one returns early.
 func repeatsItself() bool { return secured && !testenv.Long() }
 
-// inAllModes runs all tests with and without an event loop, each with and without TLS.
+// inAllModes runs all tests with and without event loops, each with and without TLS. Two loops run
+// at the same time, and still have to share the connections of a peer.
 type inAllModes struct{ m *testing.M }
 
 func (t inAllModes) Run() int {
@@ -37,10 +38,10 @@ func (t inAllModes) Run() int {
 			return code
 		}
 	}
-	eventLoops = 1
+	eventLoops = 2
 	code = max(code, t.m.Run())
 	eventLoops, secured = 0, true
 	code = max(code, t.m.Run())
-	eventLoops = 1
+	eventLoops = 2
 	return max(code, t.m.Run())
 }

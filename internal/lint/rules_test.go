@@ -172,6 +172,8 @@ var sleepFiles = map[string]string{
 	"examples/events/counter/main_test.go":                "repeats HTTP requests until the service listens and a node leads",
 	"examples/kv/guard_test.go":                           "leaves connections idle, in virtual time",
 	"pipeline/pace_test.go":                               "a state machine that takes its time, in virtual time",
+	"engine/host_budgets_test.go":                         "lets writes pile up, in virtual time",
+	"engine/tests/membership/lost_disk_delays_test.go":    "waits between the dials of a peer, in virtual time",
 	"engine/tests/crash/load_test.go":                     "rests between puts, which are part of the load, and looks for a leader among nodes that are exchanged meanwhile",
 }
 

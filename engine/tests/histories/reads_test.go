@@ -14,6 +14,7 @@ var readActions = []action{
 	{"ReadIndex", anywhere, (*client).readIndex},
 	{"ReadStale", anywhere, (*client).readStale},
 	{"ReadLog", anywhere, (*client).readLog},
+	{"WaitApplied", anywhere, (*client).waitApplied},
 }
 
 func (c *client) ensureLinearizable() {
@@ -66,6 +67,23 @@ func (c *client) readStale() {
 	c.checkApplied(made, func(w *write) bool { return w.id.Index > index && made.began.time.Sub(w.appliedAt) <= age })
 	if made.err == nil && index < made.committedBefore {
 		c.saw("ReadStale was stale")
+	}
+}
+
+// waitApplied waits for an index that is committed, or for one of the next.
+func (c *client) waitApplied() {
+	var index engine.Index
+	made := c.newCall(engine.Proposal{})
+	c.block(made, func(ctx context.Context) outcome {
+		index = made.committedBefore
+		if _, ends := ctx.Deadline(); ends { // no further write may come
+			index += oneOf[engine.Index](c.random, 0, 1, 3)
+		}
+		return outcome{err: c.member.WaitApplied(ctx, index)}
+	})
+	c.checkApplied(made, func(w *write) bool { return w.id.Index > index })
+	if exceedsCallsMax(made.err) {
+		c.failf("%v is exempt from CallsMax", made)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"strings"
 	"sync/atomic"
 
 	"github.com/millrace/millrace/engine"
@@ -39,7 +38,7 @@ func (s *state) Apply(entries []engine.Entry, results []engine.Result) error {
 }
 
 type savedCount struct {
-	*strings.Reader
+	engine.SnapshotFunc
 	of *state
 }
 
@@ -50,7 +49,11 @@ func (c savedCount) Close() error {
 
 func (s *state) Snapshot() (engine.SnapshotSource, error) {
 	s.sources.Add(1)
-	return savedCount{strings.NewReader(fmt.Sprint(s.count())), s}, nil
+	count := s.count()
+	return savedCount{func(w io.Writer) error {
+		_, err := fmt.Fprint(w, count)
+		return err
+	}, s}, nil
 }
 
 func (s *state) Restore(r io.Reader) error {

@@ -56,30 +56,35 @@ func occupy(t *testing.T, follower *engine.Raft) (release func()) {
 }
 
 func blockingCalls(t *testing.T, r *engine.Raft) (map[string]func() error, *engine.Session) {
-	ctx, data := t.Context(), []byte("x")
-	s, err := r.OpenSession(ctx, engine.Forwarding())
+	return callsWithContext(t, r, t.Context)
+}
+
+// callsWithContext returns all blocking calls. Each asks ctx for its context when it begins.
+func callsWithContext(t *testing.T, r *engine.Raft, ctx func() context.Context) (map[string]func() error, *engine.Session) {
+	data := []byte("x")
+	s, err := r.OpenSession(t.Context(), engine.Forwarding())
 	if err != nil {
 		t.Fatal(err)
 	}
-	remote, err := r.OpenSession(ctx, engine.Forwarding())
+	remote, err := r.OpenSession(t.Context(), engine.Forwarding())
 	if err != nil {
 		t.Fatal(err)
 	}
 	pool, batch := engine.NewSessionPool(r), [][]byte{data, data}
 	return map[string]func() error{
-		"Propose":            func() error { return testbed.Err(r.Propose(ctx, data)) },
-		"ProposeBatch":       func() error { return testbed.Err(r.ProposeBatch(ctx, batch)) },
-		"Submit":             func() error { return testbed.Err(r.Submit(ctx, engine.Proposal{Data: data, Forward: true})) },
-		"Barrier":            func() error { return testbed.Err(r.Barrier(ctx)) },
-		"OpenSession":        func() error { return testbed.Err(r.OpenSession(ctx)) },
-		"Session.Propose":    func() error { return testbed.Err(s.Propose(ctx, data)) },
-		"Session.Do":         func() error { return testbed.Err(s.Do(ctx, data)) },
-		"SessionPool.Do":     func() error { return testbed.Err(pool.Do(ctx, data)) },
-		"ProposeOnce":        func() error { return testbed.Err(r.ProposeOnce(ctx, remote.ID(), 1, data)) },
-		"ReadIndex":          func() error { return testbed.Err(r.ReadIndex(ctx)) },
-		"EnsureLinearizable": func() error { return testbed.Err(r.EnsureLinearizable(ctx)) },
-		"ReadStale":          func() error { return testbed.Err(r.ReadStale(ctx, 0)) },
-		"LeaseRead":          func() error { return r.LeaseRead(ctx, func() error { return nil }) },
+		"Propose":            func() error { return testbed.Err(r.Propose(ctx(), data)) },
+		"ProposeBatch":       func() error { return testbed.Err(r.ProposeBatch(ctx(), batch)) },
+		"Submit":             func() error { return testbed.Err(r.Submit(ctx(), engine.Proposal{Data: data, Forward: true})) },
+		"Barrier":            func() error { return testbed.Err(r.Barrier(ctx())) },
+		"OpenSession":        func() error { return testbed.Err(r.OpenSession(ctx())) },
+		"Session.Propose":    func() error { return testbed.Err(s.Propose(ctx(), data)) },
+		"Session.Do":         func() error { return testbed.Err(s.Do(ctx(), data)) },
+		"SessionPool.Do":     func() error { return testbed.Err(pool.Do(ctx(), data)) },
+		"ProposeOnce":        func() error { return testbed.Err(r.ProposeOnce(ctx(), remote.ID(), 1, data)) },
+		"ReadIndex":          func() error { return testbed.Err(r.ReadIndex(ctx())) },
+		"EnsureLinearizable": func() error { return testbed.Err(r.EnsureLinearizable(ctx())) },
+		"ReadStale":          func() error { return testbed.Err(r.ReadStale(ctx(), 0)) },
+		"LeaseRead":          func() error { return r.LeaseRead(ctx(), func() error { return nil }) },
 	}, s
 }
 

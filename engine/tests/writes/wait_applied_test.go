@@ -110,3 +110,63 @@ func TestWaitAppliedOnAWitness(t *testing.T) {
 		}
 	})
 }
+
+// Barriers never reach the state machine, and a new leader wakes all waiting calls.
+func TestWaitAppliedReturnsExactlyAtItsIndex(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
+		first := c.Propose("first").LogID.Index + 1
+		old, r := c.Follower()
+		waits := map[engine.Index]<-chan error{}
+		for i := range engine.Index(40) {
+			waits[first+i] = beginWait(t, r, first+i)
+		}
+		if err := old.TransferLeadership(t.Context(), r.NodeID()); err != nil {
+			t.Fatal(err)
+		}
+		for len(waits) > 0 {
+			at, err := r.Barrier(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			for index, done := range waits {
+				returned := len(done) > 0
+				if returned != (index <= at.Index) || (returned && <-done != nil) {
+					t.Fatalf("at index %d, the wait for %d is early, late or has failed", at.Index, index)
+				}
+				if returned {
+					delete(waits, index)
+				}
+			}
+		}
+	})
+}
+
+// hookedContext runs a function just before a call begins to wait.
+type hookedContext struct {
+	context.Context
+	beforeWait func()
+}
+
+func (c hookedContext) Done() <-chan struct{} {
+	c.beforeWait()
+	return c.Context.Done()
+}
+
+func TestWaitAppliedSucceedsIfItsContextEndsAtTheSameMoment(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 1, Memory: true})
+		for range 30 { // select chooses at random
+			next := c.Propose("x").LogID.Index + 1
+			ctx, cancel := context.WithCancel(t.Context())
+			both := sync.OnceFunc(func() {
+				c.Propose("y")
+				cancel()
+			})
+			if err := c.Leader().WaitApplied(hookedContext{ctx, both}, next); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
