@@ -298,17 +298,20 @@ func (c scenario) meanShare(t *testing.T, used float64, runs int) float64 {
 // whose runs vary more get more runs.
 //
 // It pins one of the manual's known limits: if followers forward an overload to a full link or
-// disk, the worst sites average at least 0.5, or 0.3 with round trips of 70 ms or more. Seeds 181
-// and 147 of the long form are such sites. They average about 0.65 and 0.4.
+// disk, the worst sites average 0.6, or 0.4 on a full link with one of three nodes down. The bounds
+// are lower only to allow for chance. Without admission, the share falls to zero.
 func (c scenario) shareBound() (shareMin float64, runs int) {
 	isApplyLimit := c.After.ApplyTime > ms
 	switch {
 	case c.At == "leader" || isApplyLimit:
 		return 0.7, 1
+	case c.At == "any" && c.Nodes == 3 && c.LastNode == "dead" && c.After.LinkRate < c.After.DiskRate:
+		// Single runs of seeds 15 and 147 range from 0 to 1, with a standard deviation of 0.3.
+		return 0.2, 16
 	case c.After.RoundTrip < 70*ms:
 		return 0.5, 3
 	}
-	return 0.3, byForm(3, 3, 3, 12)
+	return 0.45, byForm(3, 3, 3, 12)
 }
 
 // TestAboveCapacityWithTightDeadline: a queue of half the path would make every write late.
