@@ -33,7 +33,7 @@ func loopsTable(d *data) string {
 	return t.String()
 }
 
-// loopsSummary is gnet's cell in the README.
+// loopsSummary is gnet's cell in the table of components.
 func loopsSummary(d *data) string {
 	if d.awaits(eventLoops, label(deepLoad.profile, deepLoad.with)) {
 		return awaited

@@ -128,10 +128,11 @@ var sets = []set{
 	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 2s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
 	{"deployed", 6, each("peers one-in-flight --clients 256 --net tcp,gnet" + apart + andRust + brief), byClientsAndLoops},
+	// Many syncs make a virtual machine pause, which inflates the tail of whatever uses more CPU time.
 	{eventLoops, 6, each(
-		"run one-in-flight --clients 256 --net tcp,gnet,tls,gnet-tls"+apart+brief,
-		"run service --sessions --net tls,gnet-tls"+brief,
-		"run durable --net tcp,gnet"+apart+briefAndFull,
+		"run one-in-flight --clients 256 --net tcp,gnet,tls,gnet-tls"+apart+inTmpfs+briefAndFull,
+		"run service --sessions --net tls,gnet-tls"+inTmpfs+briefAndFull,
+		"run durable --net tcp,gnet"+apart+inTmpfs+briefAndFull,
 		"run three-zones --clients 1024 --rate 20000 --net tcp,gnet"+inTmpfs+briefAndFull,
 	), func(r *result.Result) string { return label(r.Profile, r.Net) }},
 	{"fast-disk", 8, each("peers one-in-flight --clients 1" + andRust + inTmpfs + briefAndLight), byClients},
@@ -178,7 +179,7 @@ var sets = []set{
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "settings", "compression", eventLoops, "libraries", "memory", ledger},
+	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "libraries", "memory", ledger},
 }
 
 // setNamed returns nil for an unknown name.

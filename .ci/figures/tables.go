@@ -122,7 +122,7 @@ func components(d *data) string {
 	t.row("tidwall/wal", "writes the log's files", "`Config.WALBackend`, `--wal-backend tidwall`", effect("many tidwall"),
 		"No: the built-in writer copies less.")
 	t.row("gnet", "reads from peers in event loops", "`Config.EventLoops`, `--net gnet,gnet-tls`", loopsSummary(d),
-		"No: each loop needs a spare processor, and [the gain depends on the load](docs/performance.md#event-loops).")
+		"No: each loop needs a spare processor, and [the gain depends on the load](#event-loops).")
 	t.row("klauspost/compress", "compresses entries", "`Config.Compression`, `--compression s2,zstd --content json`",
 		fmt.Sprintf("S2 %s, zstd %s; the log shrinks to %s and %s of its size",
 			d.compressedRate(4<<10, "s2"), d.compressedRate(4<<10, "zstd"), shrunk("s2"), shrunk("zstd")),
