@@ -308,6 +308,29 @@ func TestCoverMakesSpace(t *testing.T) {
 	}
 }
 
+// A refused call counts until its callback runs, which may be after the last call of Cover.
+func TestEndLeavesNothingCovered(t *testing.T) {
+	var callback func()
+	in := newTestIntake(t, IntakeConfig{Callbacks: func(fn func()) { callback = fn }})
+	in.Allow(Allowance{})
+	if err := in.SubmitAsyncContext(t.Context(), &Proposal{}, func(Result, error) {}); err != nil {
+		t.Fatal(err)
+	}
+	in.mu.Lock()
+	in.refuse(in.line.first, ErrStopped)
+	in.unlock()
+	if covered := in.Cover(1 << 20); covered != EntryOverhead {
+		t.Fatalf("%d bytes of the refused call are covered, want %d", covered, EntryOverhead)
+	}
+	in.End(ErrStopped)
+	if covered := in.Cover(0); covered != 0 {
+		t.Errorf("%d bytes are still covered after End", covered)
+	}
+	if callback(); in.Bytes() != 0 {
+		t.Errorf("%d bytes are left after the callback", in.Bytes())
+	}
+}
+
 func TestDeprecatedCallsStillTakeWaitingProposals(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	in.Allow(Allowance{Room: 1})
