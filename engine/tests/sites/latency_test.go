@@ -25,7 +25,7 @@ func behindASync(s site.Spec) float64 { return 1.05 + 0.8*float64(s.SyncTime)/fl
 func atOnce(site.Spec) float64 { return 1.15 }
 
 // behindAFrameGap is the limit beside a slow follower. The leader spaces its frames so that this one's
-// window suffices, which shows if a commit takes about as long as that gap. Operations states the limit.
+// window suffices, which shows if a commit takes about as long as that gap. Performance states the limit.
 func behindAFrameGap(s site.Spec) float64 {
 	if s.Latency() < 500*us {
 		return 1.25

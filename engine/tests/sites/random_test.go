@@ -161,7 +161,7 @@ var lateProbeSite = scenario{
 	Settled: 14_167_485 * us, End: 20_167_485 * us,
 }
 
-// TestLateProbe pins a limit in Operations. A probe drains the window. The writes that wait meanwhile
+// TestLateProbe pins a limit in Performance. A probe drains the window. The writes that wait meanwhile
 // take two paths, which exceeds their deadline, and refusals may follow.
 func TestLateProbe(t *testing.T) {
 	t.Parallel()
@@ -284,12 +284,11 @@ func TestAboveCapacity(t *testing.T) {
 // load is used times the capacity.
 func (c scenario) meanShare(t *testing.T, used float64, runs int) float64 {
 	var sum float64
-	for range runs {
-		got := c.run(t, nil)
+	for run := range runs {
+		got := c.withArrivals(run).run(t, nil)
 		share := used * (1 - got.failing())
 		t.Logf("%.2f of the capacity: %v", share, got)
 		sum += share
-		c.End += ms // which gives other arrivals
 	}
 	return sum / float64(runs)
 }
