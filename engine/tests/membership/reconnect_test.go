@@ -166,6 +166,27 @@ func TestStalledFollowerKeepsItsLeader(t *testing.T) {
 	}
 }
 
+// With two voters, any leader needs the broken link.
+func TestStalledPairKeepsReading(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		h, o := behindObstacle(t, 1)
+		if _, err := h.Rafts[0][1].ChangeMembership(h.Context(), engine.Demote(3)); err != nil {
+			t.Fatal(err)
+		}
+		failedWrites(t, h.Rafts[0][1], 1)
+		o.set(dialFailures["dropped"], direction{1, 2}, direction{1, 3})
+		for second := range 30 {
+			if failedWrites(t, h.Rafts[0][1], 1) == 0 {
+				t.Fatal("a write succeeded without a connection")
+			}
+			wantLeader(t, h, 1, 1)
+			if _, err := h.Rafts[0][1].EnsureLinearizable(h.Context()); err != nil {
+				t.Fatalf("a read after %d s: %v", second, err)
+			}
+		}
+	})
+}
+
 // TestStalledClusterRecovers: nobody can replicate, as when all certificates have expired.
 func TestStalledClusterRecovers(t *testing.T) {
 	for _, seconds := range []int{3, 8, 15, 40} {
