@@ -41,7 +41,8 @@ It also waits for a named node that has yet to join. Without names, it waits onl
 Without --wait, the exit code is 0 if any node answers. To check once whether all members are ready, use --wait --timeout 0s.
 
 If a leader has uncommitted entries, the command watches it until it commits one. After 5 seconds, it reports that the leader commits nothing, in JSON as
-"writes_stuck". The members may still be ready, since they can serve reads, so this doesn't affect the exit code.
+"writes_stuck". The members may still be ready, since they can serve reads, so this doesn't affect the exit code. The watch is skipped if --timeout
+leaves no time for it.
 
 If the program has several groups, each gets a line. --group shows the members of one, or waits for a node to join that one.`,
 		Example: `  millrace status --at 10.0.0.1:8001
@@ -49,9 +50,10 @@ If the program has several groups, each gets a line. --group shows the members o
   millrace status --json | jq '.members[] | select(.ready | not)'
   for group in $(millrace status 3 --json | jq .group); do millrace replace 3 4=10.0.0.4:7001 --group $group; done`,
 		RunE: c.runs(func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			deadline := time.Now().Add(c.timeout)
 			reports, err := c.reports(ctx, cmd.ErrOrStderr(), args, wait)
 			end := startProgress(cmd.ErrOrStderr(), "waiting for a commit", func() string { return "" })
-			c.markStuck(ctx, reports)
+			c.markStuck(ctx, reports, deadline)
 			end()
 			switch {
 			case len(reports) == 0:
@@ -70,7 +72,7 @@ If the program has several groups, each gets a line. --group shows the members o
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until they are ready")
 	c.completeMembers(cmd, anyNumber)
-	c.addFlags(cmd, "with --wait, give up after this `duration`")
+	c.addFlags(cmd, "stop waiting after this `duration`")
 	return cmd
 }
 

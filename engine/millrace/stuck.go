@@ -28,7 +28,12 @@ full-size packets to them. If only the leader's link is at fault, stop the leade
 //
 // A single answer can't tell a stuck leader from a busy one, so it asks those leaders again until
 // each has committed something. That works with nodes of any version.
-func (c *cluster) markStuck(ctx context.Context, reports []*report) {
+func (c *cluster) markStuck(ctx context.Context, reports []*report, deadline time.Time) {
+	if time.Until(deadline) <= stuckAfter {
+		return // a health check with a short timeout must not wait for a verdict that can't come
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
 	suspects := map[engine.GroupID]*report{}
 	for _, r := range reports {
 		if s := &r.leader.status; s.Last > s.Committed {

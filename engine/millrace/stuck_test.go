@@ -62,12 +62,39 @@ func TestOnlyStuckLeadersAreMarked(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.markStuck(t.Context(), reports)
+			c.markStuck(t.Context(), reports, began.Add(time.Minute))
 			if reports[0].WritesStuck != test.stuck {
 				t.Errorf("%s: stuck is %t", name, !test.stuck)
 			}
 			if took := time.Since(began); !test.stuck && took > 2*test.after+recheckFirst {
 				t.Errorf("%s: watched for %v of virtual time", name, took)
+			}
+		})
+	}
+}
+
+func TestWatchStaysWithinTheTimeout(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		timeout, tookMax time.Duration
+		stuck            bool
+	}{
+		{0, 0, false},
+		{stuckAfter, 0, false},
+		{stuckAfter + time.Millisecond, stuckAfter + time.Millisecond, false},
+		{stuckAfter + recheckMax, stuckAfter + recheckMax, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			node := answering(func() admin.Status { return waitingLeader(1) })
+			c := cluster{at: []string{"127.0.0.1:1"}, scheme: "http", client: &http.Client{Transport: node}}
+			began := time.Now()
+			reports, err := c.reports(t.Context(), io.Discard, nil, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.markStuck(t.Context(), reports, began.Add(test.timeout))
+			if took := time.Since(began); took > test.tookMax || reports[0].WritesStuck != test.stuck {
+				t.Errorf("timeout %v: took %v, and stuck is %t", test.timeout, took, reports[0].WritesStuck)
 			}
 		})
 	}
