@@ -13,7 +13,7 @@ import (
 )
 
 // bringBack names the procedure for a group that was deleted by mistake.
-const bringBack = `see "Bring back a deleted group" in docs/operations.md`
+const bringBack = `see "Bring back a deleted group" in docs/groups.md`
 
 // inventory says which groups the hosts have, or have had.
 type inventory struct {

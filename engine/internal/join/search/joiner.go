@@ -445,7 +445,7 @@ func (r *round) advance(ctx context.Context) {
 		if silent := awaits.Silent; len(silent) > 0 {
 			r.waits += "; no answer at " + strings.Join(silent[:min(len(silent), 8)], ", ")
 			if r.cfg.Later != nil && r.cfg.Later() {
-				r.waits += `; a group that never existed can start without them, given GroupConfig.Founders: see "Creating a group" in docs/guide.md`
+				r.waits += `; a group that never existed can start without them, given GroupConfig.Founders: see "Creating a group" in docs/groups.md`
 			}
 		}
 	}
