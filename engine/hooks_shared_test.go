@@ -28,3 +28,21 @@ func (r *Raft) Uncommitted(ctx context.Context, peer NodeID) map[GroupID]Index {
 func (r *Raft) Yielding() (waiting host.Proposals, hasYielded bool) {
 	return r.loop.Proposals(), !reflect.ValueOf(r.loop.yielder).IsZero()
 }
+
+// ConfirmsRemoval reports whether this node would tell a former member that it was removed.
+func (r *Raft) ConfirmsRemoval(ctx context.Context, id NodeID) bool {
+	return r.confirmRemoval(ctx, id, Node{}).Removed
+}
+
+// RecoverResult looks for a result that this node has yet to drop, as a pool's call does.
+func (r *Raft) RecoverResult(ctx context.Context) {
+	s := pooledSession{Session: Session{raft: r}, pool: NewSessionPool(r), results: []callResult{{serial: 1}}, listed: true}
+	s.recoverResult(ctx, 1)
+}
+
+// MeanResultBytes returns the size of results by which the pool limits its calls.
+func (p *SessionPool) MeanResultBytes() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.limit.resultBytes
+}

@@ -213,6 +213,32 @@ func TestStartWithAnIDExplainsTheGeneratedOne(t *testing.T) {
 	}
 }
 
+// The advice to delete a directory would be dangerous for that of another node or cluster.
+func TestOtherWrongDirectoriesGetNoAdviceToDelete(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		first, second engine.NodeID
+		cluster       string
+	}{
+		"a fixed ID":                 {1, 2, "test"},
+		"another cluster":            {0, 2, "other"},
+		"another cluster, and no ID": {0, 0, "other"},
+	} {
+		cfg := engine.Config{ClusterID: "test", NodeID: test.first, Dir: t.TempDir(), Listen: "127.0.0.1:0"}
+		r, err := engine.Open(cfg, testbed.NewRegister())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := r.Close(); err != nil {
+			t.Fatal(err)
+		}
+		cfg.NodeID, cfg.ClusterID = test.second, test.cluster
+		if _, err = engine.Open(cfg, testbed.NewRegister()); !errors.Is(err, wal.ErrIdentity) || strings.Contains(err.Error(), "delete") {
+			t.Errorf("%s: got %v, want ErrIdentity without that advice", name, err)
+		}
+	}
+}
+
 func TestOnlyARefusalForALostDiskWarns(t *testing.T) {
 	const warning = `level=WARN msg="Initialize was refused`
 	for _, hosted := range []bool{false, true} {
