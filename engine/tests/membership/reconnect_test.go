@@ -187,6 +187,30 @@ func TestStalledPairKeepsReading(t *testing.T) {
 	})
 }
 
+// The nodes that are left can commit, but could never elect a leader again.
+func TestStalledLeaderStaysWithoutAnElectionQuorum(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		h, o := behindObstacle(t, 1)
+		leader := h.Rafts[0][1]
+		quorum := engine.QuorumSystem{Kind: codec.QuorumFlexible, Election: 3, Write: 2}
+		if _, err := leader.ChangeMembership(h.Context(), engine.SetQuorum(quorum)); err != nil {
+			t.Fatal(err)
+		}
+		if err := h.Hosts[2].Close(); err != nil {
+			t.Fatal(err)
+		}
+		o.set(dialFailures["dropped"], direction{1, 2})
+		if n := failedWrites(t, leader, 20); n != 20 {
+			t.Fatalf("%d of 20 writes failed without a connection", n)
+		}
+		o.set(nil)
+		time.Sleep(10 * time.Second)
+		if n := failedWrites(t, leader, 3); n > 0 {
+			t.Errorf("%d writes failed after the stall", n)
+		}
+	})
+}
+
 // TestStalledClusterRecovers: nobody can replicate, as when all certificates have expired.
 func TestStalledClusterRecovers(t *testing.T) {
 	for _, seconds := range []int{3, 8, 15, 40} {
