@@ -8,12 +8,12 @@ import (
 )
 
 func TestLeadersWritesMayWaitForTheSyncUnderWay(t *testing.T) {
-	for _, sync := range []time.Duration{time.Millisecond, 30 * time.Millisecond} {
+	for _, sync := range []time.Duration{time.Millisecond, 30 * time.Millisecond, 150 * time.Millisecond} {
 		_, leader, _ := led(t, 3)
 		window := &leader.admitting.window
 		*window = admission.Window{}
 		window.NoteTrip(70 * time.Millisecond)
-		want := leader.WritesLateAfter() + sync
+		want := leader.WritesLateAfter() + min(sync, poolSyncMax)
 		window.NoteFlush(sync)
 		if got := leader.WritesLateAfter(); got != want {
 			t.Errorf("with syncs of %v, writes are late after %v, want %v", sync, got, want)
