@@ -308,10 +308,11 @@ func inVirtualTime(f *ast.File) map[ast.Node]bool {
 			continue
 		}
 		called[types.ExprString(call.Fun)] = true
-		if isCall(f, n, "testing/synctest", "Test") || isCall(f, n, modulePath+"/engine/internal/testbed", "Virtually") ||
-			isCall(f, n, modulePath+"/engine/internal/testbed", "Watched") {
-			functions[call.Args[1]] = true
-			passed[types.ExprString(call.Args[1])] = true
+		inTestbed := func(name string) bool { return isCall(f, n, modulePath+"/engine/internal/testbed", name) }
+		if isCall(f, n, "testing/synctest", "Test") || inTestbed("Virtually") || inTestbed("RunVirtually") || inTestbed("Watched") {
+			test := call.Args[len(call.Args)-1]
+			functions[test] = true
+			passed[types.ExprString(test)] = true
 		}
 	}
 	for _, d := range f.Decls {

@@ -184,6 +184,7 @@ func TestSelfSleeps(t *testing.T) {
 		file("sleep in a select of its own", "select { case <-time.After(9): g() }", "a test sleeps"),
 		file("virtual time", "synctest.Test(t, func(t *testing.T) { time.Sleep(9) })"),
 		file("virtual time by name", "testbed.Virtually(t, g) }\nfunc g(t *testing.T) { time.Sleep(9)"),
+		file("virtual subtest", "testbed.RunVirtually(t, \"a\", func(t *testing.T) { time.Sleep(9) })"),
 		file("real time too", "testbed.Virtually(t, g); g(t) }\nfunc g(t *testing.T) { time.Sleep(9)", "a test sleeps"),
 		file("sleep beside virtual time", "testbed.Virtually(t, g); time.Sleep(9)", "a test sleeps"),
 		file("sleep", "time.Sleep(9)", "a test sleeps"),
