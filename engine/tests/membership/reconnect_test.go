@@ -107,6 +107,22 @@ func failedWrites(t *testing.T, r *engine.Raft, seconds int) (failed int) {
 	return failed
 }
 
+// wantOnlyReads expects each second that a write fails, and a linearizable read succeeds.
+func wantOnlyReads(t *testing.T, r *engine.Raft, seconds int) {
+	t.Helper()
+	for range seconds {
+		if failedWrites(t, r, 1) == 0 {
+			t.Fatal("a write succeeded without a connection")
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		_, err := r.EnsureLinearizable(ctx)
+		cancel()
+		if err != nil {
+			t.Fatalf("a read during the stall: %v", err)
+		}
+	}
+}
+
 func wantLeader(t *testing.T, h *testbed.HostCluster, group engine.GroupID, among ...engine.NodeID) {
 	t.Helper()
 	for i := range h.Rafts {
@@ -175,40 +191,76 @@ func TestStalledPairKeepsReading(t *testing.T) {
 		}
 		failedWrites(t, h.Rafts[0][1], 1)
 		o.set(dialFailures["dropped"], direction{1, 2}, direction{1, 3})
-		for second := range 30 {
-			if failedWrites(t, h.Rafts[0][1], 1) == 0 {
-				t.Fatal("a write succeeded without a connection")
-			}
+		for range 30 {
+			wantOnlyReads(t, h.Rafts[0][1], 1)
 			wantLeader(t, h, 1, 1)
-			if _, err := h.Rafts[0][1].EnsureLinearizable(h.Context()); err != nil {
-				t.Fatalf("a read after %d s: %v", second, err)
-			}
 		}
 	})
 }
 
-// The nodes that are left can commit, but could never elect a leader again.
-func TestStalledLeaderStaysWithoutAnElectionQuorum(t *testing.T) {
-	testbed.Virtually(t, func(t *testing.T) {
-		h, o := behindObstacle(t, 1)
-		leader := h.Rafts[0][1]
-		quorum := engine.QuorumSystem{Kind: codec.QuorumFlexible, Election: 3, Write: 2}
-		if _, err := leader.ChangeMembership(h.Context(), engine.SetQuorum(quorum)); err != nil {
-			t.Fatal(err)
-		}
-		if err := h.Hosts[2].Close(); err != nil {
-			t.Fatal(err)
-		}
-		o.set(dialFailures["dropped"], direction{1, 2})
-		if n := failedWrites(t, leader, 20); n != 20 {
-			t.Fatalf("%d of 20 writes failed without a connection", n)
-		}
-		o.set(nil)
-		time.Sleep(10 * time.Second)
-		if n := failedWrites(t, leader, 3); n > 0 {
-			t.Errorf("%d writes failed after the stall", n)
-		}
-	})
+// The leader's vote is needed, and it would give that to nobody, since it has the longest log.
+func TestStalledLeaderStaysIfTheOthersCannotElect(t *testing.T) {
+	flexible := engine.SetQuorum(engine.QuorumSystem{Kind: codec.QuorumFlexible, Election: 3, Write: 2})
+	for name, c := range map[string]struct{ flexible, thirdIsDown bool }{
+		"majority, one down": {thirdIsDown: true},
+		"flexible, one down": {flexible: true, thirdIsDown: true},
+		"flexible":           {flexible: true},
+	} {
+		testbed.RunVirtually(t, name, func(t *testing.T) {
+			h, o := behindObstacle(t, 1)
+			leader := h.Rafts[0][1]
+			if c.flexible {
+				if _, err := leader.ChangeMembership(h.Context(), flexible); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if c.thirdIsDown {
+				if err := h.Hosts[2].Close(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			o.set(dialFailures["dropped"], direction{1, 2}, direction{1, 3})
+			wantOnlyReads(t, leader, 20)
+			o.set(nil)
+			time.Sleep(10 * time.Second)
+			if n := failedWrites(t, leader, 3); n > 0 {
+				t.Errorf("%d writes failed after the stall", n)
+			}
+		})
+	}
+}
+
+// The entry waits for the disks of three other nodes, so the missing connection is not the cause.
+func TestStalledPeerThatCannotHelpKeepsItsLeader(t *testing.T) {
+	for name, isLearner := range map[string]bool{"it has the entry": false, "it is a learner": true} {
+		testbed.RunVirtually(t, name, func(t *testing.T) {
+			o, plug := newObstacle()
+			c := testbed.Start(t, testbed.Options{Nodes: 5, TCP: true, Adjust: func(cfg *engine.Config) {
+				plug(cfg)
+				cfg.DiskStallTimeout = time.Minute
+			}})
+			leader := c.Leader()
+			others := c.Others(leader.NodeID())
+			link := direction{leader.NodeID(), others[0]}
+			if isLearner {
+				c.Change(engine.Demote(others[0]))
+				o.set(dialFailures["dropped"], link)
+			}
+			for _, id := range others[1:] {
+				c.Disk(id).Stall()
+			}
+			if failedWrites(t, leader, 1) == 0 {
+				t.Fatal("a write succeeded with two of five disks")
+			}
+			o.set(dialFailures["dropped"], link)
+			for second := range 20 {
+				time.Sleep(time.Second)
+				if !c.Nodes[others[0]].Metrics().LeaderHeard {
+					t.Fatalf("the peer gets no heartbeats after %d s", second)
+				}
+			}
+		})
+	}
 }
 
 // TestStalledClusterRecovers: nobody can replicate, as when all certificates have expired.
