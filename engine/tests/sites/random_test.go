@@ -230,7 +230,8 @@ func (c scenario) checkAgainstControl(t *testing.T) {
 	const excessMax, runsMax = 0.01, 6
 	t.Logf("%+v", c)
 	// Where jitter alone makes writes late, two runs differ by more than that. So a site fails only
-	// if all runs with a window are worse than all without.
+	// if all six runs with a window are worse than all six without; a median of three would fail by
+	// chance. It returns early only once further runs can't change that verdict.
 	best, worstControl := 1.0, 0.0
 	for range runsMax {
 		got := c.run(t, nil)
