@@ -155,7 +155,6 @@ var sleepFiles = map[string]string{
 	"engine/tests/snapshots/reboot_test.go":               "keeps a node away for minutes, in virtual time",
 	"engine/tests/snapshots/restored_limits_test.go":      "waits for elections, in virtual time",
 	"engine/tests/sites/shards_test.go":                   "a state machine that takes its time, in virtual time",
-	"engine/tests/membership/promotion_test.go":           "lets a learner age, in virtual time",
 	"engine/tests/sites/capacity_test.go":                 "changes a site under load, in virtual time",
 	"engine/tests/sites/scenario_test.go":                 "changes a site under load, in virtual time",
 	"engine/tests/sites/clients_test.go":                  "gathers calls into bursts, in virtual time",
