@@ -230,6 +230,44 @@ func TestStalledLeaderStaysIfTheOthersCannotElect(t *testing.T) {
 	}
 }
 
+// stalledBesideWitness starts a cluster whose node 3 is a witness. Only that node gets the leader's
+// entries, and its acknowledgements are lost.
+func stalledBesideWitness(t *testing.T, nodes int) (c *testbed.Cluster, leader *engine.Raft) {
+	const witness = 3
+	o, plug := newObstacle()
+	c = testbed.Start(t, testbed.Options{Nodes: nodes, TCP: true, Adjust: func(cfg *engine.Config) {
+		plug(cfg)
+		cfg.Witness = cfg.NodeID == witness
+	}})
+	leader = c.Leader()
+	c.AwaitConnections()
+	ended := []direction{{witness, leader.NodeID()}}
+	for _, id := range c.Others(leader.NodeID(), witness) {
+		ended = append(ended, direction{leader.NodeID(), id})
+	}
+	o.set(dialFailures["dropped"], ended...)
+	return c, leader
+}
+
+// The witness holds entries that the follower lacks, and would vote for nobody.
+func TestStalledLeaderStaysIfAnElectionNeedsAWitness(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		_, leader := stalledBesideWitness(t, 3)
+		wantOnlyReads(t, leader, 30)
+	})
+}
+
+func TestStalledLeaderIsReplacedWithoutTheWitness(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c, leader := stalledBesideWitness(t, 5)
+		follower := c.Nodes[c.Others(leader.NodeID(), 3)[0]]
+		failedWrites(t, follower, 15)
+		if n := failedWrites(t, follower, 5); n > 0 {
+			t.Errorf("%d writes failed after the time for an election", n)
+		}
+	})
+}
+
 // The entry waits for the disks of three other nodes, so the missing connection is not the cause.
 func TestStalledPeerThatCannotHelpKeepsItsLeader(t *testing.T) {
 	for name, isLearner := range map[string]bool{"it has the entry": false, "it is a learner": true} {
