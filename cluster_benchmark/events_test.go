@@ -20,13 +20,16 @@ func TestRunEventEndToEnd(t *testing.T) {
 	var dir, stdout, stderr string
 	var code int
 	var results []result.Result
-	for duration, recovered := 1200*time.Millisecond, false; !recovered && duration < 20*time.Second; duration *= 2 { // on a busy machine the event may not finish in time
+	// On a busy machine, a short run may end before the event, or with the load generator behind.
+	for duration, complete := 1200*time.Millisecond, false; !complete && duration < 20*time.Second; duration *= 2 {
 		dir = t.TempDir()
 		// At this rate the follower has little to catch up with, even on a slow machine.
 		args := "run slow-follower --target millrace,ceiling-handoff --clients 8 --rate 2000 --warmup 100ms --store memory --net inproc --out " + dir
 		code, stdout, stderr = try(append(strings.Fields(args), "--duration", duration.String())...)
 		results = saved(t, dir)
-		recovered = code == exitOK && slices.ContainsFunc(results, func(r result.Result) bool { return len(r.Events) > 0 && r.Events[0].Recovery > 0 })
+		recovered := slices.ContainsFunc(results, func(r result.Result) bool { return len(r.Events) > 0 && r.Events[0].Recovery > 0 })
+		behind := slices.ContainsFunc(results, func(r result.Result) bool { return strings.HasPrefix(r.Invalid, result.GeneratorBehind) })
+		complete = code == exitOK && recovered && !behind
 	}
 	if code != exitOK {
 		t.Fatalf("exit code %d: %s\n%s", code, stderr, stdout)
@@ -36,7 +39,7 @@ func TestRunEventEndToEnd(t *testing.T) {
 	}
 	for i, want := range []string{"", "", setting.EventSlowFollower} {
 		if r := &results[i]; r.Event != want || (len(r.Events) == 1) != (want != "") || !r.OK() || r.Ops == 0 {
-			t.Errorf("%s with event %q: %+v, %+v", r.Target, r.Event, r.Events, r.Safety)
+			t.Errorf("%s with event %q: %+v, %+v, invalid: %q", r.Target, r.Event, r.Events, r.Safety, r.Invalid)
 		}
 	}
 	e := results[2].Events[0]
