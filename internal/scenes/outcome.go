@@ -18,11 +18,12 @@ const (
 	v012 version = "91351bea"
 	v013 version = "d7112318"
 	v014 version = "cce348cb"
+	v015 version = "9139bc97"
 )
 
 // bases are the releases that the checkout is compared with. With only the newest, each regression
 // that was released would become the baseline.
-var bases = []version{v06, v09, v010, v011, v012, v013, v014}
+var bases = []version{v06, v09, v010, v011, v012, v013, v014, v015}
 
 // kind says how an outcome is compared. For every kind but exact, less is better.
 type kind string
