@@ -15,7 +15,7 @@ import (
 // checkCatalog compares the writer's catalog with one that is rebuilt from the files, and with the groups' live records. No
 // writes may be pending.
 func checkCatalog(w *world) error {
-	s, err := scanLog(w.mem.Crash(vfs.KeepAll()), w.cfg.Dir, w.log.fingerprint)
+	s, err := scanLog(w.mem.Crash(vfs.KeepAll()), w.cfg.Dir, w.log.fingerprint, nil)
 	if err != nil {
 		return err
 	}

@@ -283,7 +283,7 @@ func TestAppendersWriteTheSameBytes(t *testing.T) {
 		var s *scan
 		var err error
 		for life := range 3 { // start with different sizes of the last segment
-			if s, err = scanLog(p.fs, p.cfg.Dir, mustIdentity(t, p)); err != nil {
+			if s, err = scanLog(p.fs, p.cfg.Dir, mustIdentity(t, p), nil); err != nil {
 				t.Fatal(err)
 			}
 			var a appender

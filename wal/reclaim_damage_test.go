@@ -384,7 +384,7 @@ func TestDamageMovedRecordsChangeNothing(t *testing.T) {
 			"another leader's base":     small(kindMovedBase, base(2, 2, 3)),
 			"base of an unknown group":  small(kindMovedBase, base(9, 1, 3)),
 		} {
-			s, err := scanLog(p.fs, p.cfg.Dir, mustIdentity(t, p))
+			s, err := scanLog(p.fs, p.cfg.Dir, mustIdentity(t, p), nil)
 			if err != nil {
 				t.Fatal(err)
 			}

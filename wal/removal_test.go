@@ -383,7 +383,7 @@ func TestDamageRecordsAfterARemoval(t *testing.T) {
 		"another removal":            {add: small(kindRemoval, appendRemoval(nil, 2, codec.Removal{Vote: vote, Lives: 2})), ok: true},
 		"the removal of a new group": {add: small(kindRemoval, appendRemoval(nil, 9, codec.Removal{Lives: 1})), ok: true},
 	} {
-		s, err := scanLog(p.fs, p.cfg.Dir, mustIdentity(t, p))
+		s, err := scanLog(p.fs, p.cfg.Dir, mustIdentity(t, p), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -47,7 +47,7 @@ var mayImport = map[string][]string{
 		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/futile", "internal/origin", "internal/share", "pipeline/...", "wal"},
 	"engine/internal/snapshots/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment",
-		"internal/datadir", "internal/origin", "pipeline/...", "wal/..."},
+		"internal/datadir", "internal/origin", "internal/progress", "pipeline/...", "wal/..."},
 
 	// The engine, and the simulator, which takes its place.
 	"engine":                 withLowerLayers("engine/consensus", "engine/internal/...", "engine/shipment", "engine/storagetest"),
@@ -171,6 +171,9 @@ var sleepFiles = map[string]string{
 	"examples/events/counter/main_test.go":                "repeats HTTP requests until the service listens and a node leads",
 	"examples/kv/guard_test.go":                           "leaves connections idle, in virtual time",
 	"pipeline/pace_test.go":                               "a state machine that takes its time, in virtual time",
+	"engine/tests/observability/long_start_test.go":       "a state machine that takes its time, in virtual time",
+	"internal/progress/meter_test.go":                     "tasks that take their time, in virtual time",
+	"wal/scan_test.go":                                    "a disk that takes its time, in virtual time",
 	"engine/host_budgets_test.go":                         "lets writes pile up, in virtual time",
 	"engine/tests/membership/lost_disk_delays_test.go":    "waits between the dials of a peer, in virtual time",
 	"engine/tests/crash/load_test.go":                     "rests between puts, which are part of the load, and looks for a leader among nodes that are exchanged meanwhile",

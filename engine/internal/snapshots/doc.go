@@ -17,6 +17,7 @@
 //   - group.go, env.go: the type and what it runs on
 //   - start.go: opening the files and choosing the snapshot to start from
 //   - load.go: restoring the state machine from a snapshot, at the start and after an install
+//   - progress.go: the log records of a long start
 //   - policy.go, logtotals.go: when to take a snapshot and what to purge
 //   - ratio.go: the log line for a peer that needs a snapshot because of [Keep].Ratio
 //   - take.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers

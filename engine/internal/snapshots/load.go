@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/engine/shipment"
+	"github.com/millrace/millrace/internal/progress"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
@@ -75,10 +76,13 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 	l.pending++
 	var ticket *slots.Ticket
 	var stopTimer func()
+	var task *progress.Task
+	var read atomic.Int64
 	g.applier.RestoreChosen(func() (codec.LogBase, []byte) {
 		stopTimer = l.timer.start(g.env.Now)
 		chosen := queued.from.Swap(nil)
 		info, release = chosen.info, chosen.release
+		task = g.env.Meters.Restoring.Begin(progress.Work{Group: g.env.Meters.Group, Bytes: info.StateBytes, Done: read.Load})
 		return forApplier(info.Base, chosen.sessions)
 	}, func() (io.ReadCloser, error) {
 		var err error
@@ -100,9 +104,10 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 		if err != nil {
 			return nil, err
 		}
-		return &restoreReader{r, l, ticket}, nil
+		return &restoreReader{r, l, ticket, &read}, nil
 	}, func(err error) {
 		stopTimer()
+		task.End()
 		ticket.End()
 		release()
 		g.env.Post(func() {
@@ -110,6 +115,7 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 			l.installing = l.pending > 0
 			if err == nil {
 				g.env.Tell(event.StateRestored{Snapshot: info.Base.ID, Bytes: info.Size})
+				g.beginReplay()
 			}
 		})
 	})
@@ -121,6 +127,8 @@ type restoreReader struct {
 	io.ReadCloser
 	l      *loading
 	ticket *slots.Ticket
+	// read counts for this restore alone. The count in l starts over when another one is queued.
+	read *atomic.Int64
 }
 
 func (r *restoreReader) Read(p []byte) (int, error) {
@@ -138,6 +146,7 @@ func (r *restoreReader) Read(p []byte) (int, error) {
 		return 0, context.Cause(ending)
 	}
 	r.l.read.Add(int64(n))
+	r.read.Add(int64(n))
 	return n, err
 }
 
