@@ -14,7 +14,12 @@ var ErrTaken = errors.New("another session has this id; register with a new one"
 // ExpiredError is the answer to a command or close of a session that the table doesn't hold: it was closed, evicted,
 // or never opened. The entry has no effect, but an earlier one with the same serial may have had. The client opens a
 // new session, and must find out otherwise whether its open commands took effect.
-type ExpiredError struct{ Session ID }
+type ExpiredError struct {
+	Session ID
+	// NoEffect is set by a client that knows that none of its attempts took effect. The table can't
+	// know that, and leaves it false.
+	NoEffect bool
+}
 
 // Error names the session.
 func (e *ExpiredError) Error() string {
@@ -43,6 +48,8 @@ func (e *AppliedError) Error() string {
 type AnsweredError struct {
 	Session          ID
 	Serial, Answered uint64 // Serial <= Answered
+	// NoEffect has the same meaning as in [ExpiredError].
+	NoEffect bool
 }
 
 // Error names the command and the acknowledged serial.

@@ -47,7 +47,7 @@ func (m *model) take(at codec.LogID, e *Entry, answer func() []byte) string {
 	}
 	s := m.sessions[e.Session]
 	if s == nil {
-		return (&ExpiredError{e.Session}).Error()
+		return (&ExpiredError{Session: e.Session}).Error()
 	}
 	m.order = slices.DeleteFunc(m.order, func(id ID) bool { return id == e.Session })
 	if e.Op == OpClose {
@@ -64,7 +64,7 @@ func (m *model) take(at codec.LogID, e *Entry, answer func() []byte) string {
 		}
 	}
 	if e.Serial <= s.answered {
-		return (&AnsweredError{e.Session, e.Serial, s.answered}).Error()
+		return (&AnsweredError{Session: e.Session, Serial: e.Serial, Answered: s.answered}).Error()
 	}
 	if e.Serial-s.answered > WindowMax {
 		return (&WindowError{e.Session, e.Serial, s.answered}).Error()

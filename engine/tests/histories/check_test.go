@@ -56,6 +56,11 @@ func (h *history) checkError(c *call) {
 	switch engine.ClassOf(c.err) {
 	case engine.ClassUnknown:
 		isAllowed = is[*engine.UnknownError](c.err) || is[*engine.OpenCommandError](c.err)
+		if ended, noEffect := sessionEnd(c.err); ended {
+			isAllowed = h.endsSessions
+			h.sawIf(noEffect, fmt.Sprintf("%s: %T without effect", c.name, c.err))
+			h.sawIf(c.writes[0].position > 0, fmt.Sprintf("%s: %T after an effect", c.name, c.err))
+		}
 	case engine.ClassRefused:
 		isAllowed = is[*engine.ForwardError](c.err) || (c.name == "ProposeBatch" && errors.Is(c.err, engine.ErrTooLarge))
 	case engine.ClassRetry:
@@ -216,7 +221,7 @@ func (h *history) checkFate(w *write) {
 		}
 		return
 	}
-	if !slices.ContainsFunc(w.calls, func(c *call) bool { return engine.FateOf(c.err) != engine.FateNotDone }) {
+	if !slices.ContainsFunc(w.calls, (*call).mayHaveEffect) {
 		h.failf("%v was reported as not done, but applied as %v", w.calls, w.id)
 	}
 	if want := c.options.IfLeader; !want.IsZero() && w.id.Leader != want {

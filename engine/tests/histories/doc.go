@@ -31,7 +31,7 @@
 //
 // histories_test.go runs the seeds. cluster_test.go has the nodes, state_test.go their state
 // machine, and faults_test.go the faults. client_test.go makes the calls of writes_test.go,
-// sessions_test.go, pool_test.go and reads_test.go, and crowds_test.go makes many at once.
+// sessions_test.go, effects_test.go, pool_test.go and reads_test.go, and crowds_test.go makes many at once.
 // history_test.go records them, messages_test.go sees how they are forwarded, and check_test.go has
 // the checks at the end of a run. borrowed_test.go has the audit, which reads the nodes through
 // walk_test.go. calls_test.go adds Config.CallsMax. close_test.go tests faults that the histories

@@ -42,6 +42,8 @@ type workload struct {
 	actions []action
 	// sessionsMax is 0 for the default.
 	sessionsMax int
+	// endsSessions is set if calls may find their session evicted, or their serial number overtaken.
+	endsSessions bool
 	// callsMax has the values of Config.CallsMax, from which each node draws one at every start.
 	callsMax []int
 	// events must all happen, or a pass would prove too little.
