@@ -185,7 +185,8 @@ func TestControlPowerCutOfABusyLogWithoutSyncs(t *testing.T) {
 	t.Error("a log without syncs has lost nothing, so these power cuts can't show a missing sync")
 }
 
-// One request that writes and syncs flushes the disk's cache.
+// One request that writes and syncs flushes the disk's cache. A log avoids io_uring after a slow
+// request, so on a busy machine its power cuts may miss that path. A new Syncer always takes it.
 func TestPowerCutAfterAnOverwrite(t *testing.T) {
 	disk := disktest.NewCached(t, loopdisk.Make, testenv.DiskDir(t), 16<<20)
 	name, page := filepath.Join(disk.Dir, "file"), vfs.Aligned(pageBytes)

@@ -61,12 +61,36 @@ func TestSyncerWritesBack(t *testing.T) {
 	}
 	for i := range 20 { // more than the ring has places
 		write(i)
+		s.retryAt = time.Time{} // the last sync may have been slow
 		if err := s.Sync(f); err != nil || dirty() != 0 || !s.HasRing() {
 			t.Fatalf("sync %d: %v, %d dirty pages, ring %v", i, err, dirty(), s.HasRing())
 		}
+		s.retryAt = time.Time{}
 		if err := s.Overwrite(f, make([]byte, 5000), int64(i)*4000); err != nil || dirty() != 0 || !s.HasRing() {
 			t.Fatalf("overwrite %d: %v, %d dirty pages, ring %v", i, err, dirty(), s.HasRing())
 		}
+	}
+}
+
+// TestSlowRequestPausesTheRing: while all processors compute, each result waits for the poller.
+func TestSlowRequestPausesTheRing(t *testing.T) {
+	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
+	began := time.Now()
+	if s.took(began, 15*time.Millisecond); !s.open(began.Add(15*time.Millisecond)) {
+		t.Error("the ring is paused after a request that took as long as a large batch")
+	}
+	s.took(began, 25*time.Millisecond)
+	if s.open(began.Add(100*time.Millisecond)) || !s.open(began.Add(time.Second)) {
+		t.Errorf("after 25 ms the ring is paused for %v, want 100 ms to 1 s", s.retryAt.Sub(began))
+	}
+	if s.took(began, time.Hour); !s.open(began.Add(time.Hour + ringRetry)) {
+		t.Errorf("after a disk has hung, the ring is paused for more than %v", ringRetry)
+	}
+	if err := s.Sync(f); err != nil || s.HasRing() {
+		t.Errorf("a sync in the pause: %v, ring %v", err, s.HasRing())
+	}
+	if err := s.Overwrite(f, []byte{1}, 0); err != nil || s.HasRing() {
+		t.Errorf("a write in the pause: %v, ring %v", err, s.HasRing())
 	}
 }
 
@@ -97,6 +121,7 @@ func TestSyncerBesideEndingThreads(t *testing.T) {
 	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
 	for i := range 200 {
 		go runtime.LockOSThread() // takes its thread with it
+		s.retryAt = time.Time{}
 		if err := s.Sync(f); err != nil {
 			t.Fatalf("sync %d: %v", i, err)
 		}
@@ -117,6 +142,7 @@ func TestSyncerUnderSeccomp(t *testing.T) {
 	var before, after Syncer
 	f := openFile(t, filepath.Join(t.TempDir(), "file"))
 	err := before.Sync(f) // opens a ring, if there is io_uring
+	before.retryAt = time.Time{}
 	forbidRings(t)
 	if err := errors.Join(err, before.Sync(f), before.Overwrite(f, []byte{1}, 0), after.Sync(f)); err != nil {
 		t.Fatal(err)
