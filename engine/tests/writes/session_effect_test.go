@@ -37,13 +37,13 @@ func TestEndedSessionSaysWhetherTheCallHadAnEffect(t *testing.T) {
 			t.Run(name+", "+how, func(t *testing.T) {
 				withPool(t, func(t *testing.T, p pooled) {
 					isApplied := func() bool { return p.Machines[p.leader.NodeID()].Holds(data) }
-					s := testbed.OpenSession(t, p.follower, engine.Forwarding())
+					s := testbed.Resume(t, p.follower, testbed.OpenSession(t, p.leader).State(), engine.Forwarding())
 					end(p, s)
 					if err := call(p, s); !noEffectOf(t, err) || isApplied() {
 						t.Errorf("before the call: %#v, want no effect", err)
 					}
 
-					s = testbed.OpenSession(t, p.follower, engine.Forwarding())
+					s = testbed.Resume(t, p.follower, testbed.OpenSession(t, p.leader).State(), engine.Forwarding())
 					done := make(chan error, 1)
 					go func() { done <- call(p, s) }()
 					synctest.Wait()
