@@ -5,5 +5,6 @@
 //	stream  <- watch.go <--------------------------------------------------'
 //
 // Begin with ledgerpb/ledger.proto and service.go. errors.go chooses the status codes, main.go has
-// the flags, and server.go starts and stops the server.
+// the flags, and server.go starts and stops the server. health.go and admin.go serve operators.
+// Package client calls the service.
 package main

@@ -7,9 +7,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
+	"fmt"
 	"io"
 	"math"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,21 +27,24 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/examples/ledger/client"
 	"github.com/millrace/millrace/examples/ledger/internal/demo"
 	pb "github.com/millrace/millrace/examples/ledger/ledgerpb"
 )
 
 func TestMain(m *testing.M) {
-	if slices.Contains(os.Args, "-child") {
+	if slices.Contains(os.Args, "-child") || slices.Contains(os.Args, "demo") {
 		main()
 		return
 	}
 	m.Run()
 }
 
-func startCluster(t *testing.T) (c demo.Cluster) {
+func startCluster(t testing.TB) (c demo.Cluster) {
 	dir := t.TempDir()
 	t.Cleanup(c.Close)
 	check(t, c.Start(t.Context(), dir))
@@ -72,7 +78,7 @@ func TestRepeatedRequestTakesEffectOnce(t *testing.T) {
 	var books demo.Books
 	books.Record(r.Transfers, want)
 	check(t, books.Audit(ctx, c))
-	must((&demo.Session{Ledger: c[0]}).Post(ctx, r.Transfers[0]))
+	must((&client.Session{Ledger: c[0]}).Post(ctx, r.Transfers[0]))
 	if err := books.Audit(ctx, c); err == nil || !strings.Contains(err.Error(), "audit failed") {
 		t.Errorf("the audit of a transfer that was applied twice: %v", err)
 	}
@@ -93,13 +99,16 @@ func TestNodeWithoutQuorumReadsNothing(t *testing.T) {
 	}
 }
 
-// The clients never repeat a call.
+// The clients use gRPC's own balancer, and never repeat a call.
 func TestRollingRestartFailsNoCall(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("needs SIGTERM")
 	}
 	c := startCluster(t)
-	conn := must(demo.Dial(c[0].Address, c[1].Address, c[2].Address))
+	nodes := manual.NewBuilderWithScheme("nodes")
+	nodes.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: c[0].Address}, {Addr: c[1].Address}, {Addr: c[2].Address}}})
+	conn := must(grpc.NewClient("nodes:///ledger", plain, grpc.WithResolvers(nodes),
+		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`)))
 	defer conn.Close()
 	client := pb.NewLedgerClient(conn)
 	var books demo.Books
@@ -139,6 +148,82 @@ func TestDemoSurvivesTheLeader(t *testing.T) {
 	check(t, demo.Run(t.Context(), strings.Fields("-kill-leader -batch 64 -streams 3 -warmup 0 -duration 1s")))
 	if files := must(os.ReadDir(".")); len(files) != 1 || len(must(os.ReadFile("ledger.hgrm"))) == 0 {
 		t.Errorf("the demo left %v, want only its histogram", files)
+	}
+}
+
+func TestDemoSurvivesEveryFault(t *testing.T) {
+	// A slow machine needs longer to reach the last fault.
+	for duration := 12 * time.Second; ; duration *= 2 {
+		command := exec.Command(must(os.Executable()), strings.Fields(fmt.Sprint("demo -faults -rest 600ms -batch 64 -clients 16 -warmup 0 -duration ", duration))...)
+		command.Dir = t.TempDir()
+		output, err := command.CombinedOutput()
+		if err == nil && !strings.Contains(string(output), "triple the load") && duration < time.Minute {
+			continue
+		}
+		for _, want := range []string{
+			"kill the leader", "freeze a follower", "freeze the leader", "restart all in turn", "kill all three", "triple the load",
+			"between the faults", "longest pause", "whole run", "audit passed",
+		} {
+			if err != nil || !strings.Contains(string(output), want) {
+				t.Fatalf("error %v, want %q in:\n%s", err, want, output)
+			}
+		}
+		if !strings.Contains(string(must(os.ReadFile(filepath.Join(command.Dir, "ledger.hlog")))), ",HIST") {
+			t.Error("the interval log has no interval")
+		}
+		return
+	}
+}
+
+func TestClientAvoidsAFrozenNode(t *testing.T) {
+	c := startCluster(t)
+	conn := must(c.Dial())
+	defer conn.Close()
+	shared := client.New(pb.NewLedgerClient(conn), client.Config{})
+	// This would not suffice if every third request had to time out.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	const transfers = 300
+	pay := func() {
+		for range transfers {
+			check(t, errorOf(shared.Transfer(ctx, client.Transfer{To: 1, Amount: 1})))
+		}
+	}
+	pay()
+	thaw, err := must(c.Leader(ctx)).Freeze()
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skip("needs SIGSTOP")
+	}
+	check(t, err)
+	pay()
+	check(t, errors.Join(thaw(), shared.Close(ctx)))
+	var books demo.Books
+	books.Record([]*pb.Transfer{{To: 1, Amount: 2 * transfers}}, []pb.Result{pb.Result_RESULT_OK})
+	check(t, books.Audit(t.Context(), c))
+}
+
+func TestAdminPort(t *testing.T) {
+	config := engine.Config{ClusterID: "test", NodeID: 1, Insecure: true}
+	if _, err := listenAdmin(":0", &config); err == nil || !strings.Contains(err.Error(), "loopback") {
+		t.Errorf("on all addresses: %v", err)
+	}
+	operators := must(listenAdmin("127.0.0.1:0", &config))
+	stop := operators.start(startSingle(t, 1).node)
+	defer stop()
+	for path, want := range map[string]string{"/metrics": "millrace_node_running", "/millrace/v1/status": `"members"`} {
+		response := must(http.Get(fmt.Sprint("http://", operators.listener.Addr(), path)))
+		defer response.Body.Close()
+		if body := string(must(io.ReadAll(response.Body))); !strings.Contains(body, want) {
+			t.Errorf("%s has no %s: %s", path, want, body)
+		}
+	}
+}
+
+func TestLimitsMustBePositive(t *testing.T) {
+	for _, name := range []string{"-calls-max", "-bytes-max", "-sessions-max"} {
+		if _, err := parseOptions([]string{name, "0"}); err == nil || !strings.Contains(err.Error(), name+" 0, want") {
+			t.Errorf("%s 0: %v", name, err)
+		}
 	}
 }
 

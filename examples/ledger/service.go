@@ -13,9 +13,6 @@ import (
 	pb "github.com/millrace/millrace/examples/ledger/ledgerpb"
 )
 
-// itemsMax limits the transfers or accounts of a request.
-const itemsMax = 8192
-
 // service has the methods of ledger.proto.
 type service struct {
 	pb.UnimplementedLedgerServer
@@ -36,21 +33,28 @@ func (s *service) OpenSession(ctx context.Context, _ *pb.OpenSessionRequest) (*p
 	return &pb.OpenSessionResponse{Session: uint64(session.ID())}, nil
 }
 
+func (s *service) CloseSession(ctx context.Context, r *pb.CloseSessionRequest) (*pb.CloseSessionResponse, error) {
+	session, err := engine.ResumeSession(s.node, engine.SessionState{ID: engine.SessionID(r.Session), Next: 1}, engine.Forwarding())
+	if err != nil {
+		return nil, invalid("session %d, want one from OpenSession", r.Session)
+	}
+	if err := session.Close(ctx); err != nil {
+		return nil, statusOf(err)
+	}
+	return &pb.CloseSessionResponse{}, nil
+}
+
 // Post puts all transfers into one entry, so they share the cost of Raft and have one outcome.
 func (s *service) Post(ctx context.Context, r *pb.PostRequest) (*pb.PostResponse, error) {
 	if r.Session == 0 || r.Serial == 0 {
 		return nil, invalid("session %d and serial %d, want a session from OpenSession and a serial from 1", r.Session, r.Serial)
 	}
-	if n := len(r.Transfers); n == 0 || n > itemsMax {
-		return nil, invalid("%d transfers, want 1 to %d", n, itemsMax)
+	if err := pb.CheckTransfers(r.Transfers...); err != nil {
+		return nil, err
 	}
 	command := accounts.NewCommand(len(r.Transfers))
-	for i, t := range r.Transfers {
-		transfer := accounts.Transfer{From: t.From, To: t.To, Amount: t.Amount}
-		if !transfer.Valid() {
-			return nil, invalid("transfers[%d] is %+v, want accounts up to %d and an amount above 0", i, transfer, accounts.Last)
-		}
-		command = accounts.Append(command, transfer)
+	for _, t := range r.Transfers {
+		command = accounts.Append(command, accounts.Transfer{From: t.From, To: t.To, Amount: t.Amount})
 	}
 
 	// The session is the client's, so any node recognizes a repeated request. A SessionPool would
@@ -71,8 +75,8 @@ func (s *service) Post(ctx context.Context, r *pb.PostRequest) (*pb.PostResponse
 }
 
 func (s *service) GetBalances(ctx context.Context, r *pb.GetBalancesRequest) (*pb.GetBalancesResponse, error) {
-	if n := len(r.Accounts); n == 0 || n > itemsMax {
-		return nil, invalid("%d accounts, want 1 to %d", n, itemsMax)
+	if n := len(r.Accounts); n == 0 || n > pb.ItemsMax {
+		return nil, invalid("%d accounts, want 1 to %d", n, pb.ItemsMax)
 	}
 	if err := s.prepareRead(ctx, r.Accounts...); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,6 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/examples/ledger/accounts"
-	"github.com/millrace/millrace/examples/ledger/internal/demo"
 	pb "github.com/millrace/millrace/examples/ledger/ledgerpb"
 )
 
@@ -32,7 +32,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -64,22 +64,63 @@ func wantBalance(t *testing.T, client pb.LedgerClient, want int64) {
 // single is a cluster of one node in this process, which keeps one session.
 type single struct {
 	pb.LedgerClient
-	conn *grpc.ClientConn
-	node *engine.Raft
-	stop func()
+	conn    *grpc.ClientConn
+	node    *engine.Raft
+	service *service
+	machine *holdable
+	limits  *limits
+	stop    func()
 }
 
+// holdable is a ledger whose next Apply a test can delay.
+type holdable struct {
+	*accounts.Ledger
+	before atomic.Pointer[func()]
+}
+
+func (h *holdable) Apply(entries []engine.Entry, results []engine.Result) error {
+	if before := h.before.Swap(nil); before != nil {
+		(*before)()
+	}
+	return h.Ledger.Apply(entries, results)
+}
+
+// holdApply makes the next Apply call reached, and wait for resume.
+func (h *holdable) holdApply(reached func()) (resume func()) {
+	resumed := make(chan struct{})
+	h.before.Store(new(func() {
+		reached()
+		<-resumed
+	}))
+	return func() { close(resumed) }
+}
+
+// dialBreakable returns another connection, and a channel that gets its socket.
+func (s single) dialBreakable(t *testing.T) (*grpc.ClientConn, <-chan net.Conn) {
+	sockets := make(chan net.Conn, 10)
+	conn := must(grpc.NewClient(s.conn.Target(), plain, grpc.WithContextDialer(func(_ context.Context, address string) (net.Conn, error) {
+		socket, err := net.Dial("tcp", address)
+		sockets <- socket
+		return socket, err
+	})))
+	t.Cleanup(func() { conn.Close() })
+	return conn, sockets
+}
+
+var plain = grpc.WithTransportCredentials(insecure.NewCredentials())
+
 func startSingle(t *testing.T, callsMax int64) single {
-	ledger := accounts.New()
+	ledger := &holdable{Ledger: accounts.New()}
 	node := must(engine.Open(engine.Config{ClusterID: "test", NodeID: 1, Dir: t.TempDir(), Listen: "127.0.0.1:0", SessionsMax: 1}, ledger))
 	check(t, node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})))
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- newService(node, ledger).serve(ctx, listener, insecure.NewCredentials(), callsMax) }()
-	conn := must(demo.Dial(listener.Addr().String()))
+	service, l := newService(node, ledger.Ledger), &limits{callsMax: callsMax, bytesMax: 1000}
+	go func() { ended <- service.serve(ctx, listener, insecure.NewCredentials(), l) }()
+	conn := must(grpc.NewClient(listener.Addr().String(), plain))
 	t.Cleanup(func() { check(t, errors.Join(conn.Close(), <-ended, node.Close())) })
-	return single{pb.NewLedgerClient(conn), conn, node, stop}
+	return single{LedgerClient: pb.NewLedgerClient(conn), conn: conn, node: node, service: service, machine: ledger, limits: l, stop: stop}
 }
 
 func TestBadRequestsReachNoLog(t *testing.T) {
@@ -96,24 +137,30 @@ func TestBadRequestsReachNoLog(t *testing.T) {
 	padded.ProtoReflect().SetUnknown(bytes.Repeat([]byte{8, 0}, requestBytesMax))
 	before := must(s.node.ReadIndex(ctx))
 	for name, err := range map[string]error{
-		"no session":         errorOf(s.Post(ctx, &pb.PostRequest{Serial: 1, Transfers: good.Transfers})),
-		"no serial":          errorOf(s.Post(ctx, &pb.PostRequest{Session: good.Session, Transfers: good.Transfers})),
-		"no transfers":       post(),
-		"no amount":          post(good.Transfers[0], &pb.Transfer{To: 1}),
-		"unknown sender":     post(&pb.Transfer{From: accounts.Last + 1, Amount: 1}),
-		"too many transfers": post(slices.Repeat(good.Transfers, itemsMax+1)...),
-		"too many bytes":     errorOf(s.OpenSession(ctx, padded)),
-		"garbage":            s.conn.Invoke(ctx, pb.Ledger_Post_FullMethodName, garbage, &pb.PostResponse{}),
-		"garbage in stream":  errorOf(must(s.Watch(ctx, garbage)).Recv()),
-		"no accounts":        read(),
-		"too many accounts":  read(make([]uint32, itemsMax+1)...),
-		"unknown account":    read(1, accounts.Last+1),
+		"no session":          errorOf(s.Post(ctx, &pb.PostRequest{Serial: 1, Transfers: good.Transfers})),
+		"no serial":           errorOf(s.Post(ctx, &pb.PostRequest{Session: good.Session, Transfers: good.Transfers})),
+		"no transfers":        post(),
+		"no amount":           post(good.Transfers[0], &pb.Transfer{To: 1}),
+		"unknown sender":      post(&pb.Transfer{From: accounts.Last + 1, Amount: 1}),
+		"too many transfers":  post(slices.Repeat(good.Transfers, pb.ItemsMax+1)...),
+		"no session to close": errorOf(s.CloseSession(ctx, &pb.CloseSessionRequest{})),
+		"garbage":             s.conn.Invoke(ctx, pb.Ledger_Post_FullMethodName, garbage, &pb.PostResponse{}),
+		"garbage in stream":   errorOf(must(s.Watch(ctx, garbage)).Recv()),
+		"no accounts":         read(),
+		"too many accounts":   read(make([]uint32, pb.ItemsMax+1)...),
+		"unknown account":     read(1, accounts.Last+1),
 	} {
 		t.Run(name, func(t *testing.T) { wantCode(t, codes.InvalidArgument, err) })
 	}
-	wantCode(t, codes.ResourceExhausted, post(slices.Repeat(good.Transfers, 800_000)...)) // gRPC's own limit
+	// gRPC itself enforces requestBytesMax, with its own code.
+	wantCode(t, codes.ResourceExhausted, errorOf(s.OpenSession(ctx, padded)))
+	wantCode(t, codes.ResourceExhausted, errorOf(s.OpenSession(ctx, padded, grpc.UseCompressor("gzip"))))
+	must(s.GetBalances(ctx, &pb.GetBalancesRequest{Accounts: []uint32{1}}, grpc.UseCompressor("gzip")))
+	if held := s.limits.bytes.Load(); held != 0 {
+		t.Errorf("%d bytes are still counted", held)
+	}
 	largest := []*pb.Transfer{{From: accounts.Last, To: accounts.Last, Amount: math.MaxInt64}}
-	check(t, post(slices.Repeat(largest, itemsMax)...))
+	check(t, post(slices.Repeat(largest, pb.ItemsMax)...))
 	entries := 0
 	for entry, err := range s.node.ReadLog(ctx, before+1, 0) {
 		check(t, err)
@@ -150,7 +197,11 @@ func TestStatusOf(t *testing.T) {
 		&engine.UnknownError{Cause: engine.ErrStopped}:        codes.Unknown,
 		&engine.OpenCommandError{Cause: engine.ErrBusy}:       codes.Unknown,
 		errors.New("unheard of"):                              codes.Unknown,
-		&engine.AppliedError{}:                                codes.AlreadyExists,
+		&engine.AppliedError{}:                                codes.Unknown,
+		&engine.SessionExpiredError{}:                         codes.Unknown,
+		&engine.SessionAnsweredError{}:                        codes.Unknown,
+		&engine.SessionExpiredError{NoEffect: true}:           codes.FailedPrecondition,
+		&engine.SessionAnsweredError{NoEffect: true}:          codes.FailedPrecondition,
 		&engine.NotLeaderError{}:                              codes.Unavailable,
 		engine.ErrStopped:                                     codes.Unavailable,
 		engine.ErrBusy:                                        codes.ResourceExhausted,
@@ -179,9 +230,47 @@ func TestFullServerServesProbesAndStreams(t *testing.T) {
 	check(t, held.RecvMsg(&pb.OpenSessionResponse{}))
 }
 
+func TestOneLargeRequestUsesUpTheBudget(t *testing.T) {
+	s, ctx := startSingle(t, 100), t.Context()
+	r := deposit(t, s)
+	r.Transfers = slices.Repeat(r.Transfers, 1000)
+	early := must(s.conn.NewStream(ctx, &grpc.StreamDesc{}, pb.Ledger_Post_FullMethodName)) // passes the tap
+	reached, answered := make(chan struct{}), make(chan error)
+	resume := s.machine.holdApply(func() { close(reached) })
+	go func() { answered <- errorOf(s.Post(ctx, r)) }()
+	<-reached
+
+	check(t, early.SendMsg(r))
+	wantCode(t, codes.ResourceExhausted, early.RecvMsg(&pb.PostResponse{}))
+	unsent := must(s.conn.NewStream(ctx, &grpc.StreamDesc{}, pb.Ledger_Post_FullMethodName))
+	wantCode(t, codes.ResourceExhausted, unsent.RecvMsg(&pb.PostResponse{}))
+	must(healthpb.NewHealthClient(s.conn).Check(ctx, &healthpb.HealthCheckRequest{}))
+	resume()
+	check(t, <-answered)
+	wantBalance(t, s, 5000)
+}
+
+func TestHealthWatchersLearnOfAStop(t *testing.T) {
+	s := startSingle(t, 100)
+	var streams []healthpb.Health_WatchClient
+	for range 100 {
+		stream := must(healthpb.NewHealthClient(s.conn).Watch(t.Context(), &healthpb.HealthCheckRequest{}))
+		for must(stream.Recv()).Status != healthpb.HealthCheckResponse_SERVING {
+			t.Log("not serving yet")
+		}
+		streams = append(streams, stream)
+	}
+	s.stop()
+	for _, stream := range streams {
+		if last, err := stream.Recv(); last.GetStatus() != healthpb.HealthCheckResponse_NOT_SERVING {
+			t.Fatalf("got %v and %v, want NOT_SERVING", last, err)
+		}
+	}
+}
+
 func TestTapReleasesCanceledAndStalledCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		admit, post := newTap(t.Context(), 1), &tap.Info{FullMethodName: pb.Ledger_Post_FullMethodName}
+		admit, post := (&limits{callsMax: 1, bytesMax: 1}).newTap(t.Context()), &tap.Info{FullMethodName: pb.Ledger_Post_FullMethodName}
 		for _, canceled := range []bool{true, false, true} {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -202,8 +291,9 @@ func TestDispatcher(t *testing.T) {
 		go d.run(t.Context())
 		var empty bytes.Buffer
 		must(must(d.ledger.Snapshot()).WriteTo(&empty))
-		slow, fast, idle, gone := d.add(1), d.add(1), d.add(2), d.add(1)
+		gone, slow, fast, idle, moved := d.add(1), d.add(1), d.add(1), d.add(2), d.add(1)
 		d.remove(gone)
+		d.remove(moved)
 		expect := func(w *watcher, want int64) {
 			t.Helper()
 			if got := <-w.newest; got != want {
@@ -219,6 +309,7 @@ func TestDispatcher(t *testing.T) {
 		}
 		expect(slow, 3)
 		expect(gone, 0)
+		expect(moved, 0)
 		check(t, d.ledger.Restore(&empty))
 		expect(fast, 0)
 		select {

@@ -63,7 +63,7 @@ var mayImport = map[string][]string{
 	"internal/site":               {"codec", "engine", "wal/..."},
 	"examples/...":                withLowerLayers("engine", "engine/admin", "engine/health", "engine/metrics", "engine/storagetest"),
 	"examples/events/...":         withLowerLayers("engine", "engine/admin", "engine/storagetest", "examples/events/..."),
-	"examples/ledger/...":         withLowerLayers("engine", "engine/storagetest", "examples/ledger/..."),
+	"examples/ledger/...":         withLowerLayers("engine", "engine/admin", "engine/metrics", "engine/storagetest", "examples/ledger/..."),
 	"examples/ledger/bench":       {"cluster_benchmark/workload", "engine", "examples/ledger/accounts"},
 
 	// The benchmark suite. Programs import only its package workload, which must add no dependencies.
@@ -132,7 +132,8 @@ var portableErrors = layer{name: "portableErrors", subtrees: []string{"."}}
 // could import says in its first sentence that it is not for them.
 var forPrograms = []string{
 	".", "cluster_benchmark/workload", "codec", "engine", "engine/admin", "engine/consensus", "engine/health", "engine/metrics",
-	"engine/storagetest", "engine/tracing", "examples/events/pebblestate", "netio", "wal", "wal/vfs",
+	"engine/storagetest", "engine/tracing", "examples/events/pebblestate", "examples/ledger/client", "examples/ledger/ledgerpb",
+	"netio", "wal", "wal/vfs",
 }
 
 // sleepFiles lists the test files that may sleep, because they poll something without an event.

@@ -1,4 +1,4 @@
-// Package ledgerpb is generated from the example's ledger.proto, and not for programs to import.
+// Package ledgerpb has the example's API: the code generated from ledger.proto, and its limits.
 // After a change, run go generate, which needs protoc, protoc-gen-go and protoc-gen-go-grpc.
 package ledgerpb
 

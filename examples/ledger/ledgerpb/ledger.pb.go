@@ -74,7 +74,8 @@ func (Result) EnumDescriptor() ([]byte, []int) {
 }
 
 // The accounts 0 to 1,048,575 exist, and begin empty. Money enters and leaves through account 0,
-// the only one whose balance may be negative.
+// the only one whose balance may be negative. An omitted from or to is account 0, and so creates or
+// destroys money.
 type Transfer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	From          uint32                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -215,6 +216,86 @@ func (x *OpenSessionResponse) GetSession() uint64 {
 	return 0
 }
 
+type CloseSessionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CloseSessionRequest) Reset() {
+	*x = CloseSessionRequest{}
+	mi := &file_ledger_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CloseSessionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CloseSessionRequest) ProtoMessage() {}
+
+func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_ledger_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
+func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
+	return file_ledger_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CloseSessionRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+type CloseSessionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CloseSessionResponse) Reset() {
+	*x = CloseSessionResponse{}
+	mi := &file_ledger_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CloseSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CloseSessionResponse) ProtoMessage() {}
+
+func (x *CloseSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_ledger_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CloseSessionResponse.ProtoReflect.Descriptor instead.
+func (*CloseSessionResponse) Descriptor() ([]byte, []int) {
+	return file_ledger_proto_rawDescGZIP(), []int{4}
+}
+
 type PostRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -227,7 +308,7 @@ type PostRequest struct {
 
 func (x *PostRequest) Reset() {
 	*x = PostRequest{}
-	mi := &file_ledger_proto_msgTypes[3]
+	mi := &file_ledger_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -239,7 +320,7 @@ func (x *PostRequest) String() string {
 func (*PostRequest) ProtoMessage() {}
 
 func (x *PostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[3]
+	mi := &file_ledger_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -252,7 +333,7 @@ func (x *PostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostRequest.ProtoReflect.Descriptor instead.
 func (*PostRequest) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{3}
+	return file_ledger_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PostRequest) GetSession() uint64 {
@@ -285,7 +366,7 @@ type PostResponse struct {
 
 func (x *PostResponse) Reset() {
 	*x = PostResponse{}
-	mi := &file_ledger_proto_msgTypes[4]
+	mi := &file_ledger_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -297,7 +378,7 @@ func (x *PostResponse) String() string {
 func (*PostResponse) ProtoMessage() {}
 
 func (x *PostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[4]
+	mi := &file_ledger_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -310,7 +391,7 @@ func (x *PostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostResponse.ProtoReflect.Descriptor instead.
 func (*PostResponse) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{4}
+	return file_ledger_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PostResponse) GetResults() []Result {
@@ -329,7 +410,7 @@ type GetBalancesRequest struct {
 
 func (x *GetBalancesRequest) Reset() {
 	*x = GetBalancesRequest{}
-	mi := &file_ledger_proto_msgTypes[5]
+	mi := &file_ledger_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -341,7 +422,7 @@ func (x *GetBalancesRequest) String() string {
 func (*GetBalancesRequest) ProtoMessage() {}
 
 func (x *GetBalancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[5]
+	mi := &file_ledger_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -354,7 +435,7 @@ func (x *GetBalancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBalancesRequest.ProtoReflect.Descriptor instead.
 func (*GetBalancesRequest) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{5}
+	return file_ledger_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetBalancesRequest) GetAccounts() []uint32 {
@@ -373,7 +454,7 @@ type GetBalancesResponse struct {
 
 func (x *GetBalancesResponse) Reset() {
 	*x = GetBalancesResponse{}
-	mi := &file_ledger_proto_msgTypes[6]
+	mi := &file_ledger_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -385,7 +466,7 @@ func (x *GetBalancesResponse) String() string {
 func (*GetBalancesResponse) ProtoMessage() {}
 
 func (x *GetBalancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[6]
+	mi := &file_ledger_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -398,7 +479,7 @@ func (x *GetBalancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBalancesResponse.ProtoReflect.Descriptor instead.
 func (*GetBalancesResponse) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{6}
+	return file_ledger_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetBalancesResponse) GetBalances() []int64 {
@@ -417,7 +498,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_ledger_proto_msgTypes[7]
+	mi := &file_ledger_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +510,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[7]
+	mi := &file_ledger_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +523,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{7}
+	return file_ledger_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WatchRequest) GetAccount() uint32 {
@@ -461,7 +542,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_ledger_proto_msgTypes[8]
+	mi := &file_ledger_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +554,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[8]
+	mi := &file_ledger_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +567,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{8}
+	return file_ledger_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *WatchResponse) GetBalance() int64 {
@@ -504,7 +585,7 @@ type GetRoleRequest struct {
 
 func (x *GetRoleRequest) Reset() {
 	*x = GetRoleRequest{}
-	mi := &file_ledger_proto_msgTypes[9]
+	mi := &file_ledger_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -516,7 +597,7 @@ func (x *GetRoleRequest) String() string {
 func (*GetRoleRequest) ProtoMessage() {}
 
 func (x *GetRoleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[9]
+	mi := &file_ledger_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -529,7 +610,7 @@ func (x *GetRoleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoleRequest.ProtoReflect.Descriptor instead.
 func (*GetRoleRequest) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{9}
+	return file_ledger_proto_rawDescGZIP(), []int{11}
 }
 
 type GetRoleResponse struct {
@@ -541,7 +622,7 @@ type GetRoleResponse struct {
 
 func (x *GetRoleResponse) Reset() {
 	*x = GetRoleResponse{}
-	mi := &file_ledger_proto_msgTypes[10]
+	mi := &file_ledger_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +634,7 @@ func (x *GetRoleResponse) String() string {
 func (*GetRoleResponse) ProtoMessage() {}
 
 func (x *GetRoleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_ledger_proto_msgTypes[10]
+	mi := &file_ledger_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +647,7 @@ func (x *GetRoleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRoleResponse.ProtoReflect.Descriptor instead.
 func (*GetRoleResponse) Descriptor() ([]byte, []int) {
-	return file_ledger_proto_rawDescGZIP(), []int{10}
+	return file_ledger_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetRoleResponse) GetLeader() bool {
@@ -587,7 +668,10 @@ const file_ledger_proto_rawDesc = "" +
 	"\x06amount\x18\x03 \x01(\x03R\x06amount\"\x14\n" +
 	"\x12OpenSessionRequest\"/\n" +
 	"\x13OpenSessionResponse\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\"r\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\"/\n" +
+	"\x13CloseSessionRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\"\x16\n" +
+	"\x14CloseSessionResponse\"r\n" +
 	"\vPostRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
 	"\x06serial\x18\x02 \x01(\x04R\x06serial\x121\n" +
@@ -609,9 +693,10 @@ const file_ledger_proto_rawDesc = "" +
 	"\x12RESULT_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tRESULT_OK\x10\x01\x12\x14\n" +
 	"\x10RESULT_OVERDRAFT\x10\x02\x12\x13\n" +
-	"\x0fRESULT_OVERFLOW\x10\x032\xdd\x02\n" +
+	"\x0fRESULT_OVERFLOW\x10\x032\xae\x03\n" +
 	"\x06Ledger\x12L\n" +
-	"\vOpenSession\x12\x1d.ledger.v1.OpenSessionRequest\x1a\x1e.ledger.v1.OpenSessionResponse\x127\n" +
+	"\vOpenSession\x12\x1d.ledger.v1.OpenSessionRequest\x1a\x1e.ledger.v1.OpenSessionResponse\x12O\n" +
+	"\fCloseSession\x12\x1e.ledger.v1.CloseSessionRequest\x1a\x1f.ledger.v1.CloseSessionResponse\x127\n" +
 	"\x04Post\x12\x16.ledger.v1.PostRequest\x1a\x17.ledger.v1.PostResponse\x12L\n" +
 	"\vGetBalances\x12\x1d.ledger.v1.GetBalancesRequest\x1a\x1e.ledger.v1.GetBalancesResponse\x12<\n" +
 	"\x05Watch\x12\x17.ledger.v1.WatchRequest\x1a\x18.ledger.v1.WatchResponse0\x01\x12@\n" +
@@ -630,36 +715,40 @@ func file_ledger_proto_rawDescGZIP() []byte {
 }
 
 var file_ledger_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_ledger_proto_goTypes = []any{
-	(Result)(0),                 // 0: ledger.v1.Result
-	(*Transfer)(nil),            // 1: ledger.v1.Transfer
-	(*OpenSessionRequest)(nil),  // 2: ledger.v1.OpenSessionRequest
-	(*OpenSessionResponse)(nil), // 3: ledger.v1.OpenSessionResponse
-	(*PostRequest)(nil),         // 4: ledger.v1.PostRequest
-	(*PostResponse)(nil),        // 5: ledger.v1.PostResponse
-	(*GetBalancesRequest)(nil),  // 6: ledger.v1.GetBalancesRequest
-	(*GetBalancesResponse)(nil), // 7: ledger.v1.GetBalancesResponse
-	(*WatchRequest)(nil),        // 8: ledger.v1.WatchRequest
-	(*WatchResponse)(nil),       // 9: ledger.v1.WatchResponse
-	(*GetRoleRequest)(nil),      // 10: ledger.v1.GetRoleRequest
-	(*GetRoleResponse)(nil),     // 11: ledger.v1.GetRoleResponse
+	(Result)(0),                  // 0: ledger.v1.Result
+	(*Transfer)(nil),             // 1: ledger.v1.Transfer
+	(*OpenSessionRequest)(nil),   // 2: ledger.v1.OpenSessionRequest
+	(*OpenSessionResponse)(nil),  // 3: ledger.v1.OpenSessionResponse
+	(*CloseSessionRequest)(nil),  // 4: ledger.v1.CloseSessionRequest
+	(*CloseSessionResponse)(nil), // 5: ledger.v1.CloseSessionResponse
+	(*PostRequest)(nil),          // 6: ledger.v1.PostRequest
+	(*PostResponse)(nil),         // 7: ledger.v1.PostResponse
+	(*GetBalancesRequest)(nil),   // 8: ledger.v1.GetBalancesRequest
+	(*GetBalancesResponse)(nil),  // 9: ledger.v1.GetBalancesResponse
+	(*WatchRequest)(nil),         // 10: ledger.v1.WatchRequest
+	(*WatchResponse)(nil),        // 11: ledger.v1.WatchResponse
+	(*GetRoleRequest)(nil),       // 12: ledger.v1.GetRoleRequest
+	(*GetRoleResponse)(nil),      // 13: ledger.v1.GetRoleResponse
 }
 var file_ledger_proto_depIdxs = []int32{
 	1,  // 0: ledger.v1.PostRequest.transfers:type_name -> ledger.v1.Transfer
 	0,  // 1: ledger.v1.PostResponse.results:type_name -> ledger.v1.Result
 	2,  // 2: ledger.v1.Ledger.OpenSession:input_type -> ledger.v1.OpenSessionRequest
-	4,  // 3: ledger.v1.Ledger.Post:input_type -> ledger.v1.PostRequest
-	6,  // 4: ledger.v1.Ledger.GetBalances:input_type -> ledger.v1.GetBalancesRequest
-	8,  // 5: ledger.v1.Ledger.Watch:input_type -> ledger.v1.WatchRequest
-	10, // 6: ledger.v1.Ledger.GetRole:input_type -> ledger.v1.GetRoleRequest
-	3,  // 7: ledger.v1.Ledger.OpenSession:output_type -> ledger.v1.OpenSessionResponse
-	5,  // 8: ledger.v1.Ledger.Post:output_type -> ledger.v1.PostResponse
-	7,  // 9: ledger.v1.Ledger.GetBalances:output_type -> ledger.v1.GetBalancesResponse
-	9,  // 10: ledger.v1.Ledger.Watch:output_type -> ledger.v1.WatchResponse
-	11, // 11: ledger.v1.Ledger.GetRole:output_type -> ledger.v1.GetRoleResponse
-	7,  // [7:12] is the sub-list for method output_type
-	2,  // [2:7] is the sub-list for method input_type
+	4,  // 3: ledger.v1.Ledger.CloseSession:input_type -> ledger.v1.CloseSessionRequest
+	6,  // 4: ledger.v1.Ledger.Post:input_type -> ledger.v1.PostRequest
+	8,  // 5: ledger.v1.Ledger.GetBalances:input_type -> ledger.v1.GetBalancesRequest
+	10, // 6: ledger.v1.Ledger.Watch:input_type -> ledger.v1.WatchRequest
+	12, // 7: ledger.v1.Ledger.GetRole:input_type -> ledger.v1.GetRoleRequest
+	3,  // 8: ledger.v1.Ledger.OpenSession:output_type -> ledger.v1.OpenSessionResponse
+	5,  // 9: ledger.v1.Ledger.CloseSession:output_type -> ledger.v1.CloseSessionResponse
+	7,  // 10: ledger.v1.Ledger.Post:output_type -> ledger.v1.PostResponse
+	9,  // 11: ledger.v1.Ledger.GetBalances:output_type -> ledger.v1.GetBalancesResponse
+	11, // 12: ledger.v1.Ledger.Watch:output_type -> ledger.v1.WatchResponse
+	13, // 13: ledger.v1.Ledger.GetRole:output_type -> ledger.v1.GetRoleResponse
+	8,  // [8:14] is the sub-list for method output_type
+	2,  // [2:8] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
 	2,  // [2:2] is the sub-list for extension extendee
 	0,  // [0:2] is the sub-list for field type_name
@@ -676,7 +765,7 @@ func file_ledger_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ledger_proto_rawDesc), len(file_ledger_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,11 +19,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Ledger_OpenSession_FullMethodName = "/ledger.v1.Ledger/OpenSession"
-	Ledger_Post_FullMethodName        = "/ledger.v1.Ledger/Post"
-	Ledger_GetBalances_FullMethodName = "/ledger.v1.Ledger/GetBalances"
-	Ledger_Watch_FullMethodName       = "/ledger.v1.Ledger/Watch"
-	Ledger_GetRole_FullMethodName     = "/ledger.v1.Ledger/GetRole"
+	Ledger_OpenSession_FullMethodName  = "/ledger.v1.Ledger/OpenSession"
+	Ledger_CloseSession_FullMethodName = "/ledger.v1.Ledger/CloseSession"
+	Ledger_Post_FullMethodName         = "/ledger.v1.Ledger/Post"
+	Ledger_GetBalances_FullMethodName  = "/ledger.v1.Ledger/GetBalances"
+	Ledger_Watch_FullMethodName        = "/ledger.v1.Ledger/Watch"
+	Ledger_GetRole_FullMethodName      = "/ledger.v1.Ledger/GetRole"
 )
 
 // LedgerClient is the client API for Ledger service.
@@ -34,6 +35,9 @@ const (
 type LedgerClient interface {
 	// OpenSession returns a session for Post. Keep it for many requests.
 	OpenSession(ctx context.Context, in *OpenSessionRequest, opts ...grpc.CallOption) (*OpenSessionResponse, error)
+	// CloseSession ends a session, so that it doesn't displace those of other clients. Closing one
+	// that is gone is no error.
+	CloseSession(ctx context.Context, in *CloseSessionRequest, opts ...grpc.CallOption) (*CloseSessionResponse, error)
 	// Post applies transfers in order. If it fails, repeat the same request at any node: it takes
 	// effect only once.
 	Post(ctx context.Context, in *PostRequest, opts ...grpc.CallOption) (*PostResponse, error)
@@ -57,6 +61,16 @@ func (c *ledgerClient) OpenSession(ctx context.Context, in *OpenSessionRequest, 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(OpenSessionResponse)
 	err := c.cc.Invoke(ctx, Ledger_OpenSession_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *ledgerClient) CloseSession(ctx context.Context, in *CloseSessionRequest, opts ...grpc.CallOption) (*CloseSessionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CloseSessionResponse)
+	err := c.cc.Invoke(ctx, Ledger_CloseSession_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +134,9 @@ func (c *ledgerClient) GetRole(ctx context.Context, in *GetRoleRequest, opts ...
 type LedgerServer interface {
 	// OpenSession returns a session for Post. Keep it for many requests.
 	OpenSession(context.Context, *OpenSessionRequest) (*OpenSessionResponse, error)
+	// CloseSession ends a session, so that it doesn't displace those of other clients. Closing one
+	// that is gone is no error.
+	CloseSession(context.Context, *CloseSessionRequest) (*CloseSessionResponse, error)
 	// Post applies transfers in order. If it fails, repeat the same request at any node: it takes
 	// effect only once.
 	Post(context.Context, *PostRequest) (*PostResponse, error)
@@ -141,6 +158,9 @@ type UnimplementedLedgerServer struct{}
 
 func (UnimplementedLedgerServer) OpenSession(context.Context, *OpenSessionRequest) (*OpenSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method OpenSession not implemented")
+}
+func (UnimplementedLedgerServer) CloseSession(context.Context, *CloseSessionRequest) (*CloseSessionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CloseSession not implemented")
 }
 func (UnimplementedLedgerServer) Post(context.Context, *PostRequest) (*PostResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Post not implemented")
@@ -189,6 +209,24 @@ func _Ledger_OpenSession_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LedgerServer).OpenSession(ctx, req.(*OpenSessionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Ledger_CloseSession_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CloseSessionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LedgerServer).CloseSession(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Ledger_CloseSession_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LedgerServer).CloseSession(ctx, req.(*CloseSessionRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -268,6 +306,10 @@ var Ledger_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "OpenSession",
 			Handler:    _Ledger_OpenSession_Handler,
+		},
+		{
+			MethodName: "CloseSession",
+			Handler:    _Ledger_CloseSession_Handler,
 		},
 		{
 			MethodName: "Post",

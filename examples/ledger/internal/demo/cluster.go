@@ -9,31 +9,38 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/millrace/millrace/examples/ledger/client"
 	pb "github.com/millrace/millrace/examples/ledger/ledgerpb"
 )
+
+// timeout is how long the demo waits for an answer, or for a node.
+const timeout = time.Minute
 
 // Node is a node in a child process, and a client of only that node.
 type Node struct {
 	pb.LedgerClient
 	Address string
-	Conn    *grpc.ClientConn
+	Conn    *client.Conn
 
 	dir   string
 	args  []string
 	child *exec.Cmd
 	ended chan struct{}
+	pid   atomic.Int64 // of child, for other goroutines
 }
 
 // Cluster is three nodes.
 type Cluster []*Node
 
-// Start runs three nodes with data below dir, and waits for them. Call Close even if it fails.
-func (c *Cluster) Start(ctx context.Context, dir string) error {
+// Start runs three nodes with data below dir and further flags, and waits for them. Call Close
+// even if it fails.
+func (c *Cluster) Start(ctx context.Context, dir string, flags ...string) error {
 	addresses, err := freeAddresses(6)
 	if err != nil {
 		return err
@@ -42,7 +49,8 @@ func (c *Cluster) Start(ctx context.Context, dir string) error {
 	for i, peer := range peers {
 		n := &Node{Address: addresses[i], dir: filepath.Join(dir, fmt.Sprint(i+1))}
 		n.args = []string{"-child", "-dir", n.dir, "-listen", n.Address, "-raft", peer, "-join", strings.Join(peers, ",")}
-		if n.Conn, err = Dial(n.Address); err != nil {
+		n.args = append(n.args, flags...)
+		if n.Conn, err = (Cluster{n}).Dial(); err != nil {
 			return err
 		}
 		n.LedgerClient = pb.NewLedgerClient(n.Conn)
@@ -51,9 +59,36 @@ func (c *Cluster) Start(ctx context.Context, dir string) error {
 		}
 		*c = append(*c, n)
 	}
-	for _, n := range *c {
+	return c.awaitReady(ctx)
+}
+
+// Dial returns a connection to all nodes.
+func (c Cluster) Dial() (*client.Conn, error) {
+	return client.Dial(insecure.NewCredentials(), c.addresses()...)
+}
+
+func (c Cluster) addresses() (all []string) {
+	for _, n := range c {
+		all = append(all, n.Address)
+	}
+	return all
+}
+
+func (c Cluster) awaitReady(ctx context.Context) error {
+	for _, n := range c {
 		if err := n.awaitReady(ctx); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func (c Cluster) awaitReads(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for _, n := range c {
+		if _, err := client.Repeat(ctx, n.GetBalances, &pb.GetBalancesRequest{Accounts: []uint32{0}}); err != nil {
+			return fmt.Errorf("node %s did not catch up: %w", n.Address, err)
 		}
 	}
 	return nil
@@ -81,11 +116,14 @@ func (c *Cluster) Close() {
 
 // Leader waits until a node leads.
 func (c Cluster) Leader(ctx context.Context) (*Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for sleep(ctx, 10*time.Millisecond) {
 		for _, n := range c {
-			if role, err := n.GetRole(ctx, &pb.GetRoleRequest{}); err == nil && role.Leader {
+			attempt, cancel := context.WithTimeout(ctx, time.Second)
+			role, err := n.GetRole(attempt, &pb.GetRoleRequest{})
+			cancel()
+			if err == nil && role.Leader {
 				return n, nil
 			}
 		}
@@ -98,7 +136,7 @@ func (n *Node) start() error {
 	if err != nil {
 		return err
 	}
-	log, err := os.Create(n.dir + ".log")
+	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
@@ -113,6 +151,7 @@ func (n *Node) start() error {
 		return err
 	}
 	n.child, n.ended = child, make(chan struct{})
+	n.pid.Store(int64(child.Process.Pid))
 	// Goroutine: reports the end of the child; Stop waits for it.
 	go func() {
 		child.Wait()
@@ -122,10 +161,12 @@ func (n *Node) start() error {
 }
 
 func (n *Node) awaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for sleep(ctx, 20*time.Millisecond) {
-		health, err := healthpb.NewHealthClient(n.Conn).Check(ctx, &healthpb.HealthCheckRequest{})
+		attempt, stop := context.WithTimeout(ctx, time.Second)
+		health, err := healthpb.NewHealthClient(n.Conn).Check(attempt, &healthpb.HealthCheckRequest{})
+		stop()
 		if err == nil && health.Status == healthpb.HealthCheckResponse_SERVING {
 			return nil
 		}
@@ -152,4 +193,23 @@ func (n *Node) Restart(ctx context.Context) error {
 		return err
 	}
 	return n.awaitReady(ctx)
+}
+
+// Freeze suspends the process, which keeps its connections open. On Windows, it returns
+// [errors.ErrUnsupported].
+func (n *Node) Freeze() (thaw func() error, err error) {
+	if !hasSignals {
+		return nil, errors.ErrUnsupported
+	}
+	return func() error { return n.child.Process.Signal(thawSignal) }, n.child.Process.Signal(freezeSignal)
+}
+
+// sleep returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }

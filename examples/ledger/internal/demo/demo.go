@@ -1,43 +1,36 @@
 package demo
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
-	"golang.org/x/sync/errgroup"
-
+	"github.com/millrace/millrace/examples/ledger/client"
 	pb "github.com/millrace/millrace/examples/ledger/ledgerpb"
 )
 
 type demo struct {
 	batch, clients, streams int
-	warmup, duration        time.Duration
-	killLeader              bool
-	hgrm                    string
+	warmup, duration, rest  time.Duration
+	killLeader, faults      bool
+	hgrm, hlog              string
 
-	cluster    Cluster
-	ledger     pb.LedgerClient
-	books      Books
-	begin, end time.Time    // of the measurement
-	answered   atomic.Int64 // transfers since the last line of progress
-
-	mu        sync.Mutex              // all clients record here
-	latencies *hdrhistogram.Histogram // of requests, in microseconds
+	cluster Cluster
+	ledger  pb.LedgerClient
+	books   Books
+	meter   *meter
+	end     time.Time // of the measurement
+	calm    span      // the sum of the rests between faults
 }
 
 // Run is the command "ledger demo".
 func Run(ctx context.Context, args []string) error {
-	d := &demo{latencies: hdrhistogram.New(1, time.Hour.Microseconds(), 3)}
+	d := &demo{}
 	flags := flag.NewFlagSet("ledger demo", flag.ExitOnError)
 	flags.IntVar(&d.batch, "batch", 1024, "transfers in a request")
 	flags.IntVar(&d.clients, "clients", 64, "clients, each with one request at a time")
@@ -46,20 +39,35 @@ func Run(ctx context.Context, args []string) error {
 	flags.DurationVar(&d.duration, "duration", 10*time.Second, "time of the measurement")
 	flags.BoolVar(&d.killLeader, "kill-leader", false, "kill the leader midway, and restart it for the audit")
 	flags.StringVar(&d.hgrm, "hgrm", "ledger.hgrm", "`file` for the histogram of the requests' latencies")
+	flags.StringVar(&d.hlog, "hlog", "", "`file` for an interval log, which \"bench.sh report\" draws (with -faults, ledger.hlog)")
+	flags.BoolVar(&d.faults, "faults", false, "kill, freeze, restart and overload the nodes, again and again")
+	flags.DurationVar(&d.rest, "rest", 10*time.Second, "time between two faults; each lasts half as long")
 	parent := flags.String("dir", ".", "`directory` in which the nodes get a temporary one")
 	flags.Parse(args)
 	switch {
 	case flags.NArg() > 0:
 		return fmt.Errorf("arguments %q, want only flags", flags.Args())
-	case d.batch < 1 || d.batch > itemsMax:
-		return fmt.Errorf("-batch %d, want 1 to %d", d.batch, itemsMax)
+	case d.batch < 1 || d.batch > pb.ItemsMax:
+		return fmt.Errorf("-batch %d, want 1 to %d", d.batch, pb.ItemsMax)
 	case d.clients < 1 || d.clients > 4096:
 		return fmt.Errorf("-clients %d, want 1 to 4096, the number of sessions that the cluster keeps", d.clients)
 	case d.streams < 0 || d.streams > accounts:
 		return fmt.Errorf("-streams %d, want 0 to %d", d.streams, accounts)
 	case d.warmup < 0 || d.duration <= 0:
 		return fmt.Errorf("-warmup %v and -duration %v, want 0 or more, and more than 0", d.warmup, d.duration)
+	case d.faults && (d.rest <= 0 || d.rest >= d.duration):
+		return fmt.Errorf("-rest %v and -duration %v leave no time for a fault, want a positive rest and a longer duration, such as 2m", d.rest, d.duration)
+	case d.faults && d.killLeader:
+		return errors.New("-faults and -kill-leader, want one of them")
+	case d.faults:
+		d.hlog = cmp.Or(d.hlog, "ledger.hlog")
 	}
+	intervals, err := os.Create(cmp.Or(d.hlog, os.DevNull))
+	if err != nil {
+		return fmt.Errorf("-hlog: %w", err)
+	}
+	defer intervals.Close()
+	d.meter = newMeter(intervals, d.batch)
 	if err := os.WriteFile(d.hgrm, nil, 0o644); err != nil {
 		return fmt.Errorf("-hgrm: %w", err)
 	}
@@ -74,12 +82,19 @@ func Run(ctx context.Context, args []string) error {
 
 func (d *demo) run(ctx context.Context, dir string) error {
 	defer d.cluster.Close()
-	if err := d.cluster.Start(ctx, dir); err != nil {
+	// The nodes' defaults suit the default load. A larger one must still be measured, not refused.
+	var flags []string
+	if bytes := d.clients * d.batch * transferBytes; bytes > 1<<20 {
+		flags = append(flags, fmt.Sprint("-bytes-max=", bytes))
+	}
+	if sessions := surge * d.clients; d.faults && sessions > 4096 {
+		flags = append(flags, fmt.Sprint("-sessions-max=", sessions))
+	}
+	if err := d.cluster.Start(ctx, dir, flags...); err != nil {
 		return err
 	}
-	addresses := []string{d.cluster[0].Address, d.cluster[1].Address, d.cluster[2].Address}
-	fmt.Printf("nodes at %v; %d clients, with requests of %d\n", addresses, d.clients, d.batch)
-	conn, err := Dial(addresses...)
+	fmt.Printf("nodes at %v; %d clients, with requests of %d\n", d.cluster.addresses(), d.clients, d.batch)
+	conn, err := d.cluster.Dial()
 	if err != nil {
 		return err
 	}
@@ -94,11 +109,11 @@ func (d *demo) run(ctx context.Context, dir string) error {
 		return err
 	}
 	fmt.Printf("audit passed: %d accounts on 3 nodes match the answers, of which %d were overdrafts\n", accounts, d.books.declined)
-	var text bytes.Buffer
-	d.latencies.PercentilesPrint(&text, 5, 1)
-	text.WriteString("# unit: microseconds\n")
+	if d.hlog != "" {
+		fmt.Println("interval log:", d.hlog)
+	}
 	fmt.Println("histogram:", d.hgrm)
-	return os.WriteFile(d.hgrm, text.Bytes(), 0o644)
+	return os.WriteFile(d.hgrm, d.meter.percentiles(), 0o644)
 }
 
 // fund gives each account so little that a few transfers will be overdrafts.
@@ -107,15 +122,17 @@ func (d *demo) fund(ctx context.Context) error {
 	for account := range uint32(accounts) {
 		deposits = append(deposits, &pb.Transfer{To: 1 + account, Amount: 20_000})
 	}
-	session := Session{Ledger: d.ledger}
-	for transfers := range slices.Chunk(deposits, itemsMax) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	session := client.Session{Ledger: d.ledger}
+	for transfers := range slices.Chunk(deposits, pb.ItemsMax) {
 		results, err := session.Post(ctx, transfers...)
 		if err != nil {
 			return err
 		}
 		d.books.Record(transfers, results)
 	}
-	return nil
+	return session.Close(ctx)
 }
 
 // openStreams watches accounts that the load doesn't touch.
@@ -132,70 +149,6 @@ func (d *demo) openStreams(ctx context.Context) error {
 		if _, err := stream.Recv(); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// load runs the clients, and prints their rate.
-func (d *demo) load(ctx context.Context) error {
-	d.begin = time.Now().Add(d.warmup)
-	d.end = d.begin.Add(d.duration)
-	group, loading := errgroup.WithContext(ctx)
-	for range d.clients {
-		// Goroutine: a client; ends with the measurement.
-		group.Go(func() error { return d.client(loading) })
-	}
-	var killed *Node
-	if d.killLeader {
-		// Goroutine: kills the leader; ends midway.
-		group.Go(func() (err error) {
-			sleep(loading, d.warmup+d.duration/2)
-			if killed, err = d.cluster.Leader(loading); err == nil {
-				killed.Stop(os.Kill)
-				fmt.Println("killed the leader at", killed.Address)
-			}
-			return err
-		})
-	}
-	for last := time.Now(); time.Until(d.end) > time.Second && sleep(loading, time.Second); last = time.Now() {
-		fmt.Printf("%10.0f transfers/s\n", float64(d.answered.Swap(0))/time.Since(last).Seconds())
-	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	rate := float64(d.latencies.TotalCount()) * float64(d.batch) / time.Since(d.begin).Seconds()
-	ms := func(percentile float64) float64 { return float64(d.latencies.ValueAtPercentile(percentile)) / 1e3 }
-	fmt.Printf("total: %.0f transfers/s, p50 %.2f ms, p99 %.2f ms, max %.2f ms\n", rate, ms(50), ms(99), ms(100))
-	if killed != nil {
-		return killed.Restart(ctx)
-	}
-	return nil
-}
-
-// client sends random transfers. It finishes its last request, since the audit needs every answer.
-func (d *demo) client(ctx context.Context) error {
-	session := Session{Ledger: d.ledger}
-	transfers := make([]*pb.Transfer, d.batch)
-	for i := range transfers {
-		transfers[i] = &pb.Transfer{}
-	}
-	for time.Now().Before(d.end) {
-		for _, t := range transfers {
-			t.From, t.To = 1+rand.Uint32N(accounts), 1+rand.Uint32N(accounts)
-			t.Amount = 1 + rand.Int64N(1000)
-		}
-		sent := time.Now()
-		results, err := session.Post(ctx, transfers...)
-		if err != nil {
-			return err
-		}
-		if took := time.Since(sent); !sent.Before(d.begin) {
-			d.mu.Lock()
-			d.latencies.RecordValue(took.Microseconds())
-			d.mu.Unlock()
-		}
-		d.books.Record(transfers, results)
-		d.answered.Add(int64(d.batch))
 	}
 	return nil
 }
