@@ -75,7 +75,7 @@ func ledgerTable(d *data) string {
 
 // ledgerSummary is the README's figure.
 func ledgerSummary(d *data) string {
-	return fmt.Sprintf("A complete service, the [gRPC ledger](examples/ledger/README.md), answers **%s durable transfers a second** in requests of 1,024, each exactly once.\n"+
-		"It runs as three processes and a client, with Go's default `GOGC`. The load with 16-byte writes reached %s [in the same run](docs/performance.md#a-ledger-on-grpc).\n",
-		d.count(ledger, label(1024)), d.count(ledger, ledgerBase))
+	return fmt.Sprintf("A complete service, the [gRPC ledger](examples/ledger/README.md), answered **%s durable transfers a second** over ten minutes,\n"+
+		"[while its nodes were killed, frozen and overloaded](docs/performance.md#ten-minutes-of-faults). Each request had 1,024 transfers.\n",
+		d.count(ledgerFaults, wholeRun))
 }

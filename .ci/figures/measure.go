@@ -22,6 +22,8 @@ func (s *set) measure() (map[string]series, error) {
 		return measureIdleGroups(s.rounds)
 	case s.name == largeState:
 		return measureLargeState(s.commands()[0])
+	case s.name == ledgerFaults:
+		return measureFaults(s.commands()[0])
 	case s.takesTurns():
 		return s.measureInTurn()
 	}

@@ -29,6 +29,9 @@ func writePages(d *data) (changed []string, err error) {
 	if picture, complete := d.picture(); complete {
 		files[pictureFile] = picture
 	}
+	if run := d.Sets[ledgerFaults]; run != nil {
+		files[faultsPicture] = drawFaults(run)
+	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if old, err := os.ReadFile(name); err == nil && string(old) == files[name] {
 			continue

@@ -173,6 +173,7 @@ var sets = []set{
 	), func(r *result.Result) string { return label(r.Sessions, int(r.Rate), r.CallsMax) }},
 	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},
 	{ledger, 6, ledgerCalls(), nil},
+	{ledgerFaults, 1, each(faultsCommand), nil},
 	{idleGroups, 6, nil, nil},
 	{largeState, 6, each(largeSize), nil},
 }
@@ -191,11 +192,13 @@ func setNamed(name string) *set {
 }
 
 // takesTurns reports whether the set's commands make one round each time.
-func (s *set) takesTurns() bool { return s.label == nil && s.name != largeState }
+func (s *set) takesTurns() bool {
+	return s.label == nil && s.name != largeState && s.name != ledgerFaults
+}
 
 // keptAwake returns the set with [awakeFlag] in each call.
 func (s set) keptAwake() set {
-	if s.name == largeState || s.name == ledger {
+	if s.name == largeState || s.name == ledger || s.name == ledgerFaults {
 		return s // its program has no such flag
 	}
 	s.calls = slices.Clone(s.calls)
@@ -225,6 +228,9 @@ func (s set) trial() set {
 	s.rounds, s.calls = 1, slices.Clone(s.calls)
 	if s.name == largeState {
 		s.calls = each(largeTrial)
+	}
+	if s.name == ledgerFaults {
+		s.calls[0].arguments += " -rest 1s -duration 30s"
 	}
 	for i, c := range s.calls {
 		if strings.Contains(c.arguments, "--duration") {

@@ -18,6 +18,7 @@ var tables = map[string]func(*data) string{
 	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
 	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses,
 	eventLoops: loopsTable, "deployed": deployed, "method": methodTable, ledger: ledgerTable, "ledger-summary": ledgerSummary,
+	ledgerFaults: faultsTable,
 }
 
 const (
