@@ -33,6 +33,6 @@
 //
 // # Reading order
 //
-// measure.go, from top to bottom; event.go; overload.go; disturbance.go; progress.go, the live line. In another process: request.go; serve.go,
+// measure.go, from top to bottom; event.go; overload.go; busy.go; disturbance.go; progress.go, the live line. In another process: request.go; serve.go,
 // the process that measures; command.go, the process that asks; errors.go.
 package measure

@@ -14,10 +14,12 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/compute"
 	"github.com/millrace/millrace/cluster_benchmark/load"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
+	"github.com/millrace/millrace/codec"
 )
 
 // GCPercent is GOGC for every target, unless its scenario sets another.
@@ -39,6 +41,8 @@ type reading struct {
 	counters target.Counters
 	nodes    []target.NodeTime                  // nil without a process per node
 	stages   map[string]*hdrhistogram.Histogram // since the reading before
+	answers  *own.Answers                       // since the reading before
+	busy     map[codec.NodeID]target.BusyTime
 	err      error
 }
 
@@ -50,6 +54,9 @@ func (j *Job) read(t target.Target) reading {
 	}
 	if timed, ok := t.(target.Timed); ok {
 		now.nodes = timed.NodeTimes()
+	}
+	if watched, ok := t.(target.Watched); ok {
+		now.busy, now.answers = watched.BusyTimes(), watched.TakeAnswers()
 	}
 	return now
 }
@@ -258,6 +265,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 		one.DiskPerPut, one.WirePerPut = float64(counted.WALBytes)/entries, float64(counted.WireBytes)/entries
 	}
 	one.SetStages(after.stages)
+	one.Busy, one.Answers = busyBetween(one, &before, &after), after.answers
 	one.MaxRSS, err = result.Peak()
 	one.MaxRSS += counted.PeakRSS
 	return errors.Join(err, profiled)
@@ -265,18 +273,18 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 
 // startProfiles starts those of this process and of the nodes in other processes, and returns what completes the files and names them in the result.
 func (j *Job) startProfiles(t target.Target) (stop func(*result.Result) error, err error) {
-	own, err := j.Profiles.Start()
+	stopHere, err := j.Profiles.Start()
 	nodes, others := t.(target.Profiled)
 	if err == nil && others {
 		if err = nodes.StartProfiles(); err != nil {
-			err = errors.Join(err, own())
+			err = errors.Join(err, stopHere())
 		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("profile: %w", err)
 	}
 	return func(one *result.Result) error {
-		err := own()
+		err := stopHere()
 		if one.ProfileFiles = j.Profiles.Names(); others {
 			names, failure := nodes.StopProfiles()
 			one.ProfileFiles, err = append(one.ProfileFiles, names...), errors.Join(err, failure)

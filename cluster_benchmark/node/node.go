@@ -50,6 +50,7 @@ type Node struct {
 	host     *engine.Host // nil with one group
 	stages   target.Stages
 	states   target.States
+	busy     *target.Watch
 	commands *own.Commands // for the clients in this process; nil without a workload
 	web      *http.Server  // serves metrics and probes; nil if disabled
 

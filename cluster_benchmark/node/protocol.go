@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/target"
@@ -76,6 +77,9 @@ type counted struct {
 	Leads   bool // whether the node leads group 1
 	target.Counters
 	Stages map[string]string // encoded histograms of the time since the previous request
+	// Other libraries and older versions send neither of these.
+	Busy    *target.BusyTime `json:",omitempty"`
+	Answers *own.Answers     `json:",omitempty"` // since the previous request
 }
 
 // idBytes is the size of a log id in an answer: term, node and index of 8 bytes each, little endian.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -45,6 +46,7 @@ type remote struct {
 	times   []target.NodeTime   // as of the last call of Counters
 	past    target.Counters     // totals of processes that have exited and been restarted
 	stages  []map[string]string // histograms received since the last TakeStages
+	answers *own.Answers        // largest sample received since the last TakeAnswers
 
 	routes  []*route        // routes[0] is for group 1
 	pause   time.Duration   // lookPause, except in tests
@@ -257,6 +259,28 @@ func (r *remote) TakeStages() map[string]*hdrhistogram.Histogram {
 	return all
 }
 
+// BusyTimes implements [target.Watched].
+func (r *remote) BusyTimes() map[codec.NodeID]target.BusyTime {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	times := map[codec.NodeID]target.BusyTime{}
+	for i, c := range r.counted {
+		if c.Busy != nil {
+			times[codec.NodeID(i+1)] = *c.Busy
+		}
+	}
+	return times
+}
+
+// TakeAnswers implements [target.Watched].
+func (r *remote) TakeAnswers() *own.Answers {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	taken := r.answers
+	r.answers = nil
+	return taken
+}
+
 // count updates a node's counters.
 func (r *remote) count(i int, p *peer) error {
 	ctx, cancel := context.WithTimeout(r.ctx, lookTimeout)
@@ -273,6 +297,10 @@ func (r *remote) count(i int, p *peer) error {
 		r.past.Add(before.Counters)
 	}
 	r.counted[i], r.stages = c, append(r.stages, c.Stages)
+	// All replicas give the same answers, so one node's sample is enough.
+	if c.Answers != nil && (r.answers == nil || c.Answers.Sampled > r.answers.Sampled) {
+		r.answers = c.Answers
+	}
 	return nil
 }
 

@@ -2,6 +2,7 @@ package result
 
 import (
 	"fmt"
+	"net"
 	"time"
 )
 
@@ -45,6 +46,12 @@ func (n *Node) Place() string {
 		line += ", " + n.Library
 	}
 	return line
+}
+
+// IsOnLoopback reports whether the clients reached the node at an address of their own machine.
+func (n *Node) IsOnLoopback() bool {
+	host, _, err := net.SplitHostPort(n.Address)
+	return err == nil && (host == "localhost" || net.ParseIP(host).IsLoopback())
 }
 
 // SetRelay records the processor time that the relay took under load.

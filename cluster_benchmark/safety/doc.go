@@ -59,5 +59,5 @@
 // identity.go (how writes are identified); serials.go (sets of serial numbers); book.go (the
 // client's record); machine.go (the replica's record); pace.go (throttling); encoding.go
 // (snapshots, sending state between processes, and starting a run); check.go; history.go;
-// workload.go (a user's state machine under the check).
+// workload.go (a user's state machine under the check); stopwatch.go (the time in Apply).
 package safety

@@ -33,5 +33,5 @@
 // # Reading order
 //
 // target.go, the interfaces; ceiling.go, wake.go; node.go; cluster.go, with log.go, stages.go and follower.go; groups.go; event.go; actor.go, which performs the
-// steps of events; stall.go; errors.go.
+// steps of events; stall.go; busy.go; errors.go.
 package target

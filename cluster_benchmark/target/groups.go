@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
+	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
@@ -119,15 +120,17 @@ func (h *hosts) open(node int) error {
 		return err
 	}
 	h.hosts = append(h.hosts, host)
+	watch := NewWatch(cfg.Log, s.Groups, s.Workload)
 	return EachGroup(h.Groups, func(i int, c *cluster) error {
 		machine := NewMachine(s, i)
+		watch.Attach(machine, i)
 		sm, err := h.nodes.states.Open(s.Workload, machine, h.nodes.site.StateDir(cfg.NodeID), i)
 		if err != nil {
 			return err
 		}
 		raft, err := host.Open(codec.GroupID(i+1), engine.GroupConfig{}, sm)
 		if err == nil {
-			c.members[node] = member{Actor: Actor{node: raft}, machine: machine, forwarder: NewForwarder(raft, s)}
+			c.members[node] = member{Actor: Actor{node: raft}, machine: machine, watch: watch, forwarder: NewForwarder(raft, s)}
 		}
 		return err
 	})
@@ -181,6 +184,12 @@ func (h *hosts) Close() error {
 	}
 	return errors.Join(append(errs, h.nodes.states.Close())...)
 }
+
+// BusyTimes implements [Watched].
+func (h *hosts) BusyTimes() map[codec.NodeID]BusyTime { return h.Groups[0].BusyTimes() }
+
+// TakeAnswers implements [Watched].
+func (h *hosts) TakeAnswers() *own.Answers { return h.nodes.TakeAnswers() }
 
 // TakeStages implements [Staged].
 func (h *hosts) TakeStages() map[string]*hdrhistogram.Histogram { return h.nodes.TakeStages() }

@@ -15,6 +15,9 @@ import (
 
 // States opens and closes the state machines of a user's workload. Its zero value is ready for use.
 type States struct {
+	// Answers samples those of all these state machines.
+	Answers own.Sampler
+
 	// mu guards closers. There is no single owner: groups are opened concurrently.
 	mu      sync.Mutex
 	closers map[string]func() error // by directory
@@ -48,6 +51,7 @@ func (s *States) Open(workload string, record *safety.Machine, dir string, group
 		}
 		s.closers[dir] = func() error { return own.Call(workload, "Close", closer.Close) }
 	}
+	record.Answers = &s.Answers
 	return record.Around(workload, sm), nil
 }
 

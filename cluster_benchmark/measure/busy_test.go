@@ -1,0 +1,51 @@
+package measure
+
+import (
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/target"
+	"github.com/millrace/millrace/codec"
+)
+
+func TestSharesOfNodesAreCombined(t *testing.T) {
+	start := target.BusyTime{Elapsed: 100, Log: 10, Apply: []time.Duration{10, 10}}
+	before := reading{busy: map[codec.NodeID]target.BusyTime{1: start, 2: start, 3: start, 4: start, 5: start}}
+	after := reading{busy: map[codec.NodeID]target.BusyTime{
+		1: {Elapsed: 200, Log: 110, Apply: []time.Duration{20, 20}},
+		2: {Elapsed: 200, Log: 20, Apply: []time.Duration{20, 60}},
+		3: {Elapsed: 300, Log: 60, Apply: []time.Duration{20, 20}},
+		4: {Started: time.Now(), Elapsed: 101, Log: 90, Apply: []time.Duration{90, 90}}, // restarted
+		5: start,                                                                        // silent
+	}}
+	one := &result.Result{Counted: 1}
+	if got := busyBetween(one, &before, &after); *got != (result.Busy{Apply: 0.5, Log: 0.25}) {
+		t.Errorf("%+v, want the busiest Apply and the majority's log", got)
+	}
+	if got := busyBetween(one, &reading{}, &reading{}); got != nil {
+		t.Errorf("%+v from nodes that report nothing", got)
+	}
+}
+
+func TestProcessorShareIsOfTheTightestLimit(t *testing.T) {
+	for want, change := range map[float64]func(*result.Result){
+		5.0 / 16: func(*result.Result) {},
+		5.0 / 8:  func(r *result.Result) { r.Machine.CPULimit = 8 },
+		1:        func(r *result.Result) { r.GOMAXPROCS = 1 },
+		2.0 / 4:  func(r *result.Result) { r.NodeDetails[1].GOMAXPROCS = 4 },
+		3.0 / 16: func(r *result.Result) { r.Hosts = true },
+		2.0 / 16: func(r *result.Result) { r.Connect = true },
+		3.0 / 4: func(r *result.Result) {
+			r.Connect, r.Machine.Cores = true, 4
+			r.NodeDetails[1].Address = "127.0.0.1:1"
+		},
+	} {
+		node := result.Node{Machine: result.Machine{Cores: 16}, CPU: new(2.0)}
+		r := result.Result{Machine: node.Machine, Counted: 1, CPU: 5, NodeDetails: []result.Node{node, node}}
+		change(&r)
+		if got := processorShare(&r, 1); got != want {
+			t.Errorf("%g, want %g", got, want)
+		}
+	}
+}
