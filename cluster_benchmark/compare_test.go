@@ -233,7 +233,7 @@ func TestTwoBuildsInOneFile(t *testing.T) {
 		t.Fatalf("exit code %d, %s", code, stderr)
 	}
 	text, err := os.ReadFile(page)
-	if err != nil || !strings.Contains(string(text), "<b>1,004</b>") || !strings.Contains(string(text), "<b>2,004</b>") {
+	if err != nil || !strings.Contains(string(text), "<b>1,000</b>") || !strings.Contains(string(text), "<b>2,000</b>") {
 		t.Errorf("%v, want a row of each build", err)
 	}
 }

@@ -12,10 +12,11 @@ import (
 	"github.com/millrace/millrace/internal/brief"
 )
 
-// printAnswers prints a row for each subject that was measured, and then notes and the paths of
+// printAnswers prints the answer, a row for each subject that was measured, notes, and the paths of
 // the files. There is at least one result.
 func (f *rateFinder) printAnswers() error {
-	w, goal := f.out.told(), f.search.goal
+	w, goal := report.Wrapped(f.out.told()), f.search.goal
+	report.PrintAnswer(w, f.results)
 	measured := slices.DeleteFunc(slices.Clone(f.subjects), func(s *subject) bool { return len(s.probes) == 0 })
 	var scenarios []setting.Scenario
 	for _, s := range measured {
@@ -25,23 +26,24 @@ func (f *rateFinder) printAnswers() error {
 	}
 	same, differ := setting.Common(scenarios)
 	build, machine := report.Conditions(result.ThisBuild(), f.machine)
-	fmt.Fprintf(w, "Highest rate of writes with %v\n%s: %s\n%s, %s\n\n", goal, f.plan.Profile, strings.Join(same, ", "), build, machine)
+	fmt.Fprintf(w, "Highest rate of writes with %v\n%s: %s\n%s, %s\n\n", goal, report.Title(&f.results[0]), strings.Join(same, ", "), build, machine)
 
 	table := report.Table{Columns: []report.Column{
 		{Title: "rate"}, {Title: "achieved"}, {Title: goal.Name()}, {Title: "probes"}, {Title: "limit", Words: true},
 	}}
 	var notes []string
 	for _, s := range measured {
-		name := s.scenario.Target
+		name := s.scenario.Subject()
 		for _, d := range differ {
 			name += ", " + d.Say(&s.scenario)
 		}
-		a := result.Sustained(s.probes, goal)
-		achieved, latency := "", ""
+		a := report.Sustained(s.probes, goal)
+		var achieved, latency report.Cell
 		if a.Best != nil && !a.Unsafe {
-			achieved, latency = setting.Count(a.Best.Achieved)+"/s", result.Millis(a.Best.Latency)
+			achieved, latency = report.BestCells(s.probes, a)
 		}
-		table.Add(name, a.Rate(), achieved, latency, setting.Count(len(s.probes)), a.Limit())
+		cells := []report.Cell{{Text: a.Rate()}, achieved, latency, {Text: setting.Count(len(s.probes))}, {Text: a.Limit()}}
+		table.Rows = append(table.Rows, report.Row{Name: name, Cells: cells})
 		if _, unfinished := f.next(s); unfinished {
 			notes = append(notes, name+": the search did not finish, so this answer is not confirmed.")
 		}
@@ -50,13 +52,15 @@ func (f *rateFinder) printAnswers() error {
 		}
 	}
 	table.Print(w, true)
+	report.PrintCauses(w, f.results)
 	fmt.Fprintln(w)
 	for _, note := range notes {
 		fmt.Fprintln(w, note)
 	}
 	f.printConditions(w)
-	fmt.Fprintf(w, "Results: %s\n", brief.Line(f.out.results()))
-	f.out.listFiles(w)
+	// Scripts read the paths, so these lines are not wrapped.
+	fmt.Fprintf(f.out.told(), "Results: %s\n", brief.Line(f.out.results()))
+	f.out.listFiles(f.out.told())
 	return nil
 }
 

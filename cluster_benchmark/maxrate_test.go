@@ -64,7 +64,7 @@ func TestMaxRateOfSeveralTargets(t *testing.T) {
 		t.Fatalf("%v, probes of %v, want %v first", err, order, want)
 	}
 	for _, want := range []string{
-		`^Highest rate of writes with p99 below 5 ms\n`,
+		`^Summary: .* at least 256,000/s for millrace .*\n\nHighest rate of writes with p99 below 5 ms\n`,
 		`\nmillrace +at least 256,000/s +256,000/s +2.78 ms +\d+ +at 267,000/s the load generator fell behind\n`,
 		`\netcd +79,500/s +79,500/s +4.88 ms +\d+ +at 83,000/s p99 was 5.88 ms\n`,
 		`\nhashicorp +none +2 +at 1,000/s, the lowest rate, 50.0 % of the writes were answered\n`,

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -193,6 +194,22 @@ func (w *checkedWriter) Write(data []byte) (int, error) {
 		return 0, w.err
 	}
 	return len(data), nil
+}
+
+// columnsDefault is the width of output that goes to no terminal.
+const columnsDefault = 100
+
+// Columns implements [report.Screen]. As in POSIX, the variable COLUMNS overrides the terminal.
+func (w *checkedWriter) Columns() int {
+	if columns, err := strconv.Atoi(os.Getenv("COLUMNS")); err == nil && columns > 0 {
+		return columns
+	}
+	if f, ok := w.to.(*os.File); ok {
+		if columns, _, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
+			return columns
+		}
+	}
+	return columnsDefault
 }
 
 // plain replaces control codes but for ends of lines and tabs.

@@ -75,7 +75,7 @@ func TestVerdictsAsMarkdown(t *testing.T) {
 	for _, want := range []string{
 		"### Benchmark: failed\n", "\nClients ran in the leader's process", "\n- **failed:** B: put/s 502, A 1,005 (-50.0 %, interval ",
 		`- **undecided:** B: lacks this scenario of A: \<b\>\|\*x\* , 3 nodes`,
-		"\n\n| | A | B | B / A | interval | verdict |\n|---|--:|--:|--:|--:|---|\n| put/s | 1,005 ±0 % | 502 ±0 % | 0.50x | 0.50–0.50 | worse |\n",
+		"\n\n| | A | B | B / A | interval | verdict |\n|---|--:|--:|--:|--:|---|\n| put/s | 1,010 ±0 % | 502 ±0 % | 0.50x | 0.50–0.50 | worse |\n",
 	} {
 		if err != nil || strings.Count(string(text), want) != 1 {
 			t.Errorf("%v, not one %q in\n%s", err, want, text)

@@ -206,7 +206,7 @@ func (p *page) answerOverload(usable []*run) (string, []*run) {
 	slices.SortStableFunc(featured, func(a, b *run) int { return cmp.Compare(b.throughput(), a.throughput()) })
 	var items []string
 	for _, r := range featured {
-		items = append(items, p.label(r)+" answers "+setting.Count(r.throughput()))
+		items = append(items, p.label(r)+" answers "+rateText(r.throughput()))
 	}
 	key := &highest.group.Key
 	return fmt.Sprintf("Of %s writes offered a second with a deadline of %v, %s in time.",
@@ -330,7 +330,7 @@ func leaders(rivals []*run) (pair, Figure, Verdict) {
 func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 	c, f, v := leaders(rivals)
 	best, next := p.label(c.run), p.label(c.base)
-	median := func(r *run) string { return f.text(side(f.values(r.group.Rounds)).Median) }
+	median := func(r *run) string { return f.rounded(side(f.values(r.group.Rounds)).Median) }
 	sentence := fmt.Sprintf("%s%s has the shortest %s (%s)", with(c.run), best, f.Name, median(c.run))
 	second := median(c.base)
 	if f.Better == More {
@@ -381,9 +381,9 @@ func (p *page) answerBest(usable []*run) string {
 		lead = "At its best" + aside(r.Settings) + ", "
 	}
 	sentence := fmt.Sprintf("%s%s answers %s writes a second, half of them within %s and 99 %% within %s",
-		lead, p.label(r), setting.Count(r.throughput()), r.latency("p50"), r.latency("p99"))
+		lead, p.label(r), rateText(r.throughput()), r.latency("p50"), r.latency("p99"))
 	if reads := r.group.Value("reads.per_s"); reads > 0 {
-		sentence += ", beside " + setting.Count(reads) + " reads a second"
+		sentence += ", beside " + rateText(reads) + " reads a second"
 	}
 	if key := &r.group.Key; recovery.expected(key) {
 		took := side(recovery.values(r.group.Rounds)).Median
@@ -397,7 +397,7 @@ func (p *page) answerBest(usable []*run) string {
 	durable := only(usable, func(r *run) bool { return r.group.Key.Store == setting.StoreWAL })
 	if len(durable) > 0 && !slices.Contains(durable, r) {
 		best := slices.MaxFunc(durable, byThroughput)
-		sentence += "; the best rate on disk is " + setting.Count(best.throughput()) + aside(best.Settings)
+		sentence += "; the best rate on disk is " + rateText(best.throughput()) + aside(best.Settings)
 	}
 	return sentence + "."
 }

@@ -44,7 +44,7 @@ func TestAnswer(t *testing.T) {
 			"raft-rs (6,000 at 3.00 ms) and 1 other; etcd leads with 1 client.": {file(
 			judgeable("millrace", 1, 100, 900), judgeable("etcd", 1, 200, 900), judgeable("raft-rs", 1, 100, 900),
 			judgeable("millrace", 64, 9000, 2000), judgeable("etcd", 64, 3000, 900), judgeable("raft-rs", 64, 6000, 3000))},
-		"etcd answers the most writes a second (1,001 at a p99 of 900 µs), followed by millrace (1,000 at 900 µs), " +
+		"etcd answers the most writes a second (1,000 at a p99 of 900 µs), followed by millrace (1,000 at 900 µs), " +
 			"but its lead is within noise.": {file(judgeable("millrace", 1, 1000, 900), judgeable("etcd", 1, 1001, 900))},
 		"etcd has the shortest recovery (300 ms), followed by millrace (never).": {
 			file(edited(judgeable("millrace", 1, 9000, 900), killed(0)), edited(judgeable("etcd", 1, 1000, 900), killed(300)))},

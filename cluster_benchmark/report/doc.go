@@ -46,6 +46,8 @@
 // verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
 // results, with answer.go, page_tables.go and charts.go; rates.go, open loops at several rates; imported.go, histogram
 // files; names.go and rows.go, the names of runs, named rows and short sweeps;
+// screen.go, text_table.go and text_answer.go, the layout in a terminal; rounds.go and marks.go, warnings of rounds
+// and their cells; probes.go, the figures of a rate search; causes.go with bottleneck.go and answers.go, the lines below a table;
 // machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go and
 // histograms_svg.go, the SVG images. browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

@@ -227,9 +227,26 @@ func (f *Figure) of(g *result.Group) string {
 	// A histogram file that states no failures may still have had some.
 	counted := f.share && !g.Rounds[0].Imported()
 	if (v != 0 || f.Better == More || counted) && f.isReached(g) {
-		return f.text(v)
+		return f.rounded(v)
 	}
 	return "–"
+}
+
+// rounded formats a value for a table or a sentence. Gates use text instead, since a rounded rate
+// could seem to keep to a limit that it misses.
+func (f *Figure) rounded(v float64) string {
+	if strings.HasSuffix(f.field, "per_s") {
+		return rateText(v)
+	}
+	return f.text(v)
+}
+
+// rateText formats a measured rate with three significant digits.
+func rateText(perS float64) string {
+	if perS >= 1000 { // below that, a half must round as it does in the message of a gate
+		perS = ThreeDigits(perS)
+	}
+	return setting.Count(perS)
 }
 
 // isReached reports whether a group's rounds have enough samples for the percentile, that is, at

@@ -77,7 +77,7 @@ func TestMarkIsThePercentileOfWhatIsDrawn(t *testing.T) {
 	rounds[0].Histogram = histogramOf(t, map[int64]int64{9000: 2000})
 	source := Source{Results: rounds}
 	wantTexts(t, pictureText(t, WriteHistograms, source), "9.00 ms", "all its rounds together")
-	wantTexts(t, written(t, source), "Latency histograms", `<path class="p99"`, ">9.00 ms<")
+	wantTexts(t, written(t, source), "Latency histograms", `<path class="p99"`, ">9.00 ms pooled<")
 }
 
 func TestP99OfBinsLeavesAHundredthBeyondIt(t *testing.T) {

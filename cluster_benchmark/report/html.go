@@ -102,6 +102,8 @@ type Column struct {
 	Title string
 	Far   int  // if above 0, the column is hidden on phones and in brief terminal output
 	Words bool // the column holds left-aligned text instead of numbers
+	// attached keeps the column beside the previous one if a terminal splits the table.
+	attached bool
 }
 
 // Row has a cell for each column.
@@ -113,9 +115,10 @@ type Row struct {
 	group   int    // index into the groups that the table was built from
 }
 
-// Cell is a table cell. A terminal shows only Text; the other fields are for the HTML page.
+// Cell is a table cell. A terminal shows only Text and Marks; the other fields are for the HTML page.
 type Cell struct {
 	Text   string
+	Marks  string // symbols that refer to warnings
 	Small  string
 	Word   string  // a verdict
 	Meter  float64 // bar length, as a percentage of the column's largest value

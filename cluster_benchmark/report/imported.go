@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
-	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // Imported reports whether the source is a distribution from a histogram file (.hgrm or .hlog).
@@ -54,7 +53,7 @@ func importedRateText(g *result.Group) string {
 	case rate < 10:
 		return fmt.Sprintf("%.2g", rate)
 	default:
-		return setting.Count(rate)
+		return rateText(rate)
 	}
 }
 

@@ -77,7 +77,7 @@ const (
 func Notes(sources ...Source) []Note { return notesOn(comparedTails(), sources...) }
 
 func notesOn(shown []Figure, sources ...Source) []Note {
-	return collect(sources, noteWarnings, notePauses(shown), noteEvents, noteLeaders, noteLibraries, noteHighestRates)
+	return collect(sources, noteMergedWarnings, noteHosts, noteAbsent, notePauses(shown), noteEvents, noteLeaders, noteLibraries, noteHighestRates)
 }
 
 // A noter examines the results of one source and calls say for each remark. text is the general
@@ -109,26 +109,29 @@ func eachRound(results []result.Result, visit func(r *result.Result, run string)
 	groups := result.Groups(results)
 	for i, words := range settings(groups) {
 		for j := range groups[i].Rounds {
-			visit(&groups[i].Rounds[j], join(groups[i].Key.Target, words))
+			visit(&groups[i].Rounds[j], join(groups[i].Key.Subject(), words))
 		}
 	}
 }
 
 func roundOf(run string, r *result.Result) string { return fmt.Sprintf("%s, round %d: ", run, r.Round) }
 
-// noteWarnings reports conditions that make the figures less reliable or incomplete.
-func noteWarnings(results []result.Result, say func(text, of string)) {
+// roundWarnings returns the conditions that make the figures of a round less reliable or incomplete.
+func roundWarnings(results []result.Result) (all []roundWarning) {
 	eachRound(results, func(r *result.Result, run string) {
 		if r.Imported() {
 			return // see [noteStatedFailures]
 		}
 		round := roundOf(run, r)
+		say := func(text, label, detail string, size float64) {
+			all = append(all, roundWarning{text: text, run: run, round: r.Round, label: label, detail: detail, size: size})
+		}
 		if r.Disturbed != "" {
-			say("Warning: other work on the machine disturbed these runs, and another run may give different figures", round+r.Disturbed)
+			say("Warning: other work on the machine disturbed these runs, and another run may differ", round, r.Disturbed, coresLost(r))
 		}
 		if r.Compression != "" && r.Content == "" && r.Workload == "" && r.Payload > 0 {
 			say("Warning: each client repeats its random payload, which compresses far better than real data, or not at all",
-				"use --content json to measure --compression")
+				"", "use --content json to measure --compression", 0)
 		}
 		for _, c := range []struct {
 			asked    setting.Seconds
@@ -139,14 +142,15 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 			{r.SyncTime, r.SimulatedSync, "The time of a simulated sync differs from the requested one"},
 		} {
 			if Misses(c.measured, c.asked) {
-				say(c.text, round+latency(c.measured)+" instead of "+latency(float64(time.Duration(c.asked).Microseconds())))
+				asked := float64(time.Duration(c.asked).Microseconds())
+				say(c.text, round, latency(c.measured)+" instead of "+latency(asked), math.Abs(c.measured-asked))
 			}
 		}
 		for _, line := range r.AboveCeiling {
-			say("A target exceeded a ceiling, so that ceiling was disturbed or is too low; all other figures are valid", round+line)
+			say("A target exceeded a ceiling, so that ceiling was disturbed or is too low; all other figures are valid", round, line, float64(len(r.AboveCeiling)))
 		}
 		if o := r.Overload; o != nil && o.Refused > 0 && o.FirstRefused != "" {
-			say("Refused writes, and the first error", fmt.Sprintf("%sp50 after %s: %s", round, latency(o.RefusedAfter.P50), o.FirstRefused))
+			say("Refused writes, and the first error", round, fmt.Sprintf("p50 after %s: %s", latency(o.RefusedAfter.P50), o.FirstRefused), float64(o.Refused))
 		}
 		reads := cmp.Or(r.Reads, &result.Reads{})
 		for _, f := range []struct {
@@ -155,24 +159,28 @@ func noteWarnings(results []result.Result, say func(text, of string)) {
 		}{{r.Errors, "write", r.FirstError}, {reads.Errors, "read", reads.FirstError}} {
 			if f.errors > 0 {
 				say("Not included in the latency: failed operations and, in a closed loop, the time that their clients then waited for a node that answers",
-					fmt.Sprintf("%s%s failed, first error: %s", round, setting.Plural(f.errors, f.noun), f.first))
+					round, fmt.Sprintf("%s failed, first error: %s", setting.Plural(f.errors, f.noun), f.first), float64(f.errors))
 			}
 		}
 		if g := reads.Generator; g != nil && float64(g.Waited+g.Unissued) > waitedNoted*float64(g.Offered) {
 			say("Reads that had to wait for a free client: the target was saturated, or there were too few clients",
-				fmt.Sprintf("%s: %.0f %%", run, 100*float64(g.Waited+g.Unissued)/float64(g.Offered)))
+				run+": ", fmt.Sprintf("%.0f %%", 100*float64(g.Waited+g.Unissued)/float64(g.Offered)), float64(g.Waited+g.Unissued))
 		}
 		if r.Leader > 0 && r.LastLeader > 0 && r.Event != setting.EventLeaderKill {
-			say("The leader changed in the measured time", round+"from "+nodeName(r, r.Leader)+" to "+nodeName(r, r.LastLeader))
+			say("The leader changed in the measured time", round, "from "+nodeName(r, r.Leader)+" to "+nodeName(r, r.LastLeader), 0)
 		}
 		if r.Interrupted {
-			say("Interrupted before the whole duration was measured", fmt.Sprintf("%sinterrupted after %.1f s", round, r.Duration))
+			say("Interrupted before the whole duration was measured", round, fmt.Sprintf("interrupted after %.1f s", r.Duration), 0)
 		}
 		if r.Generator != nil && r.Generator.Offered > 0 {
-			noteGenerator(r, func(text, of string) { say(text, run+": "+of) })
+			noteGenerator(r, func(text, of string, size float64) { say(text, run+": ", of, size) })
 		}
 	})
-	noteHosts(results, say)
+	return all
+}
+
+// noteAbsent lists the targets that were not measured.
+func noteAbsent(results []result.Result, say func(text, of string)) {
 	for i := range results {
 		for _, line := range results[i].Absent {
 			say("Not measured", line)
@@ -203,18 +211,18 @@ func noteInvalidProbes(results []result.Result, say func(text, of string)) {
 }
 
 // noteGenerator says where an open loop did not issue its writes in time.
-func noteGenerator(r *result.Result, say func(text, of string)) {
+func noteGenerator(r *result.Result, say func(text, of string, size float64)) {
 	gen := r.Generator
 	if part := float64(gen.Waited) / float64(gen.Offered); part >= waitedNoted {
-		say("Writes that had to wait for a free client: the target was saturated, or there were too few clients", fmt.Sprintf("%.0f %%", 100*part))
+		say("Writes that had to wait for a free client: the target was saturated, or there were too few clients", fmt.Sprintf("%.0f %%", 100*part), part)
 	}
 	if gen.Unissued > 0 && r.Overload != nil {
-		say("Writes never issued, because the load generator was later than their deadline", setting.Count(gen.Unissued))
+		say("Writes never issued, because the load generator was later than their deadline", setting.Count(gen.Unissued), float64(gen.Unissued))
 	} else if gen.Unissued > 0 && !r.Interrupted {
-		say("Writes never issued; their latency counts only the time that they had waited by the end", setting.Count(gen.Unissued))
+		say("Writes never issued; their latency counts only the time that they had waited by the end", setting.Count(gen.Unissued), float64(gen.Unissued))
 	}
-	if hasP99(*r) && gen.Late99 > lateNoted*r.Latency.P99 {
-		say("Much of p99 is the load generator's own delay: other work, or the target, kept this machine busy", latency(gen.Late99)+" of "+latency(r.Latency.P99))
+	if wasIssuedLate(*r) {
+		say("Much of p99 is the load generator's own delay: other work, or the target, kept this machine busy", latency(gen.Late99)+" of "+latency(r.Latency.P99), gen.Late99)
 	}
 }
 
@@ -273,7 +281,7 @@ func describeEvent(r *result.Result, e *result.Event) string {
 	text := fmt.Sprintf("%s at %.1f s%s", e.Kind, e.At, eventDetails(e))
 	for i, s := range []*result.Stretch{e.Before, e.During, e.After} {
 		if s != nil {
-			text += fmt.Sprintf(", %s put/s %s", setting.Count(s.PutPerS), []string{"before", "during", "after"}[i])
+			text += fmt.Sprintf(", %s put/s %s", rateText(s.PutPerS), []string{"before", "during", "after"}[i])
 			if hasP99(*r) {
 				text += " (p99 " + latency(s.P99) + ")"
 			}

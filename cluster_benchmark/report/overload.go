@@ -7,10 +7,10 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// overloadAbout explains the table of overload. The line breaks are for terminals.
-const overloadAbout = `Load is the rate as a multiple of the capacity. Answered writes succeeded within their deadline; p50 and p99 are theirs.
-Refused writes were certainly not applied. Late ones had no answer in time, and may have been applied.
-A write counts once, when it ends. Applied entries beyond the answered ones were work for callers who had left.`
+// overloadAbout explains the table of overload.
+const overloadAbout = "Load is the rate as a multiple of the capacity. Answered writes succeeded within their deadline; p50 and p99 are theirs. " +
+	"Refused writes were certainly not applied. Late ones had no answer in time, and may have been applied. " +
+	"A write counts once, when it ends. Applied entries beyond the answered ones were work for callers who had left."
 
 // overloadTable returns the outcomes of the writes in the groups with a deadline. It has no rows if there are none.
 func overloadTable(groups []result.Group) *Table {
@@ -20,7 +20,7 @@ func overloadTable(groups []result.Group) *Table {
 		text func(*result.Group) string
 	}
 	count := func(field string) func(*result.Group) string {
-		return func(g *result.Group) string { return setting.Count(g.Value(field)) }
+		return func(g *result.Group) string { return rateText(g.Value(field)) }
 	}
 	ofCapacity := func(g *result.Group, perS float64) string {
 		if g.Key.Capacity == 0 {
@@ -60,7 +60,14 @@ func overloadTable(groups []result.Group) *Table {
 		}
 		row := Row{group: i}
 		for _, c := range columns {
-			row.Cells = append(row.Cells, Cell{Text: c.text(&groups[i]), Strong: c.Title == "answered/s"})
+			cell, figure := Cell{Text: c.text(&groups[i])}, c.Title
+			if c.Title == "answered/s" {
+				cell.Strong, figure = true, "put/s"
+			}
+			for _, f := range figuresNamed(figure) {
+				cell.Marks = f.marks(&groups[i])
+			}
+			row.Cells = append(row.Cells, cell)
 		}
 		t.Rows = append(t.Rows, row)
 	}

@@ -44,7 +44,7 @@ func TestOverloadIsShown(t *testing.T) {
 	text := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{
 		"load offered/s answered/s vs capacity refused/s late/s applied/s p50 p99 recovery",
-		"millrace, 20,000 put/s due 10.00x 20,000 1,900 0.95x 13,575 4,525 2,000",
+		"millrace, 20,000 put/s due 10.00x 20,000 1,900 0.95x 13,600 4,530 2,000",
 		"etcd, 20,000 put/s due 10.00x 20,000 0 0.00x 15,000 5,000 2,000 – –",
 		"400 ms etcd, 1,000 put/s due, event stall", " never ", "p50 after 15.0 µs: busy", "No refused write was applied",
 	} {

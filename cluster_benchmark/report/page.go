@@ -35,6 +35,7 @@ type page struct {
 	Compared []*Table          // one table per baseline
 	Measured map[string]*Table // by ID
 
+	Causes      []Note // see [causes]
 	Warnings    []Note
 	SetUps      []Note
 	Differences []unlike
@@ -51,7 +52,7 @@ type page struct {
 type run struct {
 	ID             int
 	Letter         string // identifies the file; "" if there is only one
-	Name, Settings string // the target, and the settings that distinguish this run
+	Name, Settings string // the target or workload, and the settings that distinguish this run
 	Rounds         string // number of rounds; only set if it differs between runs
 	Problem        string // why it can't be used, "" if it can
 	Disturbed      bool   // at least half of the counted rounds were disturbed
@@ -81,14 +82,10 @@ func newPage(sources []Source) *page { return newPageWith(sources, (*page).compa
 // newPageWith builds a page. partners returns the groups that a run is compared with, which
 // determine the rounds that count for it.
 func newPageWith(sources []Source, partners func(*page, *run) []*result.Group) *page {
-	p := &page{Page: Page{Wrong: "Results that can't be used"}, Measured: map[string]*Table{}}
-	p.addRuns(sources)
+	p := newOutline(sources, partners)
 	p.addHead(sources)
 	p.addRemarks(sources)
-	p.addPairs(sources)
-	p.chooseRounds(partners)
 	p.countRounds()
-	p.addLadders(sources)
 	p.addTables()
 	p.Hosts = hostsTable(sources)
 	var featured []*run
@@ -98,13 +95,23 @@ func newPageWith(sources []Source, partners func(*page, *run) []*result.Group) *
 	return p
 }
 
+// newOutline builds as much of a page as its answer needs.
+func newOutline(sources []Source, partners func(*page, *run) []*result.Group) *page {
+	p := &page{Page: Page{Wrong: "Results that can't be used"}, Measured: map[string]*Table{}}
+	p.addRuns(sources)
+	p.addPairs(sources)
+	p.chooseRounds(partners)
+	p.addLadders(sources)
+	return p
+}
+
 // addRuns makes the runs, in the order of the tables.
 func (p *page) addRuns(sources []Source) {
 	var measured []*run
 	for i, s := range sources {
 		p.Files = append(p.Files, Saying{Letter: letterOf(sources, i), Text: s.Name})
 		for _, g := range byRate(result.Groups(s.Results)) {
-			r := &run{Letter: letterOf(sources, i), Name: cmp.Or(g.Key.Target, "unnamed"), file: i, all: &g, group: &g}
+			r := &run{Letter: letterOf(sources, i), Name: cmp.Or(g.Key.Subject(), "unnamed"), file: i, all: &g, group: &g}
 			if r.Problem = withoutDirectories(firstProblem(g.Rounds)); s.Imported() {
 				r.Name = s.Name
 			} else {
@@ -178,14 +185,14 @@ func (p *page) comparedWith(r *run) (others []*result.Group) {
 	return others
 }
 
-// chooseRounds reduces each run to the rounds that its comparisons use. For a rate search it drops
-// spoiled probes, as [result.Sustained] does, unless all probes at that rate are spoiled.
+// chooseRounds reduces each run to the rounds that its comparisons use. For a rate search, see
+// [probesAt].
 func (p *page) chooseRounds(partners func(*page, *run) []*result.Group) {
 	for _, r := range p.measured() {
 		if goal := r.all.Rounds[0].Goal; goal == nil {
 			r.group = counted(r.all, partners(p, r))
-		} else if kept := only(r.all.Rounds, func(probe result.Result) bool { return !goal.SpoiledBy(&probe) }); len(kept) > 0 {
-			r.group = &result.Group{Key: r.all.Key, Rounds: kept}
+		} else {
+			r.group = probesAt(r.all.Rounds, *goal, r.all.Key.Rate)
 		}
 		r.Disturbed = isDisturbed(r.group)
 	}
@@ -214,7 +221,12 @@ func (p *page) countRounds() {
 			r.Rounds = setting.Plural(len(r.group.Rounds), "round")
 		}
 	}
-	if slices.ContainsFunc(p.Runs, func(r *run) bool { return len(r.group.Rounds) < len(r.all.Rounds) }) {
+	inconclusive := func(r *run) bool {
+		return r.all.Rounds[0].Goal != nil && len(quiet(r.group.Rounds)) < len(quiet(r.all.Rounds))
+	}
+	if slices.ContainsFunc(p.Runs, inconclusive) {
+		p.Rounds += ", without the inconclusive ones"
+	} else if slices.ContainsFunc(p.Runs, func(r *run) bool { return len(r.group.Rounds) < len(r.all.Rounds) }) {
 		p.Rounds += ", without the disturbed ones"
 	}
 }
@@ -230,7 +242,7 @@ func (p *page) addHead(sources []Source) {
 	first := all[0].Started
 	for i := range all {
 		r := &all[i]
-		profiles, targets = profiles.add(r.Profile), targets.add(r.Target)
+		profiles, targets = profiles.add(Title(r)), targets.add(r.Subject())
 		machines = machines.add(ranOn(r))
 		if r.Library == "" { // for other libraries, the build is only that of the wrapper program
 			builds = builds.add(nodeBuilds(r))
@@ -272,7 +284,8 @@ func (p *page) addRemarks(sources []Source) {
 	}
 	// Put safety problems first, since the end of a long list is collapsed.
 	slices.SortStableFunc(p.Problems, func(a, b Saying) int { return severity(b.Text) - severity(a.Text) })
-	p.Warnings = collect(sources, noteStatedFailures, noteWarnings, notePauses(tails()), noteInvalidProbes)
+	p.Warnings = collect(sources, noteStatedFailures, noteWarnings, noteHosts, noteAbsent, notePauses(tails()), noteInvalidProbes)
+	p.Causes = causes(sources...)
 	p.SetUps = collect(sources, noteLibraries, noteNodes, noteLeaders, noteHistograms)
 	for _, note := range slices.Concat(p.Warnings, p.SetUps) {
 		for i := range note.Of {

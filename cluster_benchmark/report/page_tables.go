@@ -125,7 +125,7 @@ func eventCells(round *result.Result, e *result.Event) []Cell {
 	for _, s := range []*result.Stretch{e.Before, e.During, e.After} {
 		c := Cell{Text: "–"}
 		if s != nil {
-			c.Text = setting.Count(s.PutPerS)
+			c.Text = rateText(s.PutPerS)
 		}
 		if s != nil && s.P99 > 0 && hasP99(*round) {
 			c.Small = "p99 " + latency(s.P99)

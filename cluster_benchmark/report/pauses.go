@@ -19,7 +19,11 @@ const (
 
 // tails returns the percentiles and maxima of writes and reads.
 func tails() []Figure {
-	return only(Figures(), func(f Figure) bool { return f.slower > 0 || strings.HasSuffix(f.field, ".max") })
+	return only(Figures(), func(f Figure) bool { return f.isTail() })
+}
+
+func (f *Figure) isTail() bool {
+	return strings.Contains(f.field, "latency_us.") && (f.slower > 0 || strings.HasSuffix(f.field, ".max"))
 }
 
 // has reports whether a table has a column for one of the [tails].
@@ -67,8 +71,11 @@ func warnOfPauses(results []result.Result, shown []Figure, say func(text, of str
 	groups := countedAmong(result.Groups(results))
 	for i, words := range settings(groups) {
 		g := &groups[i]
+		if goal := g.Rounds[0].Goal; goal != nil {
+			g = probesAt(only(results, func(r result.Result) bool { return r.Key == g.Key }), *goal, g.Key.Rate)
+		}
 		for _, m := range pausedMachines(g.Rounds) {
-			run := join(g.Key.Target, words)
+			run := join(g.Key.Subject(), words)
 			if m.host != "" {
 				run += ", host " + m.host
 			}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
-	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // ladder is a series of open-loop runs of one target that differ only in the offered rate. Its
@@ -36,7 +35,7 @@ func ladders(results []result.Result) (all []ladder) {
 	open := only(results, func(r result.Result) bool { return r.Rate > 0 && r.Deadline == 0 })
 	for _, probes := range groupBy(open, of) {
 		s := of(probes[0])
-		if answer := result.Sustained(probes, s.goal); len(answer.Trials) > 1 || probes[0].Goal != nil {
+		if answer := Sustained(probes, s.goal); len(answer.Trials) > 1 || probes[0].Goal != nil {
 			l := ladder{key: s.key, answer: answer}
 			if rows := Rows(probes); len(rows) == 1 {
 				l.row = rows[0].Name
@@ -78,7 +77,7 @@ func (l *ladder) question() string {
 // noteHighestRates reports the highest sustained rate of each ladder.
 func noteHighestRates(results []result.Result, say func(text, of string)) {
 	for _, l := range ladders(results) {
-		say("Highest "+l.question(), join(l.key.Target, l.settings)+": "+l.answer.String())
+		say("Highest "+l.question(), join(l.key.Subject(), l.settings)+": "+l.answer.String())
 	}
 }
 
@@ -146,7 +145,7 @@ func (p *page) highestTable() *Table {
 		if best := l.answer.Best; l.best() > 0 {
 			name := l.percentile()
 			row.Cells[0].Meter = 100 * best.Rate / most
-			row.Cells[1].Text = setting.Count(best.Achieved)
+			row.Cells[1].Text = rateText(best.Achieved)
 			if us := p.latencies(&l, best)[name]; us > 0 {
 				row.Cells[2] = Cell{Text: latency(us), Small: name}
 			}
@@ -165,7 +164,7 @@ func (l *ladder) percentile() string {
 }
 
 // latencies returns a trial's percentiles by name, in microseconds. For the goal's percentile it
-// returns the value that the search used. The others are 0 if there were too few writes.
+// returns the value of [Sustained]. The others are 0 if there were too few writes.
 func (p *page) latencies(l *ladder, t *result.Trial) map[string]float64 {
 	g, all := p.runAt(l, t).group, map[string]float64{}
 	for _, f := range figuresNamed("p50", "p99", "p99.9") {

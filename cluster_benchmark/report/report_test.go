@@ -52,7 +52,7 @@ func TestReport(t *testing.T) {
 		Source{Name: "new.jsonl", Results: []result.Result{measured("millrace", 64, 1, 2000, 10)}})
 	for _, want := range []string{
 		Mark, "<title>a &lt;profile&gt;: millrace on a cpu, 2 cores</title>", `<b class="letter" data-file="A">A</b> <bdi>millrace</bdi> <small class="settings">64 clients</small>`, `<b class="letter" data-file="B">B</b> <bdi>millrace</bdi> <small class="settings">64 clients</small>`,
-		"<b>2,000</b><small>±50 %</small>", "<b>123,456</b>", `style="width:100.0%"`, "add up to the time in the engine", "quorum ends with the first majority", `<b class="letter" data-file="A">A</b> <bdi>old.jsonl</bdi>`, `<b class="letter" data-file="B">B</b> <bdi>new.jsonl</bdi>`,
+		"<b>2,000</b><small>±50 %</small>", "<b>123,000</b>", `style="width:100.0%"`, "add up to the time in the engine", "quorum ends with the first majority", `<b class="letter" data-file="A">A</b> <bdi>old.jsonl</bdi>`, `<b class="letter" data-file="B">B</b> <bdi>new.jsonl</bdi>`,
 		`clients</th><td>64, 256</td><td>64</td>`, "400,000 acknowledged writes, warm-up included: every node has applied each of them once, in the same order (4 checks)", "<br>v1, abc, 2001-09-09 01:46 UTC", "Permission is hereby granted, free of charge",
 	} {
 		if !strings.Contains(page, want) {
@@ -203,7 +203,7 @@ func TestReadsAreListed(t *testing.T) {
 	if strings.Contains(page, `id="chart-reads"`) {
 		t.Error("a chart of nothing")
 	}
-	for _, want := range []string{`<h2 id="reads">`, "<b>7,654</b>", `<td class="n">123 µs</td>`, `<td class="n">4.56 ms</td>`} {
+	for _, want := range []string{`<h2 id="reads">`, "<b>7,650</b>", `<td class="n">123 µs</td>`, `<td class="n">4.56 ms</td>`} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in the page", want)
 		}
@@ -238,7 +238,7 @@ func TestEventsAreListed(t *testing.T) {
 	}
 	page := written(t, Source{Name: "f", Results: results})
 	for _, want := range []string{
-		`<td class="n">1</td><td class="n">3.0 s</td><td class="n"><b>1.50 s</b></td><td class="n">4,321<small>p99 1.00 µs</small></td>`,
+		`<td class="n">1</td><td class="n">3.0 s</td><td class="n"><b>1.50 s</b></td><td class="n">4,320<small>p99 1.00 µs</small></td>`,
 		"leader-kill, node 2, took 1.50 s, not recovered when the measurement ended</td>", `"events":[[3,4.5]]`, "Shaded bands are events",
 	} {
 		if !strings.Contains(page, want) {
@@ -366,7 +366,7 @@ func TestOneRanking(t *testing.T) {
 	}
 	sources := []Source{{Name: "a", Results: file("a", 2000, 10)}, {Name: "b", Results: file("b", 1000, 90_000)}}
 	p := newPage(sources)
-	for i, want := range []string{"2,000", "9,999", "1,000", "9,999"} {
+	for i, want := range []string{"2,000", "10,000", "1,000", "10,000"} {
 		if c := p.Measured["summary"].Rows[i].Cells[0]; c.Text != want {
 			t.Errorf("run %d, %s: %s %s put/s, want %s", i, p.Runs[i].Name, c.Text, c.Small, want)
 		}

@@ -7,9 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	pretty "github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
-
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -49,7 +46,7 @@ func newTable(id, title string, groups []result.Group, figures []Figure) *Table 
 			continue
 		}
 		for _, f := range figures {
-			c := Cell{Text: f.of(g)}
+			c := Cell{Text: f.of(g), Marks: f.marks(g)}
 			if f.beside != "" && f.anyPositive(groups[i:i+1]) && hasP99(g.Rounds...) {
 				c.Small = "p99 " + latency(g.Value(f.beside))
 			}
@@ -72,64 +69,29 @@ func stagesTable(groups []result.Group) *Table {
 	return t
 }
 
-// Print writes the table as text. Columns with Far above 0 are omitted unless all is set.
-func (t *Table) Print(w io.Writer, all bool) {
-	if len(t.Rows) == 0 {
-		return
-	}
-	p := pretty.NewWriter()
-	p.SetStyle(pretty.StyleLight)
-	style := p.Style()
-	style.Format.Header = text.FormatDefault
-	style.Options = pretty.OptionsNoBordersAndSeparators
-	style.Options.SeparateHeader, style.Options.SeparateColumns = true, true
-	style.Box.PaddingLeft, style.Box.PaddingRight, style.Box.MiddleVertical, style.Box.MiddleSeparator = "", "", "  ", "──"
-	p.SuppressTrailingSpaces()
-	header, configs := pretty.Row{t.Head}, []pretty.ColumnConfig{{Number: 1}}
-	for i, c := range t.Columns {
-		align := text.AlignRight
-		if c.Words {
-			align = text.AlignLeft
-		}
-		header = append(header, c.Title)
-		configs = append(configs, pretty.ColumnConfig{Number: i + 2, Align: align, AlignHeader: align, Hidden: !t.filled(i) || c.Far > 0 && !all})
-	}
-	p.SetColumnConfigs(configs)
-	p.AppendHeader(header)
-	for _, r := range t.Rows {
-		cells := pretty.Row{r.Name}
-		for _, c := range r.Cells {
-			cells = append(cells, c.Text)
-		}
-		p.AppendRow(cells)
-	}
-	fmt.Fprintln(w, p.Render())
-}
-
-// filled reports whether a column has any text.
-func (t *Table) filled(column int) bool {
-	return slices.ContainsFunc(t.Rows, func(r Row) bool { return r.Cells[column].Text != "" })
-}
-
-// Print prints the throughput and latency of each scenario and target, and the ratios between
-// targets. If all is set, it also prints the stages of a write and the resource use. results must
-// not be empty.
+// Print prints the answer in a sentence, the throughput and latency of each scenario and target, and
+// the ratios between targets. If all is set, it also prints the stages of a write and the resource
+// use. results must not be empty.
 func Print(w io.Writer, results []result.Result, all bool) {
+	w = Wrapped(w)
+	PrintAnswer(w, results)
 	groups := result.Groups(results)
 	same := heading(groups)
 	names, targets := settings(groups), distinct{}
 	for i := range groups {
-		targets = targets.add(groups[i].Key.Target)
+		targets = targets.add(groups[i].Key.Subject())
 	}
 	for i := range names {
 		// If there is only one target, the heading names it, so the rows need not.
 		if len(targets) > 1 || names[i] == "" {
-			names[i] = join(groups[i].Key.Target, names[i])
+			names[i] = join(groups[i].Key.Subject(), names[i])
 		}
 	}
-	fmt.Fprintf(w, "%s: %s\n", results[0].Profile, strings.Join(append(targets, same...), ", "))
+	others := only(targets, func(name string) bool { return name != results[0].Workload })
+	fmt.Fprintf(w, "%s: %s\n", Title(&results[0]), strings.Join(append(others, same...), ", "))
 	fmt.Fprintf(w, "%s\n\n", strings.Join(machines(results), "\n"))
 	var shown []Figure
+	explained := false // the first table has the rates
 	for _, t := range printed(groups, len(targets) > 1, all) {
 		if len(t.Rows) == 0 {
 			continue
@@ -138,6 +100,10 @@ func Print(w io.Writer, results []result.Result, all bool) {
 			t.Rows[i].Name = names[t.Rows[i].group]
 		}
 		t.Print(w, all)
+		if !explained {
+			PrintCauses(w, results)
+			explained = true
+		}
 		shown = append(shown, only(tails(), func(f Figure) bool { return t.has(&f) && (all || f.far == 0) })...)
 		if t.About != "" {
 			fmt.Fprintln(w, t.About)
@@ -148,6 +114,9 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	explain(w, groups)
 	notes(w, results, shown)
 }
+
+// Title returns the name of a result's run: that of a user's workload, or else the profile's.
+func Title(r *result.Result) string { return cmp.Or(r.Workload, r.Profile) }
 
 // printed returns the tables for a terminal. compared says that the groups have several targets.
 func printed(groups []result.Group, compared, all bool) []*Table {
@@ -188,7 +157,7 @@ func besides(figures []Figure) (all []Figure) {
 // withSpread adds a column for the spread of a table's first figure. The HTML page shows it inside
 // the cell instead.
 func withSpread(t *Table) *Table {
-	t.Columns = slices.Insert(t.Columns, 1, Column{Title: "spread"})
+	t.Columns = slices.Insert(t.Columns, 1, Column{Title: "spread", attached: true})
 	for i := range t.Rows {
 		r := &t.Rows[i]
 		r.Cells = slices.Insert(r.Cells, 1, Cell{Text: r.Cells[0].Small})
@@ -215,15 +184,20 @@ func baseOf(groups []result.Group, g *result.Group, base string) int {
 	})
 }
 
-// countedAmong returns the groups with the rounds that [ratioTable] counts.
-func countedAmong(groups []result.Group) []result.Group {
+// partnersAmong returns for each group those that [ratioTable] compares it with.
+func partnersAmong(groups []result.Group) [][]*result.Group {
 	base, others := baseTarget(groups), make([][]*result.Group, len(groups))
 	for i := range groups {
 		if at := baseOf(groups, &groups[i], base); at >= 0 {
 			others[i], others[at] = append(others[i], &groups[at]), append(others[at], &groups[i])
 		}
 	}
-	all := make([]result.Group, len(groups))
+	return others
+}
+
+// countedAmong returns the groups with the rounds that [ratioTable] counts.
+func countedAmong(groups []result.Group) []result.Group {
+	all, others := make([]result.Group, len(groups)), partnersAmong(groups)
 	for i := range groups {
 		all[i] = *counted(&groups[i], others[i])
 	}
@@ -237,7 +211,7 @@ func ratioTable(groups []result.Group) *Table {
 	figures := figuresNamed("put/s", "p50", "p99", "failed", "read/s", "read p99", "read failed")
 	figures = slices.DeleteFunc(figures, func(f Figure) bool { return !f.anyPositive(groups) })
 	for _, f := range figures {
-		t.Columns = append(t.Columns, Column{Title: f.Name}, Column{Words: true})
+		t.Columns = append(t.Columns, Column{Title: f.Name}, Column{Words: true, attached: true})
 	}
 	judged := false
 	for i := range groups {
@@ -260,7 +234,7 @@ func ratioTable(groups []result.Group) *Table {
 		}
 		t.Rows = append(t.Rows, row)
 	}
-	t.About = fmt.Sprintf("A ratio above 1 means a higher throughput or a longer latency than that of %s in the same scenario and round.", base)
+	t.About = fmt.Sprintf("A ratio above 1 means a higher throughput or a longer latency than %s in the same round.", base)
 	if judged {
 		t.About += "\n" + intervalsAbout
 	}

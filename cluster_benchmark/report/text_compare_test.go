@@ -81,7 +81,8 @@ func TestCompareGOMAXPROCS(t *testing.T) {
 		if err := Compare(&out, []Source{{Name: "old", Results: []result.Result{old}}, {Name: "new", Results: []result.Result{new}}}); err != nil {
 			t.Fatal(err)
 		}
-		if strings.Count(out.String(), "GOMAXPROCS") != 1 || !strings.Contains(out.String(), "B differs in GOMAXPROCS: 1, A 2.\n") || !strings.Contains(out.String(), "2.00x") {
+		_, belowAnswer, _ := strings.Cut(out.String(), "\n")
+		if strings.Count(belowAnswer, "GOMAXPROCS") != 1 || !strings.Contains(out.String(), "B differs in GOMAXPROCS: 1, A 2.\n") || !strings.Contains(out.String(), "2.00x") {
 			t.Errorf("the comparison is\n%s", out.String())
 		}
 	}
@@ -123,8 +124,8 @@ func TestCompareWhereNodesRan(t *testing.T) {
 	}
 	parts := Parts(results)
 	var out bytes.Buffer
-	const head = "A  one process\nB  a process per node, clients on 1 connection\n"
-	if err := Compare(&out, parts); err != nil || !strings.HasPrefix(out.String(), head) || strings.Count(out.String(), "0.50x") != 2 {
+	const head = "\n\nA  one process\nB  a process per node, clients on 1 connection\n"
+	if err := Compare(&out, parts); err != nil || !strings.Contains(out.String(), head) || strings.Count(out.String(), "0.50x") != 2 {
 		t.Errorf("%v\n%s", err, out.String())
 	}
 }
@@ -154,17 +155,18 @@ func TestCompareJudges(t *testing.T) {
 	}
 	text := out.String()
 	for first, want := range map[string]string{
-		"put/s":   "put/s 102,500 ±2 % 205,000 ±2 % 2.00x 2.00–2.00 better",
+		"put/s":   "put/s 103,000 ±2 % 205,000 ±2 % 2.00x 2.00–2.00 better",
 		"p99":     "p99 1.20 ms ±2 % 602 µs ±2 % 0.50x 0.50–0.50 better",
 		"p50":     "p50 200 µs ±0 % 200 µs ±0 % 1.00x 1.00–1.00 noise",
 		"syncs/s": "syncs/s 2,000 ±0 % 2,000 ±0 % 1.00x 1.00–1.00 noise",
-		"99":      "99 % 1.08 ms 540 µs 0.50x",
+		"99":      "99 % pooled 1.08 ms 540 µs 0.50x",
 	} {
 		if got := fields(t, text, first); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
-	for line := range strings.Lines(text) {
+	_, belowAnswer, _ := strings.Cut(text, "\n")
+	for line := range strings.Lines(belowAnswer) {
 		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > 80 && !strings.HasPrefix(line, "   ") &&
 			!strings.HasPrefix(line, "millrace,") && !strings.HasPrefix(line, "Intervals") && !strings.HasPrefix(line, "A ratio") {
 			t.Errorf("%d columns, want 80 at most: %s", n, line)
@@ -175,7 +177,7 @@ func TestCompareJudges(t *testing.T) {
 	if err := Compare(&out, append(sources, Source{Name: "slow", Results: slow})); err != nil {
 		t.Fatal(err)
 	}
-	if got := fields(t, out.String(), "put/s"); got != "put/s 102,500 ±2 % 205,000 ±2 % 2.00x 2.00–2.00 better 51,250 ±2 % 0.50x 0.50–0.50 worse" {
+	if got := fields(t, out.String(), "put/s"); got != "put/s 103,000 ±2 % 205,000 ±2 % 2.00x 2.00–2.00 better 51,300 ±2 % 0.50x 0.50–0.50 worse" {
 		t.Errorf("three results: %s", got)
 	}
 	if !strings.Contains(out.String(), "24 figures were judged separately, so about 1 would show a difference by chance alone.") {
@@ -244,7 +246,7 @@ func TestDisturbedMachine(t *testing.T) {
 	old, busy := sixRounds("millrace", 1), sixRounds("millrace", 1)
 	busy[1].Disturbed, busy[3].Disturbed = "other programs used 1.0 of 2 cores", "x"
 	var out bytes.Buffer
-	want := "\n    B: millrace, round 2: other programs used 1.0 of 2 cores\n    B: millrace, round 4: x\n"
+	want := "\n    B: millrace, rounds 2, 4: in round 2, other programs used 1.0 of 2 cores\n"
 	if err := Compare(&out, []Source{{Name: "a", Results: old}, {Name: "b", Results: busy}}); err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("%v, no %q in\n%s", err, want, out.String())
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -12,9 +13,10 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// The plot fits a terminal of 80 columns, axes included.
+// The plot fits a terminal of 80 columns, axes included, and shrinks for a narrower one.
 const (
 	plotColumns = 68
+	plotMargins = 12
 	plotRows    = 12
 	plotNines   = 6.0 // percentiles go to 99.9999 %
 	plotOverlap = '*'
@@ -42,7 +44,7 @@ func plotLatency(w io.Writer, letters []string, histograms []*hdrhistogram.Histo
 	if len(list) == 0 {
 		return
 	}
-	p := newTextPlot(list)
+	p := newTextPlot(list, min(plotColumns, columnsOf(w)-plotMargins))
 	for _, c := range list {
 		p.draw(c)
 	}
@@ -51,13 +53,14 @@ func plotLatency(w io.Writer, letters []string, histograms []*hdrhistogram.Histo
 
 // textPlot is a grid of characters. Row 0 is at the top.
 type textPlot struct {
-	cells     [plotRows][plotColumns]rune
+	cells     [plotRows][]rune
+	columns   int
 	low, high float64 // range of the latency axis, as log10 of nanoseconds
 	nines     float64 // length of the percentile axis
 }
 
-func newTextPlot(list []textCurve) *textPlot {
-	p := &textPlot{low: math.Inf(1), high: math.Inf(-1), nines: 1}
+func newTextPlot(list []textCurve, columns int) *textPlot {
+	p := &textPlot{columns: columns, low: math.Inf(1), high: math.Inf(-1), nines: 1}
 	for _, c := range list {
 		p.nines = max(p.nines, c.nines)
 		p.low = min(p.low, math.Log10(float64(max(c.histogram.Min(), 1))))
@@ -68,9 +71,7 @@ func newTextPlot(list []textCurve) *textPlot {
 		p.high = tickAbove(p.high + 0.01)
 	}
 	for r := range p.cells {
-		for c := range p.cells[r] {
-			p.cells[r][c] = ' '
-		}
+		p.cells[r] = slices.Repeat([]rune{' '}, columns)
 	}
 	return p
 }
@@ -115,14 +116,14 @@ func (p *textPlot) row(v float64) int {
 
 // column returns the column of a percentile.
 func (p *textPlot) column(nines float64) int {
-	return int(math.Round(nines / p.nines * (plotColumns - 1)))
+	return int(math.Round(nines / p.nines * float64(p.columns-1)))
 }
 
 // draw adds a curve to the grid, and fills vertical gaps to keep the line continuous.
 func (p *textPlot) draw(c textCurve) {
 	before := -1
-	for column := range plotColumns {
-		nines := float64(column) / (plotColumns - 1) * p.nines
+	for column := range p.columns {
+		nines := float64(column) / float64(p.columns-1) * p.nines
 		if nines > c.nines+1e-9 {
 			return
 		}
@@ -158,9 +159,9 @@ func (p *textPlot) print(w io.Writer) {
 		if labels[r] != "" {
 			axis = "┤"
 		}
-		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("%8s %s%s", labels[r], axis, string(p.cells[r][:])), " "))
+		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("%8s %s%s", labels[r], axis, string(p.cells[r])), " "))
 	}
-	line, text := []rune(strings.Repeat("─", plotColumns)), []rune(strings.Repeat(" ", plotColumns+2))
+	line, text := []rune(strings.Repeat("─", p.columns)), []rune(strings.Repeat(" ", p.columns+2))
 	free := 0 // first column that is free for a label
 	for tick := 0.0; tick <= p.nines+1e-9; tick++ {
 		column := p.column(tick)
@@ -178,7 +179,7 @@ func (p *textPlot) print(w io.Writer) {
 // legend explains the mark of overlapping curves, if there are any.
 func (p *textPlot) legend() string {
 	for r := range p.cells {
-		if strings.ContainsRune(string(p.cells[r][:]), plotOverlap) {
+		if strings.ContainsRune(string(p.cells[r]), plotOverlap) {
 			return ", * where they overlap"
 		}
 	}

@@ -46,7 +46,7 @@ func TestTable(t *testing.T) {
 	text := out.String()
 	for first, want := range map[string]string{
 		"put/s":        "put/s mean p50 p90 p99 p99.9 p99.99 max cpu/put",
-		"millrace":     "millrace 412,346 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s 3.64 µs",
+		"millrace":     "millrace 412,000 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s 3.64 µs",
 		"ceiling-disk": "ceiling-disk 1,000,000 250 µs 200 µs 1.00 ms 1.23 ms 54.3 ms 1.00 s 1.50 s 1.50 µs",
 		"quick:":       "quick: millrace, ceiling-disk, 3 nodes, store wal, net tcp, 256 clients, 1 in flight each, batch 1, payload 128 B",
 		"Safety:":      "Safety: 4,123,450 acknowledged writes, warm-up included: every node has applied each of them once, in the same order (1 check).",
@@ -117,8 +117,8 @@ func TestWhatTheLatencyLeavesOut(t *testing.T) {
 	for _, one := range notes[0].Of {
 		got = append(got, one.Text)
 	}
-	want := []string{"millrace, no fixed rate, round 2: 300 writes failed, first error: lost 300", "millrace, no fixed rate, round 3: 1,200 writes failed, first error: lost 1200",
-		"millrace, 5,000 put/s due, round 2: 300 writes failed, first error: lost 300", "millrace, 5,000 put/s due, round 3: 1,200 writes failed, first error: lost 1200"}
+	want := []string{"millrace, no fixed rate, rounds 2–3: in round 3, 1,200 writes failed, first error: lost 1200",
+		"millrace, 5,000 put/s due, rounds 2–3: in round 3, 1,200 writes failed, first error: lost 1200"}
 	if len(notes) != 1 || !strings.HasPrefix(notes[0].Text, "Not included in the latency: ") || !slices.Equal(got, want) {
 		t.Errorf("got  %+v\nwant %q", notes, want)
 	}
@@ -241,7 +241,7 @@ func TestRatiosBetweenTargets(t *testing.T) {
 	Print(&out, results, false)
 	text := strings.Join(strings.Fields(strings.ReplaceAll(out.String(), "─", "")), " ")
 	for _, want := range []string{
-		"put/s spread p50 p99 p99.9 max cpu/put etcd, 256 clients 51,250 ±2 % 200 µs 2.41 ms 54.3 ms 1.50 s 29.3 µs ",
+		"put/s spread p50 p99 p99.9 max cpu/put etcd, 256 clients 51,300 ±2 % 200 µs 2.41 ms 54.3 ms 1.50 s 29.3 µs ",
 		"ratio to millrace put/s p50 p99 etcd, 256 clients 0.50x 0.50–0.50 worse 1.00x 1.00–1.00 noise 2.00x 2.00–2.00 worse " +
 			"etcd, 1 client 0.50x 1.00x – A ratio above 1 means ",
 	} {
