@@ -78,7 +78,8 @@ func TestPlantedLimitIsNamed(t *testing.T) {
 				case !ok:
 					t.Fatal("the result has no shares")
 				case b.Limit == c.want:
-				case b.Others >= 0.1 && b.Apply > 0 && b.Log > 0:
+				case (c.plant == "processors" || c.plant == "flight") && b.InFlight > 1 && (b.Others >= 0.1 || r.Machine.CPULimit > 0):
+					// The other plants hold however busy the machine is.
 					t.Skip("other work on the machine has added a limit of its own")
 				default:
 					t.Errorf("limit %d, want %d", b.Limit, c.want)

@@ -47,3 +47,17 @@ func TestApplyIsTimedOnceForItsGroup(t *testing.T) {
 		}
 	})
 }
+
+// BenchmarkWatch measures what a node with a user's workload pays for each batch.
+func BenchmarkWatch(b *testing.B) {
+	log := &timedGroup{backlog: &backlog{busy: safety.NewStopwatch()}}
+	apply, results := safety.NewStopwatch(), make([]engine.Result, 256)
+	var states States
+	for b.Loop() {
+		log.noteSubmitted(1)
+		log.noteFlushed(1)
+		apply.Start()
+		states.Answers.Add(results)
+		apply.Stop()
+	}
+}
