@@ -20,6 +20,7 @@ func TestQuota(t *testing.T) {
 		"no limit":       {version2, "0::/a\n", map[string]string{"cg/a/cpu.max": "max 100000\n", "cg/b/cpu.max": "1000 100000\n"}, 0},
 		"an ancestor's":  {version2, "0::/a/b\n", map[string]string{"cg/a/b/cpu.max": "400000 100000\n", "cg/a/cpu.max": "150000 100000\n"}, 1.5},
 		"a container's":  {version2, "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
+		"a namespace's":  {"30 25 0:26 /.. /cg rw - cgroup2 cgroup2 rw\n", "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
 		"version 1":      {version1, "3:cpuset:/\n2:cpu,cpuacct:/docker/1/a\n", map[string]string{"cg/cpu/a/cpu.cfs_quota_us": "200000\n", "cg/cpu/a/cpu.cfs_period_us": "100000\n"}, 2},
 		"version 1, off": {version1, "2:cpu,cpuacct:/docker/1\n", map[string]string{"cg/cpu/cpu.cfs_quota_us": "-1\n", "cg/cpu/cpu.cfs_period_us": "100000\n"}, 0},
 	} {
@@ -56,5 +57,19 @@ func TestPauseIsNotTheSumOverCores(t *testing.T) {
 		if got := (Limit{Quota: c.quota * ms, Period: 100 * ms}).Pause(c.throttled * ms); got != c.want*ms {
 			t.Errorf("%d: %v", c, got)
 		}
+	}
+}
+
+func TestEachLimitIsFoundOnce(t *testing.T) {
+	root := fstest.MapFS{"proc/self/cgroup": {Data: []byte("0::/a/bc\n")}, "proc/self/mountinfo": {}}
+	for _, mount := range []string{"/a/b /other", "/a/bc /own", "/ /host", "/ /again"} {
+		list := root["proc/self/mountinfo"]
+		list.Data = append(list.Data, "30 25 0:26 "+mount+" rw - cgroup2 cgroup2 rw\n"...)
+	}
+	for _, dir := range []string{"other", "own", "host/a", "host/a/bc", "again/a", "again/a/bc"} {
+		root[dir+"/cpu.max"] = &fstest.MapFile{Data: []byte("50000 100000\n")}
+	}
+	if got := Limits(root); len(got) != 2 || got[0].Dir != "own" || got[1].Dir != "host/a" {
+		t.Errorf("%v, want the limits in own and host/a", got)
 	}
 }

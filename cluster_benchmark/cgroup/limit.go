@@ -26,15 +26,17 @@ func Cores(root fs.FS) (least float64) {
 	return least
 }
 
-// Limits returns those of this process's cgroup and of its ancestors.
+// Limits returns those of this process's cgroup and of its ancestors, each once.
 func Limits(root fs.FS) (all []Limit) {
 	for membership := range strings.Lines(text(root, "proc/self/cgroup")) {
 		parts := strings.SplitN(strings.TrimSpace(membership), ":", 3) // hierarchy, controllers, path
 		if len(parts) < 3 {
 			continue
 		}
-		for _, dir := range directories(root, parts[1], parts[2]) {
-			if l, ok := limitOf(root, dir); ok {
+		seen := map[string]bool{}
+		for _, d := range directories(root, parts[1], parts[2]) {
+			if l, ok := limitOf(root, d.path); ok && !seen[d.group] {
+				seen[d.group] = true
 				all = append(all, l)
 			}
 		}
@@ -45,8 +47,11 @@ func Limits(root fs.FS) (all []Limit) {
 	return all
 }
 
+// directory is where a cgroup appears. It has one in each mount that contains it.
+type directory struct{ group, path string }
+
 // directories returns those of a cgroup and of its visible ancestors, if it may have a CPU quota. controllers is "" in version 2.
-func directories(root fs.FS, controllers, group string) (all []string) {
+func directories(root fs.FS, controllers, group string) (all []directory) {
 	hasCPU := func(list string) bool { return slices.Contains(strings.Split(list, ","), "cpu") }
 	for mount := range strings.Lines(text(root, "proc/self/mountinfo")) {
 		before, after, _ := strings.Cut(mount, " - ")
@@ -61,8 +66,15 @@ func directories(root fs.FS, controllers, group string) (all []string) {
 		}
 		// In a container, the mount may begin at the container's own cgroup.
 		top, point := place[3], strings.TrimPrefix(place[4], "/")
+		if path.Base(top) == ".." {
+			// The mount begins at an ancestor outside this cgroup namespace, and the way down is hidden.
+			all = append(all, directory{top, point})
+		}
+		if top != "/" && !strings.HasPrefix(group+"/", top+"/") {
+			continue // the mount shows other cgroups
+		}
 		for below := path.Join("/", strings.TrimPrefix(group, top)); ; below = path.Dir(below) {
-			all = append(all, path.Join(point, below))
+			all = append(all, directory{path.Join(top, below), path.Join(point, below)})
 			if below == "/" {
 				break
 			}

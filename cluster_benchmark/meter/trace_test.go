@@ -42,3 +42,14 @@ func TestUnmeasuredIsAbsent(t *testing.T) {
 		}
 	}
 }
+
+func TestNestedLimitsThrottleOnce(t *testing.T) {
+	trace := &Trace{Length: time.Second, Limited: true, Throttled: []Span{
+		{20 * ms, 100 * ms}, {25 * ms, 101 * ms}, // a child and its parent
+		{130 * ms, 210 * ms}, {205 * ms, 300 * ms}, // two periods, of which the first was read late
+	}}
+	want := result.Throttled{Periods: 3, Total: 250e3}
+	if got := trace.During(&result.Result{Duration: 1}, 0); *got.Throttled != want || got.Total != want.Total {
+		t.Errorf("%+v of %+v, want %+v", got.Throttled, got, want)
+	}
+}
