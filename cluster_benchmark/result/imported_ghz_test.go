@@ -1,0 +1,41 @@
+package result
+
+import (
+	"strings"
+	"testing"
+)
+
+const ghzText = `{"options":{},"count":10,"rps":50,"statusCodeDistribution":{"OK":8,"Canceled":2},"details":[
+{"latency":1000,"error":""},{"latency":3000,"error":""},{"latency":8000,"error":"gone"}]}`
+
+func TestGhzIsRead(t *testing.T) {
+	all, err := histogramsIn(t, ghzText+"\n"+strings.Replace(ghzText, "{}", `{"count-errors":true}`, 1))
+	if err != nil || len(all) != 2 {
+		t.Fatal(all, err)
+	}
+	for i, mean := range []float64{2, 4} {
+		r, err := all[i].Result(0)
+		if err != nil || r.Latency.Mean != mean || r.Ops != 8 || r.Errors != 2 || r.ImportedPerS != 50 ||
+			r.Listed() || !strings.Contains(r.Configuration, "first 3 of 10") {
+			t.Errorf("report %d: %v, %+v", i, err, r)
+		}
+	}
+}
+
+func TestFileWithoutLatenciesIsNamed(t *testing.T) {
+	for _, c := range [][2]string{
+		{ghzText[:120], "cut short"},
+		{strings.Replace(ghzText, "3000", "-1", 1), "damaged"},
+		{strings.Replace(ghzText, "3000", "null", 1), "call 2 of ghz has no"},
+		{strings.Replace(ghzText, "details", "other", 1), "a summary of ghz"},
+		{strings.ReplaceAll(ghzText, `""`, `"refused"`), `failed, the first with "refused"`},
+		{`{"metrics":{"grpc_req_duration":{"p(95)":3}}}`, "a summary of k6 without a histogram"},
+		{"http_req_duration...: avg=1ms p(90)=2ms", "a summary of k6 without a histogram"},
+		{"Summary:\n  Count:\t5\n", "ghz --format json"},
+		{`{"summary":{"successRate":1},"statusCodeDistribution":{"200":1}}`, "a summary without a histogram"},
+	} {
+		if _, err := histogramsIn(t, c[0]); err == nil || !strings.Contains(err.Error(), c[1]) {
+			t.Errorf("%q: %v", c, err)
+		}
+	}
+}
