@@ -72,6 +72,7 @@ func (c *checkout) hasKeys(ctx context.Context, commit string) bool {
 // side is one of the two builds, with its results.
 type side struct {
 	name    string // for people
+	label   string // for file names
 	commit  string
 	here    bool // this checkout as it is, rather than the commit's own files
 	dirty   bool // with changes that are not committed
@@ -98,7 +99,7 @@ func (c *checkout) builds(ctx context.Context, commit string) ([]*side, error) {
 	if changes != "" {
 		this += ", with uncommitted changes in " + setting.Plural(1+strings.Count(changes, "\n"), "file")
 	}
-	return []*side{{name: other, commit: hash}, {name: this, commit: head, here: true, dirty: changes != ""}}, nil
+	return []*side{{name: other, label: hash[:12], commit: hash}, {name: this, label: "this", commit: head, here: true, dirty: changes != ""}}, nil
 }
 
 // make builds a program below dir, where it also puts the files of another commit.
@@ -118,7 +119,7 @@ func (c *checkout) make(ctx context.Context, b *side, dir string) error {
 	// The toolchain can stamp only one of the two.
 	const now = "github.com/millrace/millrace/cluster_benchmark/result"
 	stamp := fmt.Sprintf("-X %s.commit=%s -X %[1]s.modified=%[3]t -X main.commit=%[2]s -X main.dirty=%[3]t", now, b.commit, b.dirty) // the last two for older commits
-	env, flags, err := linkWorkload(ctx, from, b.program+"-workload")
+	env, flags, err := linkWorkload(ctx, from, b.program+"-workload", stamp)
 	if err == nil {
 		build := []string{"build", "-buildvcs=false", "-ldflags", stamp, "-o", b.program}
 		_, err = call(ctx, from, env, "go", slices.Concat(build, flags, []string{"./cluster_benchmark"})...)
@@ -138,11 +139,15 @@ func (b *side) measure(ctx context.Context, p setting.Plan, dir string, more []s
 		return nil, err
 	}
 	for _, r := range setting.Rules() {
+		if r.Name == "payload" && p.Workload != "" { // each build's own commands decide it
+			continue
+		}
 		if text := r.Text(&p); !r.ProfileOnly && text != "" && text != r.Text(&usual) {
 			args = append(args, "--"+r.Name+"="+text)
 		}
 	}
 	c := exec.CommandContext(ctx, b.program, append(args, more...)...)
+	c.Env = append(os.Environ(), beforeProgramVariable+"=") // it measures only itself
 	cleanup.Bind(c)
 	_, failure := run(c)
 	results, err := result.ReadFile(lines)
@@ -160,11 +165,4 @@ func (b *side) measure(ctx context.Context, p setting.Plan, dir string, more []s
 		one.ProfileFiles[i] = filepath.Join(dir, "out", filepath.FromSlash(name))
 	}
 	return one, nil
-}
-
-func (b *side) label() string {
-	if b.here {
-		return "this"
-	}
-	return b.commit[:12]
 }

@@ -21,6 +21,7 @@
 //	simdisk    disks with a given sync time           hosts      measurements on other machines, over ssh
 //	meter      the machine's own pauses               cgroup     CPU limits and throttling
 //	workload   registers a user's state machine       own        holds it and its commands
+//	link       builds it as the user's go build does
 //	chaos      fault injection        cleanup    signals, and the leftovers of killed runs
 //
 // # Promises
@@ -47,8 +48,8 @@
 //
 // # Reading order
 //
-// main.go and command.go, the commands; flags.go; runner.go, a run; peers.go, a run with other
+// main.go and command.go, the commands; flags.go; help.go; runner.go, a run; peers.go, a run with other
 // libraries; hosts.go, on other machines; maxrate.go and maxrate_search.go, the search for the highest rate; compare.go;
-// versus.go and checkout.go, two interleaved builds; chaos.go; report.go; node_command.go; with.go, a user's workload;
+// versus.go, versus_workloads.go and checkout.go, two interleaved builds; chaos.go; report.go; node_command.go; with.go, a user's workload;
 // output.go, files.go, filenames.go and directories.go, output files; descriptors.go; errors.go.
 package main

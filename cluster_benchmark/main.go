@@ -40,7 +40,7 @@ func main() {
 func execute(args []string, stdout, stderr io.Writer) int {
 	out := &checkedWriter{to: stdout}
 	root := rootCommand(out, stderr)
-	root.SetArgs(bareStages(args))
+	root.SetArgs(chooseHelp(root, bareStages(args)))
 	err := root.Execute()
 	// A closed terminal interrupts a run and also fails its output, which then says nothing new.
 	if out.err != nil && !errors.Is(err, out.err) && (err == nil || exitCode(err) == exitFailed) {

@@ -38,6 +38,9 @@ func refuseBesideWorkload(c *cobra.Command, _ []string) error {
 	if reason, ok := reasons[c.Name()]; ok {
 		return usagef("%s: want run, max-rate or versus beside --with, since %s", c.Name(), reason)
 	}
+	if hasTwoWorkloads() && (c.Name() == "max-rate" || c.Name() == "versus") {
+		return usagef("%s: want run beside two --with, or only one --with", c.Name())
+	}
 	for _, name := range []string{"peer", "connect"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
 			return usagef("--%s %s: want none beside --with, since %s", name, brief.Value(f.Value.String()), reasons["--"+name])
@@ -134,8 +137,8 @@ func (c *checkout) checkTakesWorkload(ctx context.Context, b *side) error {
 }
 
 // linkWorkload returns the environment and the flags with which go build adds the workload, if there
-// is one, to the suite in source. The files for that go into dir.
-func linkWorkload(ctx context.Context, source, dir string) (env, flags []string, err error) {
+// is one, to the suite in source. The files for that go into dir. stamp has the suite's linker flags.
+func linkWorkload(ctx context.Context, source, dir, stamp string) (env, flags []string, err error) {
 	if !own.Linked() {
 		return nil, nil, nil
 	}
@@ -143,6 +146,11 @@ func linkWorkload(ctx context.Context, source, dir string) (env, flags []string,
 	if builder == "" {
 		return nil, nil, errors.New("start the suite with ./bench.sh --with, which knows the workload's folder")
 	}
-	_, err = call(ctx, source, nil, "bash", builder, "--link-into", source, dir)
-	return []string{"GOWORK=" + filepath.Join(dir, "go.work")}, []string{"-mod=readonly", "-overlay", filepath.Join(dir, "overlay.json")}, err
+	if _, err := call(ctx, source, nil, "bash", builder, "--link-into", source, dir); err != nil {
+		return nil, nil, err
+	}
+	// Only the last -ldflags counts, so it must have both the user's and the suite's.
+	users, err := os.ReadFile(filepath.Join(dir, "ldflags"))
+	flags = []string{"-mod=readonly", "-overlay", filepath.Join(dir, "overlay.json"), "-ldflags", string(users) + " " + stamp}
+	return []string{"GOWORK=" + filepath.Join(dir, "go.work")}, flags, err
 }

@@ -45,6 +45,8 @@ func init() {
 		w.New = nil
 	case "without Commands":
 		w.Commands = nil
+	case "short":
+		w.Commands = workload.Lines([]byte(orderLines[0]))
 	case "empty":
 		w.Commands = workload.Lines([]byte("\n"))
 	}
@@ -216,7 +218,7 @@ func TestWorkloadsAreNotMerged(t *testing.T) {
 func TestDoorLinksAWorkload(t *testing.T) {
 	t.Parallel()
 	d := newDoor(t)
-	d.path = os.Getenv("PATH")
+	d.addLinker()
 	d.write(d.root, "cluster_benchmark/own/own.go", "package own\nvar Version, Name string\n")
 	const header = `; import "example.org/suite/cluster_benchmark/own"; `
 	d.write(d.root, "cluster_benchmark/main.go", "package main"+header+`import "os"; func main() { os.Stdout.WriteString(own.Name + os.Args[1] + own.Version) }`)
@@ -242,6 +244,42 @@ func TestDoorLinksAWorkload(t *testing.T) {
 		c := exec.Command(filepath.Join(d.root, "bench.sh"), "--with", with, "list")
 		if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != exitUsage || !strings.Contains(string(out), want) {
 			t.Errorf("%v: %s, want %q", c.ProcessState, out, want)
+		}
+	}
+}
+
+// TestTwoWorkloadsAreInterleaved, even if their commands differ in size.
+func TestTwoWorkloadsAreInterleaved(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	before, file := filepath.Join(dir, "before"), filepath.Join(dir, "both.jsonl")
+	if err := writeProgram(before, fmt.Appendf(nil, "#!/bin/sh\n%s=short exec '%s' \"$@\"\n", playedWorkload, theProgram(t))); err != nil {
+		t.Fatal(err)
+	}
+	both := func(args string, more ...string) (int, string, string) {
+		env := []string{playedWorkload + "=v2", beforeProgramVariable + "=" + before, beforeVariable + "=old/bench", afterVariable + "=new/bench", theProgram(t)}
+		return runBinary(t, "env", slices.Concat(env, strings.Fields(args), more)...)
+	}
+	code, stdout, stderr := measured(func() (int, string, string) {
+		_ = os.Remove(file) // of an earlier attempt
+		return both(briefRun+"--store memory --rounds 2 --json", file)
+	})
+	for _, want := range []string{"old/bench", "new/bench", "B / A", "Report: "} {
+		if code != exitOK || !strings.Contains(stdout, want) {
+			t.Fatalf("exit code %d, want %q: %s%s", code, want, stdout, stderr)
+		}
+	}
+	results, err := result.ReadFile(file)
+	order := ""
+	for _, r := range results {
+		order += fmt.Sprintf("%d %s %d B, ", r.Round, r.WorkloadVersion, r.WorkloadBytes)
+	}
+	if order != "1 short 1 B, 1 v2 40 B, 2 v2 40 B, 2 short 1 B, " {
+		t.Errorf("measured %s%v", order, err)
+	}
+	for _, args := range []string{"max-rate", "versus main", "run quick --hosts a"} {
+		if code, _, stderr := both(args); code != exitUsage || !strings.Contains(stderr, "two --with") {
+			t.Errorf("%s: exit code %d: %s", args, code, stderr)
 		}
 	}
 }
