@@ -108,7 +108,7 @@ var mistakes = []struct {
 		"applied after index",
 	}, {
 		"answers name the log id of a neighbour", "../pipeline/apply.go",
-		"Result{LogID: entries[i].ID}", "Result{LogID: entries[len(entries)-1-i].ID}",
+		"results[i].LogID = entries[i].ID", "results[i].LogID = entries[len(entries)-1-i].ID",
 		"the log ids of the",
 	},
 }
