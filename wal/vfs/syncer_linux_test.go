@@ -76,7 +76,7 @@ func TestSyncerWritesBack(t *testing.T) {
 func TestSlowRequestPausesTheRing(t *testing.T) {
 	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
 	began := time.Now()
-	if s.took(began, 15*time.Millisecond); !s.open(began.Add(15*time.Millisecond)) {
+	if s.took(began, 15*time.Millisecond); !s.open(began.Add(15 * time.Millisecond)) {
 		t.Error("the ring is paused after a request that took as long as a large batch")
 	}
 	s.took(began, 25*time.Millisecond)
