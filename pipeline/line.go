@@ -103,7 +103,7 @@ type line struct {
 	counted     int          // the part of bytes that counts in the intake's
 }
 
-func (in *Intake) lines() [3]*line { return [...]*line{&in.aside, &in.line, &in.bulk} }
+func (in *Intake) lines() [3]*line { return [...]*line{&in.postponed, &in.line, &in.bulk} }
 
 // insert puts a ticket before another one, or at the end if that is nil.
 func (l *line) insert(t, next *Ticket) {
@@ -190,8 +190,8 @@ type Line struct {
 func (in *Intake) Line() Line {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	state := Line{Calls: in.aside.calls + in.line.calls + in.bulk.calls, Admitted: in.delayed, Waited: in.delay}
-	oldest := in.aside.first
+	state := Line{Calls: in.postponed.calls + in.line.calls + in.bulk.calls, Admitted: in.delayed, Waited: in.delay}
+	oldest := in.postponed.first
 	for t := in.line.first; oldest == nil && in.line.calls > 0; t = t.next {
 		if !t.isRun() {
 			oldest = t

@@ -245,9 +245,9 @@ func TestLargeCallLeavesNoDebtToBulk(t *testing.T) {
 	}
 }
 
-// TestLikelyHangUpsWaitAside: a blocking call that turns out to be patient is served, and only an
+// TestLikelyHangUpsArePostponed: a blocking call that turns out to be patient is served, and only an
 // asynchronous one is refused.
-func TestLikelyHangUpsWaitAside(t *testing.T) {
+func TestLikelyHangUpsArePostponed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
