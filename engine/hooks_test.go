@@ -16,7 +16,7 @@ import (
 
 // What the tests in package engine_test see of a node beyond its exported API.
 
-func (r *Raft) Book() *identity.Book        { return r.loop.Book }
+func (r *Raft) Book() *identity.Metadata    { return r.loop.Metadata }
 func (r *Raft) Clock() *clock.Clock         { return r.loop.time }
 func (r *Raft) Mailbox() *node.Mailbox      { return r.box }
 func (r *Raft) Snapshots() *snapshots.Group { return r.loop.Snapshots }

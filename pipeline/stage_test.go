@@ -14,19 +14,19 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// stageBook records the observed stages.
-type stageBook struct {
+// stageRecorder records the observed stages.
+type stageRecorder struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (b *stageBook) observe(st StageTime) {
+func (b *stageRecorder) observe(st StageTime) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lines = append(b.lines, fmt.Sprintf("%v=%v", st.Stage, st.Duration))
 }
 
-func (b *stageBook) take() string {
+func (b *stageRecorder) take() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	text := strings.Join(b.lines, " ")
@@ -35,7 +35,7 @@ func (b *stageBook) take() string {
 }
 
 // always traces every call.
-func (b *stageBook) always() IntakeConfig {
+func (b *stageRecorder) always() IntakeConfig {
 	return IntakeConfig{Sampling: Sampling{Observe: b.observe, Interval: time.Nanosecond}}
 }
 
@@ -69,9 +69,9 @@ func TestStagesFollowOneAnother(t *testing.T) {
 	}
 	for name, call := range ways {
 		t.Run(name, func(t *testing.T) {
-			var book stageBook
-			passStages(t, book.always(), call)
-			if got := book.take(); got != allStages {
+			var recorder stageRecorder
+			passStages(t, recorder.always(), call)
+			if got := recorder.take(); got != allStages {
 				t.Errorf("told %q, want %q", got, allStages)
 			}
 		})
@@ -80,19 +80,19 @@ func TestStagesFollowOneAnother(t *testing.T) {
 
 // TestObservedProposals tell the stages to their own function, and to the sampler's if that has chosen them, too.
 func TestObservedProposals(t *testing.T) {
-	var book, sampled stageBook
+	var recorder, sampled stageRecorder
 	ways := map[string]func(*Intake, chan<- error){
 		"Submit": func(in *Intake, done chan<- error) {
-			_, err := in.Submit(context.Background(), &Proposal{Data: []byte("x"), Observe: book.observe})
+			_, err := in.Submit(context.Background(), &Proposal{Data: []byte("x"), Observe: recorder.observe})
 			done <- err
 		},
 		"SubmitAsync": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(&Proposal{Data: []byte("x"), Observe: book.observe}, func(_ Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(&Proposal{Data: []byte("x"), Observe: recorder.observe}, func(_ Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
 		"SubmitBatch": func(in *Intake, done chan<- error) {
-			_, err := in.SubmitBatch(context.Background(), [][]byte{{1}, {2}, {3}}, book.observe)
+			_, err := in.SubmitBatch(context.Background(), [][]byte{{1}, {2}, {3}}, recorder.observe)
 			done <- err
 		},
 	}
@@ -102,7 +102,7 @@ func TestObservedProposals(t *testing.T) {
 			sampled string
 		}{{IntakeConfig{}, ""}, {sampled.always(), allStages}} {
 			passStages(t, c.cfg, call)
-			if got := book.take(); got != allStages {
+			if got := recorder.take(); got != allStages {
 				t.Errorf("%s: told %q, want %q", name, got, allStages)
 			}
 			if got := sampled.take(); got != c.sampled {
@@ -146,8 +146,8 @@ func passStages(t *testing.T, cfg IntakeConfig, call func(*Intake, chan<- error)
 // TestIntakeStageHoldsTheWaitForRoom: the time that a call waits for room belongs to its latency.
 func TestIntakeStageHoldsTheWaitForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var book stageBook
-		cfg := book.always()
+		var recorder stageRecorder
+		cfg := recorder.always()
 		cfg.BytesMax = 1
 		in := newTestIntake(t, cfg)
 		done := make(chan error, 2)
@@ -167,7 +167,7 @@ func TestIntakeStageHoldsTheWaitForRoom(t *testing.T) {
 			b.Fail(ErrStopped)
 			<-done
 		}
-		if got := book.take(); got != "intake=5ms intake=5ms" {
+		if got := recorder.take(); got != "intake=5ms intake=5ms" {
 			t.Errorf("observed %q, want 5 ms each, of which the second waited 3 ms for room", got)
 		}
 	})
@@ -182,8 +182,8 @@ func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 		}
 		return done
 	}
-	var book stageBook
-	in := newTestIntake(t, book.always())
+	var recorder stageRecorder
+	in := newTestIntake(t, recorder.always())
 	done := propose(in)
 	b := in.Take(nil)[0]
 	b.Traces().Pass(StageIntake, time.Now())
@@ -191,13 +191,13 @@ func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	if err := <-done; !errors.As(err, new(*UnknownError)) {
 		t.Error(err)
 	}
-	if got := book.take(); strings.Contains(got, " ") || !strings.HasPrefix(got, "intake=") {
+	if got := recorder.take(); strings.Contains(got, " ") || !strings.HasPrefix(got, "intake=") {
 		t.Errorf("a lost proposal: observed %q, want only intake", got)
 	}
 	done = propose(in)
 	b = in.Take(nil)[0]
 	b.Traces().Pass(StageIntake, time.Now())
-	book.take()
+	recorder.take()
 	f, err := b.Seal(1, codec.LeaderID{Term: 1, Node: 1}, 1, codec.CompressionNone)
 	if err != nil {
 		t.Fatal(err)
@@ -208,15 +208,15 @@ func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	if got := book.take(); got != "" {
+	if got := recorder.take(); got != "" {
 		t.Errorf("a proposal without its quorum stage: observed %q, want nothing", got)
 	}
 }
 
 // TestBusyCallsAreNotFollowed: a refused call leaves no trace, nor does a later call that reuses it from the pool.
 func TestBusyCallsAreNotFollowed(t *testing.T) {
-	var book stageBook
-	cfg := book.always()
+	var recorder stageRecorder
+	cfg := recorder.always()
 	cfg.BytesMax = 1
 	in := newTestIntake(t, cfg)
 	ignore := func(Result, error) {}
@@ -231,7 +231,7 @@ func TestBusyCallsAreNotFollowed(t *testing.T) {
 		t.Errorf("%d traces in a batch with one call", n)
 	}
 	b.Fail(ErrStopped)
-	if got := book.take(); got != "" {
+	if got := recorder.take(); got != "" {
 		t.Errorf("observed %q for refused calls", got)
 	}
 }

@@ -215,7 +215,7 @@ func (a *admin) change(c Class, r *rand.Rand, attempts int) {
 		again()
 		return
 	}
-	if err := l.book.Complete(&want); err != nil {
+	if err := l.metadata.Complete(&want); err != nil {
 		a.s.violate("node %d knows other incarnations than its membership: %v", l.id, err)
 	}
 	if c != ClassRefusable && r.IntN(2) == 0 {

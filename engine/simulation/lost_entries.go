@@ -261,7 +261,7 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 
 // unfitForRestore reports whether a node has no usable image, or its leader remembers no epoch by which to notice a restore.
 func (n *node) unfitForRestore(l *node) bool {
-	return !n.image.isOf(n.host) || n.isImpaired() || l.book.Epoch(n.id).Number == 0
+	return !n.image.isOf(n.host) || n.isImpaired() || l.metadata.Epoch(n.id).Number == 0
 }
 
 // cutBetween cuts all links between two sets of nodes, or restores them if by is -1.

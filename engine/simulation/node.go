@@ -92,11 +92,11 @@ type assembly struct {
 	memberData string
 	load       load
 
-	current   lifecycle.Life // member, applier, book and snaps are its parts
+	current   lifecycle.Life // member, applier, metadata and snaps are its parts
 	openedIn  int            // the host's life in which it last opened its group
 	transport *shared.Transport
 	tap       tap
-	book      *identity.Book
+	metadata  *identity.Metadata
 	member    *replica.Replica
 	core      *consensus.Core // the member's core, for inspection
 	applier   *pipeline.Applier

@@ -3,13 +3,13 @@
 //
 //	transport --Verify--> Registry --RememberPeer--> log      one for each process: its groups share their connections
 //	                         |
-//	   peers.Table -------> Book                              one for each group: its members, epochs, fingerprint and floor
+//	   peers.Table -----> Metadata                            one for each group: its members, epochs, fingerprint and floor
 //
 // Any goroutine may use both. A write is durable before anything that is submitted to the log later.
 //
 // # Reading order
 //
-//   - registry.go, book.go: which data directory belongs to a node ID (rule 1)
+//   - registry.go, metadata.go: which data directory belongs to a node ID (rule 1)
 //   - epochs.go, floor.go: what detects a restored disk, and how far its node must catch up (rules 7 and 8)
 //   - rollbacks.go: how all groups learn that their disk was restored
 //   - locations.go: where members were last reached

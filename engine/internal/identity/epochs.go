@@ -8,14 +8,14 @@ import (
 )
 
 // Epoch returns the newest known epoch of a node, which may be this one, on its current data directory. Since is not stored.
-func (b *Book) Epoch(id codec.NodeID) control.Epoch {
+func (b *Metadata) Epoch(id codec.NodeID) control.Epoch {
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
 	return b.epoch(id)
 }
 
 // epoch is Epoch for callers that hold mu.
-func (b *Book) epoch(id codec.NodeID) control.Epoch {
+func (b *Metadata) epoch(id codec.NodeID) control.Epoch {
 	var stored epochRecord
 	disk := b.registry.disk(id)
 	if !b.read(id, &stored) || disk.IsZero() {
@@ -35,7 +35,7 @@ func (b *Book) epoch(id codec.NodeID) control.Epoch {
 func diskMark(disk codec.Incarnation) uint64 { return uint64(binary.LittleEndian.Uint16(disk[:])) }
 
 // SaveEpoch stores the newest epoch of a node, which may be this one.
-func (b *Book) SaveEpoch(id codec.NodeID, e control.Epoch) {
+func (b *Metadata) SaveEpoch(id codec.NodeID, e control.Epoch) {
 	r := b.registry
 	r.mu.Lock()
 	old, disk := b.epoch(id), r.disk(id)
@@ -53,12 +53,12 @@ func (b *Book) SaveEpoch(id codec.NodeID, e control.Epoch) {
 	})
 }
 
-// DurableEpoch returns the number of the last epoch of this node that has become durable since the book was opened, 0 for none.
+// DurableEpoch returns the number of the last epoch of this node that has become durable since the metadata was opened, 0 for none.
 // Only that one may be told to peers, since two epochs must not share a number.
-func (b *Book) DurableEpoch() uint32 { return b.durableEpoch.Load() }
+func (b *Metadata) DurableEpoch() uint32 { return b.durableEpoch.Load() }
 
 // Fingerprint returns the stored fingerprint of this group's cluster, 0 for none.
-func (b *Book) Fingerprint() uint64 {
+func (b *Metadata) Fingerprint() uint64 {
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
 	var stored fingerprintRecord
@@ -67,6 +67,6 @@ func (b *Book) Fingerprint() uint64 {
 }
 
 // SaveFingerprint stores the fingerprint.
-func (b *Book) SaveFingerprint(fingerprint uint64) {
+func (b *Metadata) SaveFingerprint(fingerprint uint64) {
 	b.write(0, &fingerprintRecord{fingerprint}, ignored)
 }

@@ -20,7 +20,7 @@ type Floor struct {
 }
 
 // Floor returns the stored floor of a member whose log has this state.
-func (b *Book) Floor(state *codec.LogState) Floor {
+func (b *Metadata) Floor(state *codec.LogState) Floor {
 	removed, since := b.former(state)
 	return Floor{Removed: removed, Since: since, RolledBack: b.savedFloor()}
 }
@@ -30,13 +30,13 @@ const floorTermMax = 1<<48 - 1
 
 // SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a crash comes between them,
 // the floor keeps the node ID of the previous one, and so does not fall below that. Versions up to 0.9 notice it by the checksum.
-func (b *Book) SaveFloor(floor codec.LogID) {
+func (b *Metadata) SaveFloor(floor codec.LogID) {
 	self := b.registry.self
 	b.write(self, &floorRecord{term: uint64(floor.Leader.Term), index: uint64(floor.Index)}, ignored)
 	b.write(self, &floorLeaderRecord{node: uint64(floor.Leader.Node), checksum: floorChecksum(floor)}, ignored)
 }
 
-func (b *Book) savedFloor() codec.LogID {
+func (b *Metadata) savedFloor() codec.LogID {
 	var entry floorRecord
 	var leader floorLeaderRecord
 	r := b.registry
@@ -70,7 +70,7 @@ func floorChecksum(floor codec.LogID) uint64 {
 //
 // Submit [codec.LogWrite].Remove after done was called, or at once if the log keeps the order.
 func (r *Registry) Leave(group codec.GroupID, state *codec.LogState, done func(error)) {
-	b := &Book{registry: r, group: group}
+	b := &Metadata{registry: r, group: group}
 	last, removals := lastOf(state), uint32(1)
 	if state.Removed != nil {
 		removals += state.Removed.Lives
@@ -89,7 +89,7 @@ func (r *Registry) Leave(group codec.GroupID, state *codec.LogState, done func(e
 
 // former returns the last entry that this node may have had before the group was removed from this host, and the number of the
 // first epoch since. Both are zero if the group never was removed.
-func (b *Book) former(state *codec.LogState) (last codec.LogID, since uint32) {
+func (b *Metadata) former(state *codec.LogState) (last codec.LogID, since uint32) {
 	r := b.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -16,12 +16,12 @@ func TestFormer(t *testing.T) {
 	for _, group := range []codec.GroupID{firstGroup, 7} {
 		log := wal.NewMemory()
 		r := NewRegistry(1, log)
-		r.Book(group, nil).SaveEpoch(1, control.Epoch{Number: 4, Nonce: 3})
+		r.Metadata(group, nil).SaveEpoch(1, control.Epoch{Number: 4, Nonce: 3})
 		var state codec.LogState
 		check := func(what string, want codec.LogID) {
 			t.Helper()
 			r = NewRegistry(1, log)
-			if last, since := r.Book(group, nil).former(&state); last != want || since != 5 {
+			if last, since := r.Metadata(group, nil).former(&state); last != want || since != 5 {
 				t.Errorf("group %d, %s: %v and run %d, want %v and 5", group, what, last, since, want)
 			}
 		}
@@ -64,31 +64,31 @@ func TestFloorOfARestoredDisk(t *testing.T) {
 	rounded := codec.LogID{Leader: codec.LeaderID{Term: 8}, Index: 95}
 	for _, group := range []codec.GroupID{firstGroup, 7} {
 		log := wal.NewMemory()
-		book := func() *Book { return NewRegistry(1, log).Book(group, nil) }
+		metadata := func() *Metadata { return NewRegistry(1, log).Metadata(group, nil) }
 		check := func(what string, want codec.LogID) {
 			t.Helper()
-			if got := book().Floor(&codec.LogState{}).RolledBack; got != want {
+			if got := metadata().Floor(&codec.LogState{}).RolledBack; got != want {
 				t.Errorf("group %d, %s: floor %v, want %v", group, what, got, want)
 			}
-			if nodes := book().Nodes(); len(nodes) != 1 {
+			if nodes := metadata().Nodes(); len(nodes) != 1 {
 				t.Errorf("group %d, %s: records are taken for nodes %v", group, what, nodes)
 			}
 		}
-		half := func() { book().write(1, &floorRecord{uint64(second.Leader.Term), uint64(second.Index)}, ignored) }
+		half := func() { metadata().write(1, &floorRecord{uint64(second.Leader.Term), uint64(second.Index)}, ignored) }
 		check("at first", codec.LogID{})
 		half()
 		check("half of the first one", rounded)
-		book().SaveFloor(first)
+		metadata().SaveFloor(first)
 		check("a whole one", first)
-		book().Registry().Forget(group)
+		metadata().Registry().Forget(group)
 		check("after a removal", first)
 		half()
 		check("half of the next one", codec.LogID{Leader: codec.LeaderID{Term: 8, Node: first.Leader.Node}, Index: 95})
-		book().write(1, &floorRecord{term: uint64(consensus.MoreThanAny.Leader.Term)}, ignored)
+		metadata().write(1, &floorRecord{term: uint64(consensus.MoreThanAny.Leader.Term)}, ignored)
 		check("half of an unknown one", consensus.MoreThanAny)
-		book().SaveFloor(consensus.MoreThanAny)
+		metadata().SaveFloor(consensus.MoreThanAny)
 		check("an unknown one", consensus.MoreThanAny)
-		book().SaveFloor(codec.LogID{})
+		metadata().SaveFloor(codec.LogID{})
 		check("cleared", codec.LogID{})
 	}
 }

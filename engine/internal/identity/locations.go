@@ -66,7 +66,7 @@ func (r *Registry) Locate(n codec.Node) (elsewhere string, moved bool) {
 		return "", false
 	}
 	r.mu.Lock()
-	old, disk, shared := r.locations[n.ID].location, r.disk(n.ID), len(r.books) > 1
+	old, disk, shared := r.locations[n.ID].location, r.disk(n.ID), len(r.groupMetadata) > 1
 	now := old
 	switch {
 	case reached == n.Address:
@@ -101,7 +101,7 @@ func (r *Registry) Locate(n codec.Node) (elsewhere string, moved bool) {
 func (r *Registry) Hint(id codec.NodeID, address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	member := slices.ContainsFunc(r.books, func(b *Book) bool { _, is := b.members[id]; return is })
+	member := slices.ContainsFunc(r.groupMetadata, func(b *Metadata) bool { _, is := b.members[id]; return is })
 	if member && address != "" && len(address) <= codec.AddressBytesMax {
 		r.locations[id] = place{r.locations[id].location, address}
 	}

@@ -14,8 +14,8 @@ import (
 func TestLocationsSurviveARestart(t *testing.T) {
 	t.Parallel()
 	log, disk := wal.NewMemory(), codec.Incarnation{2, 2}
-	open := func() *Book {
-		b := NewBook(1, log, func(codec.NodeID) {})
+	open := func() *Metadata {
+		b := NewMetadata(1, log, func(codec.NodeID) {})
 		if err := b.Registry().Verify(2, disk); err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,7 @@ func TestInvalidLocations(t *testing.T) {
 	t.Parallel()
 	disk := codec.Incarnation{2, 2}
 	written := wal.NewMemory()
-	b := NewBook(1, written, func(codec.NodeID) {})
+	b := NewMetadata(1, written, func(codec.NodeID) {})
 	if err := b.Registry().Verify(2, disk); err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestInvalidLocations(t *testing.T) {
 	} {
 		known := maps.Clone(written.Peers())
 		change(known)
-		b := NewBook(1, &slowPeers{known: known}, func(codec.NodeID) {})
+		b := NewMetadata(1, &slowPeers{known: known}, func(codec.NodeID) {})
 		b.Registry().SetLocator(func(_ codec.Node, last string) (_, _ string) {
 			if last != "" {
 				t.Errorf("%s: node 2 was last at %q", what, last)

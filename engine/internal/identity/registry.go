@@ -22,7 +22,7 @@ const (
 )
 
 // Registry binds node IDs to data directories (rule 1) for all groups of a process, since they share its connections. Each
-// group has a [Book] of its own.
+// group has its own [Metadata].
 type Registry struct {
 	self   codec.NodeID
 	log    Log
@@ -32,14 +32,14 @@ type Registry struct {
 	rollbacks atomic.Uint64
 	countOnce sync.Once
 
-	// mu guards the fields below, and those of the books. There is no single owner because transports ask from their own
+	// mu guards the fields below, and those of each Metadata. There is no single owner because transports ask from their own
 	// goroutines and need the answer at once.
-	mu        sync.Mutex
-	books     []*Book                            // of the open groups, by group
-	nodes     map[codec.NodeID]*node             // including this one
-	lastSeen  map[codec.NodeID]codec.Incarnation // the incarnation with which each member last tried to connect
-	locations map[codec.NodeID]place             // where to look for members; see locations.go
-	records   map[codec.NodeID]codec.Incarnation // see v1.go
+	mu            sync.Mutex
+	groupMetadata []*Metadata                        // of the open groups, by group
+	nodes         map[codec.NodeID]*node             // including this one
+	lastSeen      map[codec.NodeID]codec.Incarnation // the incarnation with which each member last tried to connect
+	locations     map[codec.NodeID]place             // where to look for members; see locations.go
+	records       map[codec.NodeID]codec.Incarnation // see v1.go
 	// highestGroup is the highest group that was opened, or is in the log if knowsGroups is set.
 	highestGroup codec.GroupID
 	knowsGroups  bool
@@ -69,7 +69,7 @@ func NewRegistry(self codec.NodeID, log Log) *Registry {
 	for id, disk := range saved {
 		r.nodes[id] = &node{disk: disk, saved: true, durable: true}
 	}
-	r.rollbacks.Store(r.ownBook().savedRollbacks())
+	r.rollbacks.Store(r.ownMetadata().savedRollbacks())
 	return r
 }
 
@@ -140,7 +140,7 @@ type use struct {
 // useOf asks all groups about a node that connects from a disk. If their memberships differ, it prefers that disk. mu must be held.
 func (r *Registry) useOf(id codec.NodeID, disk codec.Incarnation) (u use) {
 	known := r.nodes[id]
-	for _, b := range r.books {
+	for _, b := range r.groupMetadata {
 		named, member := b.members[id]
 		u.member = u.member || member
 		u.founding = u.founding || b.members == nil
@@ -183,9 +183,9 @@ func (r *Registry) save(id codec.NodeID) {
 // notify makes all groups check whether they trust a node now.
 func (r *Registry) notify(id codec.NodeID) {
 	r.mu.Lock()
-	books := slices.Clone(r.books)
+	groupMetadata := slices.Clone(r.groupMetadata)
 	r.mu.Unlock()
-	for _, b := range books {
+	for _, b := range groupMetadata {
 		b.changed(id)
 	}
 }
@@ -195,7 +195,7 @@ func (r *Registry) Knows(id codec.NodeID, disk codec.Incarnation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.nodes[id]
-	return (n != nil && n.saved && n.disk == disk) || slices.ContainsFunc(r.books, func(b *Book) bool { return b.members[id] == disk })
+	return (n != nil && n.saved && n.disk == disk) || slices.ContainsFunc(r.groupMetadata, func(b *Metadata) bool { return b.members[id] == disk })
 }
 
 // disk returns the saved incarnation of a node, which may be this one. mu must be held.
@@ -206,7 +206,7 @@ func (r *Registry) disk(id codec.NodeID) codec.Incarnation {
 	return codec.Incarnation{}
 }
 
-// find returns the position of a group's book, or where it would be. mu must be held.
+// find returns the position of a group's metadata, or where it would be. mu must be held.
 func (r *Registry) find(group codec.GroupID) (int, bool) {
-	return slices.BinarySearchFunc(r.books, group, func(b *Book, group codec.GroupID) int { return cmp.Compare(b.group, group) })
+	return slices.BinarySearchFunc(r.groupMetadata, group, func(b *Metadata, group codec.GroupID) int { return cmp.Compare(b.group, group) })
 }

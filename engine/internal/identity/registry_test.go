@@ -37,14 +37,14 @@ func (l *slowPeers) flush() {
 
 var one, two, three = codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3}
 
-// open opens the book of a group whose members are the given nodes; none leaves it without a membership.
-func open(r *Registry, group codec.GroupID, members ...codec.Node) *Book {
-	b := r.Book(group, func(codec.NodeID) {})
+// open opens the metadata of a group whose members are the given nodes; none leaves it without a membership.
+func open(r *Registry, group codec.GroupID, members ...codec.Node) *Metadata {
+	b := r.Metadata(group, func(codec.NodeID) {})
 	setMembers(b, members...)
 	return b
 }
 
-func setMembers(b *Book, members ...codec.Node) (mismatched []codec.NodeID) {
+func setMembers(b *Metadata, members ...codec.Node) (mismatched []codec.NodeID) {
 	if len(members) == 0 {
 		return b.SetMembers(nil)
 	}
@@ -53,7 +53,7 @@ func setMembers(b *Book, members ...codec.Node) (mismatched []codec.NodeID) {
 }
 
 // wantHeard checks which of the nodes 2 to 9 a group hears.
-func wantHeard(t *testing.T, what string, b *Book, want ...codec.NodeID) {
+func wantHeard(t *testing.T, what string, b *Metadata, want ...codec.NodeID) {
 	t.Helper()
 	var heard []codec.NodeID
 	for id := codec.NodeID(2); id < 10; id++ {
@@ -83,7 +83,7 @@ func TestPeersAreKnownByTheirFirstIncarnation(t *testing.T) {
 	t.Parallel()
 	var changed []codec.NodeID
 	log := &slowPeers{}
-	b := NewBook(1, log, func(id codec.NodeID) { changed = append(changed, id) })
+	b := NewMetadata(1, log, func(id codec.NodeID) { changed = append(changed, id) })
 	mustVerify(t, b.Registry(), 2, 2)
 	if len(log.done) != 1 {
 		t.Fatalf("a peer that connected twice was saved %d times", len(log.done))
@@ -120,7 +120,7 @@ func TestPeersAreKnownByTheirFirstIncarnation(t *testing.T) {
 	if _, saving := b.Trusts(1 << 40); !saving {
 		t.Error("a new member is not saved, because the limit of others is reached")
 	}
-	again := NewBook(1, &slowPeers{known: map[codec.NodeID]codec.Incarnation{2: {2}}}, nil)
+	again := NewMetadata(1, &slowPeers{known: map[codec.NodeID]codec.Incarnation{2: {2}}}, nil)
 	if err := again.Registry().Verify(2, codec.Incarnation{7}); !errors.As(err, &other) {
 		t.Errorf("another incarnation after a restart: %v", err)
 	}
@@ -182,7 +182,7 @@ func TestUnknownPeerBecomesAMember(t *testing.T) {
 func TestMembershipNamesIncarnations(t *testing.T) {
 	t.Parallel()
 	first, second := codec.Incarnation{1}, codec.Incarnation{2}
-	b := NewBook(1, &slowPeers{known: map[codec.NodeID]codec.Incarnation{3: second}}, func(codec.NodeID) {})
+	b := NewMetadata(1, &slowPeers{known: map[codec.NodeID]codec.Incarnation{3: second}}, func(codec.NodeID) {})
 	if mismatched := setMembers(b, one, codec.Node{ID: 2, Incarnation: first}, codec.Node{ID: 3, Incarnation: first}); !slices.Equal(mismatched, []codec.NodeID{3}) {
 		t.Fatalf("mismatched %v, want node 3, which was known by another incarnation", mismatched)
 	}
@@ -299,7 +299,7 @@ func (l recorded) RememberPeer(id codec.NodeID, record codec.Incarnation, done f
 func TestRecordsOfTheFirstGroup(t *testing.T) {
 	t.Parallel()
 	log := recorded{}
-	use := func(b *Book) {
+	use := func(b *Metadata) {
 		b.Registry().SetLocator(func(codec.Node, string) (_, _ string) { return "10.0.0.9:7001", "10.0.0.9:7001" })
 		if err := b.Registry().Verify(2, codec.Incarnation{1, 2, 3}); err != nil {
 			t.Fatal(err)
@@ -309,7 +309,7 @@ func TestRecordsOfTheFirstGroup(t *testing.T) {
 		b.Registry().Locate(codec.Node{ID: 2, Address: "10.0.0.2:7001"})
 		b.SaveFingerprint(1 << 60)
 	}
-	use(NewBook(1, log, func(codec.NodeID) {}))
+	use(NewMetadata(1, log, func(codec.NodeID) {}))
 	want := map[codec.NodeID]string{
 		2:                    "01020300000000000000000000000000",
 		10945555033643174342: "00000000000000000000000000000000",
@@ -332,7 +332,7 @@ func TestRecordsOfTheFirstGroup(t *testing.T) {
 		t.Errorf("%d records, want %d", len(log), len(want))
 	}
 	r := NewRegistry(1, log)
-	use(r.Book(2, func(codec.NodeID) {}))
+	use(r.Metadata(2, func(codec.NodeID) {}))
 	r.Forget(2)
 	check("beside another group")
 }
@@ -348,7 +348,7 @@ func TestGroupsHaveRecordsOfTheirOwn(t *testing.T) {
 	groups := []codec.GroupID{1, 2, 3, 1<<62 + 1}
 	r := NewRegistry(1, log)
 	for _, group := range groups {
-		b := r.Book(group, func(codec.NodeID) {})
+		b := r.Metadata(group, func(codec.NodeID) {})
 		mustVerify(t, r, 2, 3)
 		for id := codec.NodeID(1); id <= 3; id++ {
 			b.SaveEpoch(id, run(group, id))
@@ -360,14 +360,14 @@ func TestGroupsHaveRecordsOfTheirOwn(t *testing.T) {
 		if removed != 0 {
 			r.Forget(removed)
 			groups = slices.DeleteFunc(slices.Clone(groups), func(g codec.GroupID) bool { return g == removed })
-			own, peer, want := r.Book(removed, nil).Epoch(1), r.Book(removed, nil).Epoch(2), run(removed, 1)
-			if r.Book(removed, nil).Fingerprint() != 0 || own.Number != want.Number || own.Nonce != want.Nonce || peer != (control.Epoch{}) {
+			own, peer, want := r.Metadata(removed, nil).Epoch(1), r.Metadata(removed, nil).Epoch(2), run(removed, 1)
+			if r.Metadata(removed, nil).Fingerprint() != 0 || own.Number != want.Number || own.Nonce != want.Nonce || peer != (control.Epoch{}) {
 				t.Errorf("group %d is remembered: runs %+v and %+v", removed, own, peer)
 			}
 			r = NewRegistry(1, log)
 		}
 		for _, group := range groups {
-			b := r.Book(group, nil)
+			b := r.Metadata(group, nil)
 			wantHeard(t, "restarted", b, 2, 3)
 			if got, want := b.Fingerprint(), uint64(group)+5; got != want {
 				t.Errorf("without group %d: the fingerprint of group %d is %d, want %d", removed, group, got, want)

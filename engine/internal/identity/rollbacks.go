@@ -6,11 +6,11 @@ import "github.com/millrace/millrace/codec"
 // counts the rollbacks of the disk, and each group stores the count that it has handled. A group
 // that is closed, or that the older copy lacks, finds the difference whenever it is opened.
 
-// ownBook returns the book of the records that belong to no group.
-func (r *Registry) ownBook() *Book { return &Book{registry: r, group: noGroup} }
+// ownMetadata returns the metadata of the records that belong to no group.
+func (r *Registry) ownMetadata() *Metadata { return &Metadata{registry: r, group: noGroup} }
 
-// savedRollbacks returns the count in this book. mu must be held.
-func (b *Book) savedRollbacks() uint64 {
+// savedRollbacks returns the count in this metadata. mu must be held.
+func (b *Metadata) savedRollbacks() uint64 {
 	var stored rollbacksRecord
 	b.read(b.registry.self, &stored)
 	return stored.count
@@ -18,13 +18,13 @@ func (b *Book) savedRollbacks() uint64 {
 
 // CountRollback stores that this disk is an older copy, and wakes all groups. Only the first call
 // in a process counts, since a disk can't go back while it is in use.
-func (b *Book) CountRollback() {
+func (b *Metadata) CountRollback() {
 	r := b.registry
 	r.countOnce.Do(func() {
 		// The record is submitted before any group sees the count. If a crash left a group's count
 		// ahead of the disk's, that group would miss the next rollback.
 		count := r.rollbacks.Load() + 1
-		r.ownBook().write(r.self, &rollbacksRecord{count}, ignored)
+		r.ownMetadata().write(r.self, &rollbacksRecord{count}, ignored)
 		r.rollbacks.Store(count)
 		r.notify(r.self)
 	})
@@ -32,14 +32,14 @@ func (b *Book) CountRollback() {
 
 // Rollbacks returns the count of this disk's rollbacks, and whether this group has yet to handle
 // the last one.
-func (b *Book) Rollbacks() (count uint64, pending bool) {
+func (b *Metadata) Rollbacks() (count uint64, pending bool) {
 	count = b.registry.rollbacks.Load()
 	return count, count != b.handled.Load()
 }
 
 // SaveHandled stores count, the number of rollbacks that this group has handled. Save its floor
 // first.
-func (b *Book) SaveHandled(count uint64) {
+func (b *Metadata) SaveHandled(count uint64) {
 	b.handled.Store(count)
 	b.write(b.registry.self, &rollbacksRecord{count}, ignored)
 }
@@ -56,7 +56,7 @@ func (r *Registry) SetGroups(groups []codec.GroupID) {
 }
 
 // HighestGroup returns the highest ID of any group that this disk may have had, if that is known.
-func (b *Book) HighestGroup() (highest codec.GroupID, known bool) {
+func (b *Metadata) HighestGroup() (highest codec.GroupID, known bool) {
 	r := b.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -66,13 +66,13 @@ func (b *Book) HighestGroup() (highest codec.GroupID, known bool) {
 // highestGroupOf returns the group that a peer has reported since the last rollback. mu must be held.
 func (r *Registry) highestGroupOf(id codec.NodeID) (highest codec.GroupID, known bool) {
 	var stored highestGroupRecord
-	found := r.ownBook().read(id, &stored)
+	found := r.ownMetadata().read(id, &stored)
 	return codec.GroupID(stored.group), found && stored.rollbacks == r.rollbacks.Load()
 }
 
 // NeedsHighestGroup reports whether this host went back, and a peer has not reported its highest
 // group since. That includes members that have never connected, but no unknown peers.
-func (b *Book) NeedsHighestGroup(id codec.NodeID) bool {
+func (b *Metadata) NeedsHighestGroup(id codec.NodeID) bool {
 	r := b.registry
 	if r.rollbacks.Load() == 0 {
 		return false
@@ -86,16 +86,16 @@ func (b *Book) NeedsHighestGroup(id codec.NodeID) bool {
 
 // SaveHighestGroup stores the highest group that a peer has reported to this process, and wakes all
 // groups. It keeps an earlier report, which proves more groups to be new.
-func (b *Book) SaveHighestGroup(id codec.NodeID, highest codec.GroupID) {
+func (b *Metadata) SaveHighestGroup(id codec.NodeID, highest codec.GroupID) {
 	// The record belongs to the peer's disk. Unknown peers get none, so that they can't fill the log.
 	if r := b.registry; b.NeedsHighestGroup(id) && !b.Disk(id).IsZero() {
-		r.ownBook().write(id, &highestGroupRecord{rollbacks: r.rollbacks.Load(), group: uint64(highest)}, ignored)
+		r.ownMetadata().write(id, &highestGroupRecord{rollbacks: r.rollbacks.Load(), group: uint64(highest)}, ignored)
 		r.notify(id)
 	}
 }
 
 // IsNewTo reports whether a peer is known not to have had this group before the last rollback.
-func (b *Book) IsNewTo(id codec.NodeID) bool {
+func (b *Metadata) IsNewTo(id codec.NodeID) bool {
 	r := b.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()

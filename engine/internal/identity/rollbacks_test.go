@@ -13,8 +13,8 @@ func TestRollbackReachesAllGroups(t *testing.T) {
 	t.Parallel()
 	log, woken := wal.NewMemory(), 0
 	r := NewRegistry(1, log)
-	open := func(group codec.GroupID) *Book { return r.Book(group, func(codec.NodeID) { woken++ }) }
-	check := func(b *Book, want ...any) {
+	open := func(group codec.GroupID) *Metadata { return r.Metadata(group, func(codec.NodeID) { woken++ }) }
+	check := func(b *Metadata, want ...any) {
 		t.Helper()
 		if count, pending := b.Rollbacks(); !slices.Equal([]any{int(count), pending}, want) {
 			t.Errorf("group %d: %d rollbacks, pending %v, want %v", b.group, count, pending, want)
@@ -46,10 +46,10 @@ func TestHighestGroup(t *testing.T) {
 	t.Parallel()
 	log := wal.NewMemory()
 	log.RememberPeer(2, codec.Incarnation{2}, ignored)
-	restart := func(group codec.GroupID) *Book {
+	restart := func(group codec.GroupID) *Metadata {
 		r := NewRegistry(1, log)
 		r.SetGroups([]codec.GroupID{1, 4})
-		return r.Book(group, func(codec.NodeID) {})
+		return r.Metadata(group, func(codec.NodeID) {})
 	}
 	for open, want := range map[codec.GroupID]codec.GroupID{1: 4, 9: 9} {
 		if got, _ := restart(open).HighestGroup(); got != want {

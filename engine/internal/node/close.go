@@ -42,7 +42,7 @@ func (l *Life) Close(work *replica.Work) (failure, err error) {
 
 	l.driver.Closing(CloseTransport)
 	transportErr := l.transport.Close()
-	l.Book.Close()
+	l.Metadata.Close()
 
 	// The last capture is an item in the applier's queue, behind the last entry.
 	l.driver.Closing(CloseApplier)

@@ -20,7 +20,7 @@ type Life struct {
 	Files     *storage.Group
 	GroupLog  pipeline.GroupLog
 	Snapshots *snapshots.Group
-	Book      *identity.Book
+	Metadata  *identity.Metadata
 	Member    *replica.Replica
 	Applier   *pipeline.Applier
 

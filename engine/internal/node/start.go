@@ -89,8 +89,8 @@ func (l *Life) Start(cfg *Config, driver Driver) error {
 
 // Abandon closes the parts that are open, without answering anybody, as after a failed start.
 func (l *Life) Abandon() (err error) {
-	if l.Book != nil {
-		l.Book.Close()
+	if l.Metadata != nil {
+		l.Metadata.Close()
 	}
 	if l.Snapshots != nil {
 		l.Snapshots.Stop(pipeline.ErrStopped)
@@ -174,7 +174,7 @@ func (s *starting) checkUnusedSnapshots() error {
 
 func (s *starting) makeMember() (err error) {
 	driver := s.driver
-	s.Book = s.cfg.Registry.Book(s.cfg.Replica.Group, func(id codec.NodeID) {
+	s.Metadata = s.cfg.Registry.Metadata(s.cfg.Replica.Group, func(id codec.NodeID) {
 		driver.Post(func(m *replica.Mail) { m.Trusted = append(m.Trusted, id) })
 	})
 	s.Member, err = replica.New(s.cfg.Replica, s.found.Log, driver.Now(), driver.Parts())

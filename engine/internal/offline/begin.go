@@ -63,7 +63,7 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 			if err := t.writeFirstSnapshot(&s, base); err != nil {
 				return inGroup(s.Group, len(states), err)
 			}
-			registry.Book(s.Group, func(codec.NodeID) {}).SaveFingerprint(rand.Uint64() | 1) // durable once the log is closed
+			registry.Metadata(s.Group, func(codec.NodeID) {}).SaveFingerprint(rand.Uint64() | 1) // durable once the log is closed
 			if err := writeGroup(log, s.Group, &codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: leader}, Jump: &base}); err != nil {
 				return err
 			}

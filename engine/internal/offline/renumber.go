@@ -37,8 +37,8 @@ func (t *Target) Renumber(log *wal.Log, from codec.GroupID) error {
 		return err
 	}
 	registry := identity.NewRegistry(t.Log.Node, log)
-	if fingerprint := registry.Book(from, func(codec.NodeID) {}).Fingerprint(); fingerprint != 0 {
-		registry.Book(firstGroup, func(codec.NodeID) {}).SaveFingerprint(fingerprint) // durable with the next write
+	if fingerprint := registry.Metadata(from, func(codec.NodeID) {}).Fingerprint(); fingerprint != 0 {
+		registry.Metadata(firstGroup, func(codec.NodeID) {}).SaveFingerprint(fingerprint) // durable with the next write
 	}
 	begun, err := readGroup(log, firstGroup)
 	if err != nil || (!begun.Vote.IsZero() && begun.Vote != old.Vote) {

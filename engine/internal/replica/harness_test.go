@@ -135,7 +135,7 @@ func newComparingGroup(t testing.TB, size int, by pipeline.Comparison) *group {
 	for id, m := range g.members {
 		for peer, other := range logs {
 			if peer != id {
-				if err := m.book.Registry().Verify(peer, other.Incarnation()); err != nil {
+				if err := m.metadata.Registry().Verify(peer, other.Incarnation()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -161,7 +161,7 @@ func (m *member) start(change func(*codec.LogState)) {
 	if m.proposed, err = pipeline.NewIntake(pipeline.IntakeConfig{}); err != nil {
 		t.Fatal(err)
 	}
-	book := identity.NewBook(m.id, m.log, func(peer codec.NodeID) { m.mail.Trusted = append(m.mail.Trusted, peer) })
+	metadata := identity.NewMetadata(m.id, m.log, func(peer codec.NodeID) { m.mail.Trusted = append(m.mail.Trusted, peer) })
 	cfg := Config{ClusterID: "test", UnappliedBytesMax: 1 << 20, ForwardBytesMax: 1 << 20, ProposalBytesMax: 1 << 20, FrameBytesMax: 1 << 16}
 	cfg.Node, cfg.Group, cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax, cfg.HeartbeatInterval = m.id, 1, timeout, 2*timeout, timeout/10
 	cfg.Compare, cfg.Witness, cfg.Config.Witness = m.comparison, m.witness, m.witness
@@ -169,7 +169,7 @@ func (m *member) start(change func(*codec.LogState)) {
 	if m.adjust != nil {
 		m.adjust(&cfg)
 	}
-	m.Replica, err = New(cfg, state, m.g.now, Parts{Log: m, Transport: lanes{m: m}, Intake: m.proposed, Peers: book, Snapshots: noSnapshots{},
+	m.Replica, err = New(cfg, state, m.g.now, Parts{Log: m, Transport: lanes{m: m}, Intake: m.proposed, Peers: metadata, Snapshots: noSnapshots{},
 		WallClock: func() int64 { return 1_800_000_000_000 + int64(m.g.now)/1e6 },
 		Post:      func(change func(*Mail)) bool { change(&m.mail); m.told = true; return true }})
 	if err != nil {

@@ -161,7 +161,7 @@ func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Members
 	}
 	// Without incarnations these entries would be the same in every cluster that began alike; see
 	// [peers.SharedEntries].
-	if (why == forLevel || why == forData) && r.book.Complete(&next) != nil {
+	if (why == forLevel || why == forData) && r.metadata.Complete(&next) != nil {
 		return false
 	}
 	before := r.status.MemberAt
@@ -199,7 +199,7 @@ func (m *members) writeIncarnations() {
 		return
 	}
 	written := m.changeUnasked(forIncarnations, func(next *codec.Membership) bool {
-		err := r.book.Complete(next)
+		err := r.metadata.Complete(next)
 		// The first contact with an unknown member sets incomplete again.
 		unknown := slices.ContainsFunc(next.Nodes, func(n codec.Node) bool { return n.Incarnation.IsZero() })
 		m.incomplete = err == nil && !unknown && !sameMembership(now, next)

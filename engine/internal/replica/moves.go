@@ -37,7 +37,7 @@ func (m *moves) round() {
 	}
 	var corrected []codec.Node
 	for _, n := range now.Nodes {
-		place, moved := r.book.Registry().Locate(n)
+		place, moved := r.metadata.Registry().Locate(n)
 		if place == "" {
 			continue
 		}
@@ -78,8 +78,8 @@ func (m *moves) tell(now *codec.Membership, id codec.NodeID, address string) {
 }
 
 func (m *moves) handleAddressHint(from codec.NodeID, hint control.AddressHint) {
-	if book := m.r.book; book.IsMember(from) {
-		book.Registry().Hint(hint.Node, hint.Address)
+	if metadata := m.r.metadata; metadata.IsMember(from) {
+		metadata.Registry().Hint(hint.Node, hint.Address)
 		m.hurry()
 	}
 }

@@ -11,7 +11,7 @@ type spot struct{ reached, named string }
 
 // follow sets where a member finds the others.
 func (m *member) follow(at map[codec.NodeID]spot) {
-	m.book.Registry().SetLocator(func(n codec.Node, _ string) (reached, named string) {
+	m.metadata.Registry().SetLocator(func(n codec.Node, _ string) (reached, named string) {
 		if s, moved := at[n.ID]; moved {
 			return s.reached, s.named
 		}

@@ -118,7 +118,7 @@ func TestUnknownPeersAreEvicted(t *testing.T) {
 	g, _, follower := led(t, 3)
 	ask := codec.Message{Kind: codec.MessageVote, Group: follower.cfg.Group, Mode: codec.SeveralLeadersPerTerm, Stream: 1} // of another cluster
 	for id := codec.NodeID(1000); id < 1000+3*identity.UnknownPeersMax; id++ {
-		if err := follower.book.Registry().Verify(id, codec.Incarnation{1}); err != nil {
+		if err := follower.metadata.Registry().Verify(id, codec.Incarnation{1}); err != nil {
 			t.Fatal(err)
 		}
 		follower.mail.Packets = append(follower.mail.Packets, codec.Packet{Node: id, Message: ask})

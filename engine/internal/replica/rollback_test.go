@@ -111,7 +111,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	g.lost = nil
 	g.until("the node has caught up", func() bool { return back.Status().Commit > entry.Index })
 	g.pass(timeout)
-	if floor := back.book.Floor(&codec.LogState{}); !floor.RolledBack.IsZero() {
+	if floor := back.metadata.Floor(&codec.LogState{}); !floor.RolledBack.IsZero() {
 		t.Errorf("the floor is still %v", floor.RolledBack)
 	}
 }
@@ -135,7 +135,7 @@ func TestLeaderStoresProgressInTime(t *testing.T) {
 		leader.mail.Asks = []Ask{Barrier{&answers{}}}
 		g.pass(timeout)
 		end(g, leader, follower)
-		if got, want := leader.book.Epoch(follower.id).Index, leader.Status().Commit; got != want {
+		if got, want := leader.metadata.Epoch(follower.id).Index, leader.Status().Commit; got != want {
 			t.Errorf("%s: the leader has stored index %d for its follower, want %d", name, got, want)
 		}
 	}
@@ -150,12 +150,12 @@ func TestHelloBeforeTheMembership(t *testing.T) {
 	joiner, epoch := g.members[2], control.Epoch{Number: 7, Nonce: 5}
 	joiner.receiveFrom(3, control.Hello{Epoch: epoch})
 	joiner.round()
-	if got := joiner.book.Epoch(3); got != (control.Epoch{}) {
+	if got := joiner.metadata.Epoch(3); got != (control.Epoch{}) {
 		t.Fatalf("it has stored the epoch %+v of a node that is no member", got)
 	}
 	g.lead()
 	g.pass(timeout)
-	if got := joiner.book.Epoch(3); got != epoch {
+	if got := joiner.metadata.Epoch(3); got != epoch {
 		t.Errorf("it remembers the epoch %+v, want %+v", got, epoch)
 	}
 }
@@ -240,7 +240,7 @@ func TestAbandonedLogSetsNoFloor(t *testing.T) {
 		t.Fatalf("no leader: %s", g.members[1].Standing().Why())
 	}
 	for _, id := range []codec.NodeID{1, 2} {
-		if floor := g.members[id].book.Floor(&codec.LogState{}).RolledBack; !floor.IsZero() {
+		if floor := g.members[id].metadata.Floor(&codec.LogState{}).RolledBack; !floor.IsZero() {
 			t.Errorf("node %d keeps the floor %v", id, floor)
 		}
 	}
@@ -251,11 +251,11 @@ func TestAbandonedLogStillTellsAHost(t *testing.T) {
 	t.Parallel()
 	g := toldByNode3(t, otherEntryAt, digestsLost)
 	m := g.members[1]
-	m.book.Registry().SetGroups([]codec.GroupID{1, 2})
-	before, _ := m.book.Rollbacks()
+	m.metadata.Registry().SetGroups([]codec.GroupID{1, 2})
+	before, _ := m.metadata.Rollbacks()
 	m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 20}})
 	m.round()
-	if after, _ := m.book.Rollbacks(); before != 0 || after != 1 {
+	if after, _ := m.metadata.Rollbacks(); before != 0 || after != 1 {
 		t.Errorf("the count of rollbacks went from %d to %d, want from 0 to 1", before, after)
 	}
 }
@@ -266,12 +266,12 @@ func TestRepeatedReportBeginsNoEpoch(t *testing.T) {
 	t.Parallel()
 	g := toldByNode3(t, otherEntryAt, nothingLost)
 	m := g.members[1]
-	epoch := m.book.Epoch(m.id)
+	epoch := m.metadata.Epoch(m.id)
 	for range 3 {
 		m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 10, Index: 1000}})
 		g.pass(timeout)
 	}
-	if now := m.book.Epoch(m.id); now != epoch || len(noticesOf[event.NodeWentBack](m)) != 1 {
+	if now := m.metadata.Epoch(m.id); now != epoch || len(noticesOf[event.NodeWentBack](m)) != 1 {
 		t.Errorf("the epoch went from %+v to %+v, with the notices %+v", epoch, now, noticesOf[event.NodeWentBack](m))
 	}
 }
@@ -344,7 +344,7 @@ func TestOtherCommittedEntryIsAnswered(t *testing.T) {
 		{control.Digest{Entry: other.Entry, Sum: leader.DigestAt(committed.Index), WithAppends: true}, 1},
 		{other, 1},
 		{other, 0}, // it may be the answer to that answer
-		{control.Hello{Epoch: leader.book.Epoch(follower.id)}, 0},
+		{control.Hello{Epoch: leader.metadata.Epoch(follower.id)}, 0},
 		{other, 1},
 	} {
 		answers = 0
@@ -435,7 +435,7 @@ func TestRemovalOfTheSilentVoterEndsNoWait(t *testing.T) {
 	commit := leader.Status().Commit
 	pair := codec.NewMembership(codec.SeveralLeadersPerTerm,
 		codec.Node{ID: leader.id, Address: fmt.Sprint("node ", leader.id)}, codec.Node{ID: back.id, Address: fmt.Sprint("node ", back.id)})
-	if err := leader.book.Complete(&pair); err != nil {
+	if err := leader.metadata.Complete(&pair); err != nil {
 		t.Fatal(err)
 	}
 	leader.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputChange, Membership: &pair}}}
@@ -487,7 +487,7 @@ func TestVoterThatWasNeverMetIsAsked(t *testing.T) {
 	g, leader, back, third := restoredBesideLeader(t)
 	back.log = wal.NewMemory()
 	back.restart(func(*codec.LogState) {})
-	if err := back.book.Registry().Verify(leader.id, leader.log.Incarnation()); err != nil {
+	if err := back.metadata.Registry().Verify(leader.id, leader.log.Incarnation()); err != nil {
 		t.Fatal(err)
 	}
 	asked := false
@@ -525,7 +525,7 @@ func TestRestoredNodeRecallsItsVote(t *testing.T) {
 	if vote := back.Status().Vote; vote != forgotten {
 		t.Fatalf("the vote is %v, want %v", vote, forgotten)
 	}
-	stored := func() codec.LogID { return back.book.Floor(&codec.LogState{}).RolledBack }
+	stored := func() codec.LogID { return back.metadata.Floor(&codec.LogState{}).RolledBack }
 	if stored() != consensus.MoreThanAny {
 		t.Errorf("the stored floor is %v before the vote is durable", stored())
 	}

@@ -244,8 +244,8 @@ func (r *Replica) standingWith(known facts) Standing {
 		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
 		if absent := r.Absent(); absent != nil {
 			now.noQuorum = QuorumLacks(absent)
-			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.book.OtherDisk(id) != nil }); i >= 0 {
-				now.noQuorum += ": " + r.book.OtherDisk(absent[i]).Error()
+			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.metadata.OtherDisk(id) != nil }); i >= 0 {
+				now.noQuorum += ": " + r.metadata.OtherDisk(absent[i]).Error()
 			}
 		} else if witness, last := r.core.WitnessAhead(); witness != 0 {
 			now.noQuorum = fmt.Sprintf("witness %d votes only for a node with the entries up to %v, and has no data to send; "+

@@ -11,7 +11,7 @@ import (
 
 // hearNewEpoch gives a member the Hello that a peer sends after a start, or after its log was replaced.
 func (m *member) hearNewEpoch(peer *member) {
-	epoch := m.book.Epoch(peer.id)
+	epoch := m.metadata.Epoch(peer.id)
 	epoch.Number++
 	m.receiveFrom(peer.id, control.Hello{Epoch: epoch, LastLog: peer.Status().LastLog})
 }

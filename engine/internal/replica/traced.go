@@ -41,7 +41,7 @@ type traces struct {
 
 func (w *serving) handleTraceContext(from codec.NodeID, m control.TraceContext) {
 	t := w.traced[from]
-	if !w.r.book.IsMember(from) || t.bytes > traceBytesMax {
+	if !w.r.metadata.IsMember(from) || t.bytes > traceBytesMax {
 		return
 	}
 	if t.byNumber == nil {

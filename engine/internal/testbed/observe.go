@@ -83,8 +83,8 @@ func (l *LogLines) Line(t *testing.T, words ...string) string {
 	return found[0]
 }
 
-// StageBook adds up the reported times of a node.
-type StageBook struct {
+// StageRecorder adds up the reported times of a node.
+type StageRecorder struct {
 	Mu    sync.Mutex
 	Count [engine.StageEnd]int
 	Sum   [engine.StageEnd]time.Duration
@@ -93,7 +93,7 @@ type StageBook struct {
 }
 
 // Observe is for [engine.Config].Stages.
-func (b *StageBook) Observe(st engine.StageTime) {
+func (b *StageRecorder) Observe(st engine.StageTime) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	b.Count[st.Stage]++
@@ -108,22 +108,22 @@ func (b *StageBook) Observe(st engine.StageTime) {
 }
 
 // Counts returns the number of writes by stage.
-func (b *StageBook) Counts() [engine.StageEnd]int {
+func (b *StageRecorder) Counts() [engine.StageEnd]int {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	return b.Count
 }
 
-// StageBooks gives each node a book, and samples every write.
-func StageBooks(o *Options) map[codec.NodeID]*StageBook {
-	books := map[codec.NodeID]*StageBook{}
+// StageRecorders gives each node a recorder, and samples every write.
+func StageRecorders(o *Options) map[codec.NodeID]*StageRecorder {
+	recorders := map[codec.NodeID]*StageRecorder{}
 	before := o.Adjust
 	o.Adjust = func(cfg *engine.Config) {
 		if before != nil {
 			before(cfg)
 		}
-		books[cfg.NodeID] = &StageBook{}
-		cfg.Stages, cfg.StageInterval = books[cfg.NodeID].Observe, time.Nanosecond
+		recorders[cfg.NodeID] = &StageRecorder{}
+		cfg.Stages, cfg.StageInterval = recorders[cfg.NodeID].Observe, time.Nanosecond
 	}
-	return books
+	return recorders
 }

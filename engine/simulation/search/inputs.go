@@ -59,10 +59,10 @@ func (m *memo) feed(n *node, in input) {
 		n.run()
 	case inputTell:
 		n.observer.add(fact{kind: factTold})
-		n.book.CountRollback()
+		n.metadata.CountRollback()
 		n.run()
 	case inputHighestGroup:
-		n.book.SaveHighestGroup(peer, codec.GroupID(in.arg))
+		n.metadata.SaveHighestGroup(peer, codec.GroupID(in.arg))
 		n.run()
 	case inputPackets:
 		for _, p := range m.network.items[in.arg] {

@@ -30,14 +30,14 @@ type node struct {
 	// Transport is nil. A member calls only [node.Send].
 	pipeline.Transport
 
-	id      codec.NodeID
-	cluster *cluster
-	member  *replica.Replica
-	book    *identity.Book
-	applier *pipeline.Applier
-	now     consensus.Instant
-	mail    replica.Mail
-	work    replica.Work
+	id       codec.NodeID
+	cluster  *cluster
+	member   *replica.Replica
+	metadata *identity.Metadata
+	applier  *pipeline.Applier
+	now      consensus.Instant
+	mail     replica.Mail
+	work     replica.Work
 
 	storage   storage
 	snapshots snapshots
@@ -107,14 +107,14 @@ func (n *node) start(d *disk, life uint8) error {
 	if err != nil {
 		return err
 	}
-	n.book = identity.NewBook(n.id, &n.storage, func(peer codec.NodeID) {
+	n.metadata = identity.NewMetadata(n.id, &n.storage, func(peer codec.NodeID) {
 		n.mail.Trusted = append(n.mail.Trusted, peer)
 	})
 	if n.cluster.hosts {
-		n.book.Registry().SetGroups(nil)
+		n.metadata.Registry().SetGroups(nil)
 	}
 	n.member, err = replica.New(n.config(life), state, n.now, replica.Parts{
-		Log: &n.storage, Transport: n, Intake: intake, Peers: n.book, Snapshots: &n.snapshots,
+		Log: &n.storage, Transport: n, Intake: intake, Peers: n.metadata, Snapshots: &n.snapshots,
 		Observer: &n.observer,
 		Post: func(change func(*replica.Mail)) bool {
 			change(&n.mail)
@@ -135,7 +135,7 @@ func (n *node) start(d *disk, life uint8) error {
 		if peer == n.id {
 			continue
 		}
-		if err := n.book.Registry().Verify(peer, incarnationOf(peer)); err != nil {
+		if err := n.metadata.Registry().Verify(peer, incarnationOf(peer)); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ func TestLeaderThatCannotReadItsLog(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		network, b := netio.NewNetwork(), newBook()
+		network, b := netio.NewNetwork(), newAnswerLog()
 		var s seats
 		var unreadable [3]atomic.Bool
 		var disks [3]*vfs.Fault

@@ -43,7 +43,7 @@ func (s *starved) Write(line []byte) (int, error) {
 func TestNoFileDescriptorForAMoment(t *testing.T) {
 	r := rand.New(rand.NewPCG(newSeed(t), 0))
 	dirs := nodeDirs(t.TempDir())
-	l, b := layout{Dirs: dirs, Addresses: loopback.Addresses(t, 3), Seed: r.Uint64()}, newBook()
+	l, b := layout{Dirs: dirs, Addresses: loopback.Addresses(t, 3), Seed: r.Uint64()}, newAnswerLog()
 	line := &starved{dirs: dirs, two: make(chan struct{})}
 	s, machines, err := openNodes(&l, slog.New(slog.NewTextHandler(line, nil)))
 	if err != nil {
@@ -82,7 +82,7 @@ func TestNoFileDescriptorForAMoment(t *testing.T) {
 
 // endWhole ends a test in which all nodes run: it checks that the cluster works, closes it, and checks that its logs
 // keep every promise. It returns the logs.
-func endWhole(t *testing.T, s *seats, machines []*machine, b *book, dirs []string) map[codec.NodeID]diskLog {
+func endWhole(t *testing.T, s *seats, machines []*machine, b *answerLog, dirs []string) map[codec.NodeID]diskLog {
 	t.Helper()
 	if err := errors.Join(finish(t.Context(), s, machines, b, 1000), s.close()); err != nil {
 		t.Error(err)

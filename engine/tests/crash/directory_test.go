@@ -42,7 +42,7 @@ func openSolo(ctx context.Context, cfg engine.Config) (*solo, error) {
 }
 
 // put proposes serials first to last of client 1 and records acknowledgements, up to the first error.
-func (s *solo) put(ctx context.Context, b *book, first, last uint64) error {
+func (s *solo) put(ctx context.Context, b *answerLog, first, last uint64) error {
 	for serial := first; serial <= last; serial++ {
 		id := identity{1, serial}
 		result, err := s.Propose(ctx, appendPut(nil, id, rand.New(rand.NewPCG(2, serial))))
@@ -61,9 +61,9 @@ func soloConfig(dir string) engine.Config {
 }
 
 // filledDir returns the data directory of a closed node with acknowledged puts.
-func filledDir(t *testing.T, puts uint64) (string, *book) {
+func filledDir(t *testing.T, puts uint64) (string, *answerLog) {
 	t.Helper()
-	dir, b := filepath.Join(t.TempDir(), "node"), newBook()
+	dir, b := filepath.Join(t.TempDir(), "node"), newAnswerLog()
 	s, err := openSolo(t.Context(), soloConfig(dir))
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func filledDir(t *testing.T, puts uint64) (string, *book) {
 }
 
 // stillGood opens a directory normally and checks that nothing was lost and that the node works.
-func stillGood(t *testing.T, cfg engine.Config, b *book) {
+func stillGood(t *testing.T, cfg engine.Config, b *answerLog) {
 	t.Helper()
 	s, err := openSolo(t.Context(), cfg)
 	if err != nil {

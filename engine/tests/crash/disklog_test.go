@@ -105,7 +105,7 @@ func copyDir(dir string) (*vfs.Mem, error) {
 }
 
 // checkDirs compares the logs in the data directories of nodes 1, 2, ... with the promises, and returns them.
-func (b *book) checkDirs(dirs []string) (map[codec.NodeID]diskLog, error) {
+func (b *answerLog) checkDirs(dirs []string) (map[codec.NodeID]diskLog, error) {
 	logs, err := readDirs(dirs)
 	if err == nil {
 		err = b.promises().check(logs)

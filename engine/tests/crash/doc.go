@@ -5,7 +5,7 @@
 //	clients: closed loop, and many in flight          each put carries (client, serial)
 //	   |  asked, acked, refused, unknown
 //	   v
-//	  book  <---------------- three nodes in this process: vfs.Mem     disks lose power
+//	  answerLog  <----------- three nodes in this process: vfs.Mem     disks lose power
 //	   v
 //	 check <----- the logs as the crash left them, read without the engine
 //	   +   <----- the state machines of the reopened nodes
@@ -46,7 +46,7 @@
 //
 // # Reading order
 //
-// put_test.go, the identities; book_test.go, the checker; load_test.go, clients and state machine; disklog_test.go,
+// put_test.go, the identities; answerlog_test.go, the checker; load_test.go, clients and state machine; disklog_test.go,
 // reading logs without the engine; powerdisk_test.go, disks that lose power; nodes_test.go, nodes on the machine's own
 // disk and network; journal_test.go, the nodes' logs for failed tests; then the
 // tests; main_test.go, the flags.

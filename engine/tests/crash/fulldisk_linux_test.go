@@ -49,7 +49,7 @@ func TestDiskFullInACluster(t *testing.T) {
 	if err := os.WriteFile(ballast, make([]byte, 3800<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l, b := layout{Dirs: dirs, Addresses: loopback.Addresses(t, 3), Seed: r.Uint64()}, newBook()
+	l, b := layout{Dirs: dirs, Addresses: loopback.Addresses(t, 3), Seed: r.Uint64()}, newAnswerLog()
 	s, machines, err := openNodes(&l, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(errors.Join(err, s.close()))

@@ -37,7 +37,7 @@ func stopsWith(t *testing.T, n *engine.Raft, put error, cause error) {
 func TestDiskFullOfANode(t *testing.T) {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO} {
 		t.Run(cause.Error(), func(t *testing.T) {
-			mem, b := vfs.NewMem(), newBook()
+			mem, b := vfs.NewMem(), newAnswerLog()
 			disk := vfs.NewFault(mem)
 			var full atomic.Bool
 			disk.InjectIf(vfs.OpWrite, full.Load, vfs.Short, cause)

@@ -78,7 +78,7 @@ func (g *grid) explain() string {
 			fmt.Fprintf(&b, "  not to be inspected: %v\n", err)
 		}
 	}
-	acked, inFlight := g.book.counts()
+	acked, inFlight := g.answerLog.counts()
 	fmt.Fprintf(&b, "%d puts acknowledged, %d in flight; the last the nodes logged:\n%s", acked, inFlight, &g.journal)
 	return b.String()
 }

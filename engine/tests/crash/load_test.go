@@ -117,7 +117,7 @@ func (s *seats) leader(ctx context.Context, from uint64) (*engine.Raft, error) {
 // load is a set of clients that propose puts until their context ends.
 type load struct {
 	seats    *seats
-	record   *book
+	record   *answerLog
 	closed   int    // clients that wait for each answer, and repeat a put if it certainly had no effect
 	windowed int    // clients with several puts in flight, which repeat nothing
 	window   int    // puts in flight of each windowed client
@@ -249,7 +249,7 @@ func (l *load) answered(id identity, result engine.Result) {
 }
 
 // putUntil proposes one identity until it is acknowledged. It gives up if the outcome is unknown.
-func putUntil(ctx context.Context, s *seats, record *book, id identity) error {
+func putUntil(ctx context.Context, s *seats, record *answerLog, id identity) error {
 	record.asked(id)
 	for {
 		n, err := s.leader(ctx, id.serial)
@@ -275,7 +275,7 @@ func putUntil(ctx context.Context, s *seats, record *book, id identity) error {
 }
 
 // putOne proposes puts of a new client until one is acknowledged, and returns that one.
-func putOne(ctx context.Context, s *seats, record *book, client uint64) (last identity, err error) {
+func putOne(ctx context.Context, s *seats, record *answerLog, client uint64) (last identity, err error) {
 	for serial := uint64(1); ; serial++ { // the outcome may be unknown here too, when leadership moves
 		last = identity{client, serial}
 		if err = putUntil(ctx, s, record, last); err == nil || ctx.Err() != nil {
@@ -286,7 +286,7 @@ func putOne(ctx context.Context, s *seats, record *book, client uint64) (last id
 
 // finish checks that a cluster still works: a last put is acknowledged and applied by every node, and every state
 // machine was given everything acknowledged in any life.
-func finish(ctx context.Context, s *seats, machines []*machine, b *book, client uint64) error {
+func finish(ctx context.Context, s *seats, machines []*machine, b *answerLog, client uint64) error {
 	last, err := putOne(ctx, s, b, client)
 	if err != nil {
 		return err

@@ -56,7 +56,7 @@ func (g *grid) newNodeWithCut(ctx context.Context, step int) (cut bool, err erro
 	if err := g.initialize(ctx); err != nil {
 		return false, err
 	}
-	last, err := putOne(ctx, &g.seats, g.book, 1)
+	last, err := putOne(ctx, &g.seats, g.answerLog, 1)
 	if err == nil {
 		err = g.machines[hurt].awaitOr(ctx, last, g.disks[hurt].tripped)
 	}
@@ -86,7 +86,7 @@ func (g *grid) newNodeWithCut(ctx context.Context, step int) (cut bool, err erro
 				g.net.Partition([]codec.NodeID{away}, []codec.NodeID{id})
 			}
 		}
-		if _, err := putOne(ctx, &g.seats, g.book, uint64(2+client)); err != nil {
+		if _, err := putOne(ctx, &g.seats, g.answerLog, uint64(2+client)); err != nil {
 			return true, fmt.Errorf("without node %d: %w", away, err)
 		}
 		g.net.HealAll()

@@ -22,19 +22,19 @@ import (
 //
 // Owner: the test's goroutine; clients reach the nodes through seats.
 type grid struct {
-	r        *rand.Rand
-	net      *netio.Network
-	seats    seats
-	disks    [3]*powerDisk
-	machines []*machine
-	book     *book
-	opened   int // number of times that a node was opened, successfully or not
-	cuts     int
-	repairs  int // cuts while a node was opening
-	deposed  int // leaders that were cut off
-	taken    int
-	takers   int
-	journal  journal
+	r         *rand.Rand
+	net       *netio.Network
+	seats     seats
+	disks     [3]*powerDisk
+	machines  []*machine
+	answerLog *answerLog
+	opened    int // number of times that a node was opened, successfully or not
+	cuts      int
+	repairs   int // cuts while a node was opening
+	deposed   int // leaders that were cut off
+	taken     int
+	takers    int
+	journal   journal
 
 	keeps     bool         // nodes take snapshots
 	onDisk    bool         // with keeps: state machines keep their own state, and sync it in the background
@@ -46,7 +46,7 @@ type grid struct {
 }
 
 func newGrid(seed uint64) *grid {
-	g := &grid{r: rand.New(rand.NewPCG(seed, 0)), net: netio.NewNetwork(), machines: make([]*machine, 3), book: newBook()}
+	g := &grid{r: rand.New(rand.NewPCG(seed, 0)), net: netio.NewNetwork(), machines: make([]*machine, 3), answerLog: newAnswerLog()}
 	for i := range g.disks {
 		g.insert(i, vfs.NewMem())
 	}
@@ -146,7 +146,7 @@ func (g *grid) cut(ctx context.Context, victims []int) error {
 // check compares the logs after the cut with what was acknowledged. For nodes that still have power it uses what a
 // cut at this moment would leave. It returns the victims' disks with the power back.
 func (g *grid) check(victims []int) (map[int]*vfs.Mem, error) {
-	promised := g.book.promises()
+	promised := g.answerLog.promises()
 	left, logs := map[int]*vfs.Mem{}, map[codec.NodeID]diskLog{}
 	for i, d := range g.disks {
 		crash := vfs.LoseAll()
@@ -244,11 +244,11 @@ func (g *grid) restart(i int, left *vfs.Mem) error {
 
 // progress waits until puts are acknowledged again.
 func (g *grid) progress(ctx context.Context) error {
-	before, _ := g.book.counts()
+	before, _ := g.answerLog.counts()
 	for {
-		g.book.mu.Lock()
-		changed, now := g.book.changed, len(g.book.ack)
-		g.book.mu.Unlock()
+		g.answerLog.mu.Lock()
+		changed, now := g.answerLog.changed, len(g.answerLog.ack)
+		g.answerLog.mu.Unlock()
 		if now >= before+20 {
 			return nil
 		}
@@ -324,7 +324,7 @@ func (g *grid) underLoad(t *testing.T, seed uint64, test func(ctx context.Contex
 		t.Fatal(err)
 	}
 	clients := load{
-		seats: &g.seats, record: g.book, closed: 4, windowed: 2, window: 8, first: 1, seed: seed,
+		seats: &g.seats, record: g.answerLog, closed: 4, windowed: 2, window: 8, first: 1, seed: seed,
 		failed: func(err error) { t.Error(err) }, pause: 2 * time.Millisecond,
 	}
 	done := make(chan struct{})
@@ -347,7 +347,7 @@ func (g *grid) underLoad(t *testing.T, seed uint64, test func(ctx context.Contex
 		return
 	}
 	<-done
-	if err := finish(t.Context(), &g.seats, g.machines, g.book, 1000); err != nil {
+	if err := finish(t.Context(), &g.seats, g.machines, g.answerLog, 1000); err != nil {
 		t.Error(err)
 	}
 	if err := g.seats.close(); err != nil {
@@ -376,9 +376,9 @@ func TestPowerCut(t *testing.T) {
 			}
 			return nil
 		})
-		acked, _ := g.book.counts()
+		acked, _ := g.answerLog.counts()
 		t.Logf("%d power cuts, %d of them while a node was opened; %d took %d bytes; %d leaders deposed; %d puts acknowledged, %d answered as unknown",
-			g.cuts, g.repairs, g.takers, g.taken, g.deposed, acked, g.book.lost)
+			g.cuts, g.repairs, g.takers, g.taken, g.deposed, acked, g.answerLog.lost)
 		if !g.hasAllEffects() {
 			t.Errorf("too few effects: %d of %d cuts lost any byte, %d happened during an opening, %d leaders were deposed",
 				g.takers, g.cuts, g.repairs, g.deposed)
@@ -399,7 +399,7 @@ func TestCheckerNoticesDisksThatLie(t *testing.T) {
 				return err
 			}
 			logs := map[codec.NodeID]diskLog{}
-			promised := g.book.promises()
+			promised := g.answerLog.promises()
 			for i, d := range g.disks {
 				left, _, err := d.afterCut(vfs.LoseAll())
 				if err == nil {

@@ -150,7 +150,7 @@ func cutWithSnapshots(t *testing.T, place statePlace) {
 			}
 			return nil
 		})
-		acked, _ := g.book.counts()
+		acked, _ := g.answerLog.counts()
 		t.Logf("%d power cuts, %d of them while a node was opened; %d took %d bytes; %d snapshots taken, %d installed; %d puts acknowledged",
 			g.cuts, g.repairs, g.takers, g.taken, g.snapshots, g.installs, acked)
 		if lacksEffect() {
@@ -203,7 +203,7 @@ func installWithCut(ctx context.Context, seed uint64, step int) (cut bool, err e
 	}
 	put := func(from, to uint64) error {
 		for serial := from; serial <= to; serial++ {
-			if err := putUntil(ctx, &g.seats, g.book, identity{1, serial}); err != nil {
+			if err := putUntil(ctx, &g.seats, g.answerLog, identity{1, serial}); err != nil {
 				return err
 			}
 		}
@@ -272,7 +272,7 @@ func installWithCut(ctx context.Context, seed uint64, step int) (cut bool, err e
 		if err := g.machines[away].await(ctx, last); err != nil {
 			return true, err
 		}
-		if err := g.machines[away].holds(g.book.promises()); err != nil {
+		if err := g.machines[away].holds(g.answerLog.promises()); err != nil {
 			return true, err
 		}
 		if err := g.seats[away].Load().Close(); err != nil {
@@ -330,7 +330,7 @@ func snapshotWithCut(ctx context.Context, seed uint64, step int, place statePlac
 		return false, err
 	}
 	for serial := uint64(1); serial <= 30; serial++ {
-		if err := putUntil(ctx, &g.seats, g.book, identity{1, serial}); err != nil {
+		if err := putUntil(ctx, &g.seats, g.answerLog, identity{1, serial}); err != nil {
 			return false, err
 		}
 	}
@@ -349,7 +349,7 @@ func snapshotWithCut(ctx context.Context, seed uint64, step int, place statePlac
 			break
 		}
 		last.serial++
-		if err := putUntil(ctx, &g.seats, g.book, last); err != nil {
+		if err := putUntil(ctx, &g.seats, g.answerLog, last); err != nil {
 			return false, err
 		}
 		if err := g.machines[hurt].awaitOr(ctx, last, g.disks[hurt].tripped); err != nil {
@@ -377,7 +377,7 @@ func snapshotWithCut(ctx context.Context, seed uint64, step int, place statePlac
 		return true, fmt.Errorf("after the cut: %w", err)
 	}
 	last.serial++ // a state on disk may have the earlier puts before its node has applied any
-	if err := putUntil(ctx, &g.seats, g.book, last); err != nil {
+	if err := putUntil(ctx, &g.seats, g.answerLog, last); err != nil {
 		return true, err
 	}
 	if err := g.machines[hurt].await(ctx, last); err != nil {
@@ -386,5 +386,5 @@ func snapshotWithCut(ctx context.Context, seed uint64, step int, place statePlac
 	if _, err := g.seats[hurt].Load().Trigger().Snapshot(ctx); err != nil {
 		return true, err
 	}
-	return true, g.machines[hurt].holds(g.book.promises())
+	return true, g.machines[hurt].holds(g.answerLog.promises())
 }

@@ -158,7 +158,7 @@ func TestStrangers(t *testing.T) {
 	t.Parallel()
 	r := mathrand.New(mathrand.NewPCG(newSeed(t), 0))
 	l := newLayout(t, r)
-	b := newBook()
+	b := newAnswerLog()
 	s, machines, err := openNodes(&l, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(errors.Join(err, s.close()))
@@ -230,7 +230,7 @@ func TestStrangers(t *testing.T) {
 }
 
 // promisedAfter waits until want puts are acknowledged, and returns how many are.
-func promisedAfter(t *testing.T, b *book, want int) int {
+func promisedAfter(t *testing.T, b *answerLog, want int) int {
 	t.Helper()
 	timeout := time.After(20 * time.Second)
 	for {

@@ -80,7 +80,7 @@ var onePerGroup = map[string]string{
 	"engine.Host":       "groups",
 	"host.Network":      "members",
 	"host.Timers":       "heap",
-	"identity.Registry": "books",
+	"identity.Registry": "groupMetadata",
 	"storage.Storage":   "members",
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// leadershipBook records the callbacks of one node and checks that they alternate.
-type leadershipBook struct {
+// leadershipRecorder records the callbacks of one node and checks that they alternate.
+type leadershipRecorder struct {
 	t       *testing.T
 	mu      sync.Mutex
 	running bool       // a call is running
@@ -25,11 +25,11 @@ type leadershipBook struct {
 	stopped chan codec.Vote
 }
 
-func newLeadershipBook(t *testing.T) *leadershipBook {
-	return &leadershipBook{t: t, started: make(chan codec.Vote, 100), stopped: make(chan codec.Vote, 100)}
+func newLeadershipRecorder(t *testing.T) *leadershipRecorder {
+	return &leadershipRecorder{t: t, started: make(chan codec.Vote, 100), stopped: make(chan codec.Vote, 100)}
 }
 
-func (b *leadershipBook) call(fn func()) {
+func (b *leadershipRecorder) call(fn func()) {
 	b.mu.Lock()
 	if b.running {
 		b.t.Error("two calls overlap")
@@ -42,7 +42,7 @@ func (b *leadershipBook) call(fn func()) {
 	b.mu.Unlock()
 }
 
-func (b *leadershipBook) start(ctx context.Context, vote codec.Vote) {
+func (b *leadershipRecorder) start(ctx context.Context, vote codec.Vote) {
 	b.call(func() {
 		if b.vote != (codec.Vote{}) {
 			b.t.Errorf("start of %v, %v was not stopped", vote, b.vote)
@@ -53,7 +53,7 @@ func (b *leadershipBook) start(ctx context.Context, vote codec.Vote) {
 	})
 }
 
-func (b *leadershipBook) stop(vote codec.Vote) {
+func (b *leadershipRecorder) stop(vote codec.Vote) {
 	b.call(func() {
 		if b.vote != vote {
 			b.t.Errorf("stop of %v, %v was started", vote, b.vote)
@@ -73,31 +73,31 @@ func TestLeaderCallbacksAlternate(t *testing.T) {
 		o.Adjust = testbed.LongTimeouts
 		c := testbed.Start(t, o)
 		c.AwaitConnections()
-		books := map[codec.NodeID]*leadershipBook{}
+		recorders := map[codec.NodeID]*leadershipRecorder{}
 		for id, n := range c.Nodes {
-			books[id] = newLeadershipBook(t)
-			if _, err := n.OnLeader(books[id].start, books[id].stop); err != nil {
+			recorders[id] = newLeadershipRecorder(t)
+			if _, err := n.OnLeader(recorders[id].start, recorders[id].stop); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for range 5 {
 			leader := c.Leader()
-			vote := <-books[leader.NodeID()].started
+			vote := <-recorders[leader.NodeID()].started
 			if vote.Leader.Node != leader.NodeID() {
 				t.Fatalf("node %d starts under %v", leader.NodeID(), vote)
 			}
 			if err := leader.TransferLeadership(t.Context(), leader.NodeID()%3+1); err != nil {
 				t.Fatal(err)
 			}
-			if got := <-books[leader.NodeID()].stopped; got != vote {
+			if got := <-recorders[leader.NodeID()].stopped; got != vote {
 				t.Errorf("node %d stops %v, it had started %v", leader.NodeID(), got, vote)
 			}
 		}
 		last := c.Leader()
-		<-books[last.NodeID()].started
+		<-recorders[last.NodeID()].started
 		c.Close(last.NodeID())
 		select {
-		case <-books[last.NodeID()].stopped:
+		case <-recorders[last.NodeID()].stopped:
 		default:
 			t.Error("Close returned before stop was called")
 		}
@@ -144,11 +144,11 @@ func TestLeadershipThatCameAndWentIsLeftOut(t *testing.T) {
 func testLeadershipThatCameAndWentIsLeftOut(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
 	first := c.Leader()
-	book := newLeadershipBook(t)
+	recorder := newLeadershipRecorder(t)
 	hold := make(chan struct{})
-	end, err := first.OnLeader(book.start, func(vote codec.Vote) {
+	end, err := first.OnLeader(recorder.start, func(vote codec.Vote) {
 		<-hold
-		book.stop(vote)
+		recorder.stop(vote)
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func testLeadershipThatCameAndWentIsLeftOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-told
-	votes := []codec.Vote{<-book.started}
+	votes := []codec.Vote{<-recorder.started}
 	for n := range 2 { // away, back, away, back
 		if err := first.TransferLeadership(t.Context(), first.NodeID()%3+1); err != nil {
 			t.Fatal(err)
@@ -180,15 +180,15 @@ func testLeadershipThatCameAndWentIsLeftOut(t *testing.T) {
 	}
 	now := first.Metrics().Vote
 	close(hold)
-	if got := <-book.stopped; got != votes[0] {
+	if got := <-recorder.stopped; got != votes[0] {
 		t.Errorf("%v is stopped first, want %v", got, votes[0])
 	}
-	if got := <-book.started; got != now {
+	if got := <-recorder.started; got != now {
 		t.Errorf("%v is started next, want the newest, %v", got, now)
 	}
 	end()
-	if got := <-book.stopped; got != now || book.starts != 2 {
-		t.Errorf("the end of the registration stops %v after %d starts, want %v and 2", got, book.starts, now)
+	if got := <-recorder.stopped; got != now || recorder.starts != 2 {
+		t.Errorf("the end of the registration stops %v after %d starts, want %v and 2", got, recorder.starts, now)
 	}
 	c.Close(first.NodeID())
 	endChange()

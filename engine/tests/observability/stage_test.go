@@ -18,7 +18,7 @@ func TestStages(t *testing.T) {
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
 		const clients, puts = 8, 50
 		o.Adjust = testbed.LongTimeouts
-		books := testbed.StageBooks(&o)
+		recorders := testbed.StageRecorders(&o)
 		c := testbed.Start(t, o)
 		leader := c.Leader()
 		var wg sync.WaitGroup
@@ -37,14 +37,14 @@ func TestStages(t *testing.T) {
 		wg.Wait()
 		c.Agree(clients * puts)
 		c.AwaitAcks(leader)
-		book := books[leader.NodeID()]
+		recorder := recorders[leader.NodeID()]
 		const all = clients * puts
 		want := [engine.StageEnd]int{engine.StageIntake: all, engine.StageQuorum: all, engine.StageApply: all, engine.StageAnswer: all}
 		if !o.Memory {
 			want[engine.StageWALWrite], want[engine.StageWALSync] = all, all
 		}
 		testbed.Until(t, "the last answers of peers and the log", func() bool {
-			got := book.Counts()
+			got := recorder.Counts()
 			want[engine.StageNetwork] = max(all, got[engine.StageNetwork])
 			return got == want
 		})
@@ -52,17 +52,17 @@ func TestStages(t *testing.T) {
 		for _, d := range waited {
 			latency += d
 		}
-		book.Mu.Lock()
-		defer book.Mu.Unlock()
-		sum := book.Sum[engine.StageIntake] + book.Sum[engine.StageQuorum] + book.Sum[engine.StageApply] + book.Sum[engine.StageAnswer]
-		if sum > latency || book.Least < 0 { // a caller who stood still before or behind the stages has waited for longer
-			t.Errorf("stages of %v in all, of latencies of %v in all; least is %v", sum, latency, book.Least)
+		recorder.Mu.Lock()
+		defer recorder.Mu.Unlock()
+		sum := recorder.Sum[engine.StageIntake] + recorder.Sum[engine.StageQuorum] + recorder.Sum[engine.StageApply] + recorder.Sum[engine.StageAnswer]
+		if sum > latency || recorder.Least < 0 { // a caller who stood still before or behind the stages has waited for longer
+			t.Errorf("stages of %v in all, of latencies of %v in all; least is %v", sum, latency, recorder.Least)
 		}
-		peers := slices.Sorted(maps.Keys(book.Peers))
-		if !slices.Equal(peers, c.Others(leader.NodeID())) || book.Count[engine.StageNetwork] > 2*all {
-			t.Errorf("%d times of the network, of peers %v", book.Count[engine.StageNetwork], book.Peers)
+		peers := slices.Sorted(maps.Keys(recorder.Peers))
+		if !slices.Equal(peers, c.Others(leader.NodeID())) || recorder.Count[engine.StageNetwork] > 2*all {
+			t.Errorf("%d times of the network, of peers %v", recorder.Count[engine.StageNetwork], recorder.Peers)
 		}
-		for id, other := range books {
+		for id, other := range recorders {
 			if id != leader.NodeID() && other.Count != [engine.StageEnd]int{} {
 				t.Errorf("follower %d was told of %v", id, other.Count)
 			}
@@ -75,7 +75,7 @@ func TestStagesAddUp(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		const puts, away = 20, 10 * time.Millisecond
 		o := testbed.Options{Nodes: 3, Memory: true, Away: away}
-		books := testbed.StageBooks(&o)
+		recorders := testbed.StageRecorders(&o)
 		c := testbed.Start(t, o)
 		leader := c.Leader()
 		begun := time.Now()
@@ -84,10 +84,10 @@ func TestStagesAddUp(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		latency, book := time.Since(begun), books[leader.NodeID()]
-		sum := book.Sum[engine.StageIntake] + book.Sum[engine.StageQuorum] + book.Sum[engine.StageApply] + book.Sum[engine.StageAnswer]
-		if sum != latency || latency < puts*away || book.Count[engine.StageAnswer] != puts {
-			t.Errorf("%d stages of %v in all, of latencies of %v in all", book.Count[engine.StageAnswer], sum, latency)
+		latency, recorder := time.Since(begun), recorders[leader.NodeID()]
+		sum := recorder.Sum[engine.StageIntake] + recorder.Sum[engine.StageQuorum] + recorder.Sum[engine.StageApply] + recorder.Sum[engine.StageAnswer]
+		if sum != latency || latency < puts*away || recorder.Count[engine.StageAnswer] != puts {
+			t.Errorf("%d stages of %v in all, of latencies of %v in all", recorder.Count[engine.StageAnswer], sum, latency)
 		}
 	})
 }
@@ -99,9 +99,9 @@ func TestStagesHoldWhatTheyAreNamedFor(t *testing.T) {
 
 func testStagesHoldWhatTheyAreNamedFor(t *testing.T) {
 	const slow = 20 * time.Millisecond
-	var book testbed.StageBook
+	var recorder testbed.StageRecorder
 	c := testbed.Start(t, testbed.Options{Nodes: 1, SyncTime: time.Millisecond,
-		Adjust: func(cfg *engine.Config) { cfg.Stages, cfg.StageInterval = book.Observe, time.Nanosecond },
+		Adjust: func(cfg *engine.Config) { cfg.Stages, cfg.StageInterval = recorder.Observe, time.Nanosecond },
 		Machine: func(codec.NodeID) (engine.StateMachine, *testbed.Register) {
 			sm := testbed.NewCostly()
 			sm.Cost(slow)
@@ -109,16 +109,16 @@ func testStagesHoldWhatTheyAreNamedFor(t *testing.T) {
 		},
 	})
 	c.Propose("x")
-	testbed.Until(t, "the log", func() bool { return book.Counts()[engine.StageWALSync] == 1 })
-	book.Mu.Lock()
-	defer book.Mu.Unlock()
-	if book.Sum[engine.StageApply] < slow {
-		t.Errorf("apply took %v, and the state machine %v", book.Sum[engine.StageApply], slow)
+	testbed.Until(t, "the log", func() bool { return recorder.Counts()[engine.StageWALSync] == 1 })
+	recorder.Mu.Lock()
+	defer recorder.Mu.Unlock()
+	if recorder.Sum[engine.StageApply] < slow {
+		t.Errorf("apply took %v, and the state machine %v", recorder.Sum[engine.StageApply], slow)
 	}
-	if disk := book.Sum[engine.StageWALWrite] + book.Sum[engine.StageWALSync]; disk > book.Sum[engine.StageQuorum] || disk == 0 {
-		t.Errorf("the log took %v of %v to the commit", disk, book.Sum[engine.StageQuorum])
+	if disk := recorder.Sum[engine.StageWALWrite] + recorder.Sum[engine.StageWALSync]; disk > recorder.Sum[engine.StageQuorum] || disk == 0 {
+		t.Errorf("the log took %v of %v to the commit", disk, recorder.Sum[engine.StageQuorum])
 	}
-	if book.Count[engine.StageNetwork] != 0 {
-		t.Errorf("told of the network %d times, without peers", book.Count[engine.StageNetwork])
+	if recorder.Count[engine.StageNetwork] != 0 {
+		t.Errorf("told of the network %d times, without peers", recorder.Count[engine.StageNetwork])
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// callBook has a line for each call that was traced, with its stages, which end in an order of their own.
-type callBook struct {
+// callRecorder has a line for each call that was traced, with its stages, which end in an order of their own.
+type callRecorder struct {
 	mu    sync.Mutex
 	lines []string
 }
@@ -23,7 +23,7 @@ type callBook struct {
 // traceKey marks the contexts of traced calls.
 type traceKey struct{}
 
-func (b *callBook) trace(ctx context.Context, c engine.TracedCall) *engine.CallTrace {
+func (b *callRecorder) trace(ctx context.Context, c engine.TracedCall) *engine.CallTrace {
 	name, ok := ctx.Value(traceKey{}).(string)
 	if !ok {
 		return nil
@@ -51,7 +51,7 @@ func (b *callBook) trace(ctx context.Context, c engine.TracedCall) *engine.CallT
 	}
 }
 
-func (b *callBook) take() []string {
+func (b *callRecorder) take() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	lines := b.lines
@@ -63,7 +63,7 @@ func (b *callBook) take() []string {
 func TestTracedCalls(t *testing.T) { testbed.Virtually(t, testTracedCalls) }
 
 func testTracedCalls(t *testing.T) {
-	one, other := new(callBook), new(callBook)
+	one, other := new(callRecorder), new(callRecorder)
 	c := testbed.Start(t, testbed.Options{Nodes: 2, Memory: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)
 		cfg.Observers = append(cfg.Observers,
@@ -136,11 +136,11 @@ func testTracedCalls(t *testing.T) {
 func TestTracingChangesNoAnswer(t *testing.T) { testbed.Virtually(t, testTracingChangesNoAnswer) }
 
 func testTracingChangesNoAnswer(t *testing.T) {
-	book := new(callBook)
+	recorder := new(callRecorder)
 	c := testbed.Start(t, testbed.Options{Nodes: 2, Memory: true, Adjust: func(cfg *engine.Config) {
 		testbed.LongTimeouts(cfg)
 		cfg.ProposalBytesMax, cfg.IntakeBytesMax = 100, 50
-		cfg.Observers = append(cfg.Observers, func(string, engine.NodeID) engine.Observer { return engine.Observer{Trace: book.trace} })
+		cfg.Observers = append(cfg.Observers, func(string, engine.NodeID) engine.Observer { return engine.Observer{Trace: recorder.trace} })
 	}})
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -172,7 +172,7 @@ func testTracingChangesNoAnswer(t *testing.T) {
 			}
 		}
 	}
-	if n := len(book.take()); n < 36 {
+	if n := len(recorder.take()); n < 36 {
 		t.Errorf("%d calls were traced", n)
 	}
 }

@@ -51,13 +51,13 @@ func BenchmarkStages(b *testing.B) {
 		for _, interval := range []time.Duration{-1, 5 * time.Microsecond, 500 * time.Microsecond} {
 			b.Run(fmt.Sprintf("memory=%v/interval=%v", memory, interval), func(b *testing.B) {
 				o := testbed.Options{Nodes: 3, Memory: memory, TCP: !memory, Blind: true}
-				var book testbed.StageBook
+				var recorder testbed.StageRecorder
 				if interval > 0 {
-					o.Adjust = func(cfg *engine.Config) { cfg.Stages, cfg.StageInterval = book.Observe, interval }
+					o.Adjust = func(cfg *engine.Config) { cfg.Stages, cfg.StageInterval = recorder.Observe, interval }
 				}
 				c := testbed.Start(b, o)
 				closedLoop(b, c.Leader(), 256)
-				b.ReportMetric(float64(book.Counts()[engine.StageAnswer])/b.Elapsed().Seconds(), "followed/s")
+				b.ReportMetric(float64(recorder.Counts()[engine.StageAnswer])/b.Elapsed().Seconds(), "followed/s")
 			})
 		}
 	}

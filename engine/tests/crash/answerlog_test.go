@@ -9,10 +9,10 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// book records the answers that clients got.
+// answerLog records the answers that clients got.
 //
 // Owner: none; mu guards everything, because clients and a test use it concurrently.
-type book struct {
+type answerLog struct {
 	mu      sync.Mutex
 	ack     map[identity]codec.LogID
 	refuse  map[identity]bool
@@ -21,19 +21,19 @@ type book struct {
 	changed chan struct{}
 }
 
-func newBook() *book {
-	return &book{ack: map[identity]codec.LogID{}, refuse: map[identity]bool{}, open: map[identity]bool{}, changed: make(chan struct{})}
+func newAnswerLog() *answerLog {
+	return &answerLog{ack: map[identity]codec.LogID{}, refuse: map[identity]bool{}, open: map[identity]bool{}, changed: make(chan struct{})}
 }
 
 // asked is called before a put is proposed for the first time.
-func (b *book) asked(id identity) {
+func (b *answerLog) asked(id identity) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.open[id] = true
 }
 
 // acked is called when a put was answered with a result.
-func (b *book) acked(id identity, at codec.LogID) {
+func (b *answerLog) acked(id identity, at codec.LogID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.open, id)
@@ -43,7 +43,7 @@ func (b *book) acked(id identity, at codec.LogID) {
 }
 
 // refused is called when a put certainly had no effect and won't be tried again.
-func (b *book) refused(id identity) {
+func (b *answerLog) refused(id identity) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.open, id)
@@ -51,7 +51,7 @@ func (b *book) refused(id identity) {
 }
 
 // unknown is called when the outcome of a put is unknown.
-func (b *book) unknown(id identity) {
+func (b *answerLog) unknown(id identity) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.open, id)
@@ -59,19 +59,19 @@ func (b *book) unknown(id identity) {
 }
 
 // counts returns how many puts are acknowledged, and how many are in flight.
-func (b *book) counts() (acked, inFlight int) {
+func (b *answerLog) counts() (acked, inFlight int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.ack), len(b.open)
 }
 
-// promises is what a book had recorded at one moment.
+// promises is what an answerLog had recorded at one moment.
 type promises struct {
 	ack    map[identity]codec.LogID
 	refuse map[identity]bool
 }
 
-func (b *book) promises() promises {
+func (b *answerLog) promises() promises {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return promises{maps.Clone(b.ack), maps.Clone(b.refuse)}
