@@ -8,7 +8,7 @@ package pipeline
 func (in *Intake) Waiting() (line, deferred bool) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for _, l := range in.lines() {
+	for _, l := range in.queues() {
 		line = line || l.calls > 0
 		deferred = deferred || int(l.length.Load()) > l.calls
 	}

@@ -70,7 +70,7 @@
 // # Reading order
 //
 // interfaces.go, what users implement; errors.go; call.go, batch.go and buffers.go, proposals and batches; admit.go,
-// how writes wait; intake.go with enter.go, line.go, memory.go and filling.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
+// how writes wait; intake.go with enter.go, queue.go, memory.go and filling.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
 // entries, with unpacked.go; apply.go, applying them; capture.go with sessions.go; sync.go; compare.go; cell.go;
 // progress.go.
 package pipeline

@@ -71,7 +71,7 @@ func wantOneAnswer(t *testing.T, outcome <-chan error, want error) {
 	}
 }
 
-// A call has copied its data and woken the taker, whether it was admitted at once or waits in line.
+// A call has copied its data and woken the taker, whether it was admitted at once or waits in the queue.
 func TestEveryCallCopiesAndWakes(t *testing.T) {
 	eachEntrance(t, func(t *testing.T, data []byte, propose func(*Intake) <-chan error) {
 		for _, room := range []int{0, 1 << 20} {
@@ -117,8 +117,8 @@ func TestEndAnswersEveryCallOnce(t *testing.T) {
 	})
 }
 
-// Close refuses later calls, but those in line may still be admitted.
-func TestCloseKeepsCallsInLine(t *testing.T) {
+// Close refuses later calls, but those in the queue may still be admitted.
+func TestCloseKeepsQueuedCalls(t *testing.T) {
 	eachEntrance(t, func(t *testing.T, _ []byte, propose func(*Intake) <-chan error) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
@@ -132,7 +132,7 @@ func TestCloseKeepsCallsInLine(t *testing.T) {
 }
 
 // There is room again, but the taker has not admitted the waiting call yet.
-func TestNoCallOvertakesTheLine(t *testing.T) {
+func TestNoCallOvertakesTheQueue(t *testing.T) {
 	eachEntrance(t, func(t *testing.T, _ []byte, propose func(*Intake) <-chan error) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
@@ -158,7 +158,7 @@ func TestAdmissionChecksTheContext(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
 		ctx := &unnoticed{Context: t.Context()}
-		outcome := lineUp(ctx, in, "a", 1)
+		outcome := joinQueue(ctx, in, "a", 1)
 		ctx.err = context.Canceled
 		in.Allow(Allowance{Room: 1 << 20})
 		if got := answerAll(t, in.Take(nil)); got != "" {
@@ -168,13 +168,13 @@ func TestAdmissionChecksTheContext(t *testing.T) {
 	})
 }
 
-// Once a call has left the line for the log, the end of its context must not claim that nothing happened.
+// Once a call has left the queue for the log, the end of its context must not claim that nothing happened.
 func TestContextEndsAfterAWaitAndAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
 		ctx, cancel := context.WithCancel(t.Context())
-		blocking, async := lineUp(ctx, in, "a", 1), make(chan error, 2)
+		blocking, async := joinQueue(ctx, in, "a", 1), make(chan error, 2)
 		submitsAsync(Proposal{})(ctx, in, []byte("b"), func(_ Result, err error) { async <- err })
 		in.Allow(Allowance{Room: 1 << 20})
 		cancel()

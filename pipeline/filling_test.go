@@ -83,7 +83,7 @@ func TestAbandonedCallIsNotOvertaken(t *testing.T) {
 			in := newTestIntake(t, IntakeConfig{})
 			submit(t, in, Proposal{Data: []byte("a"), Forward: true})
 			ctx, cancel := context.WithCancel(t.Context())
-			outcome := lineUp(ctx, in, "b", 1)
+			outcome := joinQueue(ctx, in, "b", 1)
 			var taken []*Batch
 			if where != "admitted" {
 				taken = in.Take(nil)
@@ -91,7 +91,7 @@ func TestAbandonedCallIsNotOvertaken(t *testing.T) {
 			cancel()
 			<-outcome
 			in.PutBack(taken)
-			lineUp(t.Context(), in, "c", 1)
+			joinQueue(t.Context(), in, "c", 1)
 			submit(t, in, Proposal{Data: []byte("d"), Forward: true})
 			if got := answerAll(t, in.Take(nil)); got != "abcd" {
 				t.Errorf("%s: appended %q, want abcd", where, got)

@@ -458,7 +458,7 @@ func TestCallsCountsAdmittedAndQueuedCalls(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameEntriesMax: 2})
 	for calls := 1; calls <= 8; calls++ {
 		if calls == 6 {
-			in.Allow(Allowance{}) // the rest wait in line
+			in.Allow(Allowance{}) // the rest wait in the queue
 		}
 		if _, err := in.Enqueue(&Proposal{Bulk: calls == 8}, 0, func(Result, error) {}); err != nil {
 			t.Fatal(err)

@@ -1,7 +1,7 @@
 // Package admission decides how much a leader may append to its log. It is pure: time comes in as an
 // argument.
 //
-//	callers --> line, in pipeline.Intake --> log --> commit --> state machine --> answers
+//	callers --> queue, in pipeline.Intake --> log --> commit --> state machine --> answers
 //	            a caller that leaves         |<--------- the Window ---------->|
 //	            costs nothing here           about 200 ms of work, beyond the time of the path
 //

@@ -23,7 +23,7 @@ type overload struct {
 	// since is when shedding began, and until is when it ends without more evidence.
 	since, until consensus.Instant
 	// countsAll voids [Frame].UntilCommit as soon as work is wasted. It outlasts the shedding until no
-	// call waits, or each trial would let the whole line into the log.
+	// call waits, or each trial would let the whole queue into the log.
 	countsAll bool
 	// wastedAt is when enough work was last wasted, with or without congestion.
 	wastedAt consensus.Instant

@@ -235,7 +235,7 @@ func TestRestEndsAnOverloadAndKeepsTheCapacity(t *testing.T) {
 	}
 }
 
-// TestOnlyWastedWorkIsOverload: neither a backlog, nor one impatient caller, nor callers that left in line are.
+// TestOnlyWastedWorkIsOverload: neither a backlog, nor one impatient caller, nor callers that left while queued are.
 func TestOnlyWastedWorkIsOverload(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 1e6}

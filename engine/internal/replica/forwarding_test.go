@@ -259,8 +259,8 @@ func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 	}
 }
 
-// TestDroppedProposalsDoNotBlockTheLine: a leader drops packets for which it has no room, and never answers them.
-func TestDroppedProposalsDoNotBlockTheLine(t *testing.T) {
+// TestDroppedProposalsDoNotBlockTheQueue: a leader drops packets for which it has no room, and never answers them.
+func TestDroppedProposalsDoNotBlockTheQueue(t *testing.T) {
 	g, _, follower := led(t, 3)
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
 	for range 2 {

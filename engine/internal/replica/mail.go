@@ -201,7 +201,7 @@ type Forward struct {
 	cost     int
 	after    pipeline.Mark    // the asynchronous writes before this mark go first
 	deadline timer            // of the caller
-	turn     *pipeline.Ticket // if it had to wait in line to be sent
+	turn     *pipeline.Ticket // if it had to wait in the queue to be sent
 	ticket   *pipeline.Ticket // while it may wait in this node's own intake
 	links    queueLinks
 	dispatch

@@ -10,7 +10,7 @@ import (
 )
 
 // TestWithdrawBehindABatchOfLevel4: version 0.10 takes one number for a whole batch. So the next
-// numbers belong to other proposals, which can still leave the line once the batch is answered.
+// numbers belong to other proposals, which can still leave the queue once the batch is answered.
 func TestWithdrawBehindABatchOfLevel4(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	receive := func(kind codec.MessageKind, number uint64, payload []byte) {

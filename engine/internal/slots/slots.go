@@ -27,7 +27,7 @@ func New(max int, patience time.Duration, now func() time.Time) *Slots {
 	return &Slots{max: max, patience: patience, now: now}
 }
 
-// Ticket is one group's slot, or its place in line. A nil Ticket always has a slot.
+// Ticket is one group's slot, or its place in the queue. A nil Ticket always has a slot.
 //
 // Its methods may be called from any goroutine.
 type Ticket struct {
@@ -37,7 +37,7 @@ type Ticket struct {
 	last time.Time // call of [Ticket.TryHold]; guarded by the same
 }
 
-// Ask gets in line for a slot. wake is called when the group may get one, and must not block. The caller calls [Ticket.End] when it needs the
+// Ask queues for a slot. wake is called when the group may get one, and must not block. The caller calls [Ticket.End] when it needs the
 // slot no more. Nil Slots have no limit.
 func (s *Slots) Ask(wake func()) *Ticket {
 	if s == nil {
@@ -75,7 +75,7 @@ func (t *Ticket) TryHold() bool {
 	return t.has
 }
 
-// End gives the slot back, or leaves the line.
+// End gives the slot back, or leaves the queue.
 func (t *Ticket) End() {
 	if t == nil {
 		return

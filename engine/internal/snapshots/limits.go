@@ -62,7 +62,7 @@ func HostLimits(c *Config, now shipment.Clock) *Limits {
 	return l
 }
 
-// askForSlot reports whether the group got one. If not, it is in line, and a round follows soon.
+// askForSlot reports whether the group got one. If not, it is in the queue, and a round follows soon.
 func (g *Group) askForSlot(t **slots.Ticket, of *slots.Slots) bool {
 	if *t == nil {
 		*t = of.Ask(g.env.Wake)
@@ -70,7 +70,7 @@ func (g *Group) askForSlot(t **slots.Ticket, of *slots.Slots) bool {
 	if (*t).TryHold() {
 		return true
 	}
-	g.inLine = true
+	g.inQueue = true
 	return false
 }
 
@@ -146,7 +146,7 @@ func (g *Group) noteWaiting() {
 }
 
 // noteOutgrown lifts the limit for writing snapshots while the log has grown by more than its usual size since one was started, or got in
-// line. The log can't be purged before the snapshot is durable, so it could fill the disk.
+// queue. The log can't be purged before the snapshot is durable, so it could fill the disk.
 func (g *Group) noteOutgrown() {
 	since, written := g.sizes.total, int64(0)
 	if run := g.take.running; run != nil {

@@ -26,7 +26,7 @@ var alwaysFree = map[string]string{
 	// Writes and requests.
 	"pipeline.Intake":   "bytes covered copies answers",
 	"pipeline.filling":  "bytes open closed",
-	"pipeline.line":     "first last needsMemory length calls bytes counted",
+	"pipeline.queue":    "first last needsMemory length calls bytes counted",
 	"replica.admitting": "covered",
 	"replica.proposals": "bytes open watched",
 	"replica.requests":  "open writes",
@@ -53,7 +53,7 @@ var freeWhenIdle = map[string]string{
 	"replica.forwarding":   "sent gathered gatheredBytes",
 	"replica.callQueue":    "first last len",
 	"replica.upstream":     "bytes",
-	"replica.serving":      "bytes byPeer inLine expiring late traced",
+	"replica.serving":      "bytes byPeer inQueue expiring late traced",
 	"replica.requests":     "done",
 	"replica.applying":     "loading",
 	"consensus.Core":       "deferred reads.n",

@@ -330,7 +330,7 @@ func TestAboveCapacityWithTightDeadline(t *testing.T) {
 	}
 }
 
-// TestMildOverloadWithShortDeadline: callers leave the line so soon that it is often empty, and a full
+// TestMildOverloadWithShortDeadline: callers leave the queue so soon that it is often empty, and a full
 // window makes all others late.
 func TestMildOverloadWithShortDeadline(t *testing.T) {
 	t.Parallel()

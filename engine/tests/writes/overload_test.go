@@ -526,7 +526,7 @@ func TestForwardedWritesWaitInOrder(t *testing.T) {
 	}
 }
 
-// TestCancelledForwardIsNotAppended: the leader drops it from its line, although it has no deadline.
+// TestCancelledForwardIsNotAppended: the leader drops it from its queue, although it has no deadline.
 func TestCancelledForwardIsNotAppended(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -550,8 +550,8 @@ func TestCancelledForwardIsNotAppended(t *testing.T) {
 	})
 }
 
-// TestCloseAnswersCallsInLine: they were accepted, so Close waits for them as for those in the log.
-func TestCloseAnswersCallsInLine(t *testing.T) {
+// TestCloseAnswersCallsInTheQueue: they were accepted, so Close waits for them as for those in the log.
+func TestCloseAnswersCallsInTheQueue(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})

@@ -247,8 +247,8 @@ func TestPipelineIsBounded(t *testing.T) {
 	}
 }
 
-// TestCanceledWriteLeavesTheFollowersLine, and later ones go on.
-func TestCanceledWriteLeavesTheFollowersLine(t *testing.T) {
+// TestCanceledWriteLeavesTheFollowersQueue, and later ones go on.
+func TestCanceledWriteLeavesTheFollowersQueue(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, func(cfg *engine.Config) { cfg.ForwardBytesMax = 1 })
 		_, follower := c.Follower()

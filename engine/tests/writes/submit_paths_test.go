@@ -128,7 +128,7 @@ func TestCloseOnEveryPath(t *testing.T) {
 }
 
 // ProposeAsyncContext looks at its context only during the call, also if the write is traced and
-// waits in line. Barrier returns once all such writes are applied.
+// waits in the queue. Barrier returns once all such writes are applied.
 func TestAcceptedAsyncWritesStay(t *testing.T) {
 	t.Parallel()
 	for _, trace := range []*engine.CallTrace{nil, {}} {

@@ -18,7 +18,7 @@ import (
 //
 // Owner: none; the lock of its [Intake] guards it.
 type Ticket struct {
-	line       *line // nil once it is admitted or gone
+	queue      *queue // nil once it is admitted or gone
 	prev, next *Ticket
 	state      ticketState
 	entries    entries // of a run, only bytes and arrival are set
@@ -59,7 +59,7 @@ func (in *Intake) wasServed(t *Ticket) bool {
 	}
 	// While other callers give up in the queue, calls are admitted just before they would give up
 	// too. A cancellation right after the commit is then a coincidence.
-	return now.Sub(in.leftLineAt) > leavesAtCommitMax
+	return now.Sub(in.leftQueueAt) > leavesAtCommitMax
 }
 
 type ticketState uint8
@@ -91,8 +91,8 @@ func (t *Ticket) ended(now time.Time) error {
 
 const waitsForRoom = "room for a proposal"
 
-// line is an admission queue: a doubly linked list of tickets, oldest first.
-type line struct {
+// queue holds calls that wait for admission: a doubly linked list of tickets, oldest first.
+type queue struct {
 	first, last *Ticket
 	// needsMemory is the first ticket in that state.
 	// Invariant: no ticket behind it counts in the intake's bytes.
@@ -103,11 +103,11 @@ type line struct {
 	counted     int          // the part of bytes that counts in the intake's
 }
 
-func (in *Intake) lines() [3]*line { return [...]*line{&in.postponed, &in.line, &in.bulk} }
+func (in *Intake) queues() [3]*queue { return [...]*queue{&in.postponed, &in.queue, &in.bulk} }
 
 // insert puts a ticket before another one, or at the end if that is nil.
-func (l *line) insert(t, next *Ticket) {
-	t.line, t.prev, t.next = l, l.before(next), next
+func (l *queue) insert(t, next *Ticket) {
+	t.queue, t.prev, t.next = l, l.before(next), next
 	if t.prev == nil {
 		l.first = t
 	} else {
@@ -122,14 +122,14 @@ func (l *line) insert(t, next *Ticket) {
 }
 
 // before returns the ticket before another one, or the last if that is nil.
-func (l *line) before(t *Ticket) *Ticket {
+func (l *queue) before(t *Ticket) *Ticket {
 	if t == nil {
 		return l.last
 	}
 	return t.prev
 }
 
-func (l *line) remove(t *Ticket) {
+func (l *queue) remove(t *Ticket) {
 	if l.needsMemory == t {
 		l.skipToNeedy(t.next)
 	}
@@ -143,17 +143,17 @@ func (l *line) remove(t *Ticket) {
 	} else {
 		t.next.prev = t.prev
 	}
-	t.line, t.prev, t.next = nil, nil, nil
+	t.queue, t.prev, t.next = nil, nil, nil
 	l.tally(t, -1)
 }
 
-func (l *line) moveTo(other *line, t *Ticket) {
+func (l *queue) moveTo(other *queue, t *Ticket) {
 	l.remove(t)
 	other.insert(t, nil)
 }
 
-// tally adds a ticket to the line's counts, or with a sign of -1 subtracts it.
-func (l *line) tally(t *Ticket, sign int) {
+// tally adds a ticket to the queue's counts, or with a sign of -1 subtracts it.
+func (l *queue) tally(t *Ticket, sign int) {
 	l.length.Add(int32(sign))
 	l.bytes += sign * t.entries.bytes
 	l.counted += sign * t.counted
@@ -163,14 +163,14 @@ func (l *line) tally(t *Ticket, sign int) {
 }
 
 // resize changes the bytes of a run.
-func (l *line) resize(run *Ticket, bytes int) {
+func (l *queue) resize(run *Ticket, bytes int) {
 	run.entries.bytes += bytes
 	run.counted += bytes
 	l.bytes += bytes
 	l.counted += bytes
 }
 
-func (l *line) skipToNeedy(t *Ticket) {
+func (l *queue) skipToNeedy(t *Ticket) {
 	for t != nil && t.state != needsMemory {
 		t = t.next
 	}
@@ -186,13 +186,13 @@ type Line struct {
 	Waited   time.Duration // the sum of their waits
 }
 
-// Line returns the state of the line.
+// Line returns the state of the queue.
 func (in *Intake) Line() Line {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	state := Line{Calls: in.postponed.calls + in.line.calls + in.bulk.calls, Admitted: in.delayed, Waited: in.delay}
+	state := Line{Calls: in.postponed.calls + in.queue.calls + in.bulk.calls, Admitted: in.delayed, Waited: in.delay}
 	oldest := in.postponed.first
-	for t := in.line.first; oldest == nil && in.line.calls > 0; t = t.next {
+	for t := in.queue.first; oldest == nil && in.queue.calls > 0; t = t.next {
 		if !t.isRun() {
 			oldest = t
 		}
@@ -252,7 +252,7 @@ func (in *Intake) noteDeparture(t *Ticket) {
 		d.Left = max(0, t.deadline.Sub(now))
 	}
 	if !d.Admitted {
-		in.leftLineAt = now
+		in.leftQueueAt = now
 	}
 	in.departures = append(in.departures, d)
 	in.departed.Store(true)
@@ -264,7 +264,7 @@ func (in *Intake) refuse(t *Ticket, err error) {
 	if t.state == needsMemory && t.granted != nil {
 		close(t.granted)
 	}
-	t.line.remove(t)
+	t.queue.remove(t)
 	in.count(-t.counted)
 	t.state, t.datas, t.batches = gone, nil, filling{}
 	switch w := t.entries.waiter; {

@@ -41,8 +41,8 @@ func answerEntries(t *testing.T, batches []*Batch) (datas [][]byte) {
 	return datas
 }
 
-// lineUp starts a blocking call with an entry of size letters, and waits until it is blocked.
-func lineUp(ctx context.Context, in *Intake, letter string, size int) <-chan error {
+// joinQueue starts a blocking call with an entry of size letters, and waits until it is blocked.
+func joinQueue(ctx context.Context, in *Intake, letter string, size int) <-chan error {
 	done := make(chan error, 1)
 	go func() {
 		_, err := in.Propose(ctx, []byte(strings.Repeat(letter, size)))
@@ -58,7 +58,7 @@ func TestCallsWaitInOrderOfArrival(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 100 << 10})
 		in.Allow(Allowance{})
 		for i, size := range []int{10, 50 << 10, 200 << 10, 10, 10} {
-			lineUp(t.Context(), in, string(rune('a'+i)), size)
+			joinQueue(t.Context(), in, string(rune('a'+i)), size)
 		}
 		if _, err := in.Enqueue(&Proposal{Data: []byte("f")}, 0, func(Result, error) {}); err != nil {
 			t.Fatal(err)
@@ -78,14 +78,14 @@ func TestCallsWaitInOrderOfArrival(t *testing.T) {
 	})
 }
 
-func TestCallThatLeavesTheLineIsNotAppended(t *testing.T) {
+func TestCallThatLeavesTheQueueIsNotAppended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 1000})
 		in.Allow(Allowance{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		withMemory, without := lineUp(ctx, in, "a", 500), lineUp(ctx, in, "b", 500)
-		stays := lineUp(t.Context(), in, "c", 500)
+		withMemory, without := joinQueue(ctx, in, "a", 500), joinQueue(ctx, in, "b", 500)
+		stays := joinQueue(t.Context(), in, "c", 500)
 		for _, done := range []<-chan error{withMemory, without} {
 			if err, ok := (<-done).(*ContextError); !ok || err.Err != context.DeadlineExceeded {
 				t.Errorf("got %v, want a ContextError", err)
@@ -111,12 +111,12 @@ func TestForecastRefusesOnlyLateCalls(t *testing.T) {
 		in.Allow(Allowance{Forecast: perCall})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		first, second := lineUp(ctx, in, "a", 1), lineUp(ctx, in, "b", 1)
+		first, second := joinQueue(ctx, in, "a", 1), joinQueue(ctx, in, "b", 1)
 		var late *OverloadError
-		if err := <-lineUp(ctx, in, "c", 1); !errors.As(err, &late) || !errors.Is(err, ErrBusy) || *late != (OverloadError{1200 * time.Millisecond, time.Second}) {
+		if err := <-joinQueue(ctx, in, "c", 1); !errors.As(err, &late) || !errors.Is(err, ErrBusy) || *late != (OverloadError{1200 * time.Millisecond, time.Second}) {
 			t.Errorf("the third call: %v", err)
 		}
-		patient := lineUp(t.Context(), in, "d", 1)
+		patient := joinQueue(t.Context(), in, "d", 1)
 		time.Sleep(300 * time.Millisecond) // too long for the second
 		in.Allow(Allowance{Room: 1 << 20, Forecast: perCall})
 		if got := answerAll(t, in.Take(nil)); got != "ad" || <-first != nil || !errors.As(<-second, &late) || <-patient != nil {
@@ -151,7 +151,7 @@ func TestAllCallsShareOneOrder(t *testing.T) {
 		in.Allow(Allowance{})
 		ignore := func(Result, error) {}
 		proposeEach(t, in, "abc")
-		lineUp(t.Context(), in, "d", 1)
+		joinQueue(t.Context(), in, "d", 1)
 		_, enqueued := in.Enqueue(&Proposal{Data: []byte("e")}, 0, ignore)
 		large := in.ProposeAsync([]byte(strings.Repeat("f", largeBytes)), ignore)
 		if err := errors.Join(enqueued, large, in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte("g")}, ignore)); err != nil {
@@ -196,8 +196,8 @@ func TestSmallProposalsPassACallThatNeedsMemory(t *testing.T) {
 		const each = 100 + EntryOverhead
 		in := newTestIntake(t, IntakeConfig{BytesMax: 5 * each})
 		in.Allow(Allowance{})
-		lineUp(t.Context(), in, "a", 2*each)
-		waits := lineUp(t.Context(), in, "z", 3*each-EntryOverhead)
+		joinQueue(t.Context(), in, "a", 2*each)
+		waits := joinQueue(t.Context(), in, "z", 3*each-EntryOverhead)
 		proposeEach(t, in, "b")
 		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte(strings.Repeat("c", 100))}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
@@ -217,7 +217,7 @@ func TestPassingDoesNotKeepACallOut(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 5 * each})
 		in.Allow(Allowance{})
 		proposeEach(t, in, "aa")
-		waits := lineUp(t.Context(), in, "z", 5*each-EntryOverhead)
+		waits := joinQueue(t.Context(), in, "z", 5*each-EntryOverhead)
 		got := ""
 		for range 8 {
 			// There is space for it, so only the bound can refuse it.
@@ -251,13 +251,13 @@ func TestLikelyHangUpsArePostponed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
-		patient := lineUp(t.Context(), in, "a", 1)
+		patient := joinQueue(t.Context(), in, "a", 1)
 		var refusal error
 		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte("b")}, func(_ Result, err error) { refusal = err }); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(900 * time.Millisecond)
-		lineUp(t.Context(), in, "c", 1)
+		joinQueue(t.Context(), in, "c", 1)
 		overload := Allowance{
 			Room: 1 << 20, Forecast: func(int) time.Duration { return 200 * time.Millisecond },
 			Patience: Patience{Least: time.Second, Most: time.Second},
@@ -267,7 +267,7 @@ func TestLikelyHangUpsArePostponed(t *testing.T) {
 			t.Errorf("appended %q and refused with %v, want only the young call, and an OverloadError", got, refusal)
 		}
 		time.Sleep(300 * time.Millisecond)
-		lineUp(t.Context(), in, "d", 1)
+		joinQueue(t.Context(), in, "d", 1)
 		in.Allow(overload)
 		if got := answerAll(t, in.Take(nil)); got != "ad" || <-patient != nil {
 			t.Errorf("appended %q, want the patient call first", got)
@@ -280,7 +280,7 @@ func TestEndFailsEveryWaitingCall(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 2000})
 		in.Allow(Allowance{})
 		proposeEach(t, in, "Aa")
-		withMemory, without := lineUp(t.Context(), in, "b", 1), lineUp(t.Context(), in, "c", 2000)
+		withMemory, without := joinQueue(t.Context(), in, "b", 1), joinQueue(t.Context(), in, "c", 2000)
 		left := in.End(ErrStopped)
 		if one, other := <-withMemory, <-without; one != ErrStopped || other != ErrStopped {
 			t.Errorf("the calls returned %v and %v, want ErrStopped", one, other)
@@ -317,7 +317,7 @@ func TestEndLeavesNothingCovered(t *testing.T) {
 		t.Fatal(err)
 	}
 	in.mu.Lock()
-	in.refuse(in.line.first, ErrStopped)
+	in.refuse(in.queue.first, ErrStopped)
 	in.unlock()
 	if covered := in.Cover(1 << 20); covered != EntryOverhead {
 		t.Fatalf("%d bytes of the refused call are covered, want %d", covered, EntryOverhead)
