@@ -144,7 +144,7 @@ func (r *Raft) leaveForward(c *forwardCall, ended *ContextError) (Result, error)
 // abandonForward tells the replica that the caller has given up, and returns the caller's error.
 func (r *Raft) abandonForward(c *forwardCall, ended *ContextError) error {
 	var cause error = ended
-	defer r.box.PostMember(func(m *replica.Mail) { m.Abandon(&c.request, cause) })
+	defer r.box.PostMember(func(m *replica.Inbox) { m.Abandon(&c.request, cause) })
 	if c.withdraw() {
 		now := r.standing.Load()
 		ended.What = now.Awaits()

@@ -195,5 +195,5 @@ func (n *node) applyNow() {
 
 func (n *node) applierFailed(err error) {
 	n.ending = true
-	n.post(func(m *replica.Mail) { m.Failure = err })
+	n.post(func(m *replica.Inbox) { m.Failure = err })
 }

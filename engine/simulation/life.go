@@ -73,12 +73,12 @@ func (n *node) begin() error {
 
 func (n *node) initialize() {
 	m := n.s.shape.membership.Clone()
-	n.post(func(mail *replica.Mail) {
+	n.post(func(inbox *replica.Inbox) {
 		c := n.ask(func(pipeline.Result, error) {})
 		if n.rng.IntN(2) == 0 {
-			mail.Asks = append(mail.Asks, replica.Bootstrap{Caller: c, Membership: &m})
+			inbox.Asks = append(inbox.Asks, replica.Bootstrap{Caller: c, Membership: &m})
 		} else {
-			mail.Asks = append(mail.Asks, replica.Initialize{Caller: c, Membership: &m})
+			inbox.Asks = append(inbox.Asks, replica.Initialize{Caller: c, Membership: &m})
 		}
 	})
 }
@@ -198,7 +198,7 @@ func (n *node) flushed(hostLife int, seq uint64, err error) {
 		}
 		n.reported = max(n.reported, seq)
 		if err != nil || !n.work.Idle.Flush {
-			n.post(func(m *replica.Mail) { m.Failure = cmp.Or(m.Failure, err) })
+			n.post(func(m *replica.Inbox) { m.Failure = cmp.Or(m.Failure, err) })
 		}
 	}
 	if err != nil && n.rng.IntN(2) == 0 {
@@ -221,7 +221,7 @@ func (n *node) retire() {
 	all := !n.isAlone() && n.rng.IntN(2) == 0
 	for _, o := range n.members {
 		if o == n || all && o.up {
-			o.post(func(m *replica.Mail) { m.Asks = append(m.Asks, replica.Close{Timeout: 2 * o.s.shape.timeout}) })
+			o.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, replica.Close{Timeout: 2 * o.s.shape.timeout}) })
 		}
 	}
 }
@@ -262,13 +262,13 @@ func (n *node) checkLocked() {
 // checkAllAnswered checks that a closed member has answered all callers that it knew. Requests that it has not read are
 // answered elsewhere.
 func (n *node) checkAllAnswered() {
-	readers := -len(n.mail.Reads)
+	readers := -len(n.inbox.Reads)
 	for _, r := range n.reads {
 		if !r.given {
 			readers++
 		}
 	}
-	asks, forwards := n.mail.Asks, -len(n.mail.Results)
+	asks, forwards := n.inbox.Asks, -len(n.inbox.Results)
 	if n.read.Failure != nil { // after which the member has read no more requests
 		asks, forwards = append(asks, n.read.Asks...), forwards-len(n.read.Results)
 	}

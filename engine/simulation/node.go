@@ -19,7 +19,7 @@ import (
 )
 
 // node is a host's member of one group, or may become one, over all its lives. engine/internal/replica decides what it
-// does; this type supplies time and mail.
+// does; this type supplies time and input.
 //
 // Owner: the run.
 type node struct {
@@ -62,8 +62,8 @@ type thisLife struct {
 	ending bool // its applier has failed
 
 	// These wait for the next round.
-	mail          replica.Mail
-	mailBytes     int
+	inbox         replica.Inbox
+	inboxBytes    int
 	left          []*call        // whose callers no longer wait
 	brokenStreams []brokenStream // whose connections have ended
 
@@ -140,7 +140,7 @@ type biography struct {
 // lastRound describes a node's newest round, which may be that of an earlier life.
 type lastRound struct {
 	now        consensus.Instant
-	read       *replica.Mail
+	read       *replica.Inbox
 	work       replica.Work
 	in         *consensus.Input  // of the newest step
 	out        *consensus.Output // of the newest step
@@ -169,8 +169,8 @@ func newNode(s *run, h *host, witness bool) *node {
 	return n
 }
 
-func (n *node) post(change func(*replica.Mail)) bool {
-	change(&n.mail)
+func (n *node) post(change func(*replica.Inbox)) bool {
+	change(&n.inbox)
 	n.wake()
 	return n.up
 }
@@ -204,18 +204,18 @@ func (n *node) round(life int) {
 	if n.overslept {
 		n.overslept = false
 		for range n.s.faults.bursts() { // after a pause, timers may fire before the waiting messages are read
-			n.take(&replica.Mail{})
+			n.take(&replica.Inbox{})
 		}
 	}
-	mail, left, broken := n.mail, n.left, n.brokenStreams
-	n.parts.Receive.Add(-n.mailBytes)
-	n.mail, n.mailBytes, n.left, n.brokenStreams = replica.Mail{}, 0, nil, nil
-	for i := range mail.Packets {
-		n.hears(&mail.Packets[i])
+	inbox, left, broken := n.inbox, n.left, n.brokenStreams
+	n.parts.Receive.Add(-n.inboxBytes)
+	n.inbox, n.inboxBytes, n.left, n.brokenStreams = replica.Inbox{}, 0, nil, nil
+	for i := range inbox.Packets {
+		n.hears(&inbox.Packets[i])
 	}
 	idle, before, called := n.work.Idle != consensus.Idle{}, n.status, n.called
 	n.called = false
-	n.take(&mail)
+	n.take(&inbox)
 	if idle && !called && n.alive() && n.status.Commit > before.Commit && n.status.MemberAt == before.MemberAt {
 		n.s.violate("node %d could commit index %d before its timer, but was not called for that", n.id, n.status.Commit)
 	}
@@ -232,15 +232,15 @@ func (n *node) round(life int) {
 }
 
 // take runs one round of the member and carries out its results.
-func (n *node) take(mail *replica.Mail) {
+func (n *node) take(inbox *replica.Inbox) {
 	if !n.alive() {
 		return
 	}
-	n.read = mail
+	n.read = inbox
 	n.snaps.Deliver(n.snaps.rounds)
 	n.snaps.rounds = nil
 	n.work.Reset()
-	n.member.Round(n.now, mail, &n.work)
+	n.member.Round(n.now, inbox, &n.work)
 	n.fed = n.member.Given()
 	if !n.alive() {
 		return

@@ -46,7 +46,7 @@ func (h *host) admits(peer codec.NodeID, incarnation codec.Incarnation) bool {
 		h.s.tracef("node %d refuses node %d: %v", h.id, peer, err)
 		for _, n := range h.members {
 			if n.up && n.s.node(peer) != nil {
-				n.post(func(m *replica.Mail) { m.Refused = append(m.Refused, replica.RefusedPeer{Peer: peer, Cause: err}) })
+				n.post(func(m *replica.Inbox) { m.Refused = append(m.Refused, replica.RefusedPeer{Peer: peer, Cause: err}) })
 			}
 		}
 		return false

@@ -28,7 +28,7 @@ func (w *workload) read(n *node, lease bool, done func(ok bool)) {
 		return
 	}
 	n.reads = append(n.reads, r)
-	n.post(func(m *replica.Mail) { m.Reads = append(m.Reads, replica.Read{Caller: r, Lease: lease}) })
+	n.post(func(m *replica.Inbox) { m.Reads = append(m.Reads, replica.Read{Caller: r, Lease: lease}) })
 }
 
 // answerRead handles a member's answer to a read, and reads the state machine once the index is applied.

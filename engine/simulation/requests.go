@@ -21,11 +21,11 @@ func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.
 	}
 	a.s.counts[CountRequests]++
 	c, life := n.ask(done), n.life
-	n.post(func(m *replica.Mail) { m.Asks = append(m.Asks, ask(c)) })
+	n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, ask(c)) })
 	a.s.after(logDuration(r, a.s.shape.timeout/2, 30*a.s.shape.timeout), func() {
 		if n.life == life && n.up && c.done != nil {
 			n.left = append(n.left, c)
-			n.post(func(m *replica.Mail) { m.Asks = append(m.Asks, replica.Cancel{Caller: c, Cause: errLeft}) })
+			n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, replica.Cancel{Caller: c, Cause: errLeft}) })
 		}
 	})
 }

@@ -263,10 +263,10 @@ func (w *workload) forwardUntil(n *node, p *pipeline.Proposal, timeout time.Dura
 	c, life := &call{answer, n}, n.life
 	f := &replica.Forward{Caller: c, Proposal: *p, Timeout: timeout}
 	f.Proposal.Kind = cmp.Or(p.Kind, codec.EntryNormal)
-	n.post(func(m *replica.Mail) { m.Asks = append(m.Asks, f) })
+	n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, f) })
 	w.s.after(timeout, func() {
 		if c.done != nil && n.life == life {
-			n.post(func(m *replica.Mail) { m.Abandon(f, errLeft) })
+			n.post(func(m *replica.Inbox) { m.Abandon(f, errLeft) })
 			c.Answer(pipeline.Result{}, &pipeline.UnknownError{Cause: errLeft})
 		}
 	})

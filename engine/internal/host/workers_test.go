@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// busyMember checks how workers drive a member: it takes what was posted, as a member takes mail.
+// busyMember checks how workers drive a member: it takes what was posted, as a member empties its inbox.
 type busyMember struct {
 	t       *testing.T
 	turn    *Turn

@@ -38,7 +38,7 @@ func (l *Life) Close(work *replica.Work) (failure, err error) {
 	// the applier would wait.
 	l.driver.Closing(StopSnapshots)
 	l.Snapshots.Stop(cause)
-	l.driver.CloseMail()
+	l.driver.CloseInbox()
 
 	l.driver.Closing(CloseTransport)
 	transportErr := l.transport.Close()

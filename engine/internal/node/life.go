@@ -52,13 +52,13 @@ type Config struct {
 	Idle bool
 }
 
-// Driver gives a member its time, its mail and its network: package engine with goroutines, and the
+// Driver gives a member its time, its inbox and its network: package engine with goroutines, and the
 // simulator with events.
 type Driver interface {
 	// Now returns the time by the member's clock.
 	Now() consensus.Instant
-	// Post changes the mail of the next round. It returns false once the member has ended.
-	Post(change func(*replica.Mail)) bool
+	// Post changes the inbox of the next round. It returns false once the member has ended.
+	Post(change func(*replica.Inbox)) bool
 	// Flushed is the callback of the group's log; see [pipeline.Log].
 	Flushed(seq uint64, err error)
 	// ApplierFailed is called when the state machine has failed, before callers get that error.
@@ -75,8 +75,8 @@ type Driver interface {
 	Closing(CloseStep)
 	// AnswerAll carries out the member's last work, and ends the calls that wait elsewhere.
 	AnswerAll(cause error)
-	// CloseMail rejects all further mail.
-	CloseMail()
+	// CloseInbox rejects all further input.
+	CloseInbox()
 	// AwaitJobs returns once the jobs of [snapshots.Env] have ended.
 	AwaitJobs()
 }

@@ -93,8 +93,8 @@ func (s *Stages) Sent(packets []codec.Packet, now *clock.Clock) {
 	}
 }
 
-// Read looks at a round's mail for answers of peers, and for broken connections.
-func (s *Stages) Read(m *replica.Mail, vote codec.Vote, now consensus.Instant) {
+// Read looks at a round's inbox for answers of peers, and for broken connections.
+func (s *Stages) Read(m *replica.Inbox, vote codec.Vote, now consensus.Instant) {
 	if len(s.inFlight) == 0 {
 		return
 	}

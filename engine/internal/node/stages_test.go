@@ -83,7 +83,7 @@ func TestStageOfTheNetwork(t *testing.T) {
 	answer(2, 3, nil)
 	want("frames that are sent again", 2, 2)
 	send(2, three)
-	s.Read(&replica.Mail{Downs: []codec.NodeID{2}}, vote, now.Now())
+	s.Read(&replica.Inbox{Downs: []codec.NodeID{2}}, vote, now.Now())
 	answer(2, 3, nil)
 	want("a lane that broke")
 	send(2, three)

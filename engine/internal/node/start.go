@@ -142,7 +142,7 @@ func (s *starting) openSnapshots() (err error) {
 			Snapshots: s.Snapshots,
 			InRound:   s.cfg.Env.Post,
 			Ask: func(a replica.Ask) bool {
-				return driver.Post(func(m *replica.Mail) { m.Asks = append(m.Asks, a) })
+				return driver.Post(func(m *replica.Inbox) { m.Asks = append(m.Asks, a) })
 			},
 		})
 	}
@@ -175,7 +175,7 @@ func (s *starting) checkUnusedSnapshots() error {
 func (s *starting) makeMember() (err error) {
 	driver := s.driver
 	s.Metadata = s.cfg.Registry.Metadata(s.cfg.Replica.Group, func(id codec.NodeID) {
-		driver.Post(func(m *replica.Mail) { m.Trusted = append(m.Trusted, id) })
+		driver.Post(func(m *replica.Inbox) { m.Trusted = append(m.Trusted, id) })
 	})
 	s.Member, err = replica.New(s.cfg.Replica, s.found.Log, driver.Now(), driver.Parts())
 	return s.named(err)
@@ -228,7 +228,7 @@ func (s *starting) startApplier() (err error) {
 		manual = func() time.Duration { return 0 }
 	}
 	s.Applier, err = s.Snapshots.Start(s.cfg.Machine, s.Member, &s.found.Snapshot, &s.found.Log, manual, pipeline.ApplierEvents{
-		Room:          func() { driver.Post(func(*replica.Mail) {}) },
+		Room:          func() { driver.Post(func(*replica.Inbox) {}) },
 		Failed:        driver.ApplierFailed,
 		Took:          s.cfg.ApplyTime,
 		ResultDropped: s.cfg.ResultDropped,

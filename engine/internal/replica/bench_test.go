@@ -42,7 +42,7 @@ func (g *group) write(leader *member, data []byte, c *counting) {
 	for busy := true; busy; {
 		busy = false
 		for id := codec.NodeID(1); id <= codec.NodeID(len(g.members)); id++ {
-			if m := g.members[id]; len(m.mail.Packets) > 0 || m.told {
+			if m := g.members[id]; len(m.inbox.Packets) > 0 || m.told {
 				m.told, busy = false, true
 				m.round()
 				c.rounds++
@@ -107,7 +107,7 @@ func BenchmarkIdleHeartbeat(b *testing.B) {
 		g.now = g.now.Add(timeout / 10)
 		for range 2 {
 			for id := codec.NodeID(1); id <= 3; id++ {
-				if m := g.members[id]; len(m.mail.Packets) > 0 || g.now >= m.work.Deadline {
+				if m := g.members[id]; len(m.inbox.Packets) > 0 || g.now >= m.work.Deadline {
 					m.round()
 				}
 			}

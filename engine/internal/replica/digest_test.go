@@ -64,7 +64,7 @@ func TestDigestsAgree(t *testing.T) {
 	}
 	g.submitEach(next, "e")
 	g.lost = nil
-	next.mail.Downs = []codec.NodeID{old.id}
+	next.inbox.Downs = []codec.NodeID{old.id}
 	g.until("the old leader to be told", func() bool { return old.knowsDigest() })
 	g.sameDigests(next, old)
 }

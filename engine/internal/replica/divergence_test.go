@@ -31,7 +31,7 @@ func TestFollowerRejectsSnapshotOfDivergedLeader(t *testing.T) {
 	g.submit(leader, "x")
 	g.pass(timeout / 5)
 	third := g.members[6-leader.id-follower.id]
-	follower.mail.Packets = append(follower.mail.Packets, codec.Packet{Node: third.id, Message: codec.Message{
+	follower.inbox.Packets = append(follower.inbox.Packets, codec.Packet{Node: third.id, Message: codec.Message{
 		Kind: codec.MessageSnapshot, Group: 1, Vote: codec.Vote{Leader: codec.LeaderID{Term: 9, Node: third.id}, Committed: true},
 		Log: codec.LogID{Leader: codec.LeaderID{Node: third.id}, Index: follower.Status().Commit + 9}, Stream: 1,
 	}})
@@ -74,7 +74,7 @@ func TestFollowerRejectsDivergedLeader(t *testing.T) {
 	g.pass(timeout / 5)
 	contradict := func(by codec.NodeID) {
 		as := codec.LeaderID{Term: 9, Node: by}
-		follower.mail.Packets = append(follower.mail.Packets, codec.Packet{Node: by, Message: codec.Message{
+		follower.inbox.Packets = append(follower.inbox.Packets, codec.Packet{Node: by, Message: codec.Message{
 			Kind: codec.MessageAppend, Group: 1, Vote: codec.Vote{Leader: as, Committed: true}, Log: codec.LogID{Leader: as, Index: follower.Status().Commit}, Stream: 1,
 		}})
 		follower.round()
@@ -176,7 +176,7 @@ func TestDivergenceEndsWithReplacedLog(t *testing.T) {
 			g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
 			g.pass(20 * timeout) // greetings have been given up
 			cut(leader)
-			replaced.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}} // the member behind answers before it asks
+			replaced.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}} // the member behind answers before it asks
 			g.until("the others have a leader", func() bool {
 				return replaced.Status().Role == consensus.Leader && behind.Status().Leader == replaced.id
 			})
@@ -206,7 +206,7 @@ func TestWitnessElectsNoDivergedNode(t *testing.T) {
 				state.Checksums[len(state.Checksums)-1]++
 			}
 		})
-		leader.mail.Downs = append(leader.mail.Downs, other.id)
+		leader.inbox.Downs = append(leader.inbox.Downs, other.id)
 		g.until("it is compared", func() bool {
 			return leader.divergedFrom(other) == diverged && (diverged || other.Status().Leader == leader.id)
 		})
@@ -261,7 +261,7 @@ func TestMemberAddedAgainIsChecked(t *testing.T) {
 	g.pass(2 * timeout)
 	change := func(edit func(*codec.Membership)) {
 		caller := &answers{}
-		leader.mail.Asks = append(leader.mail.Asks, Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
+		leader.inbox.Asks = append(leader.inbox.Asks, Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
 			next := now.Clone()
 			edit(&next)
 			return Wanted{Membership: next}, nil
@@ -298,10 +298,10 @@ func TestDigestAheadOfTheLeaderIsComparedLater(t *testing.T) {
 		}
 		return from != leader.id
 	}
-	leader.mail.Asks = []Ask{Barrier{&answers{}}}
+	leader.inbox.Asks = []Ask{Barrier{&answers{}}}
 	g.until("the follower acknowledges the entry", func() bool { return reply.Message.Log == next })
 	reply.Node = follower.id
-	leader.mail.Packets = append(leader.mail.Packets, reply)
+	leader.inbox.Packets = append(leader.inbox.Packets, reply)
 	leader.round()
 	if commit := leader.Status().Commit; commit >= next.Index || !leader.divergedFrom(follower) {
 		t.Errorf("committed up to %d, diverged: %v; want entry %d not counted", commit, leader.divergedFrom(follower), next.Index)

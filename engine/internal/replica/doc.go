@@ -1,7 +1,7 @@
 // Package replica is one member of a Raft group as a passive object. Package engine runs it on real nodes, and
 // engine/simulation runs the same code under injected faults.
 //
-//	             Mail: packets, flushed writes, requests of callers, results of background work
+//	             Inbox: packets, flushed writes, requests of callers, results of background work
 //	               |
 //	now ---> Replica.Round ---> Work: answers, notices, peers to connect to, deadline of the next round
 //	           |   |   |
@@ -14,7 +14,7 @@
 // # Reading order
 //
 //   - replica.go, step.go: a round and a step; idle.go: what needs no round
-//   - mail.go, work.go: input and output
+//   - inbox.go, work.go: input and output
 //   - standing.go: what the member knows about its leader, its membership and its removal, and why it can't serve
 //   - admitting.go, handover.go, proposals.go, batchdelay.go, entrytime.go, announcing.go, apply.go: the path of a write
 //   - uncommitted.go: the backlog that a group shows to the others on its host

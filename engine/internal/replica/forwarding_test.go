@@ -18,11 +18,11 @@ func forwarding1(data string) (*Forward, *answers) {
 	return &Forward{Caller: a, Proposal: pipeline.Proposal{Data: []byte(data), Kind: codec.EntryNormal}}, a
 }
 
-// TestAnswerThatCameBeforeTheLaneBroke: if a round's mail has both, the caller gets the answer.
+// TestAnswerThatCameBeforeTheLaneBroke: if a round's inbox has both, the caller gets the answer.
 func TestAnswerThatCameBeforeTheLaneBroke(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	f, a := forwarding1("x")
-	follower.mail.Asks = append(follower.mail.Asks, f)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
 	follower.round()
 	var reply codec.Packet
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
@@ -34,15 +34,15 @@ func TestAnswerThatCameBeforeTheLaneBroke(t *testing.T) {
 		return false
 	}
 	g.until("the leader to answer", func() bool { return reply.Node == leader.id })
-	follower.mail.Packets, follower.mail.Downs = append(follower.mail.Packets, reply), append(follower.mail.Downs, leader.id)
+	follower.inbox.Packets, follower.inbox.Downs = append(follower.inbox.Packets, reply), append(follower.inbox.Downs, leader.id)
 	follower.round()
 	if len(a.errs) != 1 || a.errs[0] != nil || string(a.results[0].Data) != "1" {
 		t.Fatalf("answered %v, %v", a.results, a.errs)
 	}
 	f, a = forwarding1("y")
-	follower.mail.Asks = append(follower.mail.Asks, f)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
 	follower.round()
-	follower.mail.Downs = append(follower.mail.Downs, leader.id)
+	follower.inbox.Downs = append(follower.inbox.Downs, leader.id)
 	follower.round()
 	if len(a.errs) != 1 || !errors.Is(a.errs[0], ErrLaneBroke) {
 		t.Fatalf("without an answer: %v", a.errs)
@@ -69,18 +69,18 @@ func TestRefusalOfAnEarlierLeadership(t *testing.T) {
 		return true
 	}
 	handOver := func(from, to *member) {
-		from.mail.Asks = append(from.mail.Asks, Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: to.id}})
+		from.inbox.Asks = append(from.inbox.Asks, Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: to.id}})
 		g.until("the next one to lead", func() bool { return follower.Status().Leader == to.id && from.Status().Leader == to.id })
 	}
 	f, a := forwarding1("x")
-	follower.mail.Asks = append(follower.mail.Asks, f)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
 	follower.round()
 	handOver(first, second)
-	first.mail.Packets = append(first.mail.Packets, forward...)
+	first.inbox.Packets = append(first.inbox.Packets, forward...)
 	g.until("the node that leads no more to refuse it", func() bool { return len(refusal) == 1 })
 	handOver(second, first)
 	g.lost = nil
-	follower.mail.Packets = append(follower.mail.Packets, refusal...)
+	follower.inbox.Packets = append(follower.inbox.Packets, refusal...)
 	g.pass(timeout / 10)
 	if len(a.errs) != 1 || a.errs[0] != nil {
 		t.Fatalf("answered %v, %v", a.results, a.errs)
@@ -92,19 +92,19 @@ func TestRefusalOfAnEarlierLeadership(t *testing.T) {
 func TestAbandonedProposalIsNotSent(t *testing.T) {
 	_, _, follower := led(t, 3)
 	f, a := forwarding1("x")
-	follower.mail.Asks = append(follower.mail.Asks, f)
-	follower.mail.Abandon(f, nil)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Abandon(f, nil)
 	follower.round()
 	if !follower.forwarding.idle() || len(a.errs) > 0 {
 		t.Error("it waits for an answer")
 	}
 	f, a = forwarding1("y")
-	follower.mail.Asks = append(follower.mail.Asks, f)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
 	follower.round()
 	if follower.forwarding.idle() {
 		t.Fatal("nothing was sent")
 	}
-	follower.mail.Abandon(f, errors.New("gone"))
+	follower.inbox.Abandon(f, errors.New("gone"))
 	follower.round()
 	if !follower.forwarding.idle() || len(a.errs) != 1 {
 		t.Errorf("%d wait, answered %v", len(follower.forwarding.sent), a.errs)
@@ -180,9 +180,9 @@ func TestForwardsBesideAFailureAreAnswered(t *testing.T) {
 	_, _, follower := led(t, 3)
 	var a answers
 	failure := errors.New("the disk is gone")
-	follower.mail.Failure = failure
-	follower.mail.Asks = append(follower.mail.Asks, &Forward{Caller: &a})
-	follower.mail.Results = append(follower.mail.Results, Submitted{own: &Forward{Caller: &a}})
+	follower.inbox.Failure = failure
+	follower.inbox.Asks = append(follower.inbox.Asks, &Forward{Caller: &a})
+	follower.inbox.Results = append(follower.inbox.Results, Submitted{own: &Forward{Caller: &a}})
 	follower.round()
 	if len(a.errs) != 2 || !errors.Is(a.errs[0], failure) || !errors.Is(a.errs[1], failure) {
 		t.Errorf("the two callers got %v", a.errs)
@@ -236,11 +236,11 @@ func TestProposalWaitsForALeaderThatResumes(t *testing.T) {
 			Kind: codec.MessageForwardReply, Status: codec.StatusRefused, Group: 1, Vote: p.Message.Vote, Stream: p.Message.Stream, Stamp: p.Message.Stamp,
 		}}
 		fillAnswer(&answer, pipeline.Result{}, &NotLeaderError{Node: leader.id}, 1000)
-		follower.mail.Packets = append(follower.mail.Packets, answer)
+		follower.inbox.Packets = append(follower.inbox.Packets, answer)
 		return true
 	}
 	f, a := forwarding1("x")
-	follower.mail.Asks = append(follower.mail.Asks, f)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
 	g.pass(timeout / 2)
 	if !refused || len(a.errs) != 1 || a.errs[0] != nil {
 		t.Fatalf("refused: %v, answered %v, %v", refused, a.results, a.errs)
@@ -252,7 +252,7 @@ func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 	g, _, follower := led(t, 3)
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageHeartbeat }
 	f, a := forwarding1("x")
-	follower.mail.Asks = append(follower.mail.Asks, f)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
 	g.until("the answer", func() bool { return len(a.errs) > 0 })
 	if a.errs[0] != nil || follower.Given() != a.results[0].LogID.Index {
 		t.Errorf("answered %v, %v; the follower's state machine has the entries up to %d", a.results, a.errs, follower.Given())
@@ -265,11 +265,11 @@ func TestDroppedProposalsDoNotBlockTheQueue(t *testing.T) {
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
 	for range 2 {
 		dropped, _ := forwarding1(string(make([]byte, 300<<10)))
-		follower.mail.Asks = append(follower.mail.Asks, dropped)
+		follower.inbox.Asks = append(follower.inbox.Asks, dropped)
 	}
 	g.pass(350 * time.Millisecond) // the window shrinks
 	f, a := forwarding1("x")
-	follower.mail.Asks = append(follower.mail.Asks, f)
+	follower.inbox.Asks = append(follower.inbox.Asks, f)
 	follower.round()
 	if g.lost = nil; !follower.forwarding.waits() {
 		t.Fatal("nothing waits in line")

@@ -36,8 +36,8 @@ type member struct {
 	adjust     func(*Config) // may be nil
 	g          *group
 	id         codec.NodeID
-	mail       Mail
-	spare      Mail // whose space is used again
+	inbox      Inbox
+	spare      Inbox // whose space is used again
 	work       Work
 	written    uint64
 	flushed    uint64
@@ -73,7 +73,7 @@ func (l lanes) Send(_ codec.Lane, packets []codec.Packet) {
 			continue
 		}
 		p.Node = m.id
-		to.mail.Packets = append(to.mail.Packets, p)
+		to.inbox.Packets = append(to.inbox.Packets, p)
 	}
 }
 
@@ -161,7 +161,7 @@ func (m *member) start(change func(*codec.LogState)) {
 	if m.proposed, err = pipeline.NewIntake(pipeline.IntakeConfig{}); err != nil {
 		t.Fatal(err)
 	}
-	metadata := identity.NewMetadata(m.id, m.log, func(peer codec.NodeID) { m.mail.Trusted = append(m.mail.Trusted, peer) })
+	metadata := identity.NewMetadata(m.id, m.log, func(peer codec.NodeID) { m.inbox.Trusted = append(m.inbox.Trusted, peer) })
 	cfg := Config{ClusterID: "test", UnappliedBytesMax: 1 << 20, ForwardBytesMax: 1 << 20, ProposalBytesMax: 1 << 20, FrameBytesMax: 1 << 16}
 	cfg.Node, cfg.Group, cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax, cfg.HeartbeatInterval = m.id, 1, timeout, 2*timeout, timeout/10
 	cfg.Compare, cfg.Witness, cfg.Config.Witness = m.comparison, m.witness, m.witness
@@ -171,7 +171,7 @@ func (m *member) start(change func(*codec.LogState)) {
 	}
 	m.Replica, err = New(cfg, state, m.g.now, Parts{Log: m, Transport: lanes{m: m}, Intake: m.proposed, Peers: metadata, Snapshots: noSnapshots{},
 		WallClock: func() int64 { return 1_800_000_000_000 + int64(m.g.now)/1e6 },
-		Post:      func(change func(*Mail)) bool { change(&m.mail); m.told = true; return true }})
+		Post:      func(change func(*Inbox)) bool { change(&m.inbox); m.told = true; return true }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,25 +188,25 @@ func (m *member) restart(change func(*codec.LogState)) {
 	if err := m.MemoryGroup.Close(); err != nil {
 		m.g.t.Fatal(err)
 	}
-	m.mail, m.applied, m.written, m.flushed = Mail{}, nil, 0, 0
+	m.inbox, m.applied, m.written, m.flushed = Inbox{}, nil, 0, 0
 	m.start(change)
 }
 
-// receiveFrom puts a peer's control message into a member's mail.
+// receiveFrom puts a peer's control message into a member's inbox.
 func (m *member) receiveFrom(peer codec.NodeID, message control.Message) {
 	_, p := control.Encode(1, peer, message)
-	m.mail.Packets = append(m.mail.Packets, p)
+	m.inbox.Packets = append(m.inbox.Packets, p)
 }
 
-// round runs a round with the member's mail.
+// round runs a round with the member's inbox.
 func (m *member) round() {
-	mail := m.mail
-	m.mail, m.spare.Packets = m.spare, nil
+	inbox := m.inbox
+	m.inbox, m.spare.Packets = m.spare, nil
 	m.work.Reset()
-	m.Round(m.g.now, &mail, &m.work)
-	if cap(mail.Packets) > 0 {
-		clear(mail.Packets)
-		m.spare.Packets = mail.Packets[:0]
+	m.Round(m.g.now, &inbox, &m.work)
+	if cap(inbox.Packets) > 0 {
+		clear(inbox.Packets)
+		m.spare.Packets = inbox.Packets[:0]
 	}
 	m.notices = append(m.notices, m.work.Notices...)
 	m.reads = append(m.reads, m.work.Reads...)
@@ -259,7 +259,7 @@ func (g *group) firstMembership() *codec.Membership {
 func (g *group) lead() (_ *group, leader, follower *member) {
 	g.t.Helper()
 	size := len(g.members)
-	g.members[1].mail.Asks = []Ask{Initialize{&answers{}, g.firstMembership()}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.members[1].inbox.Asks = []Ask{Initialize{&answers{}, g.firstMembership()}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.until("all members follow one leader", func() bool {
 		leader = nil
 		for _, m := range g.members {

@@ -28,7 +28,7 @@ func ledWithStuckFollower(t *testing.T) (g *group, leader, follower *member) {
 	g, leader, follower = led(t, 3)
 	g.pass(timeout)
 	follower.slow = true
-	leader.mail.Asks = []Ask{Barrier{Caller: &answers{}}}
+	leader.inbox.Asks = []Ask{Barrier{Caller: &answers{}}}
 	g.pass(timeout)
 	return g, leader, follower
 }
@@ -44,7 +44,7 @@ func TestAbandonedReadsDontPileUp(t *testing.T) {
 		if i == reads/2 {
 			caller = patient
 		}
-		follower.mail.Reads = append(follower.mail.Reads, Read{Caller: caller, Lease: i%2 == 0})
+		follower.inbox.Reads = append(follower.inbox.Reads, Read{Caller: caller, Lease: i%2 == 0})
 		g.pass(time.Millisecond)
 	}
 	g.pass(timeout)
@@ -70,7 +70,7 @@ func TestAbandonedReadsLeaveASample(t *testing.T) {
 	callers := make([]*reader, 8*applyingMax)
 	for i := range callers {
 		callers[i] = &reader{}
-		follower.mail.Reads = append(follower.mail.Reads, Read{Caller: callers[i]})
+		follower.inbox.Reads = append(follower.inbox.Reads, Read{Caller: callers[i]})
 		g.pass(time.Millisecond)
 	}
 	follower.machine.Pump()
@@ -88,11 +88,11 @@ func TestManyReadsWaitForNoLaterEntry(t *testing.T) {
 	g, leader, follower := ledWithStuckFollower(t)
 	for range 2 {
 		for range applyingMax {
-			follower.mail.Reads = append(follower.mail.Reads, Read{Caller: &reader{waits: true}})
+			follower.inbox.Reads = append(follower.inbox.Reads, Read{Caller: &reader{waits: true}})
 			g.pass(time.Millisecond)
 		}
 		g.pass(timeout)
-		leader.mail.Asks = []Ask{Barrier{Caller: &answers{}}}
+		leader.inbox.Asks = []Ask{Barrier{Caller: &answers{}}}
 		g.pass(timeout)
 	}
 	for follower.machine.PumpOne() && follower.machine.Applied() < follower.Status().Commit {
@@ -111,13 +111,13 @@ func TestReadsOfAnUnprovenPeer(t *testing.T) {
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
 		return p.Node == behind.id && p.Message.Kind == codec.MessageAppend
 	}
-	old.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: leader.id, Timeout: timeout}}}
+	old.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: leader.id, Timeout: timeout}}}
 	g.until("another leader", func() bool { return leader.Status().Established && leader.Core().Unproven(behind.id) })
 	g.pass(timeout)
 	const reads = 3 * QuestionsMax
 	for i := range uint64(reads) {
 		read := codec.Message{Kind: codec.MessageRead, Group: leader.cfg.Group, Vote: leader.Status().Vote, Stream: i}
-		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: behind.id, Message: read})
+		leader.inbox.Packets = append(leader.inbox.Packets, codec.Packet{Node: behind.id, Message: read})
 	}
 	leader.round()
 	recounting := testing.AllocsPerRun(10, leader.checkCostly) // 0 without the build tag "invariants"

@@ -58,11 +58,11 @@ func TestPausedFollowerWaitsForItsLeader(t *testing.T) {
 	for _, late := range []time.Duration{0, 10 * timeout} {
 		g, _, follower := led(t, 3)
 		g.now = follower.work.Deadline.Add(late)
-		follower.mail = Mail{}
+		follower.inbox = Inbox{}
 		follower.round()
 		campaigns := len(noticesOf[event.ElectionStarted](follower)) > 0 || follower.Status().Role != consensus.Follower
 		for _, m := range g.members {
-			campaigns = campaigns || slices.ContainsFunc(m.mail.Packets, func(p codec.Packet) bool { return p.Node == follower.id && p.Message.Kind == codec.MessageVote })
+			campaigns = campaigns || slices.ContainsFunc(m.inbox.Packets, func(p codec.Packet) bool { return p.Node == follower.id && p.Message.Kind == codec.MessageVote })
 		}
 		if campaigns != (late == 0) {
 			t.Errorf("%v late: campaigns %v", late, campaigns)
@@ -121,7 +121,7 @@ func TestUnknownPeersAreEvicted(t *testing.T) {
 		if err := follower.metadata.Registry().Verify(id, codec.Incarnation{1}); err != nil {
 			t.Fatal(err)
 		}
-		follower.mail.Packets = append(follower.mail.Packets, codec.Packet{Node: id, Message: ask})
+		follower.inbox.Packets = append(follower.inbox.Packets, codec.Packet{Node: id, Message: ask})
 		follower.round()
 		if follower.table.Conflict(id) != peers.OtherCluster {
 			t.Fatalf("node %d of another cluster is not rejected", id)

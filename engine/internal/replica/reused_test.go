@@ -43,7 +43,7 @@ func TestFollowerAppliesNothingUnderReusedLogIDs(t *testing.T) {
 					return !isForward && (from == stale.id || p.Node == stale.id)
 				}
 				f, answer := forwarding1("committed")
-				stale.mail.Asks = append(stale.mail.Asks, f)
+				stale.inbox.Asks = append(stale.inbox.Asks, f)
 				g.until("the answer", func() bool { return len(answer.errs) > 0 })
 			} else {
 				g.submitEach(leader, "committed")
@@ -87,7 +87,7 @@ func TestRestoredNodeThatIsAWriteQuorumVotesAgain(t *testing.T) {
 	t.Parallel()
 	g, leader, back := led(t, 2)
 	change := &answers{}
-	leader.mail.Asks = []Ask{Change{Caller: change, Edit: func(now *codec.Membership) (Wanted, error) {
+	leader.inbox.Asks = []Ask{Change{Caller: change, Edit: func(now *codec.Membership) (Wanted, error) {
 		m := now.Clone()
 		m.Configs[0].Quorum = codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: 2, Write: 1}
 		return Wanted{Membership: m}, nil
@@ -100,7 +100,7 @@ func TestRestoredNodeThatIsAWriteQuorumVotesAgain(t *testing.T) {
 	kept := back.Status().LastLog
 	g.submitEach(leader, "x")
 
-	leader.mail.Downs = []codec.NodeID{back.id}
+	leader.inbox.Downs = []codec.NodeID{back.id}
 	g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
 	leader.round()
 	leader.restart(func(*codec.LogState) {})

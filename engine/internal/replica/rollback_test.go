@@ -34,24 +34,24 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 	}
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == down.id || p.Node == down.id }
 	for _, m := range g.members {
-		m.mail.Packets = nil
+		m.inbox.Packets = nil
 	}
-	candidate.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	candidate.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	candidate.round()
 	back.round() // answers the pre-vote, since it does not know yet
 	last := back.Status().LastLog
 	last.Index++
 	back.receiveFrom(candidate.id, control.StaleDisk{Remembered: control.Epoch{Number: 10, Term: last.Leader.Term, Index: last.Index}, Committed: last})
 	candidate.round()
-	if len(back.mail.Packets) < 2 {
-		t.Fatalf("%d packets arrive, want the warning and a request for a vote", len(back.mail.Packets))
+	if len(back.inbox.Packets) < 2 {
+		t.Fatalf("%d packets arrive, want the warning and a request for a vote", len(back.inbox.Packets))
 	}
 	for range 5 {
 		back.round()
 		candidate.round()
 	}
 	g.pass(timeout / 10) // it learns where the candidate's log ends
-	candidate.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	candidate.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(timeout / 10)
 	if len(noticesOf[event.NodeWentBack](back)) != 1 {
 		t.Error("the node did not learn that it was rolled back")
@@ -82,7 +82,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == other.id || p.Node == other.id }
 	kept := back.Status().LastLog
 	write := &answers{}
-	leader.mail.Asks = []Ask{Barrier{write}}
+	leader.inbox.Asks = []Ask{Barrier{write}}
 	g.until("the entry is committed", func() bool { return len(write.errs) > 0 })
 	entry := leader.Status().LastLog
 
@@ -92,7 +92,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	back.MemoryGroup.Submit(&codec.LogWrite{Seq: back.written + 1, HasTruncate: true, Truncate: kept.Index})
 	forget := func(state *codec.LogState) { state.Commit = min(state.Commit, kept.Index) }
 	back.restart(forget)
-	leader.mail.Downs = []codec.NodeID{back.id}
+	leader.inbox.Downs = []codec.NodeID{back.id}
 	g.until("the node is told", func() bool { return len(noticesOf[event.NodeWentBack](back)) > 0 })
 
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
@@ -121,7 +121,7 @@ func TestLeaderStoresProgressInTime(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(g *group, leader, follower *member){
 		"the connection ends": func(_ *group, leader, follower *member) {
-			leader.mail.Downs = []codec.NodeID{follower.id}
+			leader.inbox.Downs = []codec.NodeID{follower.id}
 			leader.round()
 		},
 		"the leadership ends": func(g *group, leader, _ *member) {
@@ -132,7 +132,7 @@ func TestLeaderStoresProgressInTime(t *testing.T) {
 	} {
 		g, leader, follower := led(t, 3)
 		g.pass(timeout)
-		leader.mail.Asks = []Ask{Barrier{&answers{}}}
+		leader.inbox.Asks = []Ask{Barrier{&answers{}}}
 		g.pass(timeout)
 		end(g, leader, follower)
 		if got, want := leader.metadata.Epoch(follower.id).Index, leader.Status().Commit; got != want {
@@ -201,7 +201,7 @@ func toldByNode3(t *testing.T, end func(last codec.LogID) codec.LogID, lost func
 			reply.Kind, reply.Status = codec.MessageVoteReply, codec.StatusRefused
 			reply.Vote, reply.Log = codec.Vote{Leader: end(last).Leader}, end(last)
 			asker := g.members[from]
-			asker.mail.Packets = append(asker.mail.Packets, codec.Packet{Node: 3, Message: reply})
+			asker.inbox.Packets = append(asker.inbox.Packets, codec.Packet{Node: 3, Message: reply})
 		}
 		return from == 3 || p.Node == 3 || lost(p)
 	}
@@ -298,7 +298,7 @@ func TestFloorOfALongerLogStaysUntilLifted(t *testing.T) {
 	}
 	for _, id := range []codec.NodeID{1, 2} {
 		m := g.members[id]
-		m.mail.Asks = []Ask{LiftFloor{&answers{}}}
+		m.inbox.Asks = []Ask{LiftFloor{&answers{}}}
 		m.round()
 		m.restart(func(*codec.LogState) {})
 	}
@@ -381,7 +381,7 @@ func TestRestoredLeaderIsNotElectedByALaggard(t *testing.T) {
 		leader.restart(func(state *codec.LogState) { state.Commit = kept.Index })
 	}
 
-	leader.mail.Asks = []Ask{LiftFloor{&answers{}}}
+	leader.inbox.Asks = []Ask{LiftFloor{&answers{}}}
 	g.until("a leader after the floor was lifted", func() bool { return laggard.Standing().Leader.ID != 0 })
 }
 
@@ -401,7 +401,7 @@ func restoredBesideLeader(t *testing.T) (g *group, leader, back, third *member) 
 	g.submit(leader, "x")
 	back.MemoryGroup.Submit(&codec.LogWrite{Seq: back.written + 1, HasTruncate: true, Truncate: kept.Index})
 	back.restart(func(state *codec.LogState) { state.Commit = kept.Index })
-	leader.mail.Downs = []codec.NodeID{back.id}
+	leader.inbox.Downs = []codec.NodeID{back.id}
 	g.until("the node is told", func() bool { return len(noticesOf[event.NodeWentBack](back)) > 0 })
 	return g, leader, back, third
 }
@@ -411,11 +411,11 @@ func TestLeadersWordIsNotEnough(t *testing.T) {
 	t.Parallel()
 	for name, remedy := range map[string]func(g *group, back *member){
 		"the voter returns":   func(g *group, _ *member) { g.lost = nil },
-		"the floor is lifted": func(_ *group, back *member) { back.mail.Asks = []Ask{LiftFloor{&answers{}}} },
+		"the floor is lifted": func(_ *group, back *member) { back.inbox.Asks = []Ask{LiftFloor{&answers{}}} },
 	} {
 		g, leader, back, third := restoredBesideLeader(t)
 		commit := leader.Status().Commit
-		leader.mail.Asks = []Ask{Barrier{&answers{}}}
+		leader.inbox.Asks = []Ask{Barrier{&answers{}}}
 		g.pass(10 * timeout)
 		if s := leader.Status(); s.Commit != commit || s.Role == consensus.Leader {
 			t.Fatalf("the leader went on with a node that does not know its own votes: %+v", s)
@@ -438,7 +438,7 @@ func TestRemovalOfTheSilentVoterEndsNoWait(t *testing.T) {
 	if err := leader.metadata.Complete(&pair); err != nil {
 		t.Fatal(err)
 	}
-	leader.mail.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputChange, Membership: &pair}}}
+	leader.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputChange, Membership: &pair}}}
 	g.until("the node has the change", func() bool { return back.Status().MemberAt.Index > commit })
 	g.pass(10 * timeout)
 	if leader.Status().Commit != commit || !back.table.AwaitsReports() {
@@ -454,7 +454,7 @@ func TestLiftedFloorKeepsReportedVotes(t *testing.T) {
 	leader.restart(func(state *codec.LogState) { state.Vote = later })
 	back.restart(func(*codec.LogState) {})
 	g.pass(timeout / 5)
-	back.mail.Asks = []Ask{LiftFloor{&answers{}}}
+	back.inbox.Asks = []Ask{LiftFloor{&answers{}}}
 	back.round()
 	if vote := back.Status().Vote; vote != later {
 		t.Errorf("the vote is %v, want %v", vote, later)
@@ -468,7 +468,7 @@ func TestSilentVotersMustNotElectEither(t *testing.T) {
 	g := newGroup(t, 4)
 	first := g.firstMembership()
 	first.Configs[0].Quorum = codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: 2, Write: 3}
-	g.members[1].mail.Asks = []Ask{Initialize{&answers{}, first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.members[1].inbox.Asks = []Ask{Initialize{&answers{}, first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(2 * timeout)
 	g.lost = without(g.members[4])
 	back := g.members[2]
@@ -495,7 +495,7 @@ func TestVoterThatWasNeverMetIsAsked(t *testing.T) {
 		asked = asked || (from == back.id && p.Node == third.id && p.Message.Stamp >= 1<<62)
 		return without(third)(from, p)
 	}
-	back.mail.Asks = []Ask{Initialize{&answers{}, g.firstMembership()}}
+	back.inbox.Asks = []Ask{Initialize{&answers{}, g.firstMembership()}}
 	g.pass(timeout / 50)
 	back.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 10}})
 	g.until("the voter is asked", func() bool { return asked })
@@ -548,7 +548,7 @@ func TestReportOfAnEarlierProcessDoesNotCount(t *testing.T) {
 	g.until("the voter reports", func() bool { return len(reports) > 0 })
 	back.restartWith(func(c *Config) { c.Life++ })
 	g.pass(timeout / 50)
-	back.mail.Packets = append(back.mail.Packets, reports[0])
+	back.inbox.Packets = append(back.inbox.Packets, reports[0])
 	g.pass(timeout)
 	if got := back.table.Unreported(); !slices.Equal(got, []codec.NodeID{third.id}) {
 		t.Errorf("the node waits for %v, want %d", got, third.id)
@@ -590,6 +590,6 @@ func TestUnconfirmedReportBarsElectionUntilFloorIsLifted(t *testing.T) {
 	if floor, _ := m.table.Floor(); hasLeader() || floor.Entry != otherEntryAfter(last) {
 		t.Fatalf("got leader %d and floor %v, want no leader and the reported entry", m.Status().Leader, floor.Entry)
 	}
-	m.mail.Asks = []Ask{LiftFloor{&answers{}}}
+	m.inbox.Asks = []Ask{LiftFloor{&answers{}}}
 	g.until("a leader is elected", hasLeader)
 }

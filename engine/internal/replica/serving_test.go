@@ -14,7 +14,7 @@ import (
 func TestWithdrawBehindABatchOfLevel4(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	receive := func(kind codec.MessageKind, number uint64, payload []byte) {
-		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{
+		leader.inbox.Packets = append(leader.inbox.Packets, codec.Packet{
 			Node: follower.id, Message: codec.Message{Kind: kind, Group: 1, Vote: leader.Status().Vote, Stream: number},
 			Data: codec.SealData(append(make([]byte, codec.DataHeaderSize), payload...)),
 		})
@@ -56,7 +56,7 @@ func TestBatchBehindARefusedOneIsRefused(t *testing.T) {
 		body := codec.AppendForwardTerms(make([]byte, codec.DataHeaderSize), codec.ForwardTerms{Follows: follows})
 		body = codec.AppendForwardBatch(body, codec.ForwardBatch{Kind: codec.EntryNormal}, codec.AppendEntry(nil, []byte("x")))
 		m := codec.Message{Kind: codec.MessageForwardBatch, Group: 1, Vote: leader.Status().Vote, Stream: number}
-		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: follower.id, Message: m, Data: codec.SealData(body)})
+		leader.inbox.Packets = append(leader.inbox.Packets, codec.Packet{Node: follower.id, Message: m, Data: codec.SealData(body)})
 	}
 	send(1, 0)
 	send(2, 1)

@@ -40,7 +40,7 @@ func TestHelloDoesNotProveEqualLogs(t *testing.T) {
 				}
 				return commits
 			}
-			leader.mail.Asks = []Ask{Barrier{&answers{}}}
+			leader.inbox.Asks = []Ask{Barrier{&answers{}}}
 			g.pass(timeout / 5)
 			if kind == codec.MessageAppend {
 				g.submit(leader, "y")
@@ -48,7 +48,7 @@ func TestHelloDoesNotProveEqualLogs(t *testing.T) {
 			g.until("the message is sent", func() bool { return withheld.Message.Kind == kind })
 			withheld.Node = sender.id
 			commitsIt := func() bool {
-				receiver.mail.Packets = append(receiver.mail.Packets, withheld)
+				receiver.inbox.Packets = append(receiver.inbox.Packets, withheld)
 				receiver.round()
 				return receiver.Status().Commit >= entry.Index
 			}
@@ -88,7 +88,7 @@ func TestSuspectPeerGetsNoReadIndex(t *testing.T) {
 		return false
 	}
 	read := func() {
-		leader.mail.Packets = append(leader.mail.Packets, codec.Packet{Node: follower.id, Message: codec.Message{
+		leader.inbox.Packets = append(leader.inbox.Packets, codec.Packet{Node: follower.id, Message: codec.Message{
 			Kind: codec.MessageRead, Group: 1, Mode: codec.SeveralLeadersPerTerm, Vote: leader.Status().Vote, Stream: 7, Stamp: int64(g.now),
 		}})
 		g.pass(timeout / 5)
@@ -131,12 +131,12 @@ func TestSuspectAcknowledgementWaitsForItsDigest(t *testing.T) {
 				}
 				return p.Node == leader.id
 			}
-			leader.mail.Asks = []Ask{Barrier{&answers{}}}
+			leader.inbox.Asks = []Ask{Barrier{&answers{}}}
 			g.pass(timeout / 5)
 			entry := leader.Status().LastLog
 			leader.tell(follower, entry, true)
 			leader.hearNewEpoch(follower)
-			leader.mail.Packets = append(leader.mail.Packets, ack)
+			leader.inbox.Packets = append(leader.inbox.Packets, ack)
 			leader.round()
 
 			switch meanwhile {

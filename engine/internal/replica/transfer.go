@@ -92,7 +92,7 @@ func (r *Replica) deferCampaign(request *codec.Packet) bool {
 		post, held := r.post, heldRequest{*request, r.now.Add(r.cfg.HeartbeatInterval)}
 		r.applier.Await(func(err error) {
 			if err == nil {
-				post(func(m *Mail) { m.Asks = append(m.Asks, held) })
+				post(func(m *Inbox) { m.Asks = append(m.Asks, held) })
 			}
 		})
 	}
@@ -109,7 +109,7 @@ type heldRequest struct {
 // which catches up at the same moment, and the two would then split the vote.
 func (h heldRequest) begin(r *Replica) {
 	if r.now < h.until {
-		r.post(func(m *Mail) { m.Packets = append(m.Packets, h.packet) })
+		r.post(func(m *Inbox) { m.Packets = append(m.Packets, h.packet) })
 	}
 }
 

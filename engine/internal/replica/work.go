@@ -16,7 +16,7 @@ type Work struct {
 	// Deadline is the latest time for the next round.
 	Deadline consensus.Instant
 	// Idle describes the events that need not wake the loop before Deadline. They must still be
-	// delivered in the next round's mail.
+	// delivered in the next round's inbox.
 	Idle consensus.Idle
 }
 

@@ -55,7 +55,7 @@ func (m *memo) feed(n *node, in input) {
 		n.storage.flush(len(n.storage.pending))
 	case inputInitialize:
 		first := n.cluster.membership(n.cluster.first)
-		n.mail.Asks = append(n.mail.Asks, replica.Initialize{Caller: n, Membership: first})
+		n.inbox.Asks = append(n.inbox.Asks, replica.Initialize{Caller: n, Membership: first})
 		n.run()
 	case inputTell:
 		n.observer.add(fact{kind: factTold})
@@ -67,11 +67,11 @@ func (m *memo) feed(n *node, in input) {
 	case inputPackets:
 		for _, p := range m.network.items[in.arg] {
 			n.observer.noteArrival(p)
-			n.mail.Packets = append(n.mail.Packets, m.network.arriving(p, peer, n.now))
+			n.inbox.Packets = append(n.inbox.Packets, m.network.arriving(p, peer, n.now))
 		}
 		n.run()
 	case inputDisconnect:
-		n.mail.Downs = append(n.mail.Downs, peer)
+		n.inbox.Downs = append(n.inbox.Downs, peer)
 		n.run()
 	case inputHeartbeat:
 		n.pass(heartbeatInterval)
@@ -109,7 +109,7 @@ func (n *node) request(in input) {
 		// Any request ends the wait for further proposals.
 		n.command(consensus.Input{Kind: consensus.InputTick})
 	case inputRead:
-		n.mail.Reads = append(n.mail.Reads, replica.Read{Lease: n.cluster.leases})
+		n.inbox.Reads = append(n.inbox.Reads, replica.Read{Lease: n.cluster.leases})
 		n.run()
 	case inputTransfer:
 		n.command(consensus.Input{Kind: consensus.InputTransfer, Peer: codec.NodeID(in.peer)})

@@ -36,7 +36,7 @@ type node struct {
 	metadata *identity.Metadata
 	applier  *pipeline.Applier
 	now      consensus.Instant
-	mail     replica.Mail
+	inbox    replica.Inbox
 	work     replica.Work
 
 	storage   storage
@@ -108,7 +108,7 @@ func (n *node) start(d *disk, life uint8) error {
 		return err
 	}
 	n.metadata = identity.NewMetadata(n.id, &n.storage, func(peer codec.NodeID) {
-		n.mail.Trusted = append(n.mail.Trusted, peer)
+		n.inbox.Trusted = append(n.inbox.Trusted, peer)
 	})
 	if n.cluster.hosts {
 		n.metadata.Registry().SetGroups(nil)
@@ -116,8 +116,8 @@ func (n *node) start(d *disk, life uint8) error {
 	n.member, err = replica.New(n.config(life), state, n.now, replica.Parts{
 		Log: &n.storage, Transport: n, Intake: intake, Peers: n.metadata, Snapshots: &n.snapshots,
 		Observer: &n.observer,
-		Post: func(change func(*replica.Mail)) bool {
-			change(&n.mail)
+		Post: func(change func(*replica.Inbox)) bool {
+			change(&n.inbox)
 			return true
 		},
 	})
@@ -159,11 +159,11 @@ func (n *node) run() {
 		// A leader waits a nanosecond to tell the messages after a read from those before it.
 		if _, out := n.member.Newest(); out.Deadline == n.now+1 {
 			n.now++
-			n.mail.Asks = append(n.mail.Asks, replica.Command{Caller: n, Input: consensus.Input{Kind: consensus.InputTick}})
+			n.inbox.Asks = append(n.inbox.Asks, replica.Command{Caller: n, Input: consensus.Input{Kind: consensus.InputTick}})
 		}
-		m := &n.mail
-		hasMail := len(m.Trusted)+len(m.Packets)+len(m.Cold)+len(m.Asks) > 0 || m.Apply != nil
-		if !flushes && !hasMail && n.work.Deadline > n.now && len(n.snapshots.wanted) == 0 {
+		m := &n.inbox
+		hasInput := len(m.Trusted)+len(m.Packets)+len(m.Cold)+len(m.Asks) > 0 || m.Apply != nil
+		if !flushes && !hasInput && n.work.Deadline > n.now && len(n.snapshots.wanted) == 0 {
 			return
 		}
 	}
@@ -171,10 +171,10 @@ func (n *node) run() {
 }
 
 func (n *node) round() {
-	mail := n.mail
-	n.mail = replica.Mail{}
+	inbox := n.inbox
+	n.inbox = replica.Inbox{}
 	n.work.Reset()
-	n.member.Round(n.now, &mail, &n.work)
+	n.member.Round(n.now, &inbox, &n.work)
 	n.fail(n.member.Failure())
 	n.observer.endRound()
 	n.member.Send()
@@ -184,7 +184,7 @@ func (n *node) round() {
 
 // command runs a step of the core, and the rounds that follow from it.
 func (n *node) command(in consensus.Input) {
-	n.mail.Asks = append(n.mail.Asks, replica.Command{Caller: n, Input: in})
+	n.inbox.Asks = append(n.inbox.Asks, replica.Command{Caller: n, Input: in})
 	n.run()
 }
 

@@ -42,7 +42,7 @@ var alwaysFree = map[string]string{
 // of them also counts toward a total of the host, alwaysFree covers that.
 var freeWhenIdle = map[string]string{
 	"engine.readGate":      "open",
-	"node.Mailbox":         "forwardBytes mail.bytes",
+	"node.Mailbox":         "forwardBytes inbox.bytes",
 	"node.Stages":          "open",
 	"pipeline.Applier":     "bytes queue restores",
 	"pipeline.CommitStage": "bytes held unflushed",
@@ -59,7 +59,7 @@ var freeWhenIdle = map[string]string{
 	"consensus.Core":       "deferred reads.n",
 	"consensus.progress":   "inflightBytes inflight.n",
 	"peers.Table":          "held",
-	"snapshots.Group":      "mail restoring outgrown",
+	"snapshots.Group":      "inbox restoring outgrown",
 	"snapshots.taking":     "running ticket asks",
 	"snapshots.loading":    "pending installing",
 	"snapshots.sending":    "sends",

@@ -10,9 +10,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Mail is the input of a round: all events since the previous one. The caller may reuse it after
-// the round; see [Mail.Reset].
-type Mail struct {
+// Inbox is the input of a round: all events since the previous one. The caller may reuse it after
+// the round; see [Inbox.Reset].
+type Inbox struct {
 	Failure error // stops the member
 	Packets []codec.Packet
 	Downs   []codec.NodeID       // peers whose append stream may have lost packets
@@ -31,8 +31,8 @@ type Mail struct {
 	Asks      []Ask
 }
 
-// Reset empties the mail but keeps its memory.
-func (m *Mail) Reset() {
+// Reset empties the inbox but keeps its memory.
+func (m *Inbox) Reset() {
 	clear(m.Packets)
 	clear(m.Refused)
 	clear(m.Cold)
@@ -46,10 +46,10 @@ func (m *Mail) Reset() {
 	m.Relayed, m.RelayedAt = 0, 0
 }
 
-// Deliver adds packets until the mail holds bytesMax bytes of them, and returns how many it
-// dropped. The last one may exceed that: if a packet larger than bytesMax had to find the mail
+// Deliver adds packets until the inbox holds bytesMax bytes of them, and returns how many it
+// dropped. The last one may exceed that: if a packet larger than bytesMax had to find the inbox
 // empty, heartbeats could keep it out forever.
-func (m *Mail) Deliver(packets []codec.Packet, bytes *int, bytesMax int) (dropped int) {
+func (m *Inbox) Deliver(packets []codec.Packet, bytes *int, bytesMax int) (dropped int) {
 	for i := range packets {
 		if *bytes >= bytesMax {
 			return len(packets) - i
@@ -214,7 +214,7 @@ type Forward struct {
 
 // Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet,
 // it is taken back.
-func (m *Mail) Abandon(f *Forward, cause error) {
+func (m *Inbox) Abandon(f *Forward, cause error) {
 	if i := slices.Index(m.Asks, Ask(f)); i >= 0 {
 		m.Asks = slices.Delete(m.Asks, i, i+1)
 	} else {
@@ -222,9 +222,9 @@ func (m *Mail) Abandon(f *Forward, cause error) {
 	}
 }
 
-// EachForward visits the callers of the proposals in mail that no round will read. None of those
+// EachForward visits the callers of the proposals in an inbox that no round will read. None of those
 // proposals is in any log.
-func (m *Mail) EachForward(visit func(Caller)) {
+func (m *Inbox) EachForward(visit func(Caller)) {
 	for _, ask := range m.Asks {
 		if f, is := ask.(*Forward); is {
 			visit(f.Caller)

@@ -7,12 +7,12 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestMailTakesALargePacketBehindSmallOnes: only full mail drops packets, so one above the limit gets through on a node that always has a few
+// TestInboxTakesALargePacketBehindSmallOnes: only a full inbox drops packets, so one above the limit gets through on a node that always has a few
 // heartbeats waiting.
-func TestMailTakesALargePacketBehindSmallOnes(t *testing.T) {
+func TestInboxTakesALargePacketBehindSmallOnes(t *testing.T) {
 	const bytesMax = 1000
 	heartbeat, large := codec.Packet{}, codec.Packet{Data: codec.SealData(make([]byte, 10*bytesMax))}
-	var m Mail
+	var m Inbox
 	bytes := 0
 	if dropped := m.Deliver([]codec.Packet{heartbeat, large, heartbeat, heartbeat}, &bytes, bytesMax); dropped != 2 || len(m.Packets) != 2 {
 		t.Errorf("took %d packets and dropped %d, want the two up to the limit and none after it", len(m.Packets), dropped)
@@ -24,7 +24,7 @@ func TestMailTakesALargePacketBehindSmallOnes(t *testing.T) {
 
 func TestMemberFreesTheBuffersOfABurst(t *testing.T) {
 	const burst = 10_000
-	m := Mail{Packets: make([]codec.Packet, burst)}
+	m := Inbox{Packets: make([]codec.Packet, burst)}
 	m.Reset()
 	g, leader, _ := led(t, 3)
 	leader.out.Now = slices.Grow(leader.out.Now, burst)
