@@ -22,11 +22,11 @@ func TestFirstStartAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		patience := time.Minute
+		waitTimeout := time.Minute
 		if waits {
-			patience = 100 * time.Millisecond
+			waitTimeout = 100 * time.Millisecond
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		err = r.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: r.Addr()}))
 		cancel()
 		if waits != errors.Is(err, context.DeadlineExceeded) || (!waits && err != nil) {

@@ -100,7 +100,7 @@ func TestAddressesTakeTurns(t *testing.T) {
 	}
 	began := time.Now()
 	enter(t, b.Addr(), 1, 2)
-	if took := time.Since(began); took > patience {
+	if took := time.Since(began); took > waitTimeout {
 		t.Errorf("a member was accepted after %v", took)
 	}
 }

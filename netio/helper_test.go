@@ -19,7 +19,7 @@ import (
 
 const (
 	testCluster = "test"
-	patience    = 20 * time.Second // how long a test waits for an event
+	waitTimeout = 20 * time.Second // how long a test waits for an event
 )
 
 func incarnation(n int) codec.Incarnation { return codec.Incarnation{byte(n), 1} }
@@ -92,7 +92,7 @@ func (s *sink) link() codec.Link {
 func (s *sink) wait(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	began := time.Now()
-	timeout := time.NewTimer(patience)
+	timeout := time.NewTimer(waitTimeout)
 	defer timeout.Stop()
 	for {
 		s.mu.Lock()
@@ -103,7 +103,7 @@ func (s *sink) wait(t testing.TB, what string, ok func() bool) {
 		}
 		select {
 		case <-changed:
-			timeout.Reset(min(patience, 10*patience-time.Since(began)))
+			timeout.Reset(min(waitTimeout, 10*waitTimeout-time.Since(began)))
 		case <-timeout.C:
 			t.Fatalf("waited %v for %s", time.Since(began), what)
 		}
@@ -168,7 +168,7 @@ func plainConfig(id codec.NodeID) Config {
 		Node: id, ClusterID: testCluster, Incarnation: incarnation(int(id)), Listen: "127.0.0.1:0",
 		BackoffMin: 2 * time.Millisecond, BackoffMax: 20 * time.Millisecond, EventLoops: eventLoops,
 		// Long timeouts, since a slow machine is no failure here.
-		HandshakeTimeout: patience, DialTimeout: patience, PeerTimeout: time.Minute,
+		HandshakeTimeout: waitTimeout, DialTimeout: waitTimeout, PeerTimeout: time.Minute,
 	}
 }
 
@@ -225,12 +225,12 @@ func waitUp(t testing.TB, a *TCP, b codec.NodeID, id codec.Lane) {
 // until polls a state that has no event of its own.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !ok() {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited %v for %s", patience, what)
+			t.Fatalf("waited %v for %s", waitTimeout, what)
 		}
 		<-tick.C
 	}
@@ -312,7 +312,7 @@ func rawTCP(t testing.TB, address string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(waitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -349,10 +349,10 @@ func rawPeerOn(t testing.TB, c net.Conn, h codec.Handshake) (net.Conn, codec.Han
 	return c, answer.Status
 }
 
-// write also gives the connection new patience: a test with many of them may take long on a slow machine.
+// write also gives the connection a new deadline: a test with many of them may take long on a slow machine.
 func write(t testing.TB, c net.Conn, b []byte) {
 	t.Helper()
-	_ = c.SetDeadline(time.Now().Add(patience)) // Write returns the error of a closed connection
+	_ = c.SetDeadline(time.Now().Add(waitTimeout)) // Write returns the error of a closed connection
 	if _, err := c.Write(b); err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func takeAllFiles(t *testing.T) (release func()) {
 func TestFileNumbersThatRunOutForAMoment(t *testing.T) {
 	log := newLogSink()
 	cfg := plainConfig(1)
-	cfg.Logger, cfg.HandshakeTimeout = log.logger(), patience
+	cfg.Logger, cfg.HandshakeTimeout = log.logger(), waitTimeout
 	a, b := start(t, cfg, newSink()), start(t, plainConfig(2), newSink())
 	caller, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
 	if err != nil {

@@ -15,14 +15,14 @@ func TestCopyOfANodeIsRefused(t *testing.T) {
 	t.Parallel()
 	log, copyLog, got := newLogSink(), newLogSink(), newSink()
 	cfg := testConfig(1)
-	cfg.Logger, cfg.HandshakeTimeout = log.logger(), patience
+	cfg.Logger, cfg.HandshakeTimeout = log.logger(), waitTimeout
 	a := start(t, cfg, got)
 	b := start(t, testConfig(2), newSink())
 	connect(t, b, 1, a.Addr())
 	connect(t, a, 2, b.Addr())
 
 	second := testConfig(2)
-	second.Logger, second.HandshakeTimeout = copyLog.logger(), patience
+	second.Logger, second.HandshakeTimeout = copyLog.logger(), waitTimeout
 	copied := start(t, second, newSink())
 	copied.SetPeers([]codec.Node{{ID: 1, Address: a.Addr()}})
 	log.wait(t, "the peer's line", func() bool { return log.countLocked("two processes use the same node ID") > 0 })

@@ -37,9 +37,9 @@ func (w *workload) relay(n *node, number uint64, p *pipeline.Proposal, answer fu
 	if lot%3 == 0 {
 		return n.intake.SubmitAsync(p, answer)
 	}
-	patience := w.s.shape.timeout * time.Duration(1+lot>>8%16) / 4
+	waitTimeout := w.s.shape.timeout * time.Duration(1+lot>>8%16) / 4
 	ctx := &simulatedContext{
-		Context: context.Background(), n: n, end: n.localTime().Add(patience), hangsUp: lot%3 == 1, done: make(chan struct{}),
+		Context: context.Background(), n: n, end: n.localTime().Add(waitTimeout), hangsUp: lot%3 == 1, done: make(chan struct{}),
 	}
 	return n.intake.SubmitAsyncContext(ctx, p, answer)
 }

@@ -135,7 +135,7 @@ var brokenLogs = []struct{ bug, found string }{
 
 // tryLog runs one case against a toy log and returns what was wrong.
 func tryLog(t *testing.T, bug string, forgets bool, one logCase) string {
-	c := LogConfig{New: toyPlace(bug, forgets), Forgets: forgets, Removes: true, Patience: shortPatience}
+	c := LogConfig{New: toyPlace(bug, forgets), Forgets: forgets, Removes: true, Patience: shortTimeout}
 	problems, _ := attempt(t, func(t testing.TB) string { return c.runLog(t, one) })
 	return problems
 }

@@ -60,5 +60,5 @@ func attempt(t *testing.T, run func(t testing.TB) string) (problems, skipped str
 	return strings.Join(r.problems, "\n"), skipped
 }
 
-// shortPatience is for logs that report at once or never.
-const shortPatience = 3 * time.Millisecond
+// shortTimeout is for logs that report at once or never.
+const shortTimeout = 3 * time.Millisecond

@@ -12,7 +12,7 @@ const (
 	// when its callers time out together (TestOverloadIsRefusedAndTheRestAnswered).
 	persistentAfter = 3 * queueTime
 	breakWeight     = 4
-	// nearlyLateShare is the part of the callers' patience from which a frame shows congestion. Callers
+	// nearlyLateShare is the part of the callers' timeout from which a frame shows congestion. Callers
 	// with a deadline below the target leave too soon to keep a window full (TestMildOverloadWithShortDeadline).
 	nearlyLateShare = 0.75
 )
@@ -34,7 +34,7 @@ func (w *Window) noteCongestion(now consensus.Instant) {
 	}
 }
 
-// isNearlyLate compares the oldest frame with the patience of the callers that have left recently.
+// isNearlyLate compares the oldest frame with the timeout of the callers that have left recently.
 func (w *Window) isNearlyLate(now consensus.Instant) bool {
 	o := &w.overload
 	if o.waited == 0 || w.held == 0 || now > max(o.until, o.wastedAt).Add(shedTimeMin) {

@@ -11,16 +11,16 @@ import (
 // phase is a time in which a frame is appended every 10 ms, and each takes 80 ms.
 type phase struct {
 	lasts time.Duration
-	// full says that proposals wait for room. If patience is set, each caller leaves after that time.
-	full     bool
-	patience time.Duration
+	// full says that proposals wait for room. If cancelAge is set, each caller leaves after that time.
+	full      bool
+	cancelAge time.Duration
 }
 
 func (p phase) run(w *Window) {
 	const step, inFlight = 10 * time.Millisecond, codec.Index(8)
 	for range p.lasts / step {
-		if p.patience > 0 {
-			w.NoteDeparture(pipeline.Departure{Entries: 1, Waited: p.patience, Admitted: true})
+		if p.cancelAge > 0 {
+			w.NoteDeparture(pipeline.Departure{Entries: 1, Waited: p.cancelAge, Admitted: true})
 		}
 		done := max(w.last, inFlight) - inFlight
 		w.Update(w.now.Add(step), done, done, p.full)
@@ -31,21 +31,21 @@ func (p phase) run(w *Window) {
 func TestSheddingNeedsWasteAndLastingCongestion(t *testing.T) {
 	t.Parallel()
 	const ms, long = time.Millisecond, time.Second
-	burst := phase{lasts: 400 * ms, full: true, patience: long}
-	overload := phase{lasts: long, full: true, patience: long}
+	burst := phase{lasts: 400 * ms, full: true, cancelAge: long}
+	overload := phase{lasts: long, full: true, cancelAge: long}
 	for name, c := range map[string]struct {
 		phases []phase
 		want   bool
 	}{
-		"waste alone":                {[]phase{{lasts: long, patience: long}}, false},
+		"waste alone":                {[]phase{{lasts: long, cancelAge: long}}, false},
 		"congestion alone":           {[]phase{{lasts: long, full: true}}, false},
 		"separate bursts":            {[]phase{burst, {lasts: 200 * ms}, burst}, false},
 		"a short break":              {[]phase{burst, {lasts: 10 * ms}, burst}, true},
 		"a burst in a trial":         {[]phase{overload, {lasts: shedTimeMin}, burst}, true},
 		"a burst after a trial":      {[]phase{overload, {lasts: 2 * shedTimeMin}, burst}, false},
-		"waste alone in a trial":     {[]phase{overload, {lasts: shedTimeMin}, {lasts: long, patience: long}}, false},
-		"impatient callers":          {[]phase{{lasts: long, patience: 50 * ms}}, true},
-		"impatient callers long ago": {[]phase{{lasts: 200 * ms, patience: 50 * ms}, {lasts: time.Minute}, burst}, false},
+		"waste alone in a trial":     {[]phase{overload, {lasts: shedTimeMin}, {lasts: long, cancelAge: long}}, false},
+		"impatient callers":          {[]phase{{lasts: long, cancelAge: 50 * ms}}, true},
+		"impatient callers long ago": {[]phase{{lasts: 200 * ms, cancelAge: 50 * ms}, {lasts: time.Minute}, burst}, false},
 	} {
 		var w Window
 		for _, p := range c.phases {
@@ -60,7 +60,7 @@ func TestSheddingNeedsWasteAndLastingCongestion(t *testing.T) {
 func TestRoomForJitterReturnsAfterATrial(t *testing.T) {
 	t.Parallel()
 	var w Window
-	phase{lasts: time.Second, full: true, patience: time.Second}.run(&w)
+	phase{lasts: time.Second, full: true, cancelAge: time.Second}.run(&w)
 	if (phase{lasts: shedTimeMin + time.Second}).run(&w); w.jitterBytes() > 0 {
 		t.Errorf("room for %d bytes during the trial, want none", w.jitterBytes())
 	}
@@ -75,7 +75,7 @@ func TestRoomForJitterReturnsAfterATrial(t *testing.T) {
 func TestNewOverloadProbesItsPath(t *testing.T) {
 	t.Parallel()
 	var w Window
-	phase{lasts: time.Second, patience: 50 * time.Millisecond}.run(&w)
+	phase{lasts: time.Second, cancelAge: 50 * time.Millisecond}.run(&w)
 	if (phase{lasts: 2 * probePeriodMin}).run(&w); w.probe.notBefore == 0 {
 		t.Error("no probe has begun")
 	}

@@ -14,11 +14,11 @@ const (
 	queuePaths = 2
 	// groupCommitSyncs is explained at [Window.groupCommitTime] (TestChangingSites).
 	groupCommitSyncs = 5
-	// patienceShare is the part of the callers' patience that an overloaded relay aims at
+	// cancelAgeShare is the part of the callers' timeout that an overloaded relay aims at
 	// (TestAboveCapacityBelowLevel5). It leaves time for group commits if those take no more than
-	// groupedPatienceShare (TestChangingSites).
-	patienceShare        = 0.5
-	groupedPatienceShare = 0.75
+	// groupedCancelAgeShare (TestChangingSites).
+	cancelAgeShare        = 0.5
+	groupedCancelAgeShare = 0.75
 	// noiseShare is the part of the target below which a delay proves no backlog
 	// (TestJitterDoesNotShrinkTheWindow).
 	noiseShare = 0.125
@@ -112,10 +112,10 @@ func (w *Window) wantedTarget() time.Duration {
 	target *= w.parameters().targets
 	grouped := w.Latency() + w.groupCommitTime()
 	target = max(target, grouped)
-	if o := &w.overload; w.parameters().heedsPatience && o.waited > 0 && o.shedWithin(forgetAfter, w.now) {
-		target = min(target, max(queueTime, scaled(o.waited, patienceShare)))
+	if o := &w.overload; w.parameters().heedsCancelAge && o.waited > 0 && o.shedWithin(forgetAfter, w.now) {
+		target = min(target, max(queueTime, scaled(o.waited, cancelAgeShare)))
 		// If the path is a slow disk, that would lower its capacity and so prolong the overload.
-		if grouped <= scaled(o.waited, groupedPatienceShare) {
+		if grouped <= scaled(o.waited, groupedCancelAgeShare) {
 			target = max(target, grouped)
 		}
 	}

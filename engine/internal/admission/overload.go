@@ -26,9 +26,9 @@ type overload struct {
 	// call waits, or each trial would let the whole queue into the log.
 	countsAll bool
 	// wastedAt is when enough work was last wasted, with or without congestion.
-	wastedAt consensus.Instant
-	patience pipeline.Patience
-	waste    waste
+	wastedAt  consensus.Instant
+	cancelAge pipeline.Patience
+	waste     waste
 	// waited is the mean time after which the callers of the newest evidence left.
 	waited time.Duration
 }
@@ -93,7 +93,7 @@ func (w *Window) judgeDepartures() {
 	o.countsAll, o.wastedAt = true, w.now
 	o.waited = waste.left.waited / time.Duration(waste.left.calls)
 	if w.now > o.until {
-		o.patience = pipeline.Patience{}
+		o.cancelAge = pipeline.Patience{}
 	}
 	// Callers with tight deadlines also leave below the capacity, and refusals would not help them.
 	if w.congestion.persists() || w.trialHasFailed() {
@@ -101,10 +101,10 @@ func (w *Window) judgeDepartures() {
 	}
 	if h := &waste.hungUp; h.calls >= wasteCallsMin && h.isShareOf(waste.applied) {
 		mean := h.waited / time.Duration(h.calls)
-		if o.patience.Most == 0 || mean < o.patience.Least {
-			o.patience.Least = mean
+		if o.cancelAge.Most == 0 || mean < o.cancelAge.Least {
+			o.cancelAge.Least = mean
 		}
-		o.patience.Most = max(o.patience.Most, mean)
+		o.cancelAge.Most = max(o.cancelAge.Most, mean)
 	}
 	waste.left = departures{}
 }
@@ -141,7 +141,7 @@ func (w *Window) Overloaded() bool {
 func (w *Window) Allowance() pipeline.Allowance {
 	a := pipeline.Allowance{Room: w.Room(), Portion: w.Portion()}
 	if w.Overloaded() {
-		a.Forecast, a.Patience = w.limitForecast(w.forecast()), w.overload.patience
+		a.Forecast, a.Patience = w.limitForecast(w.forecast()), w.overload.cancelAge
 	}
 	return a
 }

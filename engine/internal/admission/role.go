@@ -28,8 +28,8 @@ type parameters struct {
 	targets time.Duration
 	// probes lets a full window drain itself now and then, to measure its path.
 	probes bool
-	// heedsPatience lowers the target under overload, to what callers wait for.
-	heedsPatience bool
+	// heedsCancelAge lowers the target under overload, to what callers wait for.
+	heedsCancelAge bool
 }
 
 var roles = [...]parameters{
@@ -44,7 +44,7 @@ var roles = [...]parameters{
 
 	// The path of a follower may be the queue of an overloaded leader. Below level 5, that can't refuse
 	// late batches, which would crowd out the writes that still have a caller.
-	Relay: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true, heedsPatience: true},
+	Relay: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true, heedsCancelAge: true},
 
 	// No call waits for a window that is never full, so none leaves evidence of overload either.
 	Unlimited: {sizeMin: bytesMax, startSize: bytesMax, forgetAfter: forgetAfter, targets: 1},

@@ -81,28 +81,28 @@ func TestRouteOfAWrite(t *testing.T) {
 	over, soon := timerAt(follower.Now()), timerAt(follower.Now().Add(timeout))
 	under := follower.Status().Vote.Leader
 	for _, c := range []struct {
-		state    string
-		u        upstream
-		patience timer
-		apart    bool
-		want     route
+		state      string
+		u          upstream
+		leaderWait timer
+		apart      bool
+		want       route
 	}{
 		{state: "this node leads", u: upstream{under: codec.LeaderID{Node: follower.id}}, want: routeLocal},
 		{state: "another one does", u: upstream{under: under}, want: routeSend},
 		{state: "none for long", want: routeRefuse},
 		{state: "none since a moment", u: upstream{change: soon}, want: routeWait},
 		{state: "no connection", u: upstream{under: under}, apart: true, want: routeWait},
-		{state: "no connection for long", u: upstream{under: under}, apart: true, patience: over, want: routeRefuse},
+		{state: "no connection for long", u: upstream{under: under}, apart: true, leaderWait: over, want: routeRefuse},
 		{state: "denied a moment ago", u: upstream{under: under, denied: true, pause: soon}, want: routeWait},
-		{state: "denied for long", u: upstream{under: under, denied: true, pause: soon}, patience: over, want: routeRefuse},
-		{state: "denied earlier", u: upstream{under: under, denied: true, pause: over}, patience: soon, want: routeSend},
-		{state: "full for long", u: upstream{under: under, full: soon, pause: soon}, patience: over, want: routeSend},
+		{state: "denied for long", u: upstream{under: under, denied: true, pause: soon}, leaderWait: over, want: routeRefuse},
+		{state: "denied earlier", u: upstream{under: under, denied: true, pause: over}, leaderWait: soon, want: routeSend},
+		{state: "full for long", u: upstream{under: under, full: soon, pause: soon}, leaderWait: over, want: routeSend},
 	} {
 		if g.reconnect(); c.apart {
 			g.disconnect(follower.id, leader.id)
 		}
 		c.u.r = follower.Replica
-		if got := c.u.route(&c.patience); got != c.want {
+		if got := c.u.route(&c.leaderWait); got != c.want {
 			t.Errorf("%s: route %d, want %d", c.state, got, c.want)
 		}
 	}

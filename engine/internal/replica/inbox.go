@@ -182,7 +182,7 @@ type Barrier struct{ Caller Caller }
 //	rejected, waits for a retry     wasRefused; links, in forwarding.refused
 //	in this node's own intake       ticket, if the intake returned one; turn is nil
 //
-// Only links and message are cleared when their state ends. patience starts when a known leader
+// Only links and message are cleared when their state ends. leaderWait starts when a known leader
 // first proves unusable, and abandoned may be set in any state.
 type Forward struct {
 	Caller   Caller
@@ -208,7 +208,7 @@ type Forward struct {
 	message    *sentCalls // while it is among the sent ones
 	entry      uint64     // its position in that message
 	wasRefused bool       // set for a retry, which is never batched
-	patience   timer      // limits the wait for a usable leader; see [upstream.route]
+	leaderWait timer      // limits the wait for a usable leader; see [upstream.route]
 	abandoned  error      // what the caller was told when it stopped waiting; nil while it waits
 }
 

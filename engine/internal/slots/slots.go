@@ -14,17 +14,17 @@ import (
 //
 // Owner: none. mu guards tickets, because groups ask independently of each other.
 type Slots struct {
-	max      int
-	patience time.Duration
-	now      func() time.Time
+	max          int
+	stallTimeout time.Duration
+	now          func() time.Time
 
 	mu      sync.Mutex
 	tickets []*Ticket // in the order of asking
 }
 
-// New returns a number of slots. patience is how long a group counts after it got something done, by the clock now.
-func New(max int, patience time.Duration, now func() time.Time) *Slots {
-	return &Slots{max: max, patience: patience, now: now}
+// New returns a number of slots. stallTimeout is how long a group counts after it got something done, by the clock now.
+func New(max int, stallTimeout time.Duration, now func() time.Time) *Slots {
+	return &Slots{max: max, stallTimeout: stallTimeout, now: now}
 }
 
 // Ticket is one group's slot, or its place in the queue. A nil Ticket always has a slot.
@@ -67,7 +67,7 @@ func (t *Ticket) TryHold() bool {
 	}
 	others, before := 0, true
 	for _, o := range s.tickets {
-		if before = before && o != t; (before || o.has) && t.last.Sub(o.last) < s.patience {
+		if before = before && o != t; (before || o.has) && t.last.Sub(o.last) < s.stallTimeout {
 			others++
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-const patience = 5 * time.Second
+const stallTimeout = 5 * time.Second
 
 func check(t *testing.T, when string, tickets []*Ticket, want string) {
 	t.Helper()
@@ -27,7 +27,7 @@ func check(t *testing.T, when string, tickets []*Ticket, want string) {
 
 func TestOldestFirst(t *testing.T) {
 	t.Parallel()
-	s := New(2, patience, time.Now)
+	s := New(2, stallTimeout, time.Now)
 	var tickets []*Ticket
 	woken := make([]bool, 5)
 	for i := range woken {
@@ -61,7 +61,7 @@ func TestOldestFirst(t *testing.T) {
 // A group that gets nothing done keeps its slot, and does not count meanwhile.
 func TestBlockedHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := New(2, patience, time.Now)
+		s := New(2, stallTimeout, time.Now)
 		wake := func() {}
 		blocked, working := s.Ask(wake), s.Ask(wake)
 		tickets := []*Ticket{blocked, working, s.Ask(wake), s.Ask(wake), s.Ask(wake)}
@@ -89,7 +89,7 @@ func TestBlockedHolders(t *testing.T) {
 
 func TestWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := New(1, patience, time.Now)
+		s := New(1, stallTimeout, time.Now)
 		first, err := s.Wait(t.Context())
 		if err != nil {
 			t.Fatal(err)

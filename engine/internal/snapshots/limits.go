@@ -16,8 +16,8 @@ const (
 	// HostSlots is how many groups of a host may write, restore, send or receive a snapshot at the same time. A few keep a
 	// disk busy. More would each take longer, and hold more captured states in memory.
 	HostSlots = 4
-	// patience is how long one of them counts while it gets nothing done.
-	patience = 5 * time.Second
+	// stallTimeout is how long one of them counts while it gets nothing done.
+	stallTimeout = 5 * time.Second
 )
 
 // Limits are what the groups of a host share when they write, restore, send and receive snapshots. Nil fields have no limit.
@@ -55,7 +55,7 @@ func HostLimits(c *Config, now shipment.Clock) *Limits {
 		if rate > 0 { // a low rate is no reason to count no more
 			perChunk = float64(c.ChunkBytes) / float64(rate) * float64(time.Second)
 		}
-		return slots.New(max, patience+2*time.Duration(float64(max)*perChunk), now)
+		return slots.New(max, stallTimeout+2*time.Duration(float64(max)*perChunk), now)
 	}
 	l := NewLimits(c)
 	l.Write, l.Restore, l.Receive, l.Send = share(HostSlots, c.WriteRate), share(HostSlots, c.ReadRate), share(HostSlots, 0), share(c.SentMax, c.SendRate)

@@ -130,8 +130,8 @@ type load struct {
 	pause time.Duration
 }
 
-// patience is how long a closed-loop client waits for an answer before it sends another put to another node.
-const patience = 500 * time.Millisecond
+// waitTimeout is how long a closed-loop client waits for an answer before it sends another put to another node.
+const waitTimeout = 500 * time.Millisecond
 
 // retryPause is the pause after an error that says that a put had no effect: the node may be shutting down, or not
 // yet know that it is no longer the leader.
@@ -180,7 +180,7 @@ func (l *load) closedLoop(ctx context.Context, client uint64, r *rand.Rand) {
 				return
 			}
 			buf = appendPut(buf[:0], id, r)
-			patient, cancel := context.WithTimeout(ctx, patience)
+			patient, cancel := context.WithTimeout(ctx, waitTimeout)
 			result, err := n.Propose(patient, buf)
 			cancel()
 			if err == nil {

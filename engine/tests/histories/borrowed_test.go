@@ -111,7 +111,7 @@ func (c *cluster) checkAllFree(when string) {
 		if len(leaks) == 0 {
 			break
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > waitTimeout {
 			c.failf("not given back %s:\n%s", when, strings.Join(leaks, "\n"))
 			break
 		}

@@ -95,7 +95,7 @@ func (c *cluster) startClients() (stop func()) {
 func (c *cluster) awaitAnswers(running *atomic.Int32) {
 	for _, g := range c.groups {
 		if !c.eventually(func() bool { return running.Load() == 0 && len(g.openCalls()) == 0 }) {
-			c.failf("no answer %v after the last fault: %v", patience, g.openCalls())
+			c.failf("no answer %v after the last fault: %v", waitTimeout, g.openCalls())
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (c *client) context() (context.Context, time.Duration) {
 		return c.contextInCrowd()
 	}
 	if c.oneIn(8) {
-		return context.Background(), 10 * patience
+		return context.Background(), 10 * waitTimeout
 	}
 	life := oneOf[time.Duration](c.random, 0, 1, 5, 20, 50, 100, 100, 200, 200, 500) * time.Millisecond
 	if c.oneIn(2) {
@@ -128,12 +128,12 @@ func (c *client) context() (context.Context, time.Duration) {
 
 func (c *client) contextInCrowd() (ctx context.Context, life time.Duration) {
 	switch life = oneOf(c.random, c.crowd.lives...); {
-	case life == patience && c.crowd.hasQuitters && c.oneIn(10):
+	case life == waitTimeout && c.crowd.hasQuitters && c.oneIn(10):
 		// This caller leaves while its batch is under way, which must not affect the others.
 		life = time.Duration(c.random.Int64N(int64(2*c.roundTrip + time.Millisecond)))
 		ctx = canceledAfter(life)
-	case life == patience:
-		ctx, life = context.Background(), 10*patience
+	case life == waitTimeout:
+		ctx, life = context.Background(), 10*waitTimeout
 	case c.oneIn(4):
 		ctx = canceledAfter(life)
 	default:

@@ -292,7 +292,7 @@ func (g *group) follower(random *rand.Rand) (m *member) {
 // awaitRecovery checks that the group commits again, and that all members reach the end of its log.
 // It returns a new session, unless the test has failed.
 func (g *group) awaitRecovery() (s *engine.Session) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for i := range g.members {
 		if g.t.Failed() {
@@ -313,7 +313,7 @@ func (g *group) awaitRecovery() (s *engine.Session) {
 // settle ends the use of a group.
 func (g *group) settle() {
 	g.awaitRecovery()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for i := range g.members {
 		m := g.members[i].Load()

@@ -159,7 +159,7 @@ func (c *cluster) meet(kind crowd, f fault) {
 	}
 	switch {
 	case kind.rests:
-		c.within(patience, func() bool { return int(h.halfway.Load()) == kind.clients })
+		c.within(waitTimeout, func() bool { return int(h.halfway.Load()) == kind.clients })
 		time.AfterFunc(rest, func() { close(h.rested) })
 	case !kind.isStaggered:
 		c.within(outage, func() bool { return int(h.halfway.Load()) > kind.clients/2 })
@@ -180,7 +180,7 @@ func (c *cluster) meet(kind crowd, f fault) {
 func (c *cluster) warmUp(g *group, m *member) {
 	one := c.newClient(g)
 	one.action, one.member = forwardedSubmit.name, m
-	one.crowd = &liveCrowd{lives: []time.Duration{patience}}
+	one.crowd = &liveCrowd{lives: []time.Duration{waitTimeout}}
 	for range 240 {
 		one.submit(engine.Proposal{Forward: true}, one.newWrite(112<<10, 0, nil))
 	}
@@ -210,7 +210,7 @@ func (c *client) straggle(m *site.Machine) {
 
 // prepare first waits until all members have recovered from earlier faults.
 func (c *cluster) prepare(g *group, kind crowd) *liveCrowd {
-	h := &liveCrowd{crowd: kind, lives: []time.Duration{patience}, conditions: []engine.LeaderID{{}}, rested: make(chan struct{})}
+	h := &liveCrowd{crowd: kind, lives: []time.Duration{waitTimeout}, conditions: []engine.LeaderID{{}}, rested: make(chan struct{})}
 	h.hasQuitters = !kind.warmsUp // they would keep batches from filling
 	h.session = g.awaitRecovery()
 	if kind.isUniform {
@@ -219,7 +219,7 @@ func (c *cluster) prepare(g *group, kind crowd) *liveCrowd {
 	h.lives = []time.Duration{
 		oneOf[time.Duration](c.random, 10, 40, 100, 150) * time.Millisecond,
 		oneOf[time.Duration](c.random, 120, 200, 500, 1000) * time.Millisecond,
-		patience,
+		waitTimeout,
 	}
 	if kind.isStaggered {
 		// Most readers soon leave and come back, so their rounds pile up around those that still wait.

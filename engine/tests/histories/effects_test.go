@@ -57,10 +57,10 @@ func (c *client) overtake(delay time.Duration) (wait func()) {
 	w, state := c.nextInSession(new(atomic.Int64)), c.session
 	made := c.command(w)
 	made.name, made.member = "overtaking ProposeOnce", c.leader(c.random)
-	made.timeout = patience
+	made.timeout = waitTimeout
 	time.AfterFunc(delay, func() {
 		c.begin(made)
-		c.end(made, single(made.member.ProposeOnce(c.timeout(patience), state.ID, state.Next+1, payload(w.number, w.size))))
+		c.end(made, single(made.member.ProposeOnce(c.timeout(waitTimeout), state.ID, state.Next+1, payload(w.number, w.size))))
 	})
 	return func() { <-made.done }
 }

@@ -26,8 +26,8 @@ const (
 	layouts = 4
 	// extraSeedsMax limits the seeds that are added to see an event that is still missing.
 	extraSeedsMax = 60
-	// patience is the virtual time in which a healthy cluster must answer all calls.
-	patience = time.Minute
+	// waitTimeout is the virtual time in which a healthy cluster must answer all calls.
+	waitTimeout = time.Minute
 	// problemsMax limits the problems that are printed for a seed.
 	problemsMax = 5
 )
@@ -125,9 +125,9 @@ func run(r *trial, seed uint64) {
 	}
 }
 
-// eventually reports whether a condition comes true within [patience].
+// eventually reports whether a condition comes true within [waitTimeout].
 func (r *trial) eventually(holds func() bool) bool {
-	for began := time.Now(); time.Since(began) < patience; r.pause(10 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < waitTimeout; r.pause(10 * time.Millisecond) {
 		if holds() {
 			return true
 		}

@@ -207,8 +207,8 @@ func (l *life) impatientCalls(r *engine.Raft, d time.Duration) *site.Load {
 	// A single client makes the calls, so it needs no lock for its random numbers.
 	random := rand.New(rand.NewPCG(l.random.Uint64(), 0))
 	return site.Repeat(1, 25*time.Millisecond, d, func(ctx context.Context) error {
-		patience := 100 * time.Microsecond << random.IntN(8)
-		return kinds[random.IntN(len(kinds))].Timeout(patience)(ctx)
+		waitTimeout := 100 * time.Microsecond << random.IntN(8)
+		return kinds[random.IntN(len(kinds))].Timeout(waitTimeout)(ctx)
 	})
 }
 

@@ -80,8 +80,8 @@ func testRefusedCallsLeaveNoTrace(t *testing.T) {
 	}
 	behind := func(call func(context.Context) error) func() error { // a member that is slow to look at a call has no time left to say who is behind
 		return func() (err error) {
-			for patience := 30 * time.Millisecond; patience < time.Minute && !errors.As(err, new(*engine.BehindError)); patience *= 4 {
-				soon, cancel := context.WithTimeout(ctx, patience)
+			for waitTimeout := 30 * time.Millisecond; waitTimeout < time.Minute && !errors.As(err, new(*engine.BehindError)); waitTimeout *= 4 {
+				soon, cancel := context.WithTimeout(ctx, waitTimeout)
 				err = call(soon)
 				cancel()
 			}

@@ -214,8 +214,8 @@ func TestReadWaitsForTheStateMachine(t *testing.T) {
 		t.Errorf("ReadIndex = %d, %v, want the commit", index, err)
 	}
 	var lag *engine.LagError
-	for patience := 20 * time.Millisecond; patience < time.Minute && !errors.As(err, &lag); patience *= 4 { // a slow node knows no index by then
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	for waitTimeout := 20 * time.Millisecond; waitTimeout < time.Minute && !errors.As(err, &lag); waitTimeout *= 4 { // a slow node knows no index by then
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		_, err = r.EnsureLinearizable(ctx)
 		cancel()
 	}

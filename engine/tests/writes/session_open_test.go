@@ -20,16 +20,16 @@ func TestOpenSessionWaitsForALeader(t *testing.T) {
 		if _, err := r.OpenSession(t.Context()); !errors.As(err, new(*engine.NotLeaderError)) {
 			t.Errorf("without Forwarding: %v", err)
 		}
-		const patience = 55 * time.Minute
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		const waitTimeout = 55 * time.Minute
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		began := time.Now()
 		_, err := r.OpenSession(ctx, engine.Forwarding())
 		if !errors.Is(err, context.DeadlineExceeded) || engine.FateOf(err) != engine.FateNotDone || !strings.Contains(err.Error(), "knows of no leader") {
 			t.Errorf("got %v, want the context's error, that nothing was done, and why", err)
 		}
-		if waited := time.Since(began); waited != patience {
-			t.Errorf("it waited for %v, want %v", waited, patience)
+		if waited := time.Since(began); waited != waitTimeout {
+			t.Errorf("it waited for %v, want %v", waited, waitTimeout)
 		}
 		opened := make(chan error, 1)
 		go func() {
