@@ -25,7 +25,7 @@ type Role uint8
 const (
 	// RolePeer is a node that uses the peer protocol.
 	RolePeer Role = 1
-	// RoleAsker is a node that asks one question and disconnects. It may not know which node it asks: To is then 0. Versions
+	// RoleAsker is a node that sends one request and disconnects. It may not know which node it asks: To is then 0. Versions
 	// without this role refuse the handshake as corrupt.
 	RoleAsker Role = 2
 )

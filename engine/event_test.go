@@ -76,8 +76,8 @@ func TestHostEventsAreBounded(t *testing.T) {
 	}
 }
 
-// A malformed question is logged, which must also work if the program has set no logger.
-func TestHostWithoutALoggerIgnoresAMalformedQuestion(t *testing.T) {
+// A malformed request is logged, which must also work if the program has set no logger.
+func TestHostWithoutALoggerIgnoresAMalformedRequest(t *testing.T) {
 	t.Parallel()
 	h, err := OpenHost(HostConfig{Config: Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}})
 	if err != nil {

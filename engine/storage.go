@@ -121,9 +121,9 @@ func (c *Config) awaitLeaders(groups []GroupID) error {
 	if err != nil {
 		return err
 	}
-	questions := make([]GroupID, len(groups))
+	requests := make([]GroupID, len(groups))
 	for i, group := range groups {
-		questions[i] = asked(group)
+		requests[i] = asked(group)
 	}
-	return search.AwaitLeaders(c.Join, c.Dial != nil, questions, transport.(located).Ask, c.ElectionTimeoutMax)
+	return search.AwaitLeaders(c.Join, c.Dial != nil, requests, transport.(located).Ask, c.ElectionTimeoutMax)
 }

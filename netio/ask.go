@@ -14,32 +14,32 @@ import (
 
 // A node that is not a member yet asks others to add it to their cluster. It knows addresses, but
 // not which nodes listen there, and must not become their peer. So it makes a connection for one
-// question:
+// request:
 //
 //	asker                                  node at the address
 //	  hello, RoleAsker, To 0  ------->
 //	                          <-------     accepted, or refused
-//	  question                ------->
+//	  request                 ------->
 //	                          <-------     answer, then both disconnect
 //
 // All of it must complete within Config.HandshakeTimeout, under the limits for connections without a completed handshake.
 // What the bytes mean is up to Link.Answer.
 
-// QuestionBytesMax limits a question of [TCP.Ask], and its answer.
+// QuestionBytesMax limits a request of [TCP.Ask], and its answer.
 const QuestionBytesMax = 64 << 10
 
-// Ask sends a question to whichever node listens at an address. It returns that node's handshake,
+// Ask sends a request to whichever node listens at an address. It returns that node's handshake,
 // with an address at which it can be reached, and its answer.
 //
 // Errors: the context's, those of the connection, and one that wraps [ErrRefused] or [ErrUntrusted] if one of the two
 // nodes refuses the other. It logs nothing. The transport must have been started, and not be closed during the call.
-func (t *TCP) Ask(ctx context.Context, address string, question []byte) (codec.Handshake, []byte, error) {
-	if len(question) > QuestionBytesMax {
-		return codec.Handshake{}, nil, fmt.Errorf("question of %d bytes, limit %d: %w", len(question), QuestionBytesMax, codec.ErrTooLarge)
+func (t *TCP) Ask(ctx context.Context, address string, request []byte) (codec.Handshake, []byte, error) {
+	if len(request) > QuestionBytesMax {
+		return codec.Handshake{}, nil, fmt.Errorf("question of %d bytes, limit %d: %w", len(request), QuestionBytesMax, codec.ErrTooLarge)
 	}
-	from, answer, err := t.askOnce(ctx, address, question, t.trust != nil)
+	from, answer, err := t.askOnce(ctx, address, request, t.trust != nil)
 	if t.trust != nil && t.cfg.TLS.AllowPlain && ctx.Err() == nil && (errors.Is(err, ErrUntrusted) || errors.Is(err, errNoTLS)) {
-		if plain, reply, failed := t.askOnce(ctx, address, question, false); !errors.Is(failed, ErrUntrusted) {
+		if plain, reply, failed := t.askOnce(ctx, address, request, false); !errors.Is(failed, ErrUntrusted) {
 			return plain, reply, failed
 		}
 	}
@@ -49,17 +49,17 @@ func (t *TCP) Ask(ctx context.Context, address string, question []byte) (codec.H
 	return from, answer, err
 }
 
-func (t *TCP) askOnce(ctx context.Context, address string, question []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
+func (t *TCP) askOnce(ctx context.Context, address string, request []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
 	err = t.dial(ctx, address, func(c net.Conn) (err error) {
 		defer c.Close()
 		defer closeOnEnd(ctx, c)()
-		from, answer, err = t.askOn(c, question, secure)
+		from, answer, err = t.askOn(c, request, secure)
 		return err
 	})
 	return from, answer, err
 }
 
-func (t *TCP) askOn(c net.Conn, question []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
+func (t *TCP) askOn(c net.Conn, request []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
 	if err := c.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		return from, nil, err
 	}
@@ -91,14 +91,14 @@ func (t *TCP) askOn(c net.Conn, question []byte, secure bool) (from codec.Handsh
 		p.redialNow()
 	}
 	s.begin(false)
-	if err := writeBlock(s, question); err != nil {
+	if err := writeBlock(s, request); err != nil {
 		return from, nil, err
 	}
 	answer, err = readBlock(s)
 	return from, answer, err
 }
 
-// checkAnswerer returns an error unless a node of this cluster accepts the question.
+// checkAnswerer returns an error unless a node of this cluster accepts the request.
 func (t *TCP) checkAnswerer(s *peerConn, from *codec.Handshake) error {
 	switch {
 	case s.under != nil && !s.party.Speaks(from.From):
@@ -111,8 +111,8 @@ func (t *TCP) checkAnswerer(s *peerConn, from *codec.Handshake) error {
 	return nil
 }
 
-// answerQuestion serves the connection of a node that asks.
-func (t *TCP) answerQuestion(ctx context.Context, s *peerConn, hello *codec.Handshake, remote string) (Cause, error) {
+// answerRequest serves the connection of a node that asks.
+func (t *TCP) answerRequest(ctx context.Context, s *peerConn, hello *codec.Handshake, remote string) (Cause, error) {
 	refuse := func(status codec.HandshakeStatus, cause Cause, err error) (Cause, error) {
 		_ = t.answer(s, hello, status) // refused, even if it doesn't hear why
 		return cause, err
@@ -135,14 +135,14 @@ func (t *TCP) answerQuestion(ctx context.Context, s *peerConn, hello *codec.Hand
 		return HandshakeTimedOut, err
 	}
 	s.begin(false)
-	question, err := readBlock(s)
+	request, err := readBlock(s)
 	if errors.Is(err, codec.ErrCorrupt) {
 		return HandshakeCorrupt, err
 	} else if err != nil {
 		return HandshakeTimedOut, err
 	}
 	hello.Address = reachable(hello.Address, remote)
-	answer := t.ask(ctx, hello, question)
+	answer := t.ask(ctx, hello, request)
 	if answer == nil {
 		return 0, nil
 	}
@@ -153,11 +153,11 @@ func (t *TCP) answerQuestion(ctx context.Context, s *peerConn, hello *codec.Hand
 }
 
 // ask asks the engine. A panic there gives no answer.
-func (t *TCP) ask(ctx context.Context, from *codec.Handshake, question []byte) (answer []byte) {
+func (t *TCP) ask(ctx context.Context, from *codec.Handshake, request []byte) (answer []byte) {
 	defer t.contain("Answer", func() { answer = nil })
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.HandshakeTimeout)
 	defer cancel()
-	return t.link.Answer(ctx, *from, question)
+	return t.link.Answer(ctx, *from, request)
 }
 
 // A block is a length (4 bytes), that many bytes, and the CRC32C of all before.

@@ -16,12 +16,12 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// echo answers a question with itself, and names the node that asked.
-func echo(_ context.Context, from codec.Handshake, question []byte) []byte {
-	return fmt.Appendf(nil, "%d %v %s", from.From, from.Incarnation, question)
+// echo answers a request with itself, and names the node that asked.
+func echo(_ context.Context, from codec.Handshake, request []byte) []byte {
+	return fmt.Appendf(nil, "%d %v %s", from.From, from.Incarnation, request)
 }
 
-// answering starts a node that takes questions.
+// answering starts a node that takes requests.
 func answering(t *testing.T, cfg Config, answer func(context.Context, codec.Handshake, []byte) []byte) *TCP {
 	t.Helper()
 	s := newSink()
@@ -36,12 +36,12 @@ func TestAsk(t *testing.T) {
 	a, b := answering(t, testConfig(1), echo), answering(t, testConfig(2), echo)
 	for _, size := range []int{0, 5, QuestionBytesMax - 100} {
 		for _, to := range []*TCP{a, b} {
-			question := bytes.Repeat([]byte("?"), size)
-			from, answer, err := a.Ask(t.Context(), to.Addr(), question)
+			request := bytes.Repeat([]byte("?"), size)
+			from, answer, err := a.Ask(t.Context(), to.Addr(), request)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if want := fmt.Sprintf("1 %v %s", incarnation(1), question); string(answer) != want {
+			if want := fmt.Sprintf("1 %v %s", incarnation(1), request); string(answer) != want {
 				t.Errorf("%d bytes: the answer is %.100q, want %.100q", size, answer, want)
 			}
 			if from.From != to.cfg.Node || from.Incarnation != to.cfg.Incarnation || from.Address != to.Addr() {

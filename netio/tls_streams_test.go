@@ -39,8 +39,8 @@ func claimsNode2(t *testing.T, config *tls.Config) string {
 				_, _ = c.Write(codec.AppendHandshake(nil, accepts(2)(hello))) // the dialer reports errors
 				if hello.Role != codec.RoleAsker {
 					readAll(c)
-				} else if question, err := readBlock(c); err == nil {
-					_ = writeBlock(c, question)
+				} else if request, err := readBlock(c); err == nil {
+					_ = writeBlock(c, request)
 				}
 			})
 		}
@@ -133,8 +133,8 @@ func TestEveryStreamIsEncrypted(t *testing.T) {
 	a, b := start(t, from, newSink()), start(t, to, got)
 	connect(t, a, 2, b.Addr())
 
-	question := bytes.Repeat([]byte("?"), 32)
-	if _, _, err := a.Ask(t.Context(), b.Addr(), question); err != nil {
+	request := bytes.Repeat([]byte("?"), 32)
+	if _, _, err := a.Ask(t.Context(), b.Addr(), request); err != nil {
 		t.Fatal(err)
 	}
 	packets := []codec.Packet{heartbeat(2, 1), appendOf(t, 2, 2, 100), pieceOf(2, 3, 100), forwardOf(2, 4, 100)}
@@ -143,7 +143,7 @@ func TestEveryStreamIsEncrypted(t *testing.T) {
 	}
 	got.wait(t, "all packets", func() bool { return len(got.packets) == len(packets) })
 	traffic.change(func() {
-		if all := traffic.buf.Bytes(); len(all) == 0 || bytes.Contains(all, question) {
+		if all := traffic.buf.Bytes(); len(all) == 0 || bytes.Contains(all, request) {
 			t.Errorf("recorded %d bytes, want some, and no question in plain text", len(all))
 		}
 		for _, p := range packets {

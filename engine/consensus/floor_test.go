@@ -194,8 +194,8 @@ func TestNoResumeByANodeThatCountsInNoQuorum(t *testing.T) {
 		}
 		l, voter := &testCore{t: t, c: c, node: 1}, shortLog(t)
 		voter.step(Input{Kind: InputWentBack, Log: floor})
-		question := l.only(to(l.wait(0).Now, 3, codec.MessageVote))
-		l.hear(3, voter.only(voter.hear(1, question).Now))
+		request := l.only(to(l.wait(0).Now, 3, codec.MessageVote))
+		l.hear(3, voter.only(voter.hear(1, request).Now))
 		l.wait(cfg.ElectionTimeoutMin / 2)
 		want(t, "role beside a voter with the floor "+floor.String(), c.role, role)
 	}

@@ -242,7 +242,7 @@ func TestThesis96LateAnswersDoNotCount(t *testing.T) {
 }
 
 // Thesis 9.6: a node that would grant the vote says so, without recording vote, term or time.
-func TestThesis96QuestionsChangeNothing(t *testing.T) {
+func TestThesis96PreVotesChangeNothing(t *testing.T) {
 	for _, l := range []*testCore{openOf(t, 1, one, asked(4, 2), by(2, 3)), openAsking(t, asked(4, 2), by(2, 3))} {
 		deadline := l.c.election.deadline
 		for _, test := range []struct {

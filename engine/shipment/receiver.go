@@ -303,7 +303,7 @@ func (r *Receiver) mustWait(p *queuedChunk) bool {
 	return true
 }
 
-// askAgain sends a reply to a chunk that must wait. It answers none of the sender's questions, but shows that this node is alive.
+// askAgain sends a reply to a chunk that must wait. It answers none of the sender's requests, but shows that this node is alive.
 func (r *Receiver) askAgain(p *queuedChunk) {
 	held := int64(0)
 	if r.continues(p) {

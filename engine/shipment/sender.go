@@ -40,7 +40,7 @@ type SenderConfig struct {
 	Limit *rate.Limiter
 	// Pace, if not nil, sets the rate instead of Limit.
 	Pace *Pace
-	// RetryMin and RetryMax bound the time between two questions how much the peer holds. The sender asks at the start,
+	// RetryMin and RetryMax bound the time between two requests for how much the peer holds. The sender asks at the start,
 	// after a broken connection, and when a reply takes twice as long as usual: the peer drops what it has no room for.
 	RetryMin, RetryMax time.Duration
 	// SilenceMax is how long the peer may answer nothing before the sender stops.
@@ -293,7 +293,7 @@ func (s *Sender) listen() error {
 	return nil
 }
 
-// ask asks how much the peer holds, if it is time, and returns the time until the next question.
+// ask asks how much the peer holds, if it is time, and returns the time until the next request.
 func (s *Sender) ask() time.Duration {
 	if wait := s.nextAsk.Sub(s.now); wait > 0 {
 		return wait

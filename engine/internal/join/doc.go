@@ -7,7 +7,7 @@
 // or a name without a record, is none; nor is an answer of this node alone, which may have lost its disk. A node with JoinExpect 0, such as a witness, answers, but joins later.
 //
 // The first membership, all nodes in the list, is decided as in single-decree Paxos ("Paxos Made Simple", L. Lamport, 2001), with new nodes as
-// acceptors. Each node tells its whole [State] with every question and every answer, and takes over what is newer:
+// acceptors. Each node tells its whole [State] with every request and every answer, and takes over what is newer:
 //
 //  1. A node with that evidence begins a ballot, if it is in its list, or in that of a node that has asked it.
 //  2. A node that hears of a higher ballot takes part in none below it any more.

@@ -163,10 +163,10 @@ func (w *world) delay() time.Duration {
 
 func (w *world) loses(a, b *node) bool { return !w.calm && (a.side != b.side || w.IntN(10) == 0) }
 
-// ask sends a question, with the state of now, and hears the answer.
+// ask sends a request, with the state of now, and hears the answer.
 func (n *node) ask(at, life int) {
 	w, to := n.w, n.w.nodes[at]
-	question, from := n.part.State(), n.desc
+	request, from := n.part.State(), n.desc
 	fail := func() {
 		w.after(w.delay(), func() {
 			if n.life == life {
@@ -189,7 +189,7 @@ func (n *node) ask(at, life int) {
 			place = Place{Failure: "a member"}
 		} else {
 			to.part.SetNamed()
-			to.hear(n, from, question)
+			to.hear(n, from, request)
 			if !to.save() {
 				return
 			}

@@ -42,7 +42,7 @@ type State struct {
 	Saved
 }
 
-// Message is a question or an answer. A new node sends its State, a member answers with Member. A node that only wants to know
+// Message is a request or an answer. A new node sends its State, a member answers with Member. A node that only wants to know
 // which member is there, and who leads, asks with an empty Member.
 type Message struct {
 	Version int

@@ -25,7 +25,7 @@ func largest() Saved {
 	return s
 }
 
-// TestStateIsReadAsWritten, in files and messages, which fit into a question of netio.
+// TestStateIsReadAsWritten, in files and messages, which fit into a request of netio.
 func TestStateIsReadAsWritten(t *testing.T) {
 	want := largest()
 	if got, err := ReadFile(want.AppendFile(nil)); err != nil || !reflect.DeepEqual(got, want) {

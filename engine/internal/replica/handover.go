@@ -82,7 +82,7 @@ type transferHold struct {
 	// postponed is set while a transfer without a caller's deadline has no limit. Its own begins after the writes.
 	postponed bool
 	// targetApplied is an entry that the target has applied. asked is the one that it was last asked
-	// about, and askAgain is when to repeat that, since a busy target drops the question.
+	// about, and askAgain is when to repeat that, since a busy target drops the request.
 	targetApplied, asked codec.Index
 	askAgain             timer
 }

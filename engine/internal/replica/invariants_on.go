@@ -46,7 +46,7 @@ func (w *serving) recount() {
 }
 
 func (d *reads) recount() {
-	// A read whose question was repeated is in several lists, and counts once.
+	// A read whose request was repeated is in several lists, and counts once.
 	open := map[*read]bool{}
 	note := func(reads []*read) {
 		for _, x := range reads {

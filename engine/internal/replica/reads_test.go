@@ -49,7 +49,7 @@ func TestAbandonedReadsDontPileUp(t *testing.T) {
 	}
 	g.pass(timeout)
 	confirmed, kept := follower.countReads(ReadConfirmed), len(follower.Replica.reads.unapplied)
-	if applying := follower.countReads(ReadApplying); confirmed != reads || applying > applyingMax || kept > QuestionsMax {
+	if applying := follower.countReads(ReadApplying); confirmed != reads || applying > applyingMax || kept > ReadRequestsMax {
 		t.Fatalf("of %d confirmed reads, %d are in the applier's queue, and %d wait for it", confirmed, applying, kept)
 	}
 
@@ -114,7 +114,7 @@ func TestReadsOfAnUnprovenPeer(t *testing.T) {
 	old.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: leader.id, Timeout: timeout}}}
 	g.until("another leader", func() bool { return leader.Status().Established && leader.Core().Unproven(behind.id) })
 	g.pass(timeout)
-	const reads = 3 * QuestionsMax
+	const reads = 3 * ReadRequestsMax
 	for i := range uint64(reads) {
 		read := codec.Message{Kind: codec.MessageRead, Group: leader.cfg.Group, Vote: leader.Status().Vote, Stream: i}
 		leader.inbox.Packets = append(leader.inbox.Packets, codec.Packet{Node: behind.id, Message: read})
@@ -133,7 +133,7 @@ func TestReadsOfAnUnprovenPeer(t *testing.T) {
 		return false
 	}
 	g.until("answers", func() bool { return len(answered) > 0 })
-	if len(answered) != QuestionsMax || answered[0] != reads-QuestionsMax {
-		t.Errorf("the leader answers %d reads from number %d on, want the newest %d", len(answered), answered[0], QuestionsMax)
+	if len(answered) != ReadRequestsMax || answered[0] != reads-ReadRequestsMax {
+		t.Errorf("the leader answers %d reads from number %d on, want the newest %d", len(answered), answered[0], ReadRequestsMax)
 	}
 }

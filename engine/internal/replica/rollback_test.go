@@ -160,7 +160,7 @@ func TestHelloBeforeTheMembership(t *testing.T) {
 	}
 }
 
-// TestCommittedIsToldToAPeerThatDoesNotAsk: a restarted peer that learns this node's level from its question has none of its own.
+// TestCommittedIsToldToAPeerThatDoesNotAsk: a restarted peer that learns this node's level from its request has none of its own.
 func TestCommittedIsToldToAPeerThatDoesNotAsk(t *testing.T) {
 	t.Parallel()
 	g, leader, follower := led(t, 3)

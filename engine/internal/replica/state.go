@@ -21,8 +21,8 @@ type Gauges struct {
 	OpenBytes, UnflushedBytes, ForwardedBytes, TakenBytes int
 	Frames, Entries, Reads, ColdReads                     uint64
 	Untrusted, Malformed, Agreed                          uint64
-	// Callers wait for requests that take several steps, and Questions are reads that wait for an index.
-	Callers, Questions int
+	// Callers wait for requests that take several steps, and ReadRequests are reads that wait for an index.
+	Callers, ReadRequests int
 	// ApplyWaits is how long, at least, the oldest committed entry has been waiting for the state machine.
 	ApplyWaits time.Duration
 	// DeferredBytes are the part of OpenBytes that still waits in the intake.
@@ -44,7 +44,7 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.upstream.bytes, TakenBytes: r.serving.bytes,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
 		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
-		Questions: r.reads.queued(),
+		ReadRequests: r.reads.queued(),
 	}
 	g.ForwardsWaiting, g.Refusals.Overload = r.forwarding.counts()
 	a := &r.admitting

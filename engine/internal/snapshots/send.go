@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// shipRetryMin and shipRetryMax bound the time between a sender's questions how much its peer holds.
+	// shipRetryMin and shipRetryMax bound the time between a sender's requests for how much its peer holds.
 	shipRetryMin, shipRetryMax = 50 * time.Millisecond, time.Second
 	// shipSilenceMax is how long a peer may be silent before its sender gives up. The core requests another one once
 	// the peer is heard again.

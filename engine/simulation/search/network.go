@@ -107,7 +107,7 @@ func (n *network) canonical(p packet) *packet {
 	}
 	if !n.keepsStamps && !control.Is(m) {
 		m.Stamp = withoutTime(m.Stamp)
-		// No proposals are forwarded, so this only numbers a node's questions whether it was removed.
+		// No proposals are forwarded, so this only numbers a node's requests to learn whether it was removed.
 		if m.Kind == codec.MessageForward || m.Kind == codec.MessageForwardReply {
 			m.Stream = 0
 		}

@@ -142,7 +142,7 @@ func isResultDropped(err error) bool {
 // noteWaitingReads looks for a read that stayed unconfirmed while more rounds began on its member
 // than that keeps open.
 func (h *history) noteWaitingReads() {
-	const roundsMax = 2 * replica.QuestionsMax
+	const roundsMax = 2 * replica.ReadRequestsMax
 	reads := map[*member][]*call{}
 	for _, c := range h.calls {
 		if c.name != "ReadIndex" && c.name != "EnsureLinearizable" && c.name != "LeaseRead" {

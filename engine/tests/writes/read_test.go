@@ -76,7 +76,7 @@ func TestReadersShareRounds(t *testing.T) {
 			synctest.Wait() // all of them wait
 			c.Cables.Heal()
 			wg.Wait()
-			if rounds := n.Metrics().Reads - before; rounds == 0 || rounds > 4*replica.QuestionsMax {
+			if rounds := n.Metrics().Reads - before; rounds == 0 || rounds > 4*replica.ReadRequestsMax {
 				t.Errorf("2000 readers on node %d took %d rounds", n.NodeID(), rounds)
 			}
 		}
@@ -321,7 +321,7 @@ func TestCloseEndsReadsThatWereNotTaken(t *testing.T) {
 		c.Cables.Part([]codec.NodeID{leader.NodeID()}, c.Others(leader.NodeID()))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		const reads = 4 * replica.QuestionsMax
+		const reads = 4 * replica.ReadRequestsMax
 		ended := make(chan error, reads)
 		for range reads {
 			go func() { ended <- testbed.Err(leader.EnsureLinearizable(ctx)) }()

@@ -11,4 +11,4 @@ import (
 )
 
 // Ask asks the node at an address, and returns its handshake and answer.
-type Ask func(ctx context.Context, address string, question []byte) (codec.Handshake, []byte, error)
+type Ask func(ctx context.Context, address string, request []byte) (codec.Handshake, []byte, error)

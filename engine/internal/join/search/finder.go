@@ -79,11 +79,11 @@ const unlistedMax = 15
 
 // look asks which nodes are there, and whether this one is.
 func (f *Finder) look(ctx context.Context, needed bool) {
-	question := (&join.Message{Member: new(join.Member)}).Encode()
+	request := (&join.Message{Member: new(join.Member)}).Encode()
 	found := map[codec.NodeID]string{}
-	var mu sync.Mutex // guards found while the questions run
+	var mu sync.Mutex // guards found while the requests run
 	eachAddress(lookUp(ctx, f.Entries, f.Literal), func(address string) {
-		from, _, err := f.Ask(ctx, address, question)
+		from, _, err := f.Ask(ctx, address, request)
 		if err != nil {
 			return
 		}

@@ -31,7 +31,7 @@ type Config struct {
 	Entries []string      // Config.Join
 	Literal bool          // names in Entries are not looked up
 	Expect  int           // Config.JoinExpect
-	Group   codec.GroupID // in questions
+	Group   codec.GroupID // in requests
 	File    string        // keeps what the node has promised to others
 	FS      vfs.FS        // contains File; nil for that of the operating system
 	Ask     Ask
@@ -249,10 +249,10 @@ func (w *waitLog) note(waits string, conflict bool) {
 	w.log.Log(context.Background(), level, words, "awaits", waits, "waited", now.Sub(w.began).Round(time.Millisecond))
 }
 
-// round is one question to every address.
+// round is one request to every address.
 type round struct {
 	*Joiner
-	mu       sync.Mutex // guards the fields below while the questions run
+	mu       sync.Mutex // guards the fields below while the requests run
 	places   []join.Place
 	answer   string // what a member of a cluster answered
 	refused  bool   // it refused this node for good
@@ -268,7 +268,7 @@ type round struct {
 }
 
 func (r *round) run(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx) // ends the questions to silent addresses once the leader has answered
+	ctx, cancel := context.WithCancel(ctx) // ends the requests to silent addresses once the leader has answered
 	defer cancel()
 	entries := slices.Clone(r.cfg.Entries)
 	if member := r.cfg.Shared.member.Load(); member != r.stale {
@@ -277,7 +277,7 @@ func (r *round) run(ctx context.Context) {
 	all := lookUp(ctx, entries, r.cfg.Literal)
 	answers := map[string]answer{}
 	eachAddress(all, func(address string) {
-		a := r.question(ctx, cancel, address)
+		a := r.askAddress(ctx, cancel, address)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		answers[address] = a
@@ -287,8 +287,8 @@ func (r *round) run(ctx context.Context) {
 	}
 }
 
-// question asks one address, and then the leader if that is somewhere else. answered ends the round.
-func (r *round) question(ctx context.Context, answered func(), at string) answer {
+// askAddress asks one address, and then the leader if that is somewhere else. answered ends the round.
+func (r *round) askAddress(ctx context.Context, answered func(), at string) answer {
 	from, m, err := r.exchange(ctx, at)
 	if from.From != r.cfg.Self.ID && mayHold(&from, m, err) {
 		r.mu.Lock()
@@ -330,16 +330,16 @@ func mayHold(from *codec.Handshake, m *join.Message, err error) bool {
 func (j *Joiner) exchange(ctx context.Context, address string) (codec.Handshake, *join.Message, error) {
 	j.mu.Lock()
 	err := j.save()
-	question := join.Message{Group: j.cfg.Group, Witness: j.cfg.Witness, Learner: j.cfg.Learner}
+	request := join.Message{Group: j.cfg.Group, Witness: j.cfg.Witness, Learner: j.cfg.Learner}
 	if err == nil {
 		state := j.part.State()
-		question.State = &state
+		request.State = &state
 	}
 	j.mu.Unlock()
 	if err != nil {
 		return codec.Handshake{}, nil, err
 	}
-	from, answer, err := j.cfg.Ask(ctx, address, question.Encode())
+	from, answer, err := j.cfg.Ask(ctx, address, request.Encode())
 	var m *join.Message
 	if err == nil {
 		m, err = join.ReadMessage(answer)

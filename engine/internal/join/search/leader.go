@@ -19,7 +19,7 @@ const leasesMax = 5
 
 // AwaitLeaders waits until each group has had one leader for lease. A leader without a quorum gives up
 // within that time, so the groups need no node that was not running meanwhile. The groups are those in
-// questions: 0 stands for group 1. Their leases run at the same time. literal is as in [Config].
+// requests: 0 stands for group 1. Their leases run at the same time. literal is as in [Config].
 func AwaitLeaders(entries []string, literal bool, groups []codec.GroupID, ask Ask, lease time.Duration) error {
 	w := leaderWatch{entries: entries, literal: literal, ask: ask, lease: lease}
 	seen := make([]sighting, len(groups))
@@ -73,16 +73,16 @@ func (w *leaderWatch) await(group codec.GroupID, seen *sighting, held time.Durat
 
 // leading returns the node that says that it leads a group, 0 for none.
 func (w *leaderWatch) leading(group codec.GroupID) (leader codec.NodeID) {
-	question := (&join.Message{Group: group, Member: new(join.Member)}).Encode()
+	request := (&join.Message{Group: group, Member: new(join.Member)}).Encode()
 	if w.helpful != "" {
-		leader = w.follow(w.helpful, question)
+		leader = w.follow(w.helpful, request)
 	}
 	if leader != 0 {
 		return leader
 	}
-	var mu sync.Mutex // guards leader and helpful while the questions run
+	var mu sync.Mutex // guards leader and helpful while the requests run
 	eachAddress(lookUp(context.Background(), w.entries, w.literal), func(address string) {
-		found := w.follow(address, question)
+		found := w.follow(address, request)
 		mu.Lock()
 		defer mu.Unlock()
 		if found > leader {
@@ -93,11 +93,11 @@ func (w *leaderWatch) leading(group codec.GroupID) (leader codec.NodeID) {
 }
 
 // follow asks at an address, and then at the leader that is named there, which need not be among the entries.
-func (w *leaderWatch) follow(address string, question []byte) codec.NodeID {
+func (w *leaderWatch) follow(address string, request []byte) codec.NodeID {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*w.lease)
 	defer cancel()
 	for range 2 {
-		from, answer, err := w.ask(ctx, address, question)
+		from, answer, err := w.ask(ctx, address, request)
 		if err != nil {
 			return 0
 		}

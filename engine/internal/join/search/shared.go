@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// askingMax is how many groups of a host ask at the same time. Each question is a connection.
+	// askingMax is how many groups of a host ask at the same time. Each request is a connection.
 	askingMax = 16
-	// repeatEvery is the least time between two rounds of a host's groups that only repeat a question.
+	// repeatEvery is the least time between two rounds of a host's groups that only repeat a request.
 	repeatEvery = joinEvery / 8
 )
 
-// Shared is what the joiners of a host have in common. It bounds their questions, however many
+// Shared is what the joiners of a host have in common. It bounds their requests, however many
 // groups join at once. Groups that have joined play no part in it.
 type Shared struct {
 	member atomic.Pointer[string] // address of a member that looked for another one here, nil for none
@@ -48,7 +48,7 @@ func (s *Shared) enter(ctx context.Context) bool {
 
 func (s *Shared) leave() { <-s.asking }
 
-// pause waits for least, and then for the joiner's turn to repeat its question. News ends it at once.
+// pause waits for least, and then for the joiner's turn to repeat its request. News ends it at once.
 func (j *Joiner) pause(ctx context.Context, least time.Duration) {
 	if !j.sleep(ctx, least) {
 		return

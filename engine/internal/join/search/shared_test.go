@@ -15,15 +15,15 @@ import (
 	"github.com/millrace/millrace/engine/internal/join"
 )
 
-// pair is two hosts that answer each other's questions after a millisecond.
+// pair is two hosts that answer each other's requests after a millisecond.
 type pair struct {
 	t       *testing.T
 	dir     string
 	shared  map[string]*Shared
 	joiners sync.Map // by the name of their file
 
-	mu                        sync.Mutex
-	questions, asking, atOnce int
+	mu                       sync.Mutex
+	requests, asking, atOnce int
 }
 
 func newPair(t *testing.T) *pair {
@@ -37,7 +37,7 @@ func handshake(host string) codec.Handshake {
 func (p *pair) note(asking int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.questions += max(asking, 0)
+	p.requests += max(asking, 0)
 	p.asking += asking
 	p.atOnce = max(p.atOnce, p.asking)
 }
@@ -45,11 +45,11 @@ func (p *pair) note(asking int) {
 // open starts the joiner of a group on a host. The result says whether it has formed the group.
 func (p *pair) open(host string, group codec.GroupID) *atomic.Bool {
 	self, formed := handshake(host), new(atomic.Bool)
-	ask := func(_ context.Context, address string, question []byte) (codec.Handshake, []byte, error) {
+	ask := func(_ context.Context, address string, request []byte) (codec.Handshake, []byte, error) {
 		p.note(1)
 		defer p.note(-1)
 		time.Sleep(time.Millisecond)
-		q, err := join.ReadMessage(question)
+		q, err := join.ReadMessage(request)
 		answer := join.Message{Group: group, State: new(join.State)} // as a host without the group
 		if other, open := p.joiners.Load(fmt.Sprint(address, group)); open && err == nil {
 			err = other.(*Joiner).Answer(&self, q.State, &answer)
@@ -82,7 +82,7 @@ func TestManyGroupsWait(t *testing.T) {
 		}
 		time.Sleep(period)
 		p.mu.Lock()
-		repeated, want := p.questions/addresses-waiting, int(period/repeatEvery)
+		repeated, want := p.requests/addresses-waiting, int(period/repeatEvery)
 		if repeated > want || repeated < want/2 || p.atOnce > askingMax*addresses {
 			t.Errorf("%d repeated rounds and %d questions at once, want about %d and at most %d",
 				repeated, p.atOnce, want, askingMax*addresses)
