@@ -39,7 +39,7 @@ func (r *Raft) WaitApplied(ctx context.Context, index Index) error {
 
 // awaitProgress returns nil when an index may have been applied, or why the caller should stop waiting.
 func (r *Raft) awaitProgress(ctx context.Context, index Index) error {
-	applier, now := r.loop.Applier, r.standing.Load()
+	applier, now := r.loop.Applier, r.publishedStatus.Load()
 	if err := now.RemovedOrExcluded(); err != nil {
 		return err
 	}

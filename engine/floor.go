@@ -20,7 +20,7 @@ type Floor struct {
 // Floor returns the node's [Floor], and reports whether it restricts the node's vote. A node that
 // has a leader reports one only while it waits for other voters, since the leader sends the rest.
 func (r *Raft) Floor() (floor Floor, below bool) {
-	now := r.standing.Load()
+	now := r.publishedStatus.Load()
 	return Floor(now.Floor), now.BelowFloor
 }
 

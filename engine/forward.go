@@ -80,7 +80,7 @@ func (r *Raft) postForward(ctx context.Context, p *Proposal, kind codec.EntryKin
 		r.refused.tooLarge.Add(1)
 		return nil, nil, fmt.Errorf("proposal of %d bytes, limit %d: %w", len(p.Data), limit, ErrTooLarge)
 	}
-	t.forwards(r.standing.Load().Leader.ID)
+	t.forwards(r.publishedStatus.Load().Leader.ID)
 	c := r.newForwardCall()
 	f := &c.request
 	f.Proposal = pipeline.Proposal{Data: append(f.Proposal.Data, p.Data...), Kind: kind, IfLeader: p.IfLeader, Observe: t.observe()}
@@ -146,7 +146,7 @@ func (r *Raft) abandonForward(c *forwardCall, ended *ContextError) error {
 	var cause error = ended
 	defer r.box.PostMember(func(m *replica.Inbox) { m.Abandon(&c.request, cause) })
 	if c.withdraw() {
-		now := r.standing.Load()
+		now := r.publishedStatus.Load()
 		ended.What = now.Awaits()
 		if now.Leader.ID != 0 {
 			ended.What = fmt.Sprintf("the leader, node %d, to accept a proposal", now.Leader.ID)

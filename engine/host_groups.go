@@ -48,7 +48,7 @@ func (h *Host) Groups() (all []GroupStatus) {
 func (h *Host) IsRemoved(group GroupID) bool {
 	// The log can't tell for an open member, which may have stored a vote.
 	if r, open := h.Group(group); open {
-		return r.wasRemoved && r.standing.Load().Membership == nil
+		return r.wasRemoved && r.publishedStatus.Load().Membership == nil
 	}
 	return h.removed(group)
 }
@@ -259,7 +259,7 @@ func (idleState) Restore(io.Reader) error           { return errIdle }
 // checkLeft returns an error if this host may still be a member of the group. Whatever it has
 // acknowledged before it left is also on others.
 func (r *Raft) checkLeft() error {
-	now := r.standing.Load()
+	now := r.publishedStatus.Load()
 	m, member, removed := now.Membership, now.Has(r.cfg.NodeID), now.Removed
 	switch {
 	case m == nil, !member && now.Committed, member && len(m.Nodes) == 1:
@@ -325,7 +325,7 @@ func (h *Host) countLeaders() *leaders {
 		if leader, known := r.Leader(); known {
 			s.leads[leader.ID]++
 		}
-		if r.standing.Load().Leads {
+		if r.publishedStatus.Load().Leads {
 			s.mine = append(s.mine, r)
 		}
 	}
@@ -350,7 +350,7 @@ func (s *leaders) choose(candidates []NodeID, more int) NodeID {
 func (s *leaders) spread(ctx context.Context, r *Raft) {
 	var target atomic.Uint64
 	err := r.transfer(ctx, 0, func(candidates []NodeID) NodeID {
-		m := r.standing.Load().Membership
+		m := r.publishedStatus.Load().Membership
 		self, _ := m.Node(s.self)
 		if best, _ := m.Node(candidates[0]); best.Priority < self.Priority { // it would give the leadership back
 			return 0

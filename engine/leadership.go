@@ -16,7 +16,7 @@ import (
 // been silent for too long; see [Raft.WaitLeader]. The address is the one in the membership,
 // whatever [Config].PeerAddress returns, and empty until this node knows the membership.
 func (r *Raft) Leader() (Node, bool) {
-	n := r.standing.Load().Leader
+	n := r.publishedStatus.Load().Leader
 	return n, n.ID != 0
 }
 
@@ -29,7 +29,7 @@ func (r *Raft) Leader() (Node, bool) {
 // succeed, a [RemovedError], an [OtherClusterError], or an [IncarnationError] for this node itself.
 func (r *Raft) WaitLeader(ctx context.Context) (Node, error) {
 	for {
-		now := r.standing.Load()
+		now := r.publishedStatus.Load()
 		if err := now.RemovedOrExcluded(); err != nil {
 			return codec.Node{}, err
 		}
@@ -51,7 +51,7 @@ func (r *Raft) notLeader() error {
 	if err := r.intake.Err(); err != nil { // the node is closing, or has ended
 		return err
 	}
-	return r.standing.Load().NotLeading()
+	return r.publishedStatus.Load().NotLeading()
 }
 
 // Switches are parts of the protocol that can be turned off while a node runs. The zero value has
@@ -163,7 +163,7 @@ func (r *Raft) OnLeader(start func(ctx context.Context, vote Vote), stop func(vo
 	}
 	return r.callBack(func(quit context.Context) {
 		for {
-			now := r.standing.Load()
+			now := r.publishedStatus.Load()
 			if now.Leads && quit.Err() == nil {
 				r.whileLeading(quit, now.Vote, start, stop)
 			} else if !r.awaitNewer(quit, now) {
@@ -179,9 +179,9 @@ func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.
 	over := make(chan struct{})
 	// Goroutine: cancels ctx; ends with the leadership or with quit, and is awaited below.
 	go func() {
-		now := r.standing.Load()
+		now := r.publishedStatus.Load()
 		for now.Leads && now.Vote == vote && r.awaitNewer(quit, now) {
-			now = r.standing.Load()
+			now = r.publishedStatus.Load()
 		}
 		cancel()
 		close(over)
@@ -231,7 +231,7 @@ func (r *Raft) followLeader(fn func(Node, Vote), incomplete func(Node) bool, sam
 		var told Node
 		var vote Vote
 		for first := true; ; first = false {
-			now := r.standing.Load()
+			now := r.publishedStatus.Load()
 			isNews := func() bool {
 				leader := now.Reachable()
 				return first || !same(leader, told) || (leader.ID != 0 && now.Vote != vote)
@@ -268,18 +268,18 @@ func (r *Raft) lacksData(leader Node) bool {
 	return leader.Data == ""
 }
 
-// awaitComplete returns the first standing without an incomplete leader, or the newest one when the
+// awaitComplete returns the first status without an incomplete leader, or the newest one when the
 // time is up. A leader looks at its data once in a heartbeat interval, and needs a commit before.
-func (r *Raft) awaitComplete(quit context.Context, incomplete func(Node) bool) *standing {
+func (r *Raft) awaitComplete(quit context.Context, incomplete func(Node) bool) *publishedStatus {
 	ctx, cancel := context.WithTimeout(quit, 2*r.cfg.HeartbeatInterval+min(r.cfg.ElectionTimeoutMax, time.Second))
 	defer cancel()
 	for {
-		now := r.standing.Load()
+		now := r.publishedStatus.Load()
 		if !incomplete(now.Reachable()) {
 			return now
 		}
 		if !r.awaitNewer(ctx, now) {
-			return r.standing.Load()
+			return r.publishedStatus.Load()
 		}
 	}
 }
@@ -308,12 +308,12 @@ func (r *Raft) callBack(run func(quit context.Context)) (end func(), err error) 
 	}, nil
 }
 
-// awaitNewer waits for a newer standing. It returns false if there will be none, or quit has ended.
-func (r *Raft) awaitNewer(quit context.Context, now *standing) bool {
+// awaitNewer waits for a newer status. It returns false if there will be none, or quit has ended.
+func (r *Raft) awaitNewer(quit context.Context, now *publishedStatus) bool {
 	select {
 	case <-now.changed:
 	case <-quit.Done():
 	case <-r.stopped:
 	}
-	return quit.Err() == nil && r.standing.Load() != now
+	return quit.Err() == nil && r.publishedStatus.Load() != now
 }

@@ -301,7 +301,7 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 
 // sharedMembership returns a copy of the effective membership that all metrics share.
 func (l *loop) sharedMembership() EffectiveMembership {
-	if now := l.raft.standing.Load(); now.MemberAt != l.members.LogID || now.Committed != l.members.Committed {
+	if now := l.raft.publishedStatus.Load(); now.MemberAt != l.members.LogID || now.Committed != l.members.Committed {
 		l.members = l.raft.Membership()
 	}
 	return l.members
@@ -462,7 +462,7 @@ func (h *Host) Metrics() HostMetrics {
 	s.IntakeBytes, s.ReceiveBytes, s.UnappliedBytes, s.ForwardedBytes, s.TakenBytes = h.limits.Held()
 	m.Groups = make([]GroupMetrics, len(groups))
 	for i, r := range groups {
-		now := r.standing.Load()
+		now := r.publishedStatus.Load()
 		leader := now.Leader.ID
 		g := GroupMetrics{
 			Group: r.group, Leader: leader, GroupWork: r.work(),

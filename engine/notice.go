@@ -82,7 +82,7 @@ func (l *loop) reportLeadership(n event.Notice) {
 		l.emit(TransferEnded{n.Target, n.StillLeads})
 	case event.Leaderless:
 		log.Warn("no contact with a leader; writes are failing",
-			"waited", unlessZero(n.Waited), "awaits", l.Member.Standing().Awaits())
+			"waited", unlessZero(n.Waited), "awaits", l.Member.PublishedStatus().Awaits())
 	case event.LeaderHeard:
 		log.Info("contact with a leader restored", "leader", n.Leader, "waited", unlessZero(n.Waited))
 	default:

@@ -156,7 +156,7 @@ func (c *tracedContext) Span() (TraceParent, string) { return c.parent, c.state 
 // proposeTraced is [Raft.Propose] for a traced call. It copies the data: if it passed on the
 // caller's, the compiler would move the data of all calls of Propose to the heap.
 func (r *Raft) proposeTraced(ctx context.Context, data []byte, t *CallTrace) (result Result, err error) {
-	if r.standing.Load().Leads {
+	if r.publishedStatus.Load().Leads {
 		result, err = r.intake.Submit(ctx, &pipeline.Proposal{Data: bytes.Clone(data), Observe: t.Stage})
 	} else {
 		err = r.refuse(1)
@@ -167,7 +167,7 @@ func (r *Raft) proposeTraced(ctx context.Context, data []byte, t *CallTrace) (re
 
 // proposeBatchTraced is [Raft.ProposeBatch] for a traced call.
 func (r *Raft) proposeBatchTraced(ctx context.Context, datas [][]byte, t *CallTrace) (results []Result, err error) {
-	if r.standing.Load().Leads {
+	if r.publishedStatus.Load().Leads {
 		results, err = r.intake.SubmitBatch(ctx, datas, t.Stage)
 	} else {
 		err = r.refuse(len(datas))

@@ -204,7 +204,7 @@ func (s *run) restoreLeaderBesideLaggards() {
 	l.crash(s.faults.rolls[ClassSetBack], false)
 	l.restoreWithLoss()
 	l.start()
-	told := func() bool { return l.up && l.member.Standing().Floor.Entry.Compare(entry) >= 0 }
+	told := func() bool { return l.up && l.member.PublishedStatus().Floor.Entry.Compare(entry) >= 0 }
 	s.within(4*s.shape.timeout, told)
 	s.cutBetween(holders, laggards, -1)
 	if !told() { // a laggard may rightly get its vote

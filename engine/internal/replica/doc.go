@@ -15,7 +15,7 @@
 //
 //   - replica.go, step.go: a round and a step; idle.go: what needs no round
 //   - inbox.go, work.go: input and output
-//   - standing.go: what the member knows about its leader, its membership and its removal, and why it can't serve
+//   - status.go: what the member knows about its leader, its membership and its removal, and why it can't serve
 //   - admitting.go, handover.go, proposals.go, batchdelay.go, entrytime.go, announcing.go, apply.go: the path of a write
 //   - uncommitted.go: the backlog that a group shows to the others on its host
 //   - reads.go: the path of a read

@@ -237,7 +237,7 @@ func TestAbandonedLogSetsNoFloor(t *testing.T) {
 	t.Parallel()
 	g := toldByNode3(t, otherEntryAt, digestsLost)
 	if !g.firstTwoLed() {
-		t.Fatalf("no leader: %s", g.members[1].Standing().Why())
+		t.Fatalf("no leader: %s", g.members[1].PublishedStatus().Why())
 	}
 	for _, id := range []codec.NodeID{1, 2} {
 		if floor := g.members[id].metadata.Floor(&codec.LogState{}).RolledBack; !floor.IsZero() {
@@ -293,7 +293,7 @@ func TestFloorOfALongerLogStaysUntilLifted(t *testing.T) {
 	g := toldByNode3(t, otherEntryAfter, nothingLost)
 	first := g.members[1]
 	floor := otherEntryAfter(first.Status().LastLog)
-	if why := first.Standing().Why(); g.firstTwoLed() || !strings.Contains(why, floor.String()) {
+	if why := first.PublishedStatus().Why(); g.firstTwoLed() || !strings.Contains(why, floor.String()) {
 		t.Fatalf("a node leads without %v, or the reason lacks it: %s", floor, why)
 	}
 	for _, id := range []codec.NodeID{1, 2} {
@@ -371,7 +371,7 @@ func TestRestoredLeaderIsNotElectedByALaggard(t *testing.T) {
 
 	leader.MemoryGroup.Submit(&codec.LogWrite{Seq: leader.written + 1, HasTruncate: true, Truncate: kept.Index})
 	leader.restart(func(state *codec.LogState) { state.Commit = kept.Index })
-	g.until("the node is told", func() bool { return leader.Standing().BelowFloor })
+	g.until("the node is told", func() bool { return leader.PublishedStatus().BelowFloor })
 	g.lost = without(holder)
 	for _, when := range []string{"at once", "after a restart"} {
 		g.pass(10 * timeout)
@@ -382,7 +382,7 @@ func TestRestoredLeaderIsNotElectedByALaggard(t *testing.T) {
 	}
 
 	leader.inbox.Asks = []Ask{LiftFloor{&answers{}}}
-	g.until("a leader after the floor was lifted", func() bool { return laggard.Standing().Leader.ID != 0 })
+	g.until("a leader after the floor was lifted", func() bool { return laggard.PublishedStatus().Leader.ID != 0 })
 }
 
 // without loses all packets from and to a member.
@@ -420,7 +420,7 @@ func TestLeadersWordIsNotEnough(t *testing.T) {
 		if s := leader.Status(); s.Commit != commit || s.Role == consensus.Leader {
 			t.Fatalf("the leader went on with a node that does not know its own votes: %+v", s)
 		}
-		if why := back.Standing().Why(); !strings.Contains(why, fmt.Sprintf("voters [%d] have not", third.id)) {
+		if why := back.PublishedStatus().Why(); !strings.Contains(why, fmt.Sprintf("voters [%d] have not", third.id)) {
 			t.Errorf("the reason does not name the silent voter: %s", why)
 		}
 		remedy(g, back)
@@ -505,7 +505,7 @@ func TestVoterThatWasNeverMetIsAsked(t *testing.T) {
 func TestFloorIsReportedBesideALeader(t *testing.T) {
 	t.Parallel()
 	_, _, back, _ := restoredBesideLeader(t)
-	if s := back.Standing(); s.Leader.ID == 0 || !s.BelowFloor {
+	if s := back.PublishedStatus(); s.Leader.ID == 0 || !s.BelowFloor {
 		t.Errorf("the leader is %d, and the node is below a floor: %v; want both", s.Leader.ID, s.BelowFloor)
 	}
 }

@@ -69,7 +69,7 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	}
 	r.reads.answered(out.Reads)
 	r.noteEvents()
-	r.updateStanding()
+	r.updatePublishedStatus()
 	if r.observer != nil {
 		r.observer.Stepped(&r.in, out)
 	}

@@ -29,7 +29,7 @@ var treatments = map[treatment]map[string]string{
 		// Settings, references to other parts, scratch space, statistics, what follows from other
 		// fields or the disk, and parts that decide nothing about votes and entries.
 		"Replica": "cfg metadata log intake applier streams snapshots observer now expected deadline " +
-			"tickNotBefore status standing work admitting proposals times apply applyWatch forwarding " +
+			"tickNotBefore status publishedStatus work admitting proposals times apply applyWatch forwarding " +
 			"relay upstream announcing serving compare disk silence malformed in out logWrite lost peers",
 		"reads":        "applying sweepAt",
 		"removal":      "number",

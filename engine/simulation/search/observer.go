@@ -61,7 +61,7 @@ func (o *observer) begin() {
 	if o.status.WentBack {
 		o.floors[0] = consensus.MoreThanAny
 	}
-	o.floors[1] = member.Standing().Floor.Entry
+	o.floors[1] = member.PublishedStatus().Floor.Entry
 }
 
 // floor returns the entry that the node waits for, zero for none.

@@ -11,9 +11,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/peers"
 )
 
-// Standing is what a member knows about its leader, its membership and its removal, and so why it can't serve. It never changes: when the
+// PublishedStatus is what a member knows about its leader, its membership and its removal, and so why it can't serve. It never changes: when the
 // member learns more, it publishes another one.
-type Standing struct {
+type PublishedStatus struct {
 	facts
 	Leader     codec.Node        // the zero Node for none, or one that has been silent for too long; without an address if the membership has none
 	Membership *codec.Membership // the effective one; nil if the member knows none
@@ -45,7 +45,7 @@ type facts struct {
 }
 
 // Has reports whether a node is a member.
-func (s *Standing) Has(id codec.NodeID) bool {
+func (s *PublishedStatus) Has(id codec.NodeID) bool {
 	if s.Membership == nil {
 		return false
 	}
@@ -55,7 +55,7 @@ func (s *Standing) Has(id codec.NodeID) bool {
 
 // Reachable returns the leader once its address is known, which callers need, and the zero Node before: a new node hears its leader before
 // it has the membership.
-func (s *Standing) Reachable() codec.Node {
+func (s *PublishedStatus) Reachable() codec.Node {
 	if s.Leads || s.Has(s.Leader.ID) {
 		return s.Leader
 	}
@@ -63,7 +63,7 @@ func (s *Standing) Reachable() codec.Node {
 }
 
 // RemovedOrExcluded returns why this member will never have a leader, nil if it may.
-func (s *Standing) RemovedOrExcluded() error {
+func (s *PublishedStatus) RemovedOrExcluded() error {
 	if s.Removed != nil {
 		return s.Removed // even if it knows a leader: a removed learner keeps its last one
 	}
@@ -71,7 +71,7 @@ func (s *Standing) RemovedOrExcluded() error {
 }
 
 // Why explains in errors, health and logs why there is no leader. It is "" if there is one, or if the member knows no reason.
-func (s *Standing) Why() string {
+func (s *PublishedStatus) Why() string {
 	var why string
 	switch {
 	case s.RemovedOrExcluded() != nil:
@@ -101,7 +101,7 @@ func (s *Standing) Why() string {
 }
 
 // FloorBlocks is the reason of a node that withholds its vote.
-func (s *Standing) FloorBlocks() string {
+func (s *PublishedStatus) FloorBlocks() string {
 	if s.otherImport != 0 {
 		return fmt.Sprintf("its import differs from that of node %d, so it waits for a leader's state; "+
 			"if the leader runs version 0.10 or older, upgrade it", s.otherImport)
@@ -135,21 +135,21 @@ func describeDoubt(d peers.Doubt) string {
 }
 
 // LiftFloor asks a member to give up the entries that it has lost. It changes
-// nothing unless [Standing].BelowFloor is set.
+// nothing unless [PublishedStatus].BelowFloor is set.
 type LiftFloor struct{ Caller Caller }
 
 func (l LiftFloor) begin(r *Replica) {
-	r.updateStanding()
+	r.updatePublishedStatus()
 	// Lifting the floor may lose committed entries. A member may get them back by itself at any time,
 	// so the request counts only if it is still stuck at this moment.
-	if r.standing.BelowFloor {
+	if r.publishedStatus.BelowFloor {
 		r.table.LiftFloor()
 	}
 	r.answerDone(l.Caller, codec.LogID{})
 }
 
 // NotLeading returns the error for requests that only a leader can serve.
-func (s *Standing) NotLeading() error {
+func (s *PublishedStatus) NotLeading() error {
 	e := &NotLeaderError{Node: s.cfg.Node, Group: s.cfg.GroupInErrors}
 	if !s.Leads {
 		e.Leader = s.Leader
@@ -171,7 +171,7 @@ type removedOrExcludedError struct {
 func (e *removedOrExcludedError) Unwrap() []error { return []error{e.error, e.notLeader} }
 
 // Awaits completes "waiting for ..." in the error of a call that waits for the leader.
-func (s *Standing) Awaits() string {
+func (s *PublishedStatus) Awaits() string {
 	if s.Leader.ID != 0 {
 		return fmt.Sprintf("the address of the leader, node %d", s.Leader.ID)
 	}
@@ -181,35 +181,35 @@ func (s *Standing) Awaits() string {
 	return "a leader of " + Name(s.cfg.Node, s.cfg.GroupInErrors)
 }
 
-// Standing returns this member's current standing. It publishes nothing; rounds do that.
-func (r *Replica) Standing() *Standing {
-	now := r.standingWith(r.currentFacts())
+// PublishedStatus returns this member's current status. It publishes nothing; rounds do that.
+func (r *Replica) PublishedStatus() *PublishedStatus {
+	now := r.publishedStatusWith(r.currentFacts())
 	return &now
 }
 
 // RefuseAsNonLeader returns the error for a request that only a leader can serve. It publishes the
-// standing first, so that the caller doesn't find an older one than its error shows.
+// status first, so that the caller doesn't find an older one than its error shows.
 func (r *Replica) RefuseAsNonLeader() error {
 	if err := r.intake.Err(); err != nil { // the node is closing
 		return err
 	}
-	r.updateStanding()
-	return r.standing.NotLeading()
+	r.updatePublishedStatus()
+	return r.publishedStatus.NotLeading()
 }
 
-// updateStanding publishes this member's standing if it is new.
-func (r *Replica) updateStanding() {
+// updatePublishedStatus publishes this member's status if it is new.
+func (r *Replica) updatePublishedStatus() {
 	known := r.currentFacts()
 	// This runs after every step, and while a leader is heard nothing but the facts can change.
-	if known.leader != 0 && known == r.standing.facts {
+	if known.leader != 0 && known == r.publishedStatus.facts {
 		return
 	}
 	if known.leader != 0 {
 		r.wrongNode = ""
 	}
-	if before, now := r.standing, r.standingWith(known); now != *before {
+	if before, now := r.publishedStatus, r.publishedStatusWith(known); now != *before {
 		r.reads.retryNow()
-		r.setStanding(now)
+		r.setPublishedStatus(now)
 		r.noteNewLeader(before)
 	}
 }
@@ -225,9 +225,9 @@ func (r *Replica) currentFacts() facts {
 	return known
 }
 
-// standingWith adds the leader to the facts, or the reasons why there is none.
-func (r *Replica) standingWith(known facts) Standing {
-	now := Standing{facts: known, Membership: r.core.Membership(), cfg: &r.cfg}
+// publishedStatusWith adds the leader to the facts, or the reasons why there is none.
+func (r *Replica) publishedStatusWith(known facts) PublishedStatus {
+	now := PublishedStatus{facts: known, Membership: r.core.Membership(), cfg: &r.cfg}
 	if known.leader == 0 || known.awaitsReports {
 		now.Floor, now.BelowFloor = r.table.Floor()
 		now.otherImport = r.table.OtherImport()
@@ -255,16 +255,16 @@ func (r *Replica) standingWith(known facts) Standing {
 	return now
 }
 
-func (r *Replica) noteNewLeader(before *Standing) {
-	now := r.standing
+func (r *Replica) noteNewLeader(before *PublishedStatus) {
+	now := r.publishedStatus
 	if r.shutdown.over || now.Leader.ID == before.Leader.ID && (now.Leader.ID == 0 || now.Vote == before.Vote) {
 		return
 	}
 	r.notice(event.LeaderChanged{Leader: now.Leader, Role: r.status.Role, Vote: now.Vote})
 }
 
-func (r *Replica) setStanding(now Standing) {
-	r.standing = &now
+func (r *Replica) setPublishedStatus(now PublishedStatus) {
+	r.publishedStatus = &now
 	if r.publish != nil {
 		r.publish(&now)
 	}
