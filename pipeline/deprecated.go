@@ -44,6 +44,6 @@ func (in *Intake) TakeDeferred(dst []*Batch, bytesMax int, open bool) []*Batch {
 	defer in.unlock()
 	in.room.Store(0)
 	in.admitWaiting(max(bytesMax, 1))
-	dst, _ = in.take(dst, bytesMax, open)
+	dst, _ = in.dequeue(dst, bytesMax, open)
 	return dst
 }

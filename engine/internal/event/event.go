@@ -75,7 +75,7 @@ func (h *Hub[E]) End(err error) {
 // Next waits for the next event. Errors: the context's; why there will be no more events, once all were read.
 func (s *Stream[E]) Next(ctx context.Context) (E, error) {
 	for {
-		e, waiting, err := s.take()
+		e, waiting, err := s.dequeue()
 		if waiting > 1 || err != nil {
 			s.signal() // for other readers of this stream
 		}
@@ -90,8 +90,8 @@ func (s *Stream[E]) Next(ctx context.Context) (E, error) {
 	}
 }
 
-// take removes and returns the oldest event, and how many were waiting, or returns why there will be none.
-func (s *Stream[E]) take() (e E, waiting int, err error) {
+// dequeue removes and returns the oldest event, and how many were waiting, or returns why there will be none.
+func (s *Stream[E]) dequeue() (e E, waiting int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if waiting = len(s.queue); waiting == 0 {

@@ -10,7 +10,7 @@
 // arrive with the next round.
 //
 // The group holds what all jobs share, such as the store and the newest snapshot. Each job has a struct with its own state
-// and methods: [taking], [loading], [sending], [receiving], [skipping] and [keeping].
+// and methods: [creating], [loading], [sending], [receiving], [skipping] and [keeping].
 //
 // # Reading order
 //
@@ -20,7 +20,7 @@
 //   - progress.go: the log records of a long start
 //   - policy.go, logtotals.go: when to take a snapshot and what to purge
 //   - ratio.go: the log line for a peer that needs a snapshot because of [Keep].Ratio
-//   - take.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers
+//   - create.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept for peers
 //   - keep.go: how much is kept for a member that is away
 //   - count.go: noticing a state machine that does not flush
 //   - space.go: what the group gives up on a full disk, for package space

@@ -25,7 +25,7 @@ type draft struct {
 }
 
 // offerDraft lets peers get a snapshot that has just begun.
-func (t *taking) offerDraft(run *take, d *snapshot.Draft, info snapshot.Info) {
+func (t *creating) offerDraft(run *attempt, d *snapshot.Draft, info snapshot.Info) {
 	t.drafts = max(t.drafts+1, uint64(t.g.env.Now().UnixNano()))
 	run.draft = &draft{Draft: d, number: t.drafts, info: info}
 }
@@ -33,7 +33,7 @@ func (t *taking) offerDraft(run *take, d *snapshot.Draft, info snapshot.Info) {
 // draftFor returns the snapshot that is being written, if a peer can use it. Otherwise it returns nil.
 func (ss *sending) draftFor(s *send) *draft {
 	g := ss.g
-	run := g.take.running
+	run := g.create.running
 	if run == nil || run.draft == nil || !g.member.Understands(s.to.To, draftLevel) {
 		return nil
 	}

@@ -62,13 +62,13 @@ func Unreadable(err error) bool {
 // it must not run in a round.
 func (g *Group) SetAside(info snapshot.Info, reason error) error {
 	err := g.store.SetAside(info, reason)
-	g.env.Post(func() { g.take.replaces = true })
+	g.env.Post(func() { g.create.replaces = true })
 	return err
 }
 
 // recheckNewest forgets a snapshot that was set aside once it needs no replacement. It reports
 // whether the one from which the node would start is still missing.
-func (t *taking) recheckNewest() (missing bool) {
+func (t *creating) recheckNewest() (missing bool) {
 	g := t.g
 	if t.replaces {
 		_, held := g.find(g.newest.Base.ID.Index, false)

@@ -51,7 +51,7 @@ func (ss *sending) noteHeldBack(s *send) {
 	now := g.env.Now()
 	limited := pace.Delays(shipment.Sending, now)
 	// A sender that keeps up with the writer waits for that, and not for its own limit.
-	if run := g.take.running; !limited && run != nil && ss.awaitsWriter(s) {
+	if run := g.create.running; !limited && run != nil && ss.awaitsWriter(s) {
 		keepsUp := run.written.Load()-s.held <= shipment.RateLimited
 		limited = keepsUp && pace.Delays(shipment.Writing, now)
 	}

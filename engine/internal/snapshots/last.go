@@ -10,7 +10,7 @@ func (g *Group) CaptureLast() (save func()) {
 	if !g.onDisk || g.stateless() || g.member.Failure() != nil || given <= g.newest.Base.ID.Index {
 		return func() {}
 	}
-	run := &take{at: given, past: g.member.DigestAt(given)}
+	run := &attempt{at: given, past: g.member.DigestAt(given)}
 	var last *pipeline.CapturedShare
 	var failure error
 	g.applier.SyncIfSessions(func(c pipeline.CapturedShare, err error) {
@@ -20,7 +20,7 @@ func (g *Group) CaptureLast() (save func()) {
 	})
 	return func() {
 		if last != nil {
-			failure = g.take.writeLast(run, last)
+			failure = g.create.writeLast(run, last)
 		}
 		if failure != nil {
 			g.log.Warn("could not save the answers of sessions; retries after the next start may get none", "error", failure)
@@ -28,7 +28,7 @@ func (g *Group) CaptureLast() (save func()) {
 	}
 }
 
-func (t *taking) writeLast(run *take, last *pipeline.CapturedShare) error {
+func (t *creating) writeLast(run *attempt, last *pipeline.CapturedShare) error {
 	blocked, err := t.g.collector.blocks(last.Base.ID.Leader)
 	if !blocked && err == nil {
 		_, err = t.write(run, last)

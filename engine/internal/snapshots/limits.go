@@ -93,7 +93,7 @@ func (g *Group) writeThrottle() shipment.Throttle {
 // writesAtSendRate reports whether a configured rate of sending replaces the default limit on writing
 // a snapshot, because a peer waits for that. It only ever raises the limit: no other snapshot can be
 // taken meanwhile, and the state machine has to keep the captured state. Any goroutine may call it.
-func (g *Group) writesAtSendRate(run *take) bool {
+func (g *Group) writesAtSendRate(run *attempt) bool {
 	faster := g.cfg.SendRate < 0 || g.cfg.SendRate > shipment.RateLimited
 	return faster && g.cfg.WriteRate == 0 && run.awaited.Load() && g.limits.pace.Rate(g.env.Now()) > 0
 }
@@ -103,7 +103,7 @@ func (g *Group) writeRate() int64 {
 	switch {
 	case g.limits.outgrown.Load() > 0 || g.cfg.WriteRate < 0:
 		return 0
-	case g.take.running != nil && g.writesAtSendRate(g.take.running):
+	case g.create.running != nil && g.writesAtSendRate(g.create.running):
 		return int64(max(0, g.cfg.SendRate))
 	case g.cfg.WriteRate == 0:
 		return g.limits.pace.Rate(g.env.Now())
@@ -149,13 +149,13 @@ func (g *Group) noteWaiting() {
 // queue. The log can't be purged before the snapshot is durable, so it could fill the disk.
 func (g *Group) noteOutgrown() {
 	since, written := g.sizes.total, int64(0)
-	if run := g.take.running; run != nil {
+	if run := g.create.running; run != nil {
 		since, written = run.marked, run.written.Load()
-	} else if g.take.ticket != nil {
-		since = g.take.asked
+	} else if g.create.ticket != nil {
+		since = g.create.asked
 	}
 	grown, usual := g.sizes.total-since, max(g.cfg.Policy.Bytes, g.cfg.Keep.Bytes, g.size())
-	if run := g.take.running; run != nil && g.cfg.WriteRate == 0 {
+	if run := g.create.running; run != nil && g.cfg.WriteRate == 0 {
 		run.due.Store(g.dueBytes(grown, usual))
 	}
 	switch outgrown := grown > max(usual, written); {

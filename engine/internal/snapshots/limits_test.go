@@ -18,11 +18,11 @@ import (
 func TestLogOutgrowsASnapshot(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
-	run := &take{at: 100}
+	run := &attempt{at: 100}
 	cfg := Config{WriteRate: mib, ChunkBytes: mib, Policy: Policy{Bytes: 8 * mib}, Keep: Keep{Bytes: 4 * mib}}
 	g := &Group{
 		cfg: cfg, log: slog.New(slog.DiscardHandler), limits: NewLimits(&cfg),
-		member: &replica.Replica{}, take: taking{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: 16 * mib},
+		member: &replica.Replica{}, create: creating{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: 16 * mib},
 	}
 	check := func(when string, want bool) {
 		t.Helper()
@@ -39,7 +39,7 @@ func TestLogOutgrowsASnapshot(t *testing.T) {
 	check("a larger state", false)
 	run.written.Store(0)
 	check("a smaller one", true)
-	g.take.running = nil
+	g.create.running = nil
 	check("the next one", false)
 }
 
@@ -48,10 +48,10 @@ func TestDefaultWriterKeepsAheadOfTheLog(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
 	for _, c := range []struct{ newest, due int64 }{{0, 10 * mib}, {4 * mib, 2.5 * mib}, {64 * mib, 10 * mib}} {
-		run, cfg := &take{at: 100}, Config{ChunkBytes: mib, Policy: Policy{Bytes: 16 * mib}}
+		run, cfg := &attempt{at: 100}, Config{ChunkBytes: mib, Policy: Policy{Bytes: 16 * mib}}
 		g := &Group{
 			cfg: cfg, limits: NewLimits(&cfg), env: Env{Now: func() time.Time { return time.Unix(1, 0) }},
-			take: taking{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: c.newest},
+			create: creating{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: c.newest},
 		}
 		g.limits.pace.Waited(g.env.Now(), time.Second)
 		g.sizes.add(1, 8*mib)
@@ -73,7 +73,7 @@ func TestWritesOfPagesWaitBriefly(t *testing.T) {
 	for _, writeRate := range []int{0, 2 * mib} {
 		began := time.Unix(1, 0)
 		now, longest := began, time.Duration(0)
-		run, cfg := &take{}, Config{ChunkBytes: 256 << 10, WriteRate: writeRate}
+		run, cfg := &attempt{}, Config{ChunkBytes: 256 << 10, WriteRate: writeRate}
 		g := &Group{cfg: cfg, limits: NewLimits(&cfg), env: Env{
 			Now: func() time.Time { return now },
 			Sleep: func(_ context.Context, d time.Duration) error {

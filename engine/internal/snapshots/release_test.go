@@ -35,8 +35,8 @@ func TestClosedGroupGivesBackOnlyItsOwnShares(t *testing.T) {
 func TestClosedGroupGivesBackEachSlot(t *testing.T) {
 	t.Parallel()
 	for name, hold := range map[string]func(*Group, *slots.Ticket){
-		"about to write": func(g *Group, ticket *slots.Ticket) { g.take.ticket = ticket },
-		"writing":        func(g *Group, ticket *slots.Ticket) { g.take.running = &take{ticket: ticket} },
+		"about to write": func(g *Group, ticket *slots.Ticket) { g.create.ticket = ticket },
+		"writing":        func(g *Group, ticket *slots.Ticket) { g.create.running = &attempt{ticket: ticket} },
 		"sending":        func(g *Group, ticket *slots.Ticket) { g.send.sends = []*send{{}, {ticket: ticket}} },
 		"receiving":      func(g *Group, ticket *slots.Ticket) { g.receive.ticket = ticket },
 	} {

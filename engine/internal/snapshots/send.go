@@ -130,7 +130,7 @@ func (ss *sending) round() {
 		g.purge() // entries that were kept for them
 	}
 	ss.startWaiting()
-	if run := g.take.running; run != nil {
+	if run := g.create.running; run != nil {
 		run.awaited.Store(slices.ContainsFunc(ss.sends, ss.awaitsWriter))
 	}
 }
@@ -210,7 +210,7 @@ func (ss *sending) startWaiting() {
 		if !ok {
 			d := ss.draftFor(s)
 			if d == nil {
-				continue // [taking.round] takes one
+				continue // [creating.round] takes one
 			}
 			info = d.info
 		}

@@ -36,11 +36,11 @@ type SendState struct {
 // State returns it.
 func (g *Group) State() State {
 	s := State{
-		Newest: g.newest, LogBytes: g.sizes.total - g.marked, Taking: g.take.running != nil, Taken: g.take.taken, Failed: g.take.failed, Failure: g.take.failure,
+		Newest: g.newest, LogBytes: g.sizes.total - g.marked, Taking: g.create.running != nil, Taken: g.create.taken, Failed: g.create.failed, Failure: g.create.failure,
 		Installed: g.receive.installed, Installing: g.load.installing, RestoreBytes: g.load.bytes, RestoredBytes: g.load.read.Load(),
 		Outgrown: g.outgrown, WriteRate: g.writeRate(),
 	}
-	if run := g.take.running; run != nil {
+	if run := g.create.running; run != nil {
 		s.TakingBytes = run.written.Load()
 	}
 	if g.collector != nil {

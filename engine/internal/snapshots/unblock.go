@@ -63,7 +63,7 @@ func (ss *sending) needsBase(s *send, peer *consensus.PeerStatus) bool {
 	if base := g.newest.Base.ID.Index; base <= peer.Match || base < s.to.AtLeast {
 		return false
 	}
-	getsState := (s.sender != nil && !s.unblocks) || g.take.running != nil
+	getsState := (s.sender != nil && !s.unblocks) || g.create.running != nil
 	if getsState || (!g.collects() && !g.rebuildsSessions()) {
 		return false
 	}

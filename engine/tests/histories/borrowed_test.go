@@ -60,7 +60,7 @@ var freeWhenIdle = map[string]string{
 	"consensus.progress":   "inflightBytes inflight.n",
 	"peers.Table":          "held",
 	"snapshots.Group":      "inbox restoring outgrown",
-	"snapshots.taking":     "running ticket asks",
+	"snapshots.creating":   "running ticket asks",
 	"snapshots.loading":    "pending installing",
 	"snapshots.sending":    "sends",
 	"snapshots.skipping":   "bytes measuring",
