@@ -556,11 +556,11 @@ func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
 	if ctx.Err() != nil {
 		return pipeline.EndedWaiting(ctx, "the node to finish a step")
 	}
-	turn, gone, ended := make(chan *loop), make(chan struct{}), make(chan struct{})
+	handoff, gone, ended := make(chan *loop), make(chan struct{}), make(chan struct{})
 	defer close(gone)
 	ask := func(l *loop) {
 		select {
-		case turn <- l:
+		case handoff <- l:
 			<-ended
 		case <-gone:
 		}
@@ -569,7 +569,7 @@ func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
 		return r.stoppedErr()
 	}
 	select {
-	case l := <-turn:
+	case l := <-handoff:
 		defer close(ended)
 		l.inspect(fn)
 		return nil

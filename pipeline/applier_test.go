@@ -208,7 +208,7 @@ func TestFailureEndsEachItemOnce(t *testing.T) {
 	_, refused, told := frameWith(t, 1, "x")
 	f1, b1, lost := frameWith(t, 1, "b")
 	reached := 0
-	items := []applyItem{{batch: refused, cause: errors.New("no")}, {turn: func(error) error { reached++; return nil }}, {frame: f1, batch: b1}}
+	items := []applyItem{{batch: refused, cause: errors.New("no")}, {callback: func(error) error { reached++; return nil }}, {frame: f1, batch: b1}}
 	failure := a.work(items)
 	if failure == nil || items[0].batch != nil {
 		t.Fatalf("work returned %v and left the completed batch %p to the caller", failure, items[0].batch)

@@ -35,8 +35,8 @@ type Ticket struct {
 	granted chan struct{}
 	// passed is how many bytes of asynchronous proposals have passed it while it needed memory.
 	passed int
-	// turnOnly is set if its caller keeps the data; see [Intake.EnqueueTurn].
-	turnOnly bool
+	// permitOnly is set if its caller keeps the data; see [Intake.EnqueueTurn].
+	permitOnly bool
 	// answered is set once a call of [Intake.Enqueue] has its response. committed is the time of the
 	// Committed callback, nil before it.
 	answered  atomic.Bool

@@ -66,7 +66,7 @@ func (s *Sessions) WriteTo(w io.Writer) (int64, error) {
 	return int64(n) + written, err
 }
 
-// sweepMax bounds the sessions swept in one turn, so that entries don't wait behind many.
+// sweepMax bounds the sessions swept in one callback, so that entries don't wait behind many.
 const sweepMax = 1024
 
 // Release lets the applier free what it kept for the capture. Every capture needs it, on any goroutine; further calls
@@ -80,7 +80,7 @@ func (s *Sessions) Release() {
 func (s *Sessions) sweep() {
 	// A sweep has no cost. A snapshot may release its sessions after the applier has closed, and
 	// nobody would give those bytes back to the host's limit.
-	s.applier.enqueue(applyItem{turn: func(error) error {
+	s.applier.enqueue(applyItem{callback: func(error) error {
 		if s.table.Sweep(sweepMax) {
 			s.sweep()
 		}

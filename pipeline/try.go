@@ -25,7 +25,7 @@ type StateChecker interface {
 //
 // A state machine on disk isn't tested: after a crash it could hold a state that doesn't match the log.
 func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep func(SnapshotSource) (func() (io.ReadCloser, error), error), done func(error)) {
-	a.put(applyItem{turn: func(failure error) error {
+	a.put(applyItem{callback: func(failure error) error {
 		if failure != nil {
 			done(failure)
 			return nil

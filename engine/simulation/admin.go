@@ -116,9 +116,9 @@ func (a *admin) strike(c Class, r *rand.Rand) {
 		}
 	case ClassSwitch:
 		n := a.s.faults.victim(r)
-		a.turn(n, consensus.Switches{NoElections: r.IntN(2) == 0, NoHeartbeats: r.IntN(2) == 0, NoPreVote: r.IntN(2) == 0})
+		a.setSwitches(n, consensus.Switches{NoElections: r.IntN(2) == 0, NoHeartbeats: r.IntN(2) == 0, NoPreVote: r.IntN(2) == 0})
 		back := n.switches
-		a.s.after(exponential(r, 2*time.Second), func() { a.turn(n, back) })
+		a.s.after(exponential(r, 2*time.Second), func() { a.setSwitches(n, back) })
 	case ClassHeartbeat:
 		a.ask(a.leader(r), c, consensus.Input{Kind: consensus.InputHeartbeat})
 		if l := a.leader(r); l != nil {
@@ -157,8 +157,8 @@ func (a *admin) put(n *node, in consensus.Input, done func(refused bool, reason 
 	n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, replica.Command{Caller: c, Input: in}) })
 }
 
-// turn sets a node's switches for a while.
-func (a *admin) turn(n *node, switches consensus.Switches) {
+// setSwitches sets a node's switches for a while.
+func (a *admin) setSwitches(n *node, switches consensus.Switches) {
 	a.ask(n, ClassSwitch, consensus.Input{Kind: consensus.InputSwitch, Switches: switches})
 }
 

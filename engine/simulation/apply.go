@@ -115,11 +115,11 @@ func (n *node) appliedTo() codec.Index { return n.applier.Applied() }
 
 // load describes what delays a state machine.
 type load struct {
-	hangs int64 // hangs, or loads its state, until then
-	slow  int64 // each turn is slow until then
-	turn  time.Duration
-	entry time.Duration // what each entry takes, for as long as this is set
-	busy  bool          // with an item that takes such time
+	hangs    int64 // hangs, or loads its state, until then
+	slow     int64 // each pass is slow until then
+	passTime time.Duration
+	entry    time.Duration // what each entry takes, for as long as this is set
+	busy     bool          // with an item that takes such time
 	// restore is what each Restore takes. It needs entry to be set; see [node.spendRestoreTime].
 	restore   time.Duration
 	restoring bool
@@ -136,7 +136,7 @@ func (n *node) applyLater() {
 		lag = 0
 	}
 	if n.load.slow > n.s.now {
-		lag = n.load.turn
+		lag = n.load.passTime
 	}
 	if lag == 0 && n.load.hangs <= n.s.now {
 		n.applyNow()

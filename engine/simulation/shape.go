@@ -71,7 +71,7 @@ type shape struct {
 	quietAtEnd    bool          // clients stop before the faults end
 	events        int           // number of events with faults
 
-	applyLag                  time.Duration // mean duration of a turn of the applier; 0 for none
+	applyLag                  time.Duration // mean duration of a pass of the applier; 0 for none
 	leaseReads                bool
 	sessionsMax, sessionBytes uint64      // maximum sessions, and bytes of answers kept for each
 	pieceBytes                int         // maximum snapshot data per message, and per chunk of its file

@@ -40,10 +40,10 @@ type stream struct {
 	reader, writer end
 	pieces         []piece
 	unread         int
-	// turn counts the bytes of the writer's present turn on the link.
-	turn int
-	// nextTurn is when the bytes of the last complete turn will have left.
-	nextTurn time.Time
+	// burstBytes counts the bytes of the writer's present burst on the link.
+	burstBytes int
+	// nextBurst is when the bytes of the last complete burst will have left.
+	nextBurst time.Time
 }
 
 // piece is what one write has sent. One without data is the end of the stream.
@@ -118,8 +118,8 @@ func (s *stream) reset() {
 
 func (s *stream) send(data []byte) {
 	left := later(s.from.out.reserve(len(data)), s.to.in.reserve(len(data)))
-	if s.turn += len(data); s.turn >= pieceBytes {
-		s.turn, s.nextTurn = 0, left
+	if s.burstBytes += len(data); s.burstBytes >= pieceBytes {
+		s.burstBytes, s.nextBurst = 0, left
 	}
 	s.pieces = append(s.pieces, piece{data: slices.Clone(data), arrival: s.from.arrival(s.to, left)})
 	s.unread += len(data)
@@ -180,8 +180,8 @@ func (c *conn) Write(p []byte) (n int, _ error) {
 			return n, err
 		case s.unread >= unreadBytesMax:
 			s.wait(&s.writer, time.Time{})
-		case s.nextTurn.After(time.Now()):
-			s.wait(&s.writer, s.nextTurn)
+		case s.nextBurst.After(time.Now()):
+			s.wait(&s.writer, s.nextBurst)
 		default:
 			size := min(len(p)-n, pieceBytes)
 			s.send(p[n : n+size])

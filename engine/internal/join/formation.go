@@ -14,8 +14,8 @@ import (
 const (
 	// silentAfter is how long a new node counts after it was last heard. An attempt to reach it may take half of that.
 	silentAfter = 10 * time.Second
-	// turn is how long a node gives the ones before it to decide. Those with lower IDs go first.
-	turn = time.Second
+	// headStart is how long a node gives the ones before it to decide. Those with lower IDs go first.
+	headStart = time.Second
 )
 
 // Place is what an entry of the list of nodes led to in the newest round. Each entry stands for one node.
@@ -206,11 +206,11 @@ func (f *Formation) wait() time.Duration {
 				before++
 			}
 		}
-		return before * turn
+		return before * headStart
 	}
 	h := fnv.New32a()
 	h.Write(binary.LittleEndian.AppendUint64(f.self.Incarnation[:], f.saved.Ballot.Round))
-	return turn + time.Duration(h.Sum32()%uint32(2*min(f.tries, 8)))*turn/2
+	return headStart + time.Duration(h.Sum32()%uint32(2*min(f.tries, 8)))*headStart/2
 }
 
 // isDecided reports whether all acceptors of the proposal that this node has accepted have done so too.

@@ -175,12 +175,12 @@ type Barrier struct{ Caller Caller }
 // [forwarding]:
 //
 //	waits for asynchronous writes   after; links, in forwarding.behind
-//	waits for the window            turn
+//	waits for the window            permit
 //	gathered for this round         no further field
 //	waits for a leader              message, entry and dispatch.number; dispatch.under is zero
 //	in flight                       message, entry and all of dispatch
 //	rejected, waits for a retry     wasRefused; links, in forwarding.refused
-//	in this node's own intake       ticket, if the intake returned one; turn is nil
+//	in this node's own intake       ticket, if the intake returned one; permit is nil
 //
 // Only links and message are cleared when their state ends. leaderWait starts when a known leader
 // first proves unusable, and abandoned may be set in any state.
@@ -201,7 +201,7 @@ type Forward struct {
 	cost     int
 	after    pipeline.Mark    // the asynchronous writes before this mark go first
 	deadline timer            // of the caller
-	turn     *pipeline.Ticket // if it had to wait in the queue to be sent
+	permit   *pipeline.Ticket // if it had to wait in the queue to be sent
 	ticket   *pipeline.Ticket // while it may wait in this node's own intake
 	links    queueLinks
 	dispatch

@@ -229,7 +229,7 @@ func (ss *sending) startWaiting() {
 }
 
 // postponeStuckSender stops a sender whose peer no longer answers or does not install what it holds, if there is one, in favour
-// of a waiting peer. It continues once its peer answers and it has a turn again.
+// of a waiting peer. It continues once its peer answers and it has a slot again.
 func (ss *sending) postponeStuckSender() bool {
 	g := ss.g
 	i := slices.IndexFunc(ss.sends, func(s *send) bool {

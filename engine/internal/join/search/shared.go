@@ -18,14 +18,14 @@ const (
 type Shared struct {
 	member atomic.Pointer[string] // address of a member that looked for another one here, nil for none
 	asking chan struct{}          // has an element for each joiner that asks
-	// turn holds the time of the last repeated round. Joiners take it out in the order of their arrival.
-	turn chan time.Time
+	// lastRepeat holds the time of the last repeated round. Joiners take it out in the order of their arrival.
+	lastRepeat chan time.Time
 }
 
 // NewShared returns the common part of a host's joiners.
 func NewShared() *Shared {
-	s := &Shared{asking: make(chan struct{}, askingMax), turn: make(chan time.Time, 1)}
-	s.turn <- time.Time{}
+	s := &Shared{asking: make(chan struct{}, askingMax), lastRepeat: make(chan time.Time, 1)}
+	s.lastRepeat <- time.Time{}
 	return s
 }
 
@@ -54,12 +54,12 @@ func (j *Joiner) pause(ctx context.Context, least time.Duration) {
 		return
 	}
 	select {
-	case last := <-j.cfg.Shared.turn:
+	case last := <-j.cfg.Shared.lastRepeat:
 		// A group that has joined meanwhile asks nothing, so the next one need not wait for it.
 		if !j.cfg.Belongs() && j.sleep(ctx, time.Until(last.Add(repeatEvery))) {
 			last = time.Now()
 		}
-		j.cfg.Shared.turn <- last
+		j.cfg.Shared.lastRepeat <- last
 	case <-j.wake:
 	case <-ctx.Done():
 	}

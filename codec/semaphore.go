@@ -5,12 +5,12 @@ import (
 	"sync"
 )
 
-// turns is a semaphore that admits one call for each processor, in order. More would be no faster,
+// semaphore admits one call for each processor, in order. More would be no faster,
 // and each preempted one would hold its buffers.
 //
 // Callers wait on mutexes, since goroutines in different synctest bubbles can't wake each other
 // with their own channels or a [sync.Cond].
-type turns struct {
+type semaphore struct {
 	// size, if above 0, limits the calls even if GOMAXPROCS rises above it.
 	size int
 
@@ -21,7 +21,7 @@ type turns struct {
 	waiting []*sync.Mutex
 }
 
-func (t *turns) hasRoom() bool {
+func (t *semaphore) hasRoom() bool {
 	if t.size > 0 && t.running >= t.size {
 		return false
 	}
@@ -29,7 +29,7 @@ func (t *turns) hasRoom() bool {
 	return t.running == 0 || t.running < runtime.GOMAXPROCS(0)
 }
 
-func (t *turns) acquire() {
+func (t *semaphore) acquire() {
 	t.mu.Lock()
 	if t.hasRoom() {
 		t.running++
@@ -43,7 +43,7 @@ func (t *turns) acquire() {
 	gate.Lock() // blocks until release passes its turn on
 }
 
-func (t *turns) release() {
+func (t *semaphore) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.waiting) == 0 {

@@ -5,18 +5,18 @@ import (
 	"testing"
 )
 
-func (t *turns) counts() (running, waiting int) {
+func (t *semaphore) counts() (running, waiting int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.running, len(t.waiting)
 }
 
 // Each bit of an order says whether a call arrives or ends next.
-func TestTurnsAdmitCallsInEveryOrder(t *testing.T) {
+func TestSemaphoreAdmitsCallsInEveryOrder(t *testing.T) {
 	const steps, size = 8, 2
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(size + 1))
 	for order := range 1 << steps {
-		limit, admitted := turns{size: size}, make(chan int, steps)
+		limit, admitted := semaphore{size: size}, make(chan int, steps)
 		var arrived, started, ended int
 		for step := 0; step < steps || ended < arrived; step++ {
 			if order>>step&1 == 1 {
