@@ -102,7 +102,7 @@ func (l *loop) reportNode(n event.Notice) {
 	case event.NodeFailed:
 		l.reportFailure(n.Err)
 	case event.NodeCloses: // Close logs this itself if it has to wait long
-	case event.NodeWentBack:
+	case event.NodeRolledBack:
 		l.emit(DiskWentBack{l.cfg.NodeID, n.Last, n.Known})
 		log.Error("data directory of this node was replaced by an older copy: the node can't vote or lead until it has caught up",
 			"peer", n.ToldBy, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
@@ -182,7 +182,7 @@ func (l *loop) reportPeer(n event.Notice) {
 		l.emit(PeerLost{n.Peer, n.Match})
 		log.Error("peer lost entries that it had acknowledged: its disk lost durable data; it receives nothing more, unless it reports an older "+
 			"copy of its data directory", "peer", n.Peer, "index", unlessZero(n.Match))
-	case event.PeerWentBack:
+	case event.PeerRolledBack:
 		l.emit(DiskWentBack{n.Peer, n.Last, n.Known})
 		log.Error("peer has an older copy of its data directory: it can't vote or lead until it has caught up",
 			"peer", n.Peer, "last", unlessZero(n.Last), "index", unlessZero(n.Known))

@@ -171,7 +171,7 @@ func TestRecalledTermHasNoSecondVote(t *testing.T) {
 	want(t, "the winner", l.only(l.heartbeat(won(8, 2), l.last(), 0).AfterFlush).Status, codec.StatusOK)
 }
 
-// A node that went back may have committed another entry than the one that it had acknowledged.
+// A rolled-back node may have committed another entry than the one that it had acknowledged.
 // The caller must be able to refuse the heartbeat that names it, or the node would stop.
 func TestHeartbeatCanContradict(t *testing.T) {
 	t.Parallel()

@@ -123,7 +123,7 @@ type biography struct {
 	former         codec.LogID    // greatest entry that it had before that
 	leftBy         codec.LogID    // newest committed membership then, of which it was no member
 	wiped          bool           // returned with an empty disk, and must be refused
-	wentBack       bool           // was restored from an older copy of its disk
+	rolledBack     bool           // was restored from an older copy of its disk
 	informed       bool           // was told so by a peer
 	refused        bool           // a peer reported that its log diverged
 
@@ -367,7 +367,7 @@ func (n *node) fail(err error) {
 		n.leave()
 		return
 	case n.refusedForLevel(err):
-	case errors.Is(err, peers.ErrOutdated) && n.wentBack && n.s.stopRemovedNodes():
+	case errors.Is(err, peers.ErrOutdated) && n.rolledBack && n.s.stopRemovedNodes():
 	case errors.Is(err, snapshot.ErrNotHeld) && errors.Is(err, codec.ErrCorrupt) && (len(n.snaps.rotten) > 0 || n.disk.failedToRead(err)):
 		n.snapshotDamaged = true // it was set aside while it waited to be restored
 	case !errors.Is(err, wal.ErrPoisoned) && !diskFault(err) && !(n.snapshotDamaged && errors.Is(err, codec.ErrCorrupt)):

@@ -11,7 +11,7 @@
 //	Diverged       a node without a digest     for each packet of a rejected peer     fails the calls that wait for the sender
 //	ClusterProbe   any node, a peer            before a leader replicates to it;      answers as to a pre-vote, with its VoteInfo
 //	                                           before a cluster is initialized;
-//	                                           while the node went back
+//	                                           while the node was rolled back
 //	ApplyProbe     the leader, its successor   while a transfer waits for writes      answers once it has applied its entries
 //	RemovalQuery   a node without a leader     once per election timeout              answers if it knows of the removal
 //	RemovalReply   a member, the asker         after a RemovalQuery                   reports that it was removed

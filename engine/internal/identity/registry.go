@@ -28,7 +28,7 @@ type Registry struct {
 	log    Log
 	locate Locator // nil if unknown
 
-	// rollbacks counts the processes that were told that this disk went back. Every round reads it.
+	// rollbacks counts the processes that were told that this disk was rolled back. Every round reads it.
 	rollbacks atomic.Uint64
 	countOnce sync.Once
 

@@ -70,7 +70,7 @@ func (r *Registry) highestGroupOf(id codec.NodeID) (highest codec.GroupID, known
 	return codec.GroupID(stored.group), found && stored.rollbacks == r.rollbacks.Load()
 }
 
-// NeedsHighestGroup reports whether this host went back, and a peer has not reported its highest
+// NeedsHighestGroup reports whether this host was rolled back, and a peer has not reported its highest
 // group since. That includes members that have never connected, but no unknown peers.
 func (b *Metadata) NeedsHighestGroup(id codec.NodeID) bool {
 	r := b.registry

@@ -40,7 +40,7 @@ func (t *Table) askIfAbandoned() {
 			t.SendDigest(p.id, entry)
 			// A learner that has the entries campaigns only after it has refused a request.
 			// Without a proof of a rollback, that would only disturb elections among sound disks.
-			hasKnownFloor := t.disk.wentBack && !t.AwaitsReports()
+			hasKnownFloor := t.disk.rolledBack && !t.AwaitsReports()
 			if hasKnownFloor && t.store.IsMember(p.id) && !t.core.Membership().IsVoter(p.id) {
 				t.Probe(p.id)
 			}

@@ -46,7 +46,7 @@
 //  6. Committed entries stay (admit.go). A node ignores a leader whose log contradicts an entry that is committed here.
 //  7. A disk that was restored from an older copy is detected if a running node remembers more about it (hello.go): a later
 //     epoch, or, as its leader, more entries.
-//  8. A node that knows it went back counts in no quorum until so many voters have reported that the rest are no quorum with it.
+//  8. A node that knows it was rolled back counts in no quorum until so many voters have reported that the rest are no quorum with it.
 //     It then follows no leader older than any that they know, and votes only for a log that reaches the highest end, its floor
 //     (rollback.go). An entry that a member reports as committed is a floor too (committed.go). Floors are stored, and an
 //     operator can lift them. A log that contradicts the node's committed entries sets none (abandoned.go).
@@ -66,7 +66,7 @@
 // # Situations
 //
 // Rules 7 and 8 promise that a committed entry is never replaced if a voter still has it, and each restored node was told that it
-// went back, or that the entry is committed, before it first voted or acknowledged. Package search checks that, and
+// was rolled back, or that the entry is committed, before it first voted or acknowledged. Package search checks that, and
 // docs/data.md has the limits.
 //
 // Two of three disks are restored, and the third node runs. It tells them, and they elect it, since its log sets their floors.

@@ -139,7 +139,7 @@ func TestOtherImportIsNoLoss(t *testing.T) {
 		"another import":       {func(*Table, *peer) {}, 2},
 		"the same import":      {func(t *Table, p *peer) { p.cluster.fingerprint = t.fingerprint }, 0},
 		"the peer is gone":     {func(_ *Table, p *peer) { p.hello.disconnected = true }, 0},
-		"the disk went back":   {func(t *Table, _ *peer) { t.disk.wentBack = true }, 0},
+		"the disk went back":   {func(t *Table, _ *peer) { t.disk.rolledBack = true }, 0},
 		"the node has entries": {func(t *Table, _ *peer) { t.member.Status().LastLog.Leader = t.core.Vote().Leader }, 0},
 	} {
 		table := importedTable(t, 9)

@@ -141,7 +141,7 @@ func (t *Table) GivesWayTo(leader codec.NodeID) bool {
 // OtherImport returns a reachable member that began with another state, while this node holds
 // only its import; 0 for none. The node then lacks that peer's entries without having lost any.
 func (t *Table) OtherImport() codec.NodeID {
-	if t.disk.wentBack || t.holding() == entries {
+	if t.disk.rolledBack || t.holding() == entries {
 		return 0
 	}
 	for _, p := range t.peers {

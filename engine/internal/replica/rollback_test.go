@@ -53,7 +53,7 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 	g.pass(timeout / 10) // it learns where the candidate's log ends
 	candidate.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(timeout / 10)
-	if len(noticesOf[event.NodeWentBack](back)) != 1 {
+	if len(noticesOf[event.NodeRolledBack](back)) != 1 {
 		t.Error("the node did not learn that it was rolled back")
 	}
 	if role := candidate.Status().Role; role == consensus.Leader {
@@ -68,7 +68,7 @@ func TestLateWordOfAnOldRun(t *testing.T) {
 	follower.restart(func(*codec.LogState) {})
 	follower.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 1, Nonce: 1}})
 	follower.round()
-	if told := noticesOf[event.NodeWentBack](follower); len(told) != 0 {
+	if told := noticesOf[event.NodeRolledBack](follower); len(told) != 0 {
 		t.Errorf("it believes that its disk was rolled back: %+v", told)
 	}
 }
@@ -93,7 +93,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	forget := func(state *codec.LogState) { state.Commit = min(state.Commit, kept.Index) }
 	back.restart(forget)
 	leader.inbox.Downs = []codec.NodeID{back.id}
-	g.until("the node is told", func() bool { return len(noticesOf[event.NodeWentBack](back)) > 0 })
+	g.until("the node is told", func() bool { return len(noticesOf[event.NodeRolledBack](back)) > 0 })
 
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
 	for range 2 {
@@ -103,7 +103,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 		if back.Status().Role == consensus.Leader || other.Status().Role == consensus.Leader {
 			t.Fatalf("a node leads without %v", entry)
 		}
-		if !back.Status().WentBack || len(noticesOf[event.NodeWentBack](back)) == 0 {
+		if !back.Status().WentBack || len(noticesOf[event.NodeRolledBack](back)) == 0 {
 			t.Fatal("after a restart, the node does not say why it gives no vote")
 		}
 	}
@@ -271,8 +271,8 @@ func TestRepeatedReportBeginsNoEpoch(t *testing.T) {
 		m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 10, Index: 1000}})
 		g.pass(timeout)
 	}
-	if now := m.metadata.Epoch(m.id); now != epoch || len(noticesOf[event.NodeWentBack](m)) != 1 {
-		t.Errorf("the epoch went from %+v to %+v, with the notices %+v", epoch, now, noticesOf[event.NodeWentBack](m))
+	if now := m.metadata.Epoch(m.id); now != epoch || len(noticesOf[event.NodeRolledBack](m)) != 1 {
+		t.Errorf("the epoch went from %+v to %+v, with the notices %+v", epoch, now, noticesOf[event.NodeRolledBack](m))
 	}
 }
 
@@ -283,7 +283,7 @@ func TestRollbackOfAPeerIsReportedOnce(t *testing.T) {
 		leader.receiveFrom(follower.id, control.RolledBack{Epoch: control.Epoch{Number: 11, Nonce: 1}})
 		leader.round()
 	}
-	if notices := noticesOf[event.PeerWentBack](leader); len(notices) != 1 {
+	if notices := noticesOf[event.PeerRolledBack](leader); len(notices) != 1 {
 		t.Errorf("got the notices %+v, want one", notices)
 	}
 }
@@ -402,7 +402,7 @@ func restoredBesideLeader(t *testing.T) (g *group, leader, back, third *member) 
 	back.MemoryGroup.Submit(&codec.LogWrite{Seq: back.written + 1, HasTruncate: true, Truncate: kept.Index})
 	back.restart(func(state *codec.LogState) { state.Commit = kept.Index })
 	leader.inbox.Downs = []codec.NodeID{back.id}
-	g.until("the node is told", func() bool { return len(noticesOf[event.NodeWentBack](back)) > 0 })
+	g.until("the node is told", func() bool { return len(noticesOf[event.NodeRolledBack](back)) > 0 })
 	return g, leader, back, third
 }
 

@@ -21,8 +21,8 @@ type PublishedStatus struct {
 	Floor      peers.Floor       // what keeps it from voting, if BelowFloor is set
 	BelowFloor bool              // it may lack entries that it has acknowledged, and no leader alone can mend that
 
-	unreported string  // names the voters that a node which went back waits for
-	emptyCopy  string  // why a node that went back can't vote without a membership
+	unreported string  // names the voters that a rolled-back node waits for
+	emptyCopy  string  // why a rolled-back node can't vote without a membership
 	noQuorum   string  // names the voters that prevent a quorum; "" if a leader is heard
 	wrongNode  string  // names a node that answers at another one's address; "" if there is a leader
 	cfg        *Config // of the member
@@ -40,7 +40,7 @@ type facts struct {
 	Cluster       uint64        // tells apart clusters of the same name; 0 if this member does not know that of its own
 	MemberAt      codec.LogID   // entry of the membership
 	Committed     bool          // that entry is, as far as the member knows
-	awaitsReports bool          // its disk went back, and it counts in no quorum yet
+	awaitsReports bool          // its disk was rolled back, and it counts in no quorum yet
 	Removed       *RemovedError // from the cluster; nil as far as the member knows
 }
 
@@ -118,7 +118,7 @@ func (s *PublishedStatus) FloorBlocks() string {
 		"start the nodes that have them, or if those are lost, see millrace lift-floor", f.Last, rule)
 }
 
-// describeDoubt is the reason of a node that went back, and has no membership.
+// describeDoubt is the reason of a node that was rolled back, and has no membership.
 func describeDoubt(d peers.Doubt) string {
 	const cause = "its host was once restored from a copy that lacks this group, so its floor lets it count in no quorum: "
 	if d.Used {

@@ -56,7 +56,7 @@
 //   - Messages claim only votes and entries that are durable. Only entries in a snapshot are purged.
 //   - Memberships follow the rules of engine/consensus/change.go, and a witness never campaigns.
 //   - A read sees every entry that was committed before it began.
-//   - No node stops or panics, and none is told that it went back unless it did.
+//   - No node stops or panics, and none is told that it was rolled back unless it was.
 //   - Every exchange of messages ends.
 //   - If the scenario says so, each state can heal; see heal.go.
 //

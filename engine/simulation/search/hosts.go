@@ -6,7 +6,7 @@ import (
 )
 
 // The searched group may be a later one of hosts that have run other groups for long. Those are not
-// run. Two steps stand for what they do: they tell a host that it went back, and they ask a peer for
+// run. Two steps stand for what they do: they tell a host that it was rolled back, and they ask a peer for
 // its highest group. A host that was replaced is one that nobody asks.
 
 // askHighestGroup lets host i ask host j in another group. A host that has stored nothing in the

@@ -22,7 +22,7 @@ type fact struct {
 type factKind uint8
 
 const (
-	factTold         factKind = iota // the node was told that it went back
+	factTold         factKind = iota // the node was told that it was rolled back
 	factHeard                        // a peer that knew id.Index to be committed has answered its greeting
 	factVoted                        // it has voted for a candidate, which may be itself
 	factAcknowledged                 // it has acknowledged the entries up to id
@@ -45,7 +45,7 @@ type observer struct {
 	// status and log are those before the step that is being observed.
 	status consensus.Status
 	log    logID
-	// floors are the newest that the core was given: that of a node that went back, and an entry that
+	// floors are the newest that the core was given: that of a node that was rolled back, and an entry that
 	// a peer has committed.
 	floors [2]codec.LogID
 	// answered has the nodes that have answered a request for a vote in this life.
@@ -87,7 +87,7 @@ func (o *observer) noteArrival(p *packet) {
 func (o *observer) readNotices() {
 	notices := o.n.work.Notices
 	for _, notice := range notices[o.notices:] {
-		if _, is := notice.(event.NodeWentBack); is {
+		if _, is := notice.(event.NodeRolledBack); is {
 			o.add(fact{kind: factTold})
 		}
 	}

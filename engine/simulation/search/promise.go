@@ -33,7 +33,7 @@ type unawareNode struct {
 	harmsFrom uint8
 	// heard is the greatest commit index of a peer that has answered its greeting.
 	heard uint8
-	// told is set once it was told that it went back.
+	// told is set once it was told that it was rolled back.
 	told bool
 }
 

@@ -557,10 +557,10 @@ func (o *operator) backUpAndGoOn(id engine.NodeID, line string) {
 	o.everywhere(line)
 }
 
-// TestDiskThatWentBackIsNamed: the node itself reports it, and a peer that remembers more of its log.
-func TestDiskThatWentBackIsNamed(t *testing.T) { testbed.Virtually(t, testDiskThatWentBackIsNamed) }
+// TestRolledBackDiskIsNamed: the node itself reports it, and a peer that remembers more of its log.
+func TestRolledBackDiskIsNamed(t *testing.T) { testbed.Virtually(t, testRolledBackDiskIsNamed) }
 
-func testDiskThatWentBackIsNamed(t *testing.T) {
+func testRolledBackDiskIsNamed(t *testing.T) {
 	o := newOperator(t)
 	o.begin("backup")
 	o.backUpAndGoOn(3, "monday")
