@@ -131,14 +131,14 @@ func (s *starting) deleteFormer() error {
 }
 
 func (s *starting) openSnapshots() (err error) {
-	s.Files.Place(&s.cfg.Snapshots)
+	s.Files.ConfigureSnapshots(&s.cfg.Snapshots)
 	if s.Snapshots, err = snapshots.Open(s.cfg.Snapshots, s.cfg.Machine, s.cfg.Env); err != nil {
 		return s.named(err)
 	}
 	// The log may need space before the start is over, and the deleted snapshots can give it.
 	if !s.cfg.Idle {
 		driver := s.driver
-		s.Files.Offer(storage.Member{
+		s.Files.Register(storage.Member{
 			Snapshots: s.Snapshots,
 			InRound:   s.cfg.Env.Post,
 			Ask: func(a replica.Ask) bool {

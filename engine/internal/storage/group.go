@@ -28,7 +28,7 @@ type Member struct {
 	InRound   func(func()) bool      // runs a function in the next round
 	Ask       func(replica.Ask) bool // leaves a request for the next round
 
-	starting bool // see [Group.Offer]
+	starting bool // see [Group.Register]
 }
 
 // Group begins a member's use of its files, which [Group.Close] ends. The group must not be open.
@@ -63,8 +63,8 @@ func (g *Group) OpenLog(flushed func(seq uint64, err error)) (pipeline.GroupLog,
 // DeleteSnapshots durably deletes the group's snapshots, which must not be open.
 func (g *Group) DeleteSnapshots() error { return g.storage.deleteSnapshots(g.id) }
 
-// Place completes the configuration of the group's snapshots with their directory and its space.
-func (g *Group) Place(c *snapshots.Config) {
+// ConfigureSnapshots completes the configuration of the group's snapshots with their directory and its space.
+func (g *Group) ConfigureSnapshots(c *snapshots.Config) {
 	s := g.storage
 	c.FS, c.Dir = s.snapshotPlace.FS, s.snapshotPlace.Dir
 	c.Spares = forSnapshot{s}
@@ -76,21 +76,21 @@ func (g *Group) Place(c *snapshots.Config) {
 	}
 }
 
-// Offer lets the storage ask the member to free space and to purge damaged entries.
+// Register lets the storage ask the member to free space and to purge damaged entries.
 //
 // A member gives up no snapshot before it has picked one to start from, which can take minutes.
 // Other groups write meanwhile, so until [Group.Started] a host also deletes its older snapshots as
 // it does those of a closed group.
-func (g *Group) Offer(m Member) {
+func (g *Group) Register(m Member) {
 	m.starting = g.storage.cfg.OnlyGroup == 0
 	g.storage.setMember(g.id, &m)
 	g.storage.healKnown(g.id, &m)
 }
 
-// endStart leaves it to the offered member, if there is one, which of its snapshots give way.
+// endStart marks the member as started. It now decides which snapshots to delete on a full disk.
 func (g *Group) endStart() {
 	if offered, _ := g.storage.member(g.id); offered != nil {
-		// Other goroutines read the offered member without the lock, so it is replaced, not changed.
+		// Other goroutines read the registered member without the lock, so it is replaced, not changed.
 		started := *offered
 		started.starting = false
 		g.storage.setMember(g.id, &started)
@@ -123,7 +123,7 @@ func (s *Storage) member(id codec.GroupID) (m *Member, groups int) {
 	return s.members[id], len(s.members)
 }
 
-// offered returns the members that can be asked, in the order of their groups.
+// registered returns the members that can be asked, in the order of their groups.
 func (s *Storage) offered() (all []*Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
