@@ -49,7 +49,7 @@ func bareWrite(t *testing.T, l *tidwall.Log, from, to uint64, size int) {
 func TestHazardsOfTidwall(t *testing.T) {
 	t.Parallel()
 	first := segmentName("", 1)
-	t.Run("T1 a flipped bit is served", func(t *testing.T) {
+	t.Run("a flipped bit is served", func(t *testing.T) {
 		dir := t.TempDir()
 		l := bare(t, dir, 1<<20)
 		bareWrite(t, l, 1, 3, 10)
@@ -63,7 +63,7 @@ func TestHazardsOfTidwall(t *testing.T) {
 			t.Fatalf("%v, %v: the flip was noticed", got, err)
 		}
 	})
-	t.Run("T2 a torn record ends it", func(t *testing.T) {
+	t.Run("a torn record ends it", func(t *testing.T) {
 		if runtime.GOOS == "windows" {
 			t.Skip("SKIPPED: the failed Open leaks its file, which only Unix can then delete")
 		}
@@ -76,7 +76,7 @@ func TestHazardsOfTidwall(t *testing.T) {
 			t.Fatalf("%v: it repairs by itself", err)
 		}
 	})
-	t.Run("T3 zeros are records", func(t *testing.T) {
+	t.Run("zeros are records", func(t *testing.T) {
 		dir := t.TempDir()
 		l := bare(t, dir, 1<<20)
 		bareWrite(t, l, 1, 3, 10)
@@ -88,7 +88,7 @@ func TestHazardsOfTidwall(t *testing.T) {
 			t.Fatalf("last index %d: zeros are no records any more", last)
 		}
 	})
-	t.Run("T9 a missing segment opens", func(t *testing.T) {
+	t.Run("a missing segment opens", func(t *testing.T) {
 		dir := t.TempDir()
 		l := bare(t, dir, 50)
 		bareWrite(t, l, 1, 20, 20)
@@ -101,7 +101,7 @@ func TestHazardsOfTidwall(t *testing.T) {
 		}
 		l.Close()
 	})
-	t.Run("T10 the index can't jump", func(t *testing.T) {
+	t.Run("the index can't jump", func(t *testing.T) {
 		l := bare(t, t.TempDir(), 1<<20)
 		defer l.Close()
 		bareWrite(t, l, 1, 3, 10)
@@ -109,7 +109,7 @@ func TestHazardsOfTidwall(t *testing.T) {
 			t.Fatalf("%v: it can", err)
 		}
 	})
-	t.Run("T12 two may open it", func(t *testing.T) {
+	t.Run("two may open it", func(t *testing.T) {
 		dir := t.TempDir()
 		a, b := bare(t, dir, 1<<20), bare(t, dir, 1<<20)
 		a.Close()
