@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 
 	"github.com/millrace/millrace/engine"
 )
@@ -16,8 +17,14 @@ func ExampleRaft_SubmitAsync() {
 		defer n.Close()
 	}
 	done, err := writeRows(ctx, nodes[leader], [][]byte{[]byte("cup"), []byte("book"), []byte("lamp")})
-	fmt.Println(done, shelves[leader].get(), err)
-	// Output: 3 lamp <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("rows:", done)
+	fmt.Println("last:", shelves[leader].get())
+	// Output:
+	// rows: 3
+	// last: lamp
 }
 
 // writeRows writes rows in order, as bulk, and returns a count: rows[:done] are applied.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -16,9 +17,9 @@ func openNode(net *netio.Network, id engine.NodeID) *engine.Raft {
 }
 
 func openWithTimeout(net *netio.Network, id engine.NodeID, electionTimeout time.Duration) *engine.Raft {
-	log := engine.MemoryLog()
+	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
-		NodeID: id, ClusterID: "examples", Log: log, Transport: net.Transport(id, "examples", log.Incarnation()),
+		NodeID: id, ClusterID: "examples", Log: raftLog, Transport: net.Transport(id, "examples", raftLog.Incarnation()),
 		ElectionTimeoutMin: electionTimeout,
 		NoTransferOnClose:  true, // closing a node has the same effect as losing it
 	}, counter{})
@@ -77,27 +78,31 @@ func ExampleRaft_ChangeMembership() {
 	}
 	first := nodes[0]
 	if err := first.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := elected(ctx, first); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	grown, err := first.ChangeMembership(ctx,
 		engine.AddVoter(engine.Node{ID: 2, Address: nodes[1].Addr()}),
 		engine.AddVoter(engine.Node{ID: 3, Address: nodes[2].Addr()}))
-	fmt.Println(first.Membership().Configs, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(first.Membership().Configs)
 
 	_, err = first.ChangeMembership(ctx, engine.IfMembership(grown), engine.Demote(3))
-	fmt.Println(first.Membership().Configs, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(first.Membership().Configs)
 
 	_, err = first.ChangeMembership(ctx, engine.IfMembership(grown), engine.Remove(3))
 	var changed *engine.ChangedError
 	fmt.Println("refused, since it was changed:", errors.As(err, &changed))
 	// Output:
-	// [majority of [1 2 3]] <nil>
-	// [majority of [1 2]] <nil>
+	// [majority of [1 2 3]]
+	// [majority of [1 2]]
 	// refused, since it was changed: true
 }
 
@@ -110,7 +115,10 @@ func ExampleSetQuorum() {
 		defer n.Close()
 	}
 	_, err := leader.ChangeMembership(ctx, engine.SetQuorum(engine.QuorumSystem{Kind: engine.QuorumFlexible, Election: 3, Write: 2}))
-	fmt.Println(leader.Membership().Configs, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(leader.Membership().Configs)
 
 	_, err = leader.ChangeMembership(ctx, engine.SetQuorum(engine.QuorumSystem{Kind: engine.QuorumFlexible, Election: 2, Write: 2}))
 	var miss *engine.IntersectionError
@@ -118,7 +126,7 @@ func ExampleSetQuorum() {
 		fmt.Println("nothing in common:", miss.Quorums)
 	}
 	// Output:
-	// [flexible of [1 2 3 4], election 3, write 2] <nil>
+	// [flexible of [1 2 3 4], election 3, write 2]
 	// nothing in common: [[1 2] [3 4]]
 }
 
@@ -132,14 +140,17 @@ func ExampleRaft_TransferLeadership() {
 	target := leader.NodeID()%3 + 1
 	err := leader.TransferLeadership(ctx, target)
 	next, _ := leader.Leader()
-	fmt.Println(next.ID == target, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("the target leads:", next.ID == target)
 
 	_, err = leader.Propose(ctx, []byte("x"))
 	var elsewhere *engine.NotLeaderError
-	fmt.Println(errors.As(err, &elsewhere) && elsewhere.Leader.ID == target)
+	fmt.Println("the error names it:", errors.As(err, &elsewhere) && elsewhere.Leader.ID == target)
 	// Output:
-	// true <nil>
-	// true
+	// the target leads: true
+	// the error names it: true
 }
 
 // The leader is known to be gone, so a follower is told to take over at once. In this example elections by timeout are off.
@@ -176,8 +187,11 @@ func ExampleTrigger() {
 		fmt.Println(err)
 	}
 	next, err := best.WaitLeader(ctx)
-	fmt.Println(next.ID == best.NodeID(), err)
-	// Output: true <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("the preferred node leads:", next.ID == best.NodeID())
+	// Output: the preferred node leads: true
 }
 
 // Add a node as a learner, and make it a voter once it has caught up.
@@ -188,22 +202,27 @@ func ExampleRaft_WaitCaughtUp() {
 	defer first.Close()
 	defer second.Close()
 	if err := first.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: first.Addr()})); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := elected(ctx, first); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	_, err := first.ChangeMembership(ctx, engine.AddLearner(engine.Node{ID: 2, Address: second.Addr()}))
-	fmt.Println(first.Membership().Configs, err)
-	fmt.Println(first.WaitCaughtUp(ctx, 2))
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(first.Membership().Configs)
+	if err := first.WaitCaughtUp(ctx, 2); err != nil {
+		log.Fatal(err)
+	}
 	_, err = first.ChangeMembership(ctx, engine.Promote(2))
-	fmt.Println(first.Membership().Configs, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(first.Membership().Configs)
 	// Output:
-	// [majority of [1]] <nil>
-	// <nil>
-	// [majority of [1 2]] <nil>
+	// [majority of [1]]
+	// [majority of [1 2]]
 }
 
 // Name all voters at once, give a member a priority, then require the agreement of two voter configs.
@@ -217,20 +236,30 @@ func ExampleReplaceVoters() {
 		engine.ReplaceVoters(1, 2), // node 3 becomes a learner
 		engine.SetNode(engine.Node{ID: 1, Address: nodes[1].Addr(), Priority: 1}))
 	m, err2 := waitVoters(ctx, nodes[1], 1, 2)
-	fmt.Println(m.Configs, len(m.Nodes), err, err2)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err2 != nil {
+		log.Fatal(err2)
+	}
+	fmt.Println("quorums:", m.Configs)
+	fmt.Println("nodes:", len(m.Nodes))
 
 	leader, err = leaderOf(ctx, nodes)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	both, one := m.Configs[0], m.Configs[0]
 	one.Voters = []engine.NodeID{1}
 	_, err = leader.ChangeMembership(ctx, engine.SetConfigs(both, one))
-	fmt.Println(leader.Membership().Configs, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(leader.Membership().Configs)
 	// Output:
-	// [majority of [1 2]] 3 <nil> <nil>
-	// [majority of [1 2] majority of [1]] <nil>
+	// quorums: [majority of [1 2]]
+	// nodes: 3
+	// [majority of [1 2] majority of [1]]
 }
 
 // waitVoters returns the membership of a node as soon as it has these voters.
@@ -255,14 +284,15 @@ func ExampleRaft_SetSwitches() {
 			fmt.Println(err)
 		}
 	}
-	fmt.Println(leader.Metrics().Switches.NoHeartbeats)
-	fmt.Println(leader.Trigger().Heartbeat())
+	fmt.Println("heartbeats are off:", leader.Metrics().Switches.NoHeartbeats)
+	if err := leader.Trigger().Heartbeat(); err != nil {
+		log.Fatal(err)
+	}
 	_, err := leader.Wait(ctx, engine.QuorumWithin(time.Minute))
-	fmt.Println(err)
-	// Output:
-	// true
-	// <nil>
-	// <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: heartbeats are off: true
 }
 
 // A peer returned without the end of its log. If the entries that it had acknowledged may be lost, the leader can replicate to
@@ -274,14 +304,16 @@ func ExampleTrigger_AllowReversion() {
 	}
 	for _, peer := range leader.Metrics().Peers {
 		if peer.Lost { // not the case here
-			fmt.Println(leader.Trigger().AllowReversion(peer.Node))
+			if err := leader.Trigger().AllowReversion(peer.Node); err != nil {
+				log.Fatal(err)
+			}
 		}
 	}
-	fmt.Println(leader.Trigger().AllowReversion(leader.NodeID()%3 + 1)) // allowed once, now or later
-	fmt.Println(errors.Is(leader.Trigger().AllowReversion(9), engine.ErrNotMember))
-	// Output:
-	// <nil>
-	// true
+	if err := leader.Trigger().AllowReversion(leader.NodeID()%3 + 1); err != nil { // allowed once, now or later
+		log.Fatal(err)
+	}
+	fmt.Println("node 9 is refused:", errors.Is(leader.Trigger().AllowReversion(9), engine.ErrNotMember))
+	// Output: node 9 is refused: true
 }
 
 // A node with a restored disk waits for entries that only a lost node had. The operator gives them up.
@@ -294,7 +326,8 @@ func ExampleTrigger_LiftFloor() {
 	if floor, below := leader.Floor(); below { // not the case here
 		fmt.Println("writes after", floor.Last, "may be lost")
 	}
-	fmt.Println(leader.Trigger().LiftFloor(ctx)) // without a floor, it changes nothing
+	if err := leader.Trigger().LiftFloor(ctx); err != nil { // without a floor, it changes nothing
+		log.Fatal(err)
+	}
 	// Output:
-	// <nil>
 }

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -34,7 +35,10 @@ func ExampleClassOf() {
 	}
 	for id := engine.NodeID(1); id <= 3; id++ { // two of them don't lead, and may not know the leader yet
 		result, err := write(ctx, nodes[id], []byte("hello"))
-		fmt.Printf("%s %v\n", result.Data, err)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s\n", result.Data)
 	}
 	_, err := write(ctx, nodes[1], make([]byte, 17<<20))
 	fmt.Println(engine.ClassOf(err))
@@ -42,9 +46,9 @@ func ExampleClassOf() {
 	_, err = write(ctx, nodes[1], []byte("hello"))
 	fmt.Println(engine.ClassOf(err))
 	// Output:
-	// 5 bytes <nil>
-	// 5 bytes <nil>
-	// 5 bytes <nil>
+	// 5 bytes
+	// 5 bytes
+	// 5 bytes
 	// refused
 	// stopped
 }

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"strings"
 
 	"github.com/millrace/millrace/engine"
@@ -31,22 +32,23 @@ func (s seats) Apply(entries []engine.Entry, results []engine.Result) error {
 
 // Put several commands in one entry. They share its cost, and take effect together and only once.
 func ExampleSessionPool_Do_severalCommands() {
-	ctx, log := context.Background(), engine.MemoryLog()
-	transport := netio.NewNetwork().Transport(1, "seats", log.Incarnation())
-	node, err := engine.Open(engine.Config{NodeID: 1, ClusterID: "seats", Log: log, Transport: transport}, seats{})
+	ctx, raftLog := context.Background(), engine.MemoryLog()
+	transport := netio.NewNetwork().Transport(1, "seats", raftLog.Incarnation())
+	node, err := engine.Open(engine.Config{NodeID: 1, ClusterID: "seats", Log: raftLog, Transport: transport}, seats{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	pool := engine.NewSessionPool(node)
 	defer pool.Close(ctx)
 
 	result, err := pool.Do(ctx, []byte("1A 1B 1A"))
-	fmt.Println(string(result.Data), err)
-	// Output: yyn <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(string(result.Data))
+	// Output: yyn
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log"
 	"path/filepath"
 
 	"github.com/millrace/millrace/engine"
@@ -20,20 +21,21 @@ func ExampleRaft_ExportLatest() {
 	defer node.Close()
 	result, err := node.Propose(ctx, []byte("one"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	at, err := node.ExportLatest(ctx, filepath.Join(dir, "export"))
-	fmt.Println(at.Index >= result.LogID.Index, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("includes the write:", at.Index >= result.LogID.Index)
 	state, err := engine.OpenExport(filepath.Join(dir, "export"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	fmt.Println(state.Close())
-	// Output:
-	// true <nil>
-	// <nil>
+	if err := state.Close(); err != nil {
+		log.Fatal(err)
+	}
+	// Output: includes the write: true
 }
 
 // An export may go over a connection. "tar x" makes a directory of it.
@@ -44,25 +46,24 @@ func ExampleRaft_WriteExport() {
 	node, _ := openLines(ctx, dir)
 	defer node.Close()
 	if _, err := node.Propose(ctx, []byte("one")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	var sent bytes.Buffer
 	_, err := node.WriteExport(ctx, &sent)
-	fmt.Println(err)
+	if err != nil {
+		log.Fatal(err)
+	}
 	files := tar.NewReader(&sent)
 	for {
 		file, err := files.Next()
 		if err == io.EOF {
 			break
 		} else if err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 		fmt.Println(file.Name)
 	}
 	// Output:
-	// <nil>
 	// state.snapshot
 	// MANIFEST.json
 }

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"path/filepath"
 	"strings"
 
@@ -32,10 +33,13 @@ func ExampleImportHost() {
 	fmt.Println(engine.ImportHost(cfg, engine.NewMembership(engine.Node{ID: 1, Address: "127.0.0.1:7000"}), exports...))
 
 	state := &lines{}
-	fmt.Println(writeToGroup(ctx, cfg, 2, state, "three"), state)
+	if err := writeToGroup(ctx, cfg, 2, state, "three"); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("state:", state)
 	// Output:
 	// [1 2] <nil>
-	// <nil> two three
+	// state: two three
 }
 
 // Make a host whose groups begin with states that the program already has.
@@ -50,10 +54,13 @@ func ExampleImportHostStates() {
 
 	state := new(total)
 	err := writeToGroup(context.Background(), cfg, 2, state, "42")
-	fmt.Println(err, state.sum)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("sum:", state.sum)
 	// Output:
 	// <nil>
-	// <nil> 2042
+	// sum: 2042
 }
 
 // writeToGroup opens a host and one of its groups, makes a write, and closes them.

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"sync"
 	"time"
 
@@ -13,8 +14,7 @@ import (
 func ExampleNewSessionPool() {
 	node, err := alone(&deposits{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	pool := engine.NewSessionPool(node)
@@ -31,9 +31,12 @@ func ExampleNewSessionPool() {
 	}
 	requests.Wait()
 	result, err := pool.Do(ctx, []byte("100"))
-	fmt.Printf("%s %v\n", result.Data, err)
-	fmt.Println(pool.Close(ctx))
-	// Output:
-	// 150 <nil>
-	// <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
+	if err := pool.Close(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: 150
 }

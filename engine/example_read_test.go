@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"sync"
 	"time"
 
@@ -37,9 +38,9 @@ func openShelves(ctx context.Context, change func(*engine.Config)) (nodes []*eng
 	net := netio.NewNetwork()
 	var members []engine.Node
 	for id := engine.NodeID(1); id <= 3; id++ {
-		log, sm := engine.MemoryLog(), &shelf{}
+		raftLog, sm := engine.MemoryLog(), &shelf{}
 		cfg := engine.Config{
-			NodeID: id, ClusterID: "shelves", Log: log, Transport: net.Transport(id, "shelves", log.Incarnation()),
+			NodeID: id, ClusterID: "shelves", Log: raftLog, Transport: net.Transport(id, "shelves", raftLog.Incarnation()),
 			ElectionTimeoutMin: 5 * time.Second, // a busy machine may pause without causing an election
 		}
 		change(&cfg)
@@ -75,13 +76,16 @@ func ExampleRaft_Propose() {
 	}
 	for _, value := range []string{"cup", "book"} {
 		result, err := nodes[leader].Propose(ctx, []byte(value))
-		fmt.Printf("%q %v\n", result.Data, err)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%q\n", result.Data)
 	}
 	_, err := nodes[(leader+1)%3].Propose(ctx, []byte("lamp"))
 	fmt.Println(engine.FateOf(err))
 	// Output:
-	// "" <nil>
-	// "cup" <nil>
+	// ""
+	// "cup"
 	// not done
 }
 
@@ -96,12 +100,13 @@ func ExampleRaft_ProposeBatch() {
 	for _, r := range results {
 		fmt.Printf("%q at +%d\n", r.Data, r.LogID.Index-results[0].LogID.Index)
 	}
-	fmt.Println(err)
+	if err != nil {
+		log.Fatal(err)
+	}
 	// Output:
 	// "" at +0
 	// "cup" at +1
 	// "book" at +2
-	// <nil>
 }
 
 // Write many values without waiting for each.
@@ -149,8 +154,7 @@ func ExampleRaft_ProposeAsyncContext() {
 	answered := make(chan error)
 	err := nodes[leader].ProposeAsyncContext(context.WithValue(ctx, name{}, "Ann"), []byte("cup"), func(_ engine.Result, err error) { answered <- err })
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Println(<-answered)
 	// Output:
@@ -167,13 +171,18 @@ func ExampleRaft_EnsureLinearizable() {
 	}
 	result, err := nodes[leader].Propose(ctx, []byte("cup"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	follower := (leader + 1) % 3
 	index, err := nodes[follower].EnsureLinearizable(ctx)
-	fmt.Println(shelves[follower].get(), index >= result.LogID.Index, err)
-	// Output: cup true <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("value:", shelves[follower].get())
+	fmt.Println("includes the write:", index >= result.LogID.Index)
+	// Output:
+	// value: cup
+	// includes the write: true
 }
 
 // If clocks can be trusted to run at about the same rate, the leader can read without a round trip. The read happens within the
@@ -185,16 +194,18 @@ func ExampleRaft_LeaseRead() {
 		defer n.Close()
 	}
 	if _, err := nodes[leader].Propose(ctx, []byte("cup")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	var value string
 	err := nodes[leader].LeaseRead(ctx, func() error {
 		value = shelves[leader].get()
 		return nil
 	})
-	fmt.Println(value, err)
-	// Output: cup <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(value)
+	// Output: cup
 }
 
 // Get an index from the leader, and wait until a follower has applied it.
@@ -205,18 +216,19 @@ func ExampleRaft_ReadIndex() {
 		defer n.Close()
 	}
 	if _, err := nodes[leader].Propose(ctx, []byte("cup")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	index, err := nodes[leader].ReadIndex(ctx)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	follower := (leader + 1) % 3
 	_, err = nodes[follower].Wait(ctx, engine.AppliedAtLeast(index))
-	fmt.Println(shelves[follower].get(), err)
-	// Output: cup <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(shelves[follower].get())
+	// Output: cup
 }
 
 // Read data that may be a little old, on any node, usually without a round trip.
@@ -227,8 +239,7 @@ func ExampleRaft_ReadStale() {
 		defer n.Close()
 	}
 	if _, err := nodes[leader].Propose(ctx, []byte("cup")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	follower := (leader + 1) % 3
 	if _, err := nodes[follower].EnsureLinearizable(ctx); err != nil { // an earlier read
@@ -236,8 +247,11 @@ func ExampleRaft_ReadStale() {
 		return
 	}
 	_, err := nodes[follower].ReadStale(ctx, time.Minute)
-	fmt.Println(shelves[follower].get(), err)
-	// Output: cup <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(shelves[follower].get())
+	// Output: cup
 }
 
 // A replica keeps serving reads while it is cut off, for up to an hour.
@@ -265,8 +279,11 @@ func ExampleRaft_Barrier() {
 		defer n.Close()
 	}
 	id, err := nodes[leader].Barrier(ctx)
-	fmt.Println(nodes[leader].Metrics().Applied >= id.Index, err)
-	// Output: true <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("applied:", nodes[leader].Metrics().Applied >= id.Index)
+	// Output: applied: true
 }
 
 // Before an operator stops the leader's machine, the other nodes forget the leader, so that they can elect a new one at once.
@@ -276,11 +293,11 @@ func ExampleRaft_ForgetLeader() {
 	for _, n := range nodes {
 		defer n.Close()
 	}
-	fmt.Println(nodes[(leader+1)%3].ForgetLeader())
+	if err := nodes[(leader+1)%3].ForgetLeader(); err != nil {
+		log.Fatal(err)
+	}
 	fmt.Println(nodes[leader].ForgetLeader())
-	// Output:
-	// <nil>
-	// no leader to forget
+	// Output: no leader to forget
 }
 
 // Read your own write on a follower.
@@ -293,11 +310,13 @@ func ExampleRaft_WaitApplied() {
 	}
 	result, err := nodes[leader].Propose(ctx, []byte("tea"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	follower := (leader + 1) % len(nodes)
 	err = nodes[follower].WaitApplied(ctx, result.LogID.Index)
-	fmt.Println(shelves[follower].get(), err)
-	// Output: tea <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(shelves[follower].get())
+	// Output: tea
 }

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"path/filepath"
 	"time"
 
@@ -22,23 +23,22 @@ func ExampleRecover() {
 			ElectionTimeoutMin: 5 * time.Second, // a busy machine may pause without causing an election
 		}, &lines{})
 		if err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 		nodes, members = append(nodes, node), append(members, engine.Node{ID: id, Address: node.Addr()})
 	}
 	err := nodes[0].Initialize(ctx, engine.NewMembership(members...))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	leader, err := elected(ctx, nodes[0])
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	_, err = nodes[leader.ID-1].Propose(ctx, []byte("answered"))
-	fmt.Println(err)
+	if err != nil {
+		log.Fatal(err)
+	}
 	for _, node := range nodes {
 		node.Close()
 	}
@@ -47,33 +47,31 @@ func ExampleRecover() {
 	left := engine.StoppedNode{Dir: filepath.Join(dir, fmt.Sprint(leader.ID))}
 	data, err := left.Examine()
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Println("node of", data.ClusterID, "with", len(data.Membership.Nodes), "members, lacks", data.Lacks)
 
 	cfg := engine.Config{NodeID: 1, ClusterID: "recovered", Dir: filepath.Join(dir, "new"), Listen: "127.0.0.1:0"}
 	if err := engine.Recover(cfg, left, "127.0.0.1:7000"); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	state := &lines{}
 	node, err := engine.Open(cfg, state)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	if _, err := node.WaitLeader(ctx); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	_, err = node.Propose(ctx, []byte("new"))
-	fmt.Println(err, state)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("state:", state)
 	// Output:
-	// <nil>
 	// node of lost with 3 members, lacks <nil>
-	// <nil> answered new
+	// state: answered new
 }
 
 // Read what a stopped node has in its log, for example to find the entry that stopped it.
@@ -84,15 +82,13 @@ func ExampleStoppedNode_ReadLog() {
 	node, _ := openLines(ctx, dir)
 	for _, line := range []string{"one", "two"} {
 		if _, err := node.Propose(ctx, []byte(line)); err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 	}
 	node.Close()
 	for entry, err := range (engine.StoppedNode{Dir: dir}).ReadLog(0, 0) {
 		if err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 		if entry.Kind == engine.EntryNormal {
 			fmt.Printf("%s\n", entry.Data)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"log/slog"
 	"math/bits"
 	"os"
@@ -25,8 +26,17 @@ func ExampleRaft_Metrics() {
 		fmt.Println(err)
 	}
 	m := leader.Metrics()
-	fmt.Println(m.Role, m.Leader == leader.NodeID(), m.Applied <= m.Commit, m.Entries, len(m.Peers))
-	// Output: leader true true 1 2
+	fmt.Println("role:", m.Role)
+	fmt.Println("leads:", m.Leader == leader.NodeID())
+	fmt.Println("applied is at most commit:", m.Applied <= m.Commit)
+	fmt.Println("entries:", m.Entries)
+	fmt.Println("peers:", len(m.Peers))
+	// Output:
+	// role: leader
+	// leads: true
+	// applied is at most commit: true
+	// entries: 1
+	// peers: 2
 }
 
 // The version of the engine in this program, for its logs and metrics.
@@ -39,58 +49,57 @@ func ExampleVersion() {
 
 // A load balancer asks whether a node can serve clients. One that belongs to no cluster yet can't.
 func ExampleRaft_Ready() {
-	log := engine.MemoryLog()
+	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
-		NodeID: 1, ClusterID: "new", Log: log, Transport: netio.NewNetwork().Transport(1, "new", log.Incarnation()),
+		NodeID: 1, ClusterID: "new", Log: raftLog, Transport: netio.NewNetwork().Transport(1, "new", raftLog.Incarnation()),
 	}, counter{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	fmt.Println(errors.Is(node.Ready(ctx), engine.ErrNotMember))
+	fmt.Println("not a member yet:", errors.Is(node.Ready(ctx), engine.ErrNotMember))
 	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
 		fmt.Println(err)
 	}
 	if _, err := node.WaitLeader(ctx); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Println(node.Ready(ctx))
-	// Output:
-	// true
-	// <nil>
+	if err := node.Ready(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output: not a member yet: true
 }
 
 // A process manager asks whether to restart a node. One without a cluster needs no restart, one that has stopped does.
 func ExampleRaft_Alive() {
-	log := engine.MemoryLog()
+	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
-		NodeID: 1, ClusterID: "new", Log: log, Transport: netio.NewNetwork().Transport(1, "new", log.Incarnation()),
+		NodeID: 1, ClusterID: "new", Log: raftLog, Transport: netio.NewNetwork().Transport(1, "new", raftLog.Incarnation()),
 	}, counter{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	fmt.Println(node.Alive(ctx))
-	fmt.Println(node.Close())
-	fmt.Println(errors.Is(node.Alive(ctx), engine.ErrStopped))
-	// Output:
-	// <nil>
-	// <nil>
-	// true
+	if err := node.Alive(ctx); err != nil {
+		log.Fatal(err)
+	}
+	if err := node.Close(); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("stopped:", errors.Is(node.Alive(ctx), engine.ErrStopped))
+	// Output: stopped: true
 }
 
 // Make histograms of the time that writes spend in each stage.
 func ExampleStage() {
 	var mu sync.Mutex                   // Stages is called from several goroutines
 	var stages [engine.StageEnd][65]int // counts of durations below 1, 2, 4, 8 ... nanoseconds
-	log := engine.MemoryLog()
+	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
-		NodeID: 1, ClusterID: "example", Log: log, Transport: netio.NewNetwork().Transport(1, "example", log.Incarnation()),
+		NodeID: 1, ClusterID: "example", Log: raftLog, Transport: netio.NewNetwork().Transport(1, "example", raftLog.Incarnation()),
 		Stages: func(st engine.StageTime) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -98,22 +107,18 @@ func ExampleStage() {
 		},
 	}, counter{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	ctx := context.Background()
 	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := node.WaitLeader(ctx); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := node.Propose(ctx, []byte("hello")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	mu.Lock()
 	defer mu.Unlock()
@@ -168,19 +173,21 @@ func ExampleRaft_Wait() {
 	}
 	result, err := leader.Propose(ctx, []byte("hello"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	follower := nodes[leader.NodeID()%3+1]
 	m, err := follower.Wait(ctx, engine.AppliedAtLeast(result.LogID.Index))
-	fmt.Println(m.Applied >= result.LogID.Index, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("applied:", m.Applied >= result.LogID.Index)
 
 	few := engine.When("fewer than 4 members", func(m engine.Metrics) bool { return len(m.Membership.Nodes) < 4 })
 	_, err = follower.Wait(ctx, engine.All(engine.HasLeader(), engine.VotersAre(1, 2, 3), few))
-	fmt.Println(err)
-	// Output:
-	// true <nil>
-	// <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	// Output: applied: true
 }
 
 // Combine conditions, and add one of your own.
@@ -192,22 +199,21 @@ func ExampleCondition() {
 	}
 	result, err := leader.Propose(ctx, []byte("hello"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	at := result.LogID.Index
 	_, err = leader.Wait(ctx, engine.All(
 		engine.RoleIs(engine.RoleLeader), engine.Established(), engine.TermAtLeast(1), engine.MembershipHas(1, 2, 3),
 		engine.LastAtLeast(at), engine.FlushedAtLeast(at), engine.CommittedAtLeast(at)))
-	fmt.Println(err)
+	if err != nil {
+		log.Fatal(err)
+	}
 
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	_, err = leader.Wait(ended, engine.Any(engine.SnapshotAtLeast(1000), engine.PurgedAtLeast(1000)))
 	fmt.Println(err)
-	// Output:
-	// <nil>
-	// waiting for a snapshot up to index 1000 or index 1000 to be purged: context canceled
+	// Output: waiting for a snapshot up to index 1000 or index 1000 to be purged: context canceled
 }
 
 // Read several values of the same moment.
@@ -217,20 +223,30 @@ func ExampleRaft_Inspect() {
 	defer nodes[1].Close()
 	result, err := leader.Propose(ctx, []byte("hello"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	err = leader.Inspect(ctx, func(v *engine.View) {
 		frame, _ := v.FrameAt(result.LogID.Index)
-		fmt.Println(v.Holds(result.LogID), frame.Kind, frame.Count, v.Metrics().Leader)
+		fmt.Println("in the log:", v.Holds(result.LogID))
+		fmt.Println("kind:", frame.Kind)
+		fmt.Println("entries:", frame.Count)
+		fmt.Println("leader:", v.Metrics().Leader)
 		id, held := v.LogIDAt(result.LogID.Index)
-		fmt.Println(id == result.LogID, held, v.Status().Commit >= id.Index)
+		fmt.Println("same ID:", id == result.LogID)
+		fmt.Println("held:", held)
+		fmt.Println("committed:", v.Status().Commit >= id.Index)
 	})
-	fmt.Println(err)
+	if err != nil {
+		log.Fatal(err)
+	}
 	// Output:
-	// true normal 1 1
-	// true true true
-	// <nil>
+	// in the log: true
+	// kind: normal
+	// entries: 1
+	// leader: 1
+	// same ID: true
+	// held: true
+	// committed: true
 }
 
 // Run a part of the program on the leader only.
@@ -245,8 +261,7 @@ func ExampleRaft_OnLeader() {
 		func(ctx context.Context, _ engine.Vote) { calls <- fmt.Sprint("start ", ctx.Err()) },
 		func(engine.Vote) { calls <- "stop" })
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer end()
 	fmt.Println(<-calls)
@@ -274,15 +289,14 @@ func ExampleRaft_OnLeaderChange() {
 		}
 	})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer end()
-	fmt.Println(leader.TransferLeadership(ctx, target))
-	fmt.Println(<-leads)
-	// Output:
-	// <nil>
-	// true
+	if err := leader.TransferLeadership(ctx, target); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("leads:", <-leads)
+	// Output: leads: true
 }
 
 // Keep the address to which clients are redirected up to date, also while the leader stays.
@@ -299,13 +313,11 @@ func ExampleRaft_OnLeaderUpdate() {
 		}
 	})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer end()
 	if _, err := leader.ChangeMembership(ctx, engine.SetNode(engine.Node{ID: leader.NodeID(), Data: "https://leader.example"})); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Println(<-urls)
 	// Output:
@@ -322,8 +334,7 @@ func ExampleRaft_Events() {
 	target := nodes[leader.NodeID()%3+1]
 	stream, err := target.Events(engine.EventElectionWon, engine.EventLeaderChanged)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer stream.Close()
 	if err := leader.TransferLeadership(ctx, target.NodeID()); err != nil {
@@ -352,19 +363,21 @@ func ExampleEventStream() {
 	defer nodes[1].Close()
 	stream, err := leader.Events(engine.EventMembershipChanged)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := leader.ChangeMembership(ctx, engine.AddLearner(engine.Node{ID: 2})); err != nil {
 		fmt.Println(err)
 	}
 	event, err := stream.Next(ctx)
-	fmt.Println(event.Kind() == engine.EventMembershipChanged, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("membership changed:", event.Kind() == engine.EventMembershipChanged)
 	stream.Close() // ends all calls that wait for an event
 	_, err = stream.Next(ctx)
 	fmt.Println(err)
 	// Output:
-	// true <nil>
+	// membership changed: true
 	// the stream of events was closed: stopped
 }
 
@@ -372,9 +385,9 @@ func ExampleEventStream() {
 func ExampleConfig_logLevels() {
 	var network slog.LevelVar // may be changed while the node runs
 	network.Set(slog.LevelWarn)
-	log := engine.MemoryLog()
+	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
-		NodeID: 1, ClusterID: "logs", Log: log, Transport: netio.NewNetwork().Transport(1, "logs", log.Incarnation()),
+		NodeID: 1, ClusterID: "logs", Log: raftLog, Transport: netio.NewNetwork().Transport(1, "logs", raftLog.Incarnation()),
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
 		LogLevels: map[engine.Component]slog.Leveler{
 			engine.ComponentNetwork: &network,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -50,111 +51,130 @@ func alone(sm engine.StateMachine) (*engine.Raft, error) {
 func ExampleSession() {
 	node, err := alone(&deposits{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	ctx := context.Background()
 	session, err := node.OpenSession(ctx)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	result, err := session.Do(ctx, []byte("100"))
-	fmt.Printf("%s %v\n", result.Data, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
 
 	serial, err := session.Reserve()
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	kept := session.State() // the client stores this and the command, then proposes it
 	result, err = session.Retry(ctx, serial, []byte("50"))
-	fmt.Printf("%s %v\n", result.Data, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
 
 	// After a restart, the client continues from the stored state, without knowing whether the command was proposed.
 	session, err = engine.ResumeSession(node, kept)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	result, err = session.Retry(ctx, kept.Open[0], []byte("50"))
-	fmt.Printf("%s %v\n", result.Data, err)
-	fmt.Println(session.Close(ctx))
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
+	if err := session.Close(ctx); err != nil {
+		log.Fatal(err)
+	}
 	_, err = session.Propose(ctx, []byte("1"))
 	var expired *engine.SessionExpiredError
-	fmt.Println(errors.As(err, &expired), expired.Session == kept.ID)
+	fmt.Println("expired:", errors.As(err, &expired))
+	fmt.Println("same session:", expired.Session == kept.ID)
 	// Output:
-	// 100 <nil>
-	// 150 <nil>
-	// 150 <nil>
-	// <nil>
-	// true true
+	// 100
+	// 150
+	// 150
+	// expired: true
+	// same session: true
 }
 
 // Give up a command whose outcome no longer matters, so that there is room for later ones.
 func ExampleRaft_OpenSession() {
 	node, err := alone(&deposits{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	ctx := context.Background()
 	session, err := node.OpenSession(ctx)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := session.Reserve(); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	result, err := session.Propose(ctx, []byte("10"))
-	fmt.Printf("%s %v\n", result.Data, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
 	open := session.State().Open
-	fmt.Println(session.ID() == session.State().ID, open, session.GiveUp(open[0]), session.State().Open)
+	if err := session.GiveUp(open[0]); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("same ID:", session.ID() == session.State().ID)
+	fmt.Println("open:", open)
+	fmt.Println("after GiveUp:", session.State().Open)
 	// Output:
-	// 10 <nil>
-	// true [1] <nil> []
+	// 10
+	// same ID: true
+	// open: [1]
+	// after GiveUp: []
 }
 
 // A program that keeps state outside the log while it leads proposes on condition that it still does.
 func ExampleRaft_ProposeIf() {
 	node, err := alone(&deposits{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	ctx := context.Background()
 	lead := node.Metrics().Vote.Leader
 	result, err := node.ProposeIf(ctx, lead, []byte("10"))
-	fmt.Printf("%s %v\n", result.Data, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
 	lead.Term += 7
 	_, err = node.ProposeIf(ctx, lead, []byte("10"))
-	fmt.Println(errors.As(err, new(*engine.LeadershipError)))
+	fmt.Println("leadership error:", errors.As(err, new(*engine.LeadershipError)))
 	// Output:
-	// 10 <nil>
-	// true
+	// 10
+	// leadership error: true
 }
 
 // Committed is called before the answer: the entry can't be lost any more, but its result is not known yet.
 func ExampleRaft_Submit() {
 	node, err := alone(&deposits{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	result, err := node.Submit(context.Background(), engine.Proposal{
 		Data:      []byte("10"),
 		Committed: func(id codec.LogID) { fmt.Println("committed at index", id.Index) },
 	})
-	fmt.Printf("applied at index %d: %s %v\n", result.LogID.Index, result.Data, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("applied at index %d: %s\n", result.LogID.Index, result.Data)
 	// Output:
 	// committed at index 3
-	// applied at index 3: 10 <nil>
+	// applied at index 3: 10
 }
 
 // together returns three nodes that all know their leader.
@@ -194,8 +214,7 @@ func ExampleForwarding() {
 	defer cancel()
 	nodes, err := together(ctx, "forwarding")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	for _, node := range nodes {
 		defer node.Close()
@@ -204,19 +223,24 @@ func ExampleForwarding() {
 		// Only one of them leads. If the leader changes now, Do continues with the next one, and the amount still counts once.
 		session, err := node.OpenSession(ctx, engine.Forwarding())
 		if err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 		result, err := session.Do(ctx, []byte("10"))
-		fmt.Printf("%s %v\n", result.Data, err)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%s\n", result.Data)
 	}
 	result, err := nodes[1].Submit(ctx, engine.Proposal{Data: []byte("5"), Forward: true})
-	fmt.Printf("%s %v\n", result.Data, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
 	// Output:
-	// 10 <nil>
-	// 20 <nil>
-	// 30 <nil>
-	// 35 <nil>
+	// 10
+	// 20
+	// 30
+	// 35
 }
 
 // Clients of a server repeat a request if they get no answer, at any node, even while the first one still works on it. A
@@ -231,8 +255,7 @@ func ExampleRaft_ProposeOnce() {
 	defer cancel()
 	nodes, err := together(ctx, "server")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	handle := func(node *engine.Raft, r request) string { // as an HTTP handler of each node would
 		result, err := node.ProposeOnce(ctx, r.session, r.command, []byte(r.body))
@@ -244,8 +267,7 @@ func ExampleRaft_ProposeOnce() {
 
 	session, err := nodes[0].OpenSession(ctx, engine.Forwarding())
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	first := request{session.ID(), 1, "100"}
 	answers := make(chan string)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"path/filepath"
 	"strings"
@@ -97,21 +98,28 @@ func ExampleTrigger_Snapshot() {
 	node, _ := openLines(ctx, dir)
 	for _, line := range []string{"one", "two"} {
 		if _, err := node.Propose(ctx, []byte(line)); err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 	}
 	at, err := node.Trigger().Snapshot(ctx)
-	fmt.Println(err, node.Metrics().Snapshots.Newest == at, node.Metrics().Snapshots.Purged == at)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("newest snapshot:", node.Metrics().Snapshots.Newest == at)
+	fmt.Println("log purged:", node.Metrics().Snapshots.Purged == at)
 	node.Close()
 
 	node, state := openLines(ctx, dir)
 	defer node.Close()
 	_, err = node.Propose(ctx, []byte("three"))
-	fmt.Println(err, state)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("state:", state)
 	// Output:
-	// <nil> true true
-	// <nil> one two three
+	// newest snapshot: true
+	// log purged: true
+	// state: one two three
 }
 
 // Make room for the next snapshot, for example when an alert says that the disk fills up.
@@ -122,10 +130,13 @@ func ExampleTrigger_FreeSpace() {
 	node, _ := openLines(ctx, dir)
 	defer node.Close()
 	enough, err := node.Trigger().FreeSpace(ctx)
-	fmt.Println(enough, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("enough space:", enough)
 	fmt.Println("the log's volume has room:", node.FreeSpace().LogBytes != 0)
 	// Output:
-	// true <nil>
+	// enough space: true
 	// the log's volume has room: true
 }
 
@@ -138,8 +149,11 @@ func ExampleRaft_EventTotals() {
 	defer node.Close()
 	_, err := node.Propose(ctx, []byte("one"))
 	totals := node.EventTotals()
-	fmt.Println(err, "elected:", totals[engine.EventElectionWon].Count > 0, "repaired:", !totals[engine.EventRejoined].Latest.IsZero())
-	// Output: <nil> elected: true repaired: false
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("elected:", totals[engine.EventElectionWon].Count > 0, "repaired:", !totals[engine.EventRejoined].Latest.IsZero())
+	// Output: elected: true repaired: false
 }
 
 // Purge the log up to an entry that a snapshot includes.
@@ -150,14 +164,18 @@ func ExampleTrigger_Purge() {
 	node, _ := openLines(ctx, dir)
 	defer node.Close()
 	result, err := node.Propose(ctx, []byte("one"))
-	fmt.Println(err)
-	fmt.Println(errors.Is(node.Trigger().Purge(ctx, result.LogID.Index), engine.ErrNothingToPurge))
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("nothing to purge:", errors.Is(node.Trigger().Purge(ctx, result.LogID.Index), engine.ErrNothingToPurge))
 	_, err = node.Trigger().Snapshot(ctx) // this already purges the log, since Config.Keep keeps nothing here
-	fmt.Println(err, node.Metrics().Snapshots.Purged.Index >= result.LogID.Index)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("purged:", node.Metrics().Snapshots.Purged.Index >= result.LogID.Index)
 	// Output:
-	// <nil>
-	// true
-	// <nil> true
+	// nothing to purge: true
+	// purged: true
 }
 
 // Read committed entries, until they are purged.
@@ -169,22 +187,19 @@ func ExampleRaft_ReadLog() {
 	defer node.Close()
 	for _, line := range []string{"one", "two"} {
 		if _, err := node.Propose(ctx, []byte(line)); err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 	}
 	for entry, err := range node.ReadLog(ctx, 1, 0) {
 		if err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 		if entry.Kind == engine.EntryNormal {
 			fmt.Printf("%s\n", entry.Data)
 		}
 	}
 	if _, err := node.Trigger().Snapshot(ctx); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	for _, err := range node.ReadLog(ctx, 1, 0) {
 		fmt.Println(errors.Is(err, engine.ErrPurged))
@@ -204,25 +219,31 @@ func ExampleRaft_Export() {
 	defer node.Close()
 	result, err := node.Propose(ctx, []byte("one"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	at, err := node.Export(ctx, filepath.Join(dir, "export"))
-	fmt.Println(at.Index >= result.LogID.Index, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("includes the write:", at.Index >= result.LogID.Index)
 	state, err := engine.OpenExport(filepath.Join(dir, "export"))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer state.Close()
 	text, err := io.ReadAll(state)
-	fmt.Printf("%q %v\n", text, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%q\n", text)
 	cluster, _ := state.Cluster()
-	fmt.Println(cluster, state.Info().Base.ID == at)
+	fmt.Println("cluster:", cluster)
+	fmt.Println("same log ID:", state.Info().Base.ID == at)
 	// Output:
-	// true <nil>
-	// "one\n" <nil>
-	// lines true
+	// includes the write: true
+	// "one\n"
+	// cluster: lines
+	// same log ID: true
 }
 
 // Export the state of a cluster, and begin another cluster with it.
@@ -232,35 +253,36 @@ func ExampleImport() {
 	defer remove()
 	old, _ := openLines(ctx, filepath.Join(dir, "old"))
 	if _, err := old.Propose(ctx, []byte("one")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	export := filepath.Join(dir, "export")
 	_, err := old.Export(ctx, export)
-	fmt.Println(err)
+	if err != nil {
+		log.Fatal(err)
+	}
 	old.Close()
 
 	cfg := engine.Config{NodeID: 1, ClusterID: "copy", Dir: filepath.Join(dir, "new"), Listen: "127.0.0.1:0"}
 	m := engine.NewMembership(engine.Node{ID: 1, Address: "127.0.0.1:7000"})
-	fmt.Println(engine.Import(cfg, export, m))
+	if err := engine.Import(cfg, export, m); err != nil {
+		log.Fatal(err)
+	}
 
 	state := &lines{}
 	node, err := engine.Open(cfg, state)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 	if _, err := node.WaitLeader(ctx); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	_, err = node.Propose(ctx, []byte("two"))
-	fmt.Println(err, state)
-	// Output:
-	// <nil>
-	// <nil>
-	// <nil> one two
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("state:", state)
+	// Output: state: one two
 }
 
 // Replace the state of a running cluster, on all nodes at the same entry.
@@ -271,25 +293,24 @@ func ExampleRaft_Restore() {
 	node, state := openLines(ctx, filepath.Join(dir, "node"))
 	defer node.Close()
 	if _, err := node.Propose(ctx, []byte("good")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	export := filepath.Join(dir, "export")
 	if _, err := node.Export(ctx, export); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := node.Propose(ctx, []byte("bad")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	good, err := engine.OpenExport(export)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer good.Close()
 	_, err = node.Restore(ctx, good)
-	fmt.Println(err, state)
-	// Output: <nil> good
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("state:", state)
+	// Output: state: good
 }

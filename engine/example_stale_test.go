@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"path/filepath"
 
 	"github.com/millrace/millrace/engine"
@@ -15,21 +16,22 @@ func ExampleOpen_withoutQuorum() {
 	defer remove()
 	cfg, err := writeAndStopAll(ctx, dir, "cup")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	state := new(shelf)
 	node, err := engine.Open(cfg, state)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
 
 	// Wait for the entries that this node knows to be committed. That needs no other node.
 	err = node.WaitApplied(ctx, node.Metrics().Commit)
-	fmt.Println(state.get(), err)
-	// Output: cup <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(state.get())
+	// Output: cup
 }
 
 // writeAndStopAll writes a value to a new cluster of three nodes, closes them, and returns the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -16,27 +17,28 @@ func ExampleOpen() {
 	defer remove()
 	node, err := engine.Open(engine.Config{NodeID: 1, ClusterID: "orders", Dir: dir, Listen: "127.0.0.1:0"}, counter{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	m := engine.NewMembership(engine.Node{ID: node.NodeID(), Address: node.Addr()})
 	if err := node.Initialize(ctx, m); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := node.WaitLeader(ctx); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	result, err := node.Propose(ctx, []byte("hello"))
-	fmt.Printf("%s %v\n", result.Data, err)
-	fmt.Println(node.Close())
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
+	if err := node.Close(); err != nil {
+		log.Fatal(err)
+	}
 
 	_, err = engine.Open(engine.Config{NodeID: 1, ClusterID: "orders", Dir: dir, Listen: "10.0.0.1:7000"}, counter{})
 	fmt.Println("beyond loopback only with Insecure:", err != nil)
 	// Output:
-	// 5 bytes <nil>
-	// <nil>
+	// 5 bytes
 	// beyond loopback only with Insecure: true
 }
 
@@ -67,12 +69,19 @@ func ExampleRaft_WaitLeader() {
 	for id := engine.NodeID(1); id <= 3; id++ {
 		known, err := nodes[id].WaitLeader(ctx)
 		now, is := nodes[id].Leader() // the same without waiting
-		fmt.Println(known.ID == leader.NodeID(), err, is && now.ID == known.ID)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println("knows the leader:", known.ID == leader.NodeID())
+		fmt.Println("also without waiting:", is && now.ID == known.ID)
 	}
 	// Output:
-	// true <nil> true
-	// true <nil> true
-	// true <nil> true
+	// knows the leader: true
+	// also without waiting: true
+	// knows the leader: true
+	// also without waiting: true
+	// knows the leader: true
+	// also without waiting: true
 }
 
 // Close a node, and wait for one that may stop by itself.
@@ -86,11 +95,13 @@ func ExampleRaft_Close() {
 	fmt.Println("Close:", node.Close())
 	fmt.Println("Err:", <-ended)
 	_, err := node.Propose(context.Background(), nil)
-	fmt.Println(errors.Is(err, engine.ErrStopped), engine.FateOf(err))
+	fmt.Println("stopped:", errors.Is(err, engine.ErrStopped))
+	fmt.Println("fate:", engine.FateOf(err))
 	// Output:
 	// Close: <nil>
 	// Err: <nil>
-	// true not done
+	// stopped: true
+	// fate: not done
 }
 
 // fragile is a state machine that fails at an unknown entry.
@@ -109,8 +120,7 @@ func (f fragile) Apply(entries []engine.Entry, results []engine.Result) error {
 func ExampleRaft_Err() {
 	node, err := alone(fragile{})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	_, err = node.Propose(context.Background(), []byte("?"))
 	fmt.Println(engine.FateOf(err))
@@ -133,8 +143,7 @@ func ExampleFateOf() {
 	}
 	at := nodes[leader.NodeID()%3+1] // no leader
 	if _, err := at.WaitLeader(ctx); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	for range 3 {
 		soon, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -163,10 +172,15 @@ func ExampleFateOf() {
 // A program gets the members of its cluster from a flag.
 func ExampleParseNodes() {
 	nodes, err := engine.ParseNodes("1=10.0.0.1:7001,2=10.0.0.2:7001,3=10.0.0.3:7001")
-	fmt.Println(len(nodes), nodes[2].Address, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("nodes:", len(nodes))
+	fmt.Println("last:", nodes[2].Address)
 	_, err = engine.ParseNodes("1=10.0.0.1:7001,2=10.0.0.2")
 	fmt.Println(err)
 	// Output:
-	// 3 10.0.0.3:7001 <nil>
+	// nodes: 3
+	// last: 10.0.0.3:7001
 	// a list of nodes with 2=10.0.0.2, want ID=HOST:PORT with an ID above 0, such as 1=10.0.0.1:7001
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log"
 	"slices"
 	"sync"
 	"time"
@@ -26,8 +27,7 @@ func Example_ownLogAndTransport() {
 			NoTransferOnClose:  true, // all nodes close together
 		}, counter{})
 		if err != nil {
-			fmt.Println(err)
-			return
+			log.Fatal(err)
 		}
 		defer node.Close()
 		nodes = append(nodes, node)
@@ -35,17 +35,18 @@ func Example_ownLogAndTransport() {
 	}
 	ctx := context.Background()
 	if err := nodes[0].Initialize(ctx, engine.NewMembership(members...)); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	leader, err := nodes[0].WaitLeader(ctx)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	result, err := nodes[leader.ID-1].Propose(ctx, []byte("hello"))
-	fmt.Printf("%s, %v\n", result.Data, err)
-	// Output: 5 bytes, <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s\n", result.Data)
+	// Output: 5 bytes
 }
 
 // counter answers each entry with its size.

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"path/filepath"
 	"time"
 
@@ -39,21 +40,27 @@ func ExampleTicker() {
 	ask := func(seconds int, client string) {
 		results := make([]engine.Result, 1)
 		err := sm.Apply([]engine.Entry{{Data: []byte(client), Time: start.Add(time.Duration(seconds) * time.Second)}}, results)
-		fmt.Printf("%2d s: %s asks, %s holds the lock %v\n", seconds, client, results[0].Data, err)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("%2d s: %s asks, %s holds the lock\n", seconds, client, results[0].Data)
 	}
 	ask(0, "Ann")
 	ask(6, "Bob")
 	ask(8, "Ann")
 	ask(17, "Bob")
 	ask(18, "Bob")
-	fmt.Println(sm.Tick(engine.Entry{Time: start.Add(time.Minute)}), sm.(*lock).holder == "")
+	if err := sm.Tick(engine.Entry{Time: start.Add(time.Minute)}); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("released:", sm.(*lock).holder == "")
 	// Output:
-	//  0 s: Ann asks, Ann holds the lock <nil>
-	//  6 s: Bob asks, Ann holds the lock <nil>
-	//  8 s: Ann asks, Ann holds the lock <nil>
-	// 17 s: Bob asks, Ann holds the lock <nil>
-	// 18 s: Bob asks, Bob holds the lock <nil>
-	// <nil> true
+	//  0 s: Ann asks, Ann holds the lock
+	//  6 s: Bob asks, Ann holds the lock
+	//  8 s: Ann asks, Ann holds the lock
+	// 17 s: Bob asks, Ann holds the lock
+	// 18 s: Bob asks, Bob holds the lock
+	// released: true
 }
 
 // Advance the time of entries to the leader's clock, after an operator has checked that clock.
@@ -64,20 +71,21 @@ func ExampleRaft_TrustClock() {
 	cfg := engine.Config{NodeID: 1, ClusterID: "locks", Dir: dir, Listen: "127.0.0.1:0", EntryTime: time.Second}
 	node, err := engine.Open(cfg, new(lock))
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	defer node.Close()
-	fmt.Println(node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})))
+	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
+		log.Fatal(err)
+	}
 	if _, err := node.WaitLeader(ctx); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	entry, err := node.TrustClock(ctx)
-	fmt.Println("written:", !entry.IsZero(), err)
-	// Output:
-	// <nil>
-	// written: true <nil>
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("written:", !entry.IsZero())
+	// Output: written: true
 }
 
 // Move the state of a cluster whose time is far in the future to a new cluster with the right time.
@@ -88,8 +96,7 @@ func ExampleImportWithoutTime() {
 	old, _ := openLines(ctx, filepath.Join(dir, "old"))
 	defer old.Close()
 	if _, err := old.Propose(ctx, []byte("one")); err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	export := filepath.Join(dir, "export")
 	_, err := old.ExportLatest(ctx, export)
