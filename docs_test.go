@@ -87,10 +87,10 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// releasedHeadings lists the sections of docs/ that released alerts, messages and Go documentation
+// releasedHeadings lists the sections of docs/ that released alerts, messages and documentation
 // name. Users still run those, so a section that moves must leave its heading and a link behind.
 var releasedHeadings = map[string][]string{
-	"compatibility.md": {"mixed-versions-and-downgrades"},
+	"compatibility.md": {"mixed-versions-and-downgrades", "where-releases-differ"},
 	"configuration.md": {"event-loops"},
 	"data.md":          {"new-clusters", "older-copies", "self-repair"},
 	"guide.md": {
@@ -100,6 +100,9 @@ var releasedHeadings = map[string][]string{
 		"back-up-and-restore-a-host", "bring-back-a-deleted-group", "busy-processors", "full-disk",
 		"hosts-with-many-groups", "log-lines-at-level-error", "lost-disk", "lost-quorum", "overload",
 		"replace-a-node", "restored-disk",
+	},
+	"performance.md": {
+		"known-limits", "overload", "when-the-processors-are-the-limit", "when-the-state-machine-is-the-limit",
 	},
 }
 

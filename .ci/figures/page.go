@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-var pages = []string{"README.md", "docs/performance.md", ".ci/figures/README.md"}
+var pages = []string{"README.md", "docs/performance.md", "docs/overload.md", ".ci/figures/README.md"}
 
 // block matches a table of a page, between two comments. The first one names it.
 var block = regexp.MustCompile(`(?s)(<!-- figures: ([a-z-]+) -->\n).*?(<!-- end -->\n)`)
