@@ -150,6 +150,9 @@ func (n *goNames) has(owner, member string, depth int) bool {
 
 // exists reports whether the code has a name such as Open, engine.Open or Config.Snapshot.Bytes.
 func (n *goNames) exists(name string) bool {
+	if n.tests[name] {
+		return true
+	}
 	parts := strings.Split(strings.ReplaceAll(name, "()", ""), ".")
 	if !token.IsExported(parts[0]) && n.members[parts[0]] == nil {
 		return true // a variable, or a package of another module
@@ -258,5 +261,20 @@ func TestClaimsNameTheirTests(t *testing.T) {
 	}
 	if claims < 20 {
 		t.Errorf("found only %d features; the pattern no longer matches them", claims)
+	}
+}
+
+// TestArchitectureNamesRealCode also covers tests and unexported methods, which other pages don't name.
+func TestArchitectureNamesRealCode(t *testing.T) {
+	t.Parallel()
+	n := repositoryNames(t)
+	names := regexp.MustCompile("`((\\w+)\\.(\\w+))`").FindAllStringSubmatch(readText(t, "docs/architecture.md"), -1)
+	if len(names) < 20 {
+		t.Errorf("found only %d names; the pattern no longer matches them", len(names))
+	}
+	for _, m := range names {
+		if !n.tests[m[1]] && !n.has(m[2], m[3], 3) {
+			t.Errorf("docs/architecture.md names %s, which the code does not have", m[1])
+		}
 	}
 }

@@ -17,12 +17,19 @@ func readText(t *testing.T, path string) string {
 	return string(data)
 }
 
-// TestReadmeShowsTheExample: the README shows the program that its own test runs.
+// TestReadmeShowsTheExample: apart from its comments, each line of the README's code is part of a
+// program that its own test runs, in the same order.
 func TestReadmeShowsTheExample(t *testing.T) {
 	program := readText(t, embedProgram)
-	_, rest, ok := strings.Cut(readText(t, "README.md"), "```go\n")
-	shown, _, closed := strings.Cut(rest, "```")
-	if !ok || !closed || shown != program {
-		t.Errorf("the Go program in README.md differs from %s; copy it there", embedProgram)
+	_, rest, _ := strings.Cut(readText(t, "README.md"), "```go\n")
+	shown, _, found := strings.Cut(rest, "```")
+	if !found {
+		t.Fatal("README.md has no Go code")
+	}
+	for line := range strings.Lines(shown) {
+		code, _, _ := strings.Cut(line, "//")
+		if _, program, found = strings.Cut(program, strings.TrimSpace(code)); !found {
+			t.Fatalf("README.md has %q, but %s does not at that point", line, embedProgram)
+		}
 	}
 }

@@ -19,4 +19,5 @@
 // sets.go has the commands, and measure.go runs them. data.go is the file, tables.go has the tables, picture.go the histograms, and page.go puts them into the pages.
 // large.go has the set and the table of a large state, and losses.go the table of loads on which Millrace is slower.
 // loops.go has the tables of event loops, and ledger.go the set and the tables of examples/ledger; faults.go has its run under faults.
+// readme.go has the README's first table, and the run of ten minutes.
 package main

@@ -72,10 +72,3 @@ func ledgerTable(d *data) string {
 	row("`million`'s batches of 16-byte writes", ledgerBase, "1")
 	return t.String()
 }
-
-// ledgerSummary is the README's figure.
-func ledgerSummary(d *data) string {
-	return fmt.Sprintf("A complete service, the [gRPC ledger](examples/ledger/README.md), answered **%s durable transfers a second** over ten minutes,\n"+
-		"[while its nodes were killed, frozen and overloaded](docs/performance.md#ten-minutes-of-faults). Each request had 1,024 transfers.\n",
-		d.count(ledgerFaults, wholeRun))
-}

@@ -37,6 +37,9 @@ func (s *set) measure() (map[string]series, error) {
 			r := &results[i]
 			own := s.label(r)
 			record(all, own, r.Round, r)
+			if s.name == sustained && r.Invalid == "" {
+				all[own].putMinutes(r.Round, r)
+			}
 			if isPictured(s.name, own) && r.Invalid == "" {
 				all[own].putHistogram(r.Round, result.Decode(r.Histogram))
 			}

@@ -72,8 +72,8 @@ func (d *data) render(name string) string {
 			text += "\n" + remark + "\n"
 		}
 	}
-	if name == "histograms" {
-		return text // the table above the picture has the same sets
+	if slices.Contains(readmeBlocks, name) {
+		return marksInWords.Replace(text)
 	}
 	if len(d.used) > 0 && name != "losses" { // whose rows name their commits
 		text += d.commits()

@@ -174,13 +174,14 @@ var sets = []set{
 	{"snapshot", 6, each("run snapshot-under-load --event snapshot"), byTarget},
 	{ledger, 6, ledgerCalls(), nil},
 	{ledgerFaults, 1, each(faultsCommand), nil},
+	{sustained, 1, each(sustainedCommand), byTarget},
 	{idleGroups, 6, nil, nil},
 	{largeState, 6, each(largeSize), nil},
 }
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "libraries", "memory", ledger},
+	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "libraries", sustained, ledgerFaults},
 }
 
 // setNamed returns nil for an unknown name.
@@ -252,6 +253,9 @@ func (s *set) commands() (lines []string) {
 		line := "./bench.sh " + c.arguments
 		if isLedger(c.arguments) {
 			line = c.arguments
+		}
+		if s.name == sustained {
+			line = withDefaults + line
 		}
 		if s.label != nil {
 			line += fmt.Sprint(" --rounds ", s.rounds)

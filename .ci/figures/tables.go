@@ -17,8 +17,8 @@ var tables = map[string]func(*data) string{
 	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
 	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
 	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses,
-	eventLoops: loopsTable, "deployed": deployed, "method": methodTable, ledger: ledgerTable, "ledger-summary": ledgerSummary,
-	ledgerFaults: faultsTable,
+	eventLoops: loopsTable, "deployed": deployed, "method": methodTable, ledger: ledgerTable,
+	ledgerFaults: faultsTable, sustained: sustainedTable, "readme-speed": readmeSpeed,
 }
 
 const (
@@ -56,12 +56,10 @@ func pipelined(title string, payload int) column {
 
 const relativeToRust = "Millrace relative to raft-rs"
 
-// comparedRows has the set and series of each row of million whose load is also measured beside other
-// libraries. The README repeats those figures, since the machine's drift would make a second
+// comparedRows has the set and series of each durable row of million whose load is also measured beside other
+// libraries. The table repeats those figures, since the machine's drift would make a second
 // measurement contradict them.
 var comparedRows = map[string][2]string{
-	"in memory, 256 goroutines":    {"memory", label(millrace, false, 256)},
-	"in memory, 256 callbacks":     {"memory", label(millrace, true, 256)},
 	"durable, 256 waiting clients": {"libraries", label(millrace, 256)},
 	"durable, 1 waiting client":    {"libraries", label(millrace, 1)},
 }
