@@ -1,4 +1,4 @@
-// Command embed is one node of a replicated key-value store, the first program in the README of the repository.
+// Command embed is one node of a replicated key-value store, of which the README of the repository shows an excerpt.
 //
 //	embed -id 1 <---- TCP, loopback ----> embed -id 2, embed -id 3
 //	embed-data/1                          embed-data/2  embed-data/3
