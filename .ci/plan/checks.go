@@ -96,7 +96,7 @@ var flowSources = []string{
 	"{engine/internal/admission,engine/tests/sites,internal/site}/",
 	"engine/internal/replica/{admitting,batchdelay,forwarding,forwarding_batch,forwarding_queue,proposals,relay,serving,uncommitted,upstream}.go",
 	"engine/consensus/{progress,replication_leader,window}.go",
-	"pipeline/{admit,enter,filling,forward,intake,line,memory,pace}.go",
+	"pipeline/{admit,enter,filling,forward,intake,memory,pace,queue}.go",
 	"wal/gather.go",
 }
 
