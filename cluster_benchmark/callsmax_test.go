@@ -7,11 +7,13 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestCallsMaxEndToEnd checks that the flag reaches nodes and hosts, with a process for each or
 // without: more clients than the limit allows are refused, and the safety check still passes.
 func TestCallsMaxEndToEnd(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	dir := ""
 	_, stdout, stderr := measured(func() (int, string, string) {

@@ -7,10 +7,12 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestCompressionEndToEnd checks that the flag reaches nodes in this process and in others, by the bytes that they write and send.
 func TestCompressionEndToEnd(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	const payload = 4096
 	dir := ""

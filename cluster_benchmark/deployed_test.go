@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // standIn plays the node of another library, with this engine and a log in memory.
@@ -56,6 +57,7 @@ func (s standIn) Transfer(ctx context.Context, to codec.NodeID) error {
 
 // TestDelayHoldsForEveryLibraryAndPlacement: no write is faster than the round trip, wherever nodes and clients run.
 func TestDelayHoldsForEveryLibraryAndPlacement(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary, out := withPeers(t, "etcd", "openraft"), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
@@ -85,6 +87,7 @@ func TestDelayHoldsForEveryLibraryAndPlacement(t *testing.T) {
 
 // TestDelayInOneProcess: the relay also lies between nodes that share a process, and ceilings are left out.
 func TestDelayInOneProcess(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary, out := theProgram(t), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
@@ -105,6 +108,7 @@ func TestDelayInOneProcess(t *testing.T) {
 
 // TestConnectToAnotherLibrary: a node that was started by hand tells its library, machine and build, and serves several runs.
 func TestConnectToAnotherLibrary(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary, addresses := withPeers(t, "etcd"), loopback.Addresses(t, 2)
 	file := filepath.Join(t.TempDir(), "node.yaml")

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/simdisk"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestSyncTimeHoldsInEveryPlacement: no write is faster than a sync, and all output says that the
 // disks are simulated.
 func TestSyncTimeHoldsInEveryPlacement(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	if err := simdisk.Check(); err != nil {
 		t.Skip(err)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // doorSuite prints its arguments. With --programs, it lists the given programs, rejects "bad", or prints help.
@@ -186,6 +188,7 @@ func TestDoor(t *testing.T) {
 
 // TestDoorStamps: a program reports its commit and whether its source was modified, if git tracks the source.
 func TestDoorStamps(t *testing.T) {
+	testenv.OnlyFull(t, "builds programs")
 	t.Parallel()
 	d := newDoor(t)
 	git := func(args ...string) {

@@ -9,11 +9,13 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestWritesAtAFollowerEndToEnd: tables, results and CSV say where the clients wrote, and writes at the leader keep the
 // key of older results. Targets without forwarding are left out.
 func TestWritesAtAFollowerEndToEnd(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	dir, csv := "", ""
 	code, stdout, stderr := measured(func() (int, string, string) {

@@ -24,6 +24,7 @@ import (
 // TestRunProcesses: a run with nodes in separate processes says so, includes their resource usage, and is compared only with
 // runs of the same kind.
 func TestRunProcesses(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	for _, store := range []string{"memory", "wal"} {
 		dir := ""
@@ -162,6 +163,7 @@ func oneResult(t *testing.T, stdout string) result.Result {
 // TestNodesByHand starts three nodes by hand and tests consecutive runs on them, ctrl-C during a run, a node restart, and the
 // nodes' shutdown.
 func TestNodesByHand(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary := theProgram(t)
 	dir := t.TempDir()
@@ -285,6 +287,7 @@ func childrenOf(pid int) []int {
 // TestNodeKilledDuringARun: the run continues, saves its measurements and reports what it could not check. Ctrl-C still ends
 // it with results, and leaves no process.
 func TestNodeKilledDuringARun(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	if _, err := os.Stat(fmt.Sprintf("/proc/%d/task/%d/children", os.Getpid(), os.Getpid())); err != nil {
 		t.Skip("no list of a process's children under /proc: ", err)

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // briefly returns the arguments of a short run of a ceiling that needs no disk.
@@ -224,6 +225,7 @@ func TestLogsAndBenchmarks(t *testing.T) {
 // TestHistogramsAgree: the interval log, the percentile distribution and the result contain the same writes for every kind of
 // load, including those outstanding at the end.
 func TestHistogramsAgree(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	for _, way := range []string{"--inflight 4", "--batch 4", "--rate 20000 --inflight 4", "--rate 5000000 --batch 4"} {
 		dir := t.TempDir()

@@ -100,6 +100,7 @@ func TestProgramsOfPeers(t *testing.T) {
 // TestLatency: the latency command needs no arguments, compares libraries with one write in flight per client, and writes an
 // HTML page.
 func TestLatency(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary, out := withPeers(t, "etcd"), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
@@ -213,6 +214,7 @@ func tellsCeiling(stdout, ceiling string) bool {
 // TestPeersChosen: --peer selects the libraries, store wal adds the disk ceiling, and our engine in its own process reports
 // the same data as in this one.
 func TestPeersChosen(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary := withPeers(t, "etcd", "hashicorp")
 	out := ""

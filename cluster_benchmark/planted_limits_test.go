@@ -52,6 +52,7 @@ func (r rejecting) Apply(entries []engine.Entry, results []engine.Result) error 
 }
 
 func TestPlantedLimitIsNamed(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	cases := []struct {
 		plant, flags string
@@ -65,7 +66,7 @@ func TestPlantedLimitIsNamed(t *testing.T) {
 		{"flight", "--clients 1", result.LimitInFlight},
 		{"flight", "--clients 64 --delay 100ms", result.LimitInFlight},
 	}
-	for _, c := range cases[:testenv.Sample(1, len(cases))] {
+	for _, c := range cases {
 		for _, flags := range []string{c.flags, c.flags + " --processes"} {
 			t.Run(c.plant+" "+flags, func(t *testing.T) {
 				r := measurePlanted(t, c.plant, flags)

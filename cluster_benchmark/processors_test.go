@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/awake"
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 func TestRustProgramsDoNotCompute(t *testing.T) {
@@ -28,6 +29,7 @@ func TestRustProgramsDoNotCompute(t *testing.T) {
 
 // TestEveryProcessWithANodeComputes looks for the goroutines in the execution trace of each process.
 func TestEveryProcessWithANodeComputes(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary := theProgram(t)
 	// Remote clients have a process without a node.
@@ -71,6 +73,7 @@ func TestEveryProcessWithANodeComputes(t *testing.T) {
 
 // TestAwakeIsASetting: it applies to every target, and results and tables name it.
 func TestAwakeIsASetting(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	if err := awake.Check(); err != nil {
 		if code, _, stderr := try("run", "quick", "--awake", "--out", t.TempDir()); code != exitUsage || !strings.Contains(stderr, err.Error()) {

@@ -7,10 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestProfiles: each round and target has its own files, with --processes each node too.
 func TestProfiles(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {

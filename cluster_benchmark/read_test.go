@@ -10,6 +10,7 @@ import (
 // TestRunReadsEndToEnd: each kind of read is a separate scenario with its own figures. Ceilings don't support reads; they are
 // left out, and the output says so.
 func TestRunReadsEndToEnd(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
@@ -50,6 +51,7 @@ func TestNothingMeasured(t *testing.T) {
 
 // TestEmbeddedReadsAtARate: a read index takes a round trip, and a library without reads is left out.
 func TestEmbeddedReadsAtARate(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	binary := withPeers(t, "hashicorp")
 	for _, flags := range []string{"--read linearizable --groups 2", "--read lease", "--read follower --write-at follower"} {

@@ -44,15 +44,12 @@ var aboutFigures = regexp.MustCompile(`(?m)^(the figures can't be used: (INVALID
 	`beyond a limit|worse than A|--.* is undecided|no proof)`)
 
 // TestReleasedCommandsRun runs each released line in a new directory, as a CI job does in a fresh
-// checkout, and checks that it writes the files that it names. The sample has every fourth line of each command.
+// checkout, and checks that it writes the files that it names.
 func TestReleasedCommandsRun(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	alone, withPeer := theProgram(t), withPeers(t, "etcd")
-	stride, lines := testenv.Sample(4, 1), map[string]int{}
 	releasedLines(t, "commands.txt", func(words []string) {
-		if lines[words[0]]++; (lines[words[0]]-1)%stride != 0 {
-			return
-		}
 		t.Run(words[0], func(t *testing.T) {
 			t.Parallel()
 			if slices.Contains(words, "--hosts") {

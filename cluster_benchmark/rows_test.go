@@ -9,9 +9,11 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 func TestMillionNamesItsRowsAndWritesThePage(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {

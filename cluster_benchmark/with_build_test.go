@@ -68,6 +68,7 @@ func (d *withDoor) shell(script string) string {
 }
 
 func TestWithBuildsWhatTheUserBuilds(t *testing.T) {
+	testenv.OnlyFull(t, "builds programs")
 	t.Parallel()
 	const (
 		bench = "\n\"$0\" --with . list"
@@ -92,7 +93,7 @@ func TestWithBuildsWhatTheUserBuilds(t *testing.T) {
 		{change: "echo '// assembly' >a.s"},
 		{change: `mkdir cmd; printf '//go:debug panicnil=1\npackage main' >cmd/a.go`, want: "set GODEBUG=panicnil=1", sameVersion: true},
 	}
-	for _, c := range cases[:testenv.Sample(2, len(cases))] {
+	for _, c := range cases {
 		said := d.shell(`cd ..; rm -r ./*; cp -R ../saved/* .; cd mine; ` + c.change + bench)
 		if !strings.Contains(said, cmp.Or(c.want, "private shared false")) || strings.HasSuffix(said, plain) != c.sameVersion {
 			t.Errorf("%+v: the plain version is %s%s", c, plain, said)
@@ -101,6 +102,7 @@ func TestWithBuildsWhatTheUserBuilds(t *testing.T) {
 }
 
 func TestTwoWithBuildBoth(t *testing.T) {
+	testenv.OnlyFull(t, "builds programs")
 	t.Parallel()
 	d := newWithDoor(t)
 	d.write(d.root, "cluster_benchmark/main.go", `package main; import "os"

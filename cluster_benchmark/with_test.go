@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/workload"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // playedWorkload names the variable that makes the test binary, and all its children, act as a
@@ -136,6 +137,7 @@ func measureWith(t *testing.T, variant, flags string) string {
 }
 
 func TestWorkloadIsMeasured(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	for _, c := range [][2]string{
 		{"v1", "--store memory --processes=false,true --groups 2 --batch 5 --compression s2"},
@@ -182,6 +184,7 @@ func TestWorkloadIsRefused(t *testing.T) {
 }
 
 func TestWorkloadFailureIsNamed(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	const panicked, stuck = "workload orders: panic in Apply at with_test.go:", "workload orders: Close: stuck"
 	for _, c := range [][3]string{
@@ -197,6 +200,7 @@ func TestWorkloadFailureIsNamed(t *testing.T) {
 
 // TestWorkloadsAreNotMerged, even if their results are in one file.
 func TestWorkloadsAreNotMerged(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	first := measureWith(t, "v1", "--store memory")
 	for variant, want := range map[string]string{"v2": "workload version v2", "renamed": "workload others (mean 40 B)"} {
@@ -216,6 +220,7 @@ func TestWorkloadsAreNotMerged(t *testing.T) {
 
 // TestDoorLinksAWorkload from another module, for one run only.
 func TestDoorLinksAWorkload(t *testing.T) {
+	testenv.OnlyFull(t, "builds programs")
 	t.Parallel()
 	d := newDoor(t)
 	d.addLinker()
@@ -250,6 +255,7 @@ func TestDoorLinksAWorkload(t *testing.T) {
 
 // TestTwoWorkloadsAreInterleaved, even if their commands differ in size.
 func TestTwoWorkloadsAreInterleaved(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	dir := t.TempDir()
 	before, file := filepath.Join(dir, "before"), filepath.Join(dir, "both.jsonl")

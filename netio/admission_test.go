@@ -84,6 +84,7 @@ func TestNothingIsAcceptedAfterClose(t *testing.T) {
 // TestAddressesTakeTurns: many connections from one address keep out no member at another one. In order of arrival,
 // it would have to wait for a minute here.
 func TestAddressesTakeTurns(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	const otherHost = "127.0.0.9"
 	loopback.Require(t, otherHost)

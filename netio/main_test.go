@@ -27,6 +27,15 @@ var (
 // ignores secured, so an expensive one returns early.
 func repeatsItself() bool { return secured && !testenv.Long() }
 
+// sampleModes is for expensive tests of rules that all modes share. The default form runs them
+// twice: with both event loops and TLS, and with neither.
+func sampleModes(t *testing.T) {
+	t.Helper()
+	if secured != (eventLoops > 0) {
+		testenv.OnlyFull(t, "repeats the test in another mode")
+	}
+}
+
 // inAllModes runs all tests with and without event loops, each with and without TLS. Two loops run
 // at the same time, and still have to share the connections of a peer.
 type inAllModes struct{ m *testing.M }

@@ -126,6 +126,7 @@ func serveLane(c net.Conn, s *sink, slow codec.Lane, goOn chan struct{}) {
 // snapshot stream, at least half of the other packets arrive before more of it than one loop can be handling. The
 // other half may be delayed by the scheduler.
 func TestSnapshotsGiveWay(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	const (
 		size    = 1 << 20  // of one piece

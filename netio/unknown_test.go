@@ -36,6 +36,7 @@ func isOpen(t testing.TB, c net.Conn) bool {
 // TestMembersAreNeverCounted: hundreds of members behind one address keep all of their connections, whatever the
 // limits are.
 func TestMembersAreNeverCounted(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	const members = 40 // far above all limits
 	cfg := testConfig(2)
@@ -67,6 +68,7 @@ func TestMembersAreNeverCounted(t *testing.T) {
 // TestUnknownPeerReplacesTheQuietest: a new one is always accepted, because it may be the leader of a node that lags
 // behind.
 func TestUnknownPeerReplacesTheQuietest(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	for _, c := range []struct {
 		cause  Cause

@@ -44,6 +44,7 @@ func TestFullFormsAlwaysRun(t *testing.T) {
 		"directly": {"", "func TestA(t *testing.T) { testenv.Sample[int](1, 2) }\nfunc TestB(t *testing.T) { testenv.Full() }", "^(TestA|TestB)$"},
 		"functions": {"func seeds() int { return testenv.Sample(1, 2) }\nfunc sweep() { seeds(); sweep() }",
 			"func TestA(t *testing.T) { run(sweep) }", "^(TestA)$"},
+		"a skip":     {"", "func TestA(t *testing.T) { testenv.OnlyFull(t, reason) }", "^(TestA)$"},
 		"a method":   {"func (c counts) chosen() bool { return testenv.Full() }", "func TestA(t *testing.T) { plain.chosen() }", "^(TestA)$"},
 		"a table":    {"var table = []func() bool{testenv.Full}", "func TestA(t *testing.T) { table[0]() }", "^(TestA)$"},
 		"TestMain":   {"func TestMain(m *testing.M) { testenv.Full() }", "func TestA(t *testing.T) { testenv.Full() }", "."},

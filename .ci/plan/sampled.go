@@ -9,7 +9,7 @@ import (
 )
 
 // samplers are the functions whose results differ between the default and the full form of the tests.
-var samplers = []string{"testenv.Full", "testenv.Sample"}
+var samplers = []string{"testenv.Full", "testenv.OnlyFull", "testenv.Sample"}
 
 // runnable matches the names of the functions that go test runs.
 var runnable = regexp.MustCompile(`^(Test|Fuzz|Example)`)

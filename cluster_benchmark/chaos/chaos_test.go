@@ -68,6 +68,7 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 
 // TestSeveralGroups: each node is a host, and the checks are made for each group, whose faults name it.
 func TestSeveralGroups(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	faults := testenv.Pick([]string{"exchange"}, []string{"kill-leader", "exchange"})
 	out, err := run(t, Options{Nodes: 3, Groups: 5, Duration: time.Second, Seed: 1, Faults: faults, Plain: true})
@@ -106,6 +107,7 @@ func TestInterrupted(t *testing.T) {
 // TestPlantedFaultsAreFound: nodes that acknowledge what is on no disk lose it when all are killed. Whether they have just done so when that
 // comes is a matter of luck, and a slow machine has time for few tries in one run.
 func TestPlantedFaultsAreFound(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	// A run can't be much shorter, since its first fault comes before anything was written.
 	planted, o := []member.Fault{member.FaultAcknowledgeEarly}, Options{Nodes: 3, Duration: 12 * time.Second, Faults: []string{"kill-all"}, Plain: true}
@@ -288,6 +290,7 @@ func TestOptionsAreChecked(t *testing.T) {
 }
 
 func TestLoopsTLSTidwallAndCompression(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	out, err := run(t, Options{
 		Nodes: 3, Duration: time.Second, Seed: 1, Faults: []string{"kill-leader"}, Plain: true,

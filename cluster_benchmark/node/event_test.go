@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // played is what became of an event under load.
@@ -99,6 +100,7 @@ func (o overAtKill) Kill(id codec.NodeID) (time.Time, error) {
 
 // TestKilledLeaderWithoutRecovery: when the measured time is over first, that is said, and the node comes back all the same.
 func TestKilledLeaderWithoutRecovery(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	p := underLoad(t, setting.EventLeaderKill, setting.StoreWAL, func(p *processes) ([]result.Event, error) {
 		ctx, over := context.WithCancel(t.Context())
@@ -112,6 +114,7 @@ func TestKilledLeaderWithoutRecovery(t *testing.T) {
 
 // TestSlowFollowerProcess: syncs of one follower are answered late while puts go on.
 func TestSlowFollowerProcess(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	duration := 1200 * time.Millisecond
 	p := playUnderLoad(t, setting.EventSlowFollower, setting.StoreWAL, duration, leisure)
@@ -130,6 +133,7 @@ func TestSlowFollowerProcess(t *testing.T) {
 // TestSnapshotsOfProcesses: every node takes two while puts go on; then a process joins, is sent one, and has all that the others
 // have at the end.
 func TestSnapshotsOfProcesses(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	p := playUnderLoad(t, setting.EventSnapshot, setting.StoreMemory, 200*time.Millisecond, leisure)
 	if p.err != nil || len(p.events) != 3 || len(p.applied) != 4 || len(p.left) != 4 {
@@ -147,6 +151,7 @@ func TestSnapshotsOfProcesses(t *testing.T) {
 
 // TestEventsWithoutTime: what has no time to happen did not, and the same processes run as before.
 func TestEventsWithoutTime(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	for _, event := range setting.Choices("event")[1:] {
 		if event.Name == setting.EventStall { // the measurement plays it, not the target

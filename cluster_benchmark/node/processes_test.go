@@ -86,6 +86,7 @@ func TestProcesses(t *testing.T) {
 
 // TestGroupsInProcesses: every group is written, led by its node, and checked, whichever way the clients reach it.
 func TestGroupsInProcesses(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	for name, adapt := range map[string]func(*setting.Scenario){
 		"one connection":      func(*setting.Scenario) {},
@@ -126,6 +127,7 @@ func TestGroupsInProcesses(t *testing.T) {
 
 // TestClientsAreSpreadOverTheirConnections: each connection carries writes, before and after the leader is lost.
 func TestClientsAreSpreadOverTheirConnections(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreWAL)
 	s.Connections = 4
@@ -161,6 +163,7 @@ func TestClientsAreSpreadOverTheirConnections(t *testing.T) {
 
 // TestEmbeddedClientsKeepTheirLeader: node 1 runs in this process, and gets the leadership back if it loses it.
 func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreMemory)
 	s.Processes, s.Embedded = true, true
@@ -183,6 +186,7 @@ func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
 
 // TestEmbeddedClientsKeepTheirFollower: node 1 runs in this process, and gives the leadership back if it gets it.
 func TestEmbeddedClientsKeepTheirFollower(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreMemory)
 	s.Processes, s.Embedded, s.WriteAt, s.Inflight = true, true, setting.WriteAtFollower, 1
@@ -204,6 +208,7 @@ func TestEmbeddedClientsKeepTheirFollower(t *testing.T) {
 
 // TestKilledProcess: a node that is killed does not end the run, nor hide what the others can prove.
 func TestKilledProcess(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	s := scenario(3, 16, 32, testenv.Pick(setting.StoreMemory, setting.StoreWAL))
 	p := openProcesses(t, s)
@@ -232,6 +237,7 @@ func TestKilledProcess(t *testing.T) {
 
 // TestMajorityKilled: when too few nodes are left the clients end, in words.
 func TestMajorityKilled(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreMemory)
 	p := openProcesses(t, s)

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestLeaderThatVanishes: one that stands still keeps its connections open and says nothing. Clients go on with its successor as soon as
 // there is one, and what the old one was given last is lost or not, but never wrong.
 func TestLeaderThatVanishes(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreMemory)
 	p := openProcesses(t, s)
@@ -41,6 +43,7 @@ func TestLeaderThatVanishes(t *testing.T) {
 
 // TestNodeThatStandsStillAtTheEnd is waited for: that it says nothing for a while does not leave the run unproven.
 func TestNodeThatStandsStillAtTheEnd(t *testing.T) {
+	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	s := scenario(3, 8, 32, setting.StoreMemory)
 	p := openProcesses(t, s)

@@ -11,6 +11,8 @@
 //
 //	seeds := testenv.Pick(testenv.Sample(10, 40), 200)
 //
+// [OnlyFull] and [OnlyLong] leave a whole test to a larger form.
+//
 // On Linux, temporary files are in memory if there is room. Set TMPDIR to put them somewhere else.
 // The garbage collector also runs less often. Neither applies to a run with -bench or a [MeasuringFlag].
 //

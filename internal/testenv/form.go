@@ -17,7 +17,7 @@ const (
 func Long() bool { return os.Getenv(longVariable) == "1" }
 
 // Full reports whether the full form runs, or the long one, which includes it. Call it like [Long].
-// .ci/plan finds the tests that use Full or [Sample], so call them only in test files.
+// .ci/plan finds the tests that use Full, [Sample] or [OnlyFull], so call them only in test files.
 func Full() bool { return os.Getenv(fullVariable) == "1" || Long() }
 
 // UseFull selects the full form for the processes that a test starts, until the test ends.
@@ -37,6 +37,14 @@ func Pick[T any](usual, long T) T {
 		return long
 	}
 	return usual
+}
+
+// OnlyFull skips a test in the default form. The reason says what makes the test expensive.
+func OnlyFull(t testing.TB, reason string) {
+	t.Helper()
+	if !Full() {
+		t.Skipf("only with %s=1: %s", fullVariable, reason)
+	}
 }
 
 // OnlyLong skips a test unless the long form runs. The reason says what makes the test expensive.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // load is a workload, and the highest median that it may have at a site.
@@ -92,6 +93,7 @@ func TestLatency(t *testing.T) {
 
 // TestPublishedLatency holds the model's table in the manual. With -v it prints the rows.
 func TestPublishedLatency(t *testing.T) {
+	testenv.OnlyFull(t, "repeats loads of TestLatency on five sites")
 	t.Parallel()
 	columns := []site.Spec{specOf(200*us, 50*us), specOf(ms, 50*us), specOf(500*us, ms), specOf(200*us, 5*ms), specOf(30*ms, ms)}
 	page, err := os.ReadFile("../../../docs/performance.md")

@@ -135,7 +135,7 @@ func drawBelowCapacity(d *rand.Rand) scenario {
 // TestBelowCapacity compares random sites with their controls, which have no admission window.
 func TestBelowCapacity(t *testing.T) {
 	t.Parallel()
-	eachSeed(t, byForm(3, 10, 100, 600), func(t *testing.T, d *rand.Rand) {
+	eachSeed(t, byForm(2, 10, 100, 600), func(t *testing.T, d *rand.Rand) {
 		c := drawBelowCapacity(d)
 		if reflect.DeepEqual(c, lateProbeSite) {
 			t.Skip("TestLateProbe has this very site")

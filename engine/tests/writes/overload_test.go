@@ -139,6 +139,10 @@ func eachPath(t *testing.T, test pathTest) { onPaths(t, allPaths, test) }
 
 var allPaths = []string{"leader", "forwarded", "far", "session", "async"}
 
+// sampledPaths is for tests of how a window recovers. The default form has the leader's window and a
+// follower's. The other paths share the leader's, and the tests that use [eachPath] cover them.
+func sampledPaths() []string { return testenv.Sample([]string{"leader", "forwarded"}, allPaths) }
+
 type pathTest func(*testing.T, *testbed.Cluster, map[codec.NodeID]*testbed.Costly, func(context.Context, []byte) error)
 
 func onPaths(t *testing.T, paths []string, test pathTest) {
@@ -209,7 +213,7 @@ func TestOverloadIsRefusedAndTheRestAnswered(t *testing.T) {
 
 func TestWritesRecoverFromAStall(t *testing.T) {
 	t.Parallel()
-	eachPath(t, func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+	onPaths(t, sampledPaths(), func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
 		for _, m := range machines {
 			m.Pause(3 * time.Second)
 		}
@@ -278,7 +282,7 @@ func TestOverloadEndsForClientsThatHangUp(t *testing.T) {
 // TestWorkersWithEnoughTimeRecoverFromAPause: they need 0.7 s of their second, so their backlog never ends.
 func TestWorkersWithEnoughTimeRecoverFromAPause(t *testing.T) {
 	t.Parallel()
-	eachPath(t, func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
+	onPaths(t, sampledPaths(), func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
 		began, workers := time.Now(), sync.WaitGroup{}
 		var early, late offered
 		for i := range capacity * 7 / 10 {
@@ -462,8 +466,16 @@ func TestLeavingAtTheCommitIsNoOverload(t *testing.T) {
 func TestFixedCostsDoNotShrinkTheWindow(t *testing.T) {
 	t.Parallel()
 	const clients, seconds = 500, 10
-	for _, c := range []struct{ call, away time.Duration }{{110 * time.Millisecond, 0}, {300 * time.Millisecond, 0}, {0, 300 * time.Millisecond}} {
-		for _, at := range []codec.NodeID{1, 2} {
+	both := []codec.NodeID{1, 2}
+	for _, c := range []struct {
+		call, away time.Duration
+		nodes      []codec.NodeID
+	}{
+		{call: 110 * time.Millisecond, nodes: testenv.Sample(both[:1], both)},
+		{call: 300 * time.Millisecond, nodes: testenv.Sample(both[1:], both)},
+		{away: 300 * time.Millisecond, nodes: both},
+	} {
+		for _, at := range c.nodes {
 			testbed.Watched(t, func(t *testing.T) {
 				cluster, machines := startCostly(t, testbed.Options{Blind: true, Away: c.away})
 				for _, m := range machines {
