@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,11 +12,13 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestRunEventEndToEnd: an event makes a separate scenario, which is reported below the table and in the result, and compared
 // only with the same event. Ceilings don't support events; they are left out, and the output says so.
 func TestRunEventEndToEnd(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	var dir, stdout, stderr string
 	var code int
@@ -85,6 +88,7 @@ func processesOf(binary string) []int {
 // TestInterruptedWhileALeaderIsDead: ctrl-C then still saves the measurements, the killed node restarts for the safety check
 // and has all writes, and no process is left.
 func TestInterruptedWhileALeaderIsDead(t *testing.T) {
+	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
 	if _, err := os.Readlink("/proc/self/exe"); err != nil {
 		t.Skip("no list of processes under /proc: ", err)
@@ -93,22 +97,22 @@ func TestInterruptedWhileALeaderIsDead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
-	args := strings.Fields("run leader-kill --processes --clients 8 --warmup 0s --duration 8s --rounds 1")
-	run := start(t, dir, slices.Concat([]string{binary}, args, cheaper("--rate 200"))...)
-	var nodes []int
-	await(t, filepath.Join(dir, "results", "data-*", "data", "node-3"), func(string) bool {
-		nodes = slices.DeleteFunc(processesOf(binary), func(pid int) bool { return !isNode(pid) })
-		return len(nodes) == 3
-	})
-	await(t, filepath.Join(dir, "results", "data-*"), func(string) bool {
-		now := processesOf(binary)
-		return slices.ContainsFunc(nodes, func(pid int) bool { return !slices.Contains(now, pid) })
-	})
-	if code := run.end(os.Interrupt); code != exitInterrupted {
-		t.Errorf("exit code %d, want %d: %s", code, exitInterrupted, run.words())
+	// The leader is killed after a quarter of the run, so the run can't be endless. If it was over
+	// before a busy machine delivered the signal, a longer one follows.
+	var run *started
+	var r result.Result
+	for duration := 8 * time.Second; !r.Interrupted && duration < patience; duration *= 4 {
+		dir := t.TempDir()
+		run = interruptAfterKill(t, binary, dir, duration)
+		t.Logf("the run of %v: %s", duration, run.words())
+		r = saved(t, filepath.Join(dir, "results"))[0]
+		if len(r.Safety.Reasons) > 0 {
+			t.Fatalf("the safety check failed: %+v", r.Safety)
+		}
 	}
-	r := &saved(t, filepath.Join(dir, "results"))[0]
+	if code := run.process.ProcessState.ExitCode(); code != exitInterrupted {
+		t.Errorf("exit code %d, want %d", code, exitInterrupted)
+	}
 	if !r.Interrupted || !r.Processes || r.Ops == 0 || !r.Safety.OK || len(r.Safety.Applied) != 3 || slices.Min(r.Safety.Applied) < r.Safety.Acknowledged {
 		t.Errorf("result is %+v, %+v", r, r.Safety)
 	}
@@ -117,5 +121,35 @@ func TestInterruptedWhileALeaderIsDead(t *testing.T) {
 	}
 	if left := processesOf(binary); len(left) > 0 {
 		t.Errorf("processes %v are left", left)
+	}
+}
+
+// interruptAfterKill starts a run that kills its leader, and interrupts it once a node is gone.
+// It returns when the run has ended, which may have happened before the signal.
+func interruptAfterKill(t *testing.T, binary, dir string, duration time.Duration) *started {
+	t.Helper()
+	args := strings.Fields("run leader-kill --processes --clients 8 --warmup 0s --rounds 1 --duration " + duration.String())
+	run := start(t, dir, slices.Concat([]string{binary}, args, cheaper("--rate 200"))...)
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	timeout := time.After(duration + patience)
+	var nodes []int
+	for {
+		select {
+		case <-run.ended:
+			return run
+		case <-timeout:
+			t.Fatalf("the run does not end: %s", run.words())
+		case <-ticker.C:
+		}
+		now := processesOf(binary)
+		if len(nodes) != 3 {
+			nodes = slices.DeleteFunc(now, func(pid int) bool { return !isNode(pid) })
+		} else if slices.ContainsFunc(nodes, func(pid int) bool { return !slices.Contains(now, pid) }) {
+			ticker.Stop() // so that only one signal is sent
+			if err := run.process.Process.Signal(os.Interrupt); err != nil && !errors.Is(err, os.ErrProcessDone) {
+				t.Fatal(err)
+			}
+		}
 	}
 }
