@@ -6,7 +6,7 @@
 go_test() { go test -C "$1" -vet=off -timeout 20m . "${@:2}"; }
 
 # full FOLDER PATTERN runs the tests of which go test ./... has run only a sample.
-full() { go_test "$1" -run "$2"; }
+full() { summarized -C "$1" -timeout 20m . -run "$2"; }
 
 # long FOLDER runs the long form of a package's tests.
 long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }

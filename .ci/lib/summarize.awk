@@ -15,6 +15,7 @@ function does_not_apply(reason) {
 /^ *--- FAIL: / { failures[++failed] = $3; test = $3 }
 /^ *--- SKIP: / {
     if (does_not_apply(last[$3])) inapplicable++
+    else if (last[$3] ~ /^only with MILLRACE_FULL=1/) later++
     else skips[++skipped] = $3 ": " last[$3]
     delete said[$3]
 }
@@ -32,5 +33,6 @@ END {
     if (panics) print "panicked:" panics
     printf "%d passed, %d failed, %d skipped", passed, failed, skipped > counts
     if (inapplicable) printf ", %d not applicable", inapplicable > counts
+    if (later) printf ", %d left to the full form", later > counts
     if (broken) printf ", %d packages failed", broken > counts
 }
