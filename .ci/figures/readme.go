@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -45,12 +46,15 @@ func readmeSpeed(d *data) string {
 // putMinutes records the slowest and the fastest minute of a long round, its longest write and its memory.
 func (s series) putMinutes(round int, r *result.Result) {
 	var rates []float64
+	from := 0.0
 	for minute := range slices.Chunk(r.Series, 60) { // a long run has an interval for each second
 		var writes uint64
 		for _, second := range minute {
 			writes += second.Ops
 		}
-		rates = append(rates, float64(writes/uint64(len(minute))))
+		to := minute[len(minute)-1].End
+		rates = append(rates, math.Floor(float64(writes)/(to-from)))
+		from = to
 	}
 	s.put("slowest_minute", round, slices.Min(rates))
 	s.put("fastest_minute", round, slices.Max(rates))
