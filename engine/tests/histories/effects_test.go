@@ -55,7 +55,8 @@ func (c *client) inEndingSession(propose func(context.Context, []byte) (engine.R
 // overtake proposes the command after the next one at the leader, after a delay.
 func (c *client) overtake(delay time.Duration) (wait func()) {
 	w, state := c.nextInSession(new(atomic.Int64)), c.session
-	made := c.command(w)
+	// This call has its own goroutine, so it is not ordered with those of c.
+	made := new(*c).command(w)
 	made.name, made.member = "overtaking ProposeOnce", c.leader(c.random)
 	made.timeout = waitTimeout
 	time.AfterFunc(delay, func() {
