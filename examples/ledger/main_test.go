@@ -154,7 +154,7 @@ func TestDemoSurvivesTheLeader(t *testing.T) {
 func TestDemoSurvivesEveryFault(t *testing.T) {
 	// A slow machine needs longer to reach the last fault.
 	for duration := 12 * time.Second; ; duration *= 2 {
-		command := exec.Command(must(os.Executable()), strings.Fields(fmt.Sprint("demo -faults -rest 600ms -batch 64 -clients 16 -warmup 0 -duration ", duration))...)
+		command := exec.Command(must(os.Executable()), strings.Fields(fmt.Sprint("demo -faults -rate 50 -rest 600ms -batch 64 -clients 16 -warmup 0 -duration ", duration))...)
 		command.Dir = t.TempDir()
 		output, err := command.CombinedOutput()
 		if err == nil && !strings.Contains(string(output), "triple the load") && duration < time.Minute {
@@ -162,14 +162,16 @@ func TestDemoSurvivesEveryFault(t *testing.T) {
 		}
 		for _, want := range []string{
 			"kill the leader", "freeze a follower", "freeze the leader", "restart all in turn", "kill all three", "triple the load",
-			"between the faults", "longest pause", "whole run", "audit passed",
+			"between the faults", "longest pause", "whole run", "fixed rate: 50 transfers/s", "audit passed",
 		} {
 			if err != nil || !strings.Contains(string(output), want) {
 				t.Fatalf("error %v, want %q in:\n%s", err, want, output)
 			}
 		}
-		if !strings.Contains(string(must(os.ReadFile(filepath.Join(command.Dir, "ledger.hlog")))), ",HIST") {
-			t.Error("the interval log has no interval")
+		for _, log := range []string{"ledger.hlog", "ledger-rate.hlog"} {
+			if !strings.Contains(string(must(os.ReadFile(filepath.Join(command.Dir, log)))), ",HIST") {
+				t.Errorf("%s has no interval", log)
+			}
 		}
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/examples/ledger/client"
@@ -19,13 +20,20 @@ type demo struct {
 	warmup, duration, rest  time.Duration
 	killLeader, faults      bool
 	hgrm, hlog              string
+	rate                    int
+	rateHlog                string
 
 	cluster Cluster
 	ledger  pb.LedgerClient
 	books   Books
-	meter   *meter
+	meter   *meter    // of the waiting clients
+	paced   *meter    // of the caller at a fixed rate; nil without one
 	end     time.Time // of the measurement
 	calm    span      // the sum of the rests between faults
+
+	// traffic is read-locked from the start of a request until its answer is in the books. An
+	// audit takes the write lock.
+	traffic sync.RWMutex
 }
 
 // Run is the command "ledger demo".
@@ -42,6 +50,8 @@ func Run(ctx context.Context, args []string) error {
 	flags.StringVar(&d.hlog, "hlog", "", "`file` for an interval log, which \"bench.sh report\" draws (with -faults, ledger.hlog)")
 	flags.BoolVar(&d.faults, "faults", false, "kill, freeze, restart and overload the nodes, again and again")
 	flags.DurationVar(&d.rest, "rest", 10*time.Second, "time between two faults; each lasts half as long")
+	flags.IntVar(&d.rate, "rate", 0, "transfers per second of a further caller, which doesn't wait for answers; none by default")
+	flags.StringVar(&d.rateHlog, "rate-hlog", "ledger-rate.hlog", "`file` for the interval log of the caller at -rate")
 	parent := flags.String("dir", ".", "`directory` in which the nodes get a temporary one")
 	flags.Parse(args)
 	switch {
@@ -53,6 +63,8 @@ func Run(ctx context.Context, args []string) error {
 		return fmt.Errorf("-clients %d, want 1 to 4096, the number of sessions that the cluster keeps", d.clients)
 	case d.streams < 0 || d.streams > accounts:
 		return fmt.Errorf("-streams %d, want 0 to %d", d.streams, accounts)
+	case d.rate < 0 || d.rate > rateMax:
+		return fmt.Errorf("-rate %d, want 0 to %d", d.rate, rateMax)
 	case d.warmup < 0 || d.duration <= 0:
 		return fmt.Errorf("-warmup %v and -duration %v, want 0 or more, and more than 0", d.warmup, d.duration)
 	case d.faults && (d.rest <= 0 || d.rest >= d.duration):
@@ -68,6 +80,14 @@ func Run(ctx context.Context, args []string) error {
 	}
 	defer intervals.Close()
 	d.meter = newMeter(intervals, d.batch)
+	if d.rate > 0 {
+		pacedIntervals, err := createBeside(d.rateHlog, intervals)
+		if err != nil {
+			return fmt.Errorf("-rate-hlog: %w", err)
+		}
+		defer pacedIntervals.Close()
+		d.paced = newMeter(pacedIntervals, 1)
+	}
 	if err := os.WriteFile(d.hgrm, nil, 0o644); err != nil {
 		return fmt.Errorf("-hgrm: %w", err)
 	}
@@ -80,6 +100,15 @@ func Run(ctx context.Context, args []string) error {
 	return cmp.Or(context.Cause(ctx), err) // an interrupt explains any other error
 }
 
+// createBeside creates an interval log, unless its lines would mix with those of the other one.
+func createBeside(name string, other *os.File) (*os.File, error) {
+	own, _ := os.Stat(name)
+	if taken, err := other.Stat(); err == nil && taken.Mode().IsRegular() && os.SameFile(own, taken) {
+		return nil, fmt.Errorf("%q is the file of -hlog, want another", name)
+	}
+	return os.Create(name)
+}
+
 func (d *demo) run(ctx context.Context, dir string) error {
 	defer d.cluster.Close()
 	// The nodes' defaults suit the default load. A larger one must still be measured, not refused.
@@ -87,7 +116,14 @@ func (d *demo) run(ctx context.Context, dir string) error {
 	if bytes := d.clients * d.batch * transferBytes; bytes > 1<<20 {
 		flags = append(flags, fmt.Sprint("-bytes-max=", bytes))
 	}
-	if sessions := surge * d.clients; d.faults && sessions > 4096 {
+	sessions := d.clients
+	if d.faults {
+		sessions *= surge
+	}
+	if d.rate > 0 {
+		sessions += pacedSessions
+	}
+	if sessions > 4096 {
 		flags = append(flags, fmt.Sprint("-sessions-max=", sessions))
 	}
 	if err := d.cluster.Start(ctx, dir, flags...); err != nil {
@@ -100,17 +136,17 @@ func (d *demo) run(ctx context.Context, dir string) error {
 	}
 	defer conn.Close()
 	d.ledger = pb.NewLedgerClient(conn)
-	for _, step := range []func(context.Context) error{d.fund, d.openStreams, d.load} {
+	for _, step := range []func(context.Context) error{d.fund, d.openStreams, d.load, d.audit} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	if err := d.books.Audit(ctx, d.cluster); err != nil {
-		return err
-	}
 	fmt.Printf("audit passed: %d accounts on 3 nodes match the answers, of which %d were overdrafts\n", accounts, d.books.declined)
 	if d.hlog != "" {
 		fmt.Println("interval log:", d.hlog)
+	}
+	if d.rate > 0 {
+		fmt.Println("interval log at the fixed rate:", d.rateHlog)
 	}
 	fmt.Println("histogram:", d.hgrm)
 	return os.WriteFile(d.hgrm, d.meter.percentiles(), 0o644)

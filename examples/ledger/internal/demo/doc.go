@@ -1,5 +1,6 @@
 // Package demo loads and audits a ledger of three processes. A service doesn't need it.
 //
-// demo.go has the command, and load.go its clients. cluster.go runs the processes, and faults.go
-// breaks them. meter.go records the answers, usage.go memory and disk, and books.go has the audit.
+// demo.go has the command, load.go its waiting clients, and paced.go the caller at a fixed rate.
+// cluster.go runs the processes, and faults.go breaks them. meter.go records the answers, and
+// usage.go memory and disk. audit.go checks the nodes against the balances of books.go.
 package demo

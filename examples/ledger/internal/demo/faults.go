@@ -57,10 +57,20 @@ func (d *demo) injectFaults(ctx context.Context) error {
 		faults = append(faults, f)
 	}
 	for i := 0; sleep(ctx, min(d.rest, time.Until(d.end))); i++ {
-		d.calm.add(d.meter.lap())
 		if !time.Now().Before(d.end) {
+			d.calm.add(d.meter.lap())
 			return nil
 		}
+		// A fault can destroy the evidence: a node that restarts or falls behind replaces its
+		// balances with those of a snapshot. So the audit at the end is not enough.
+		if err := d.audit(ctx); err != nil {
+			return err
+		}
+		// The fault must meet the full load, and the audit's pause must not count as its own.
+		if err := d.awaitAnswer(ctx); err != nil {
+			return err
+		}
+		d.calm.add(d.meter.lap())
 		f, at := faults[i%len(faults)], time.Since(d.meter.begin)
 		if err := d.inject(ctx, f); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
@@ -89,6 +99,11 @@ func (d *demo) inject(ctx context.Context, f fault) error {
 		return err
 	}
 	// A pause counts only when an answer ends it.
+	return d.awaitAnswer(ctx)
+}
+
+// awaitAnswer waits until one of the waiting clients gets its next answer.
+func (d *demo) awaitAnswer(ctx context.Context) error {
 	for ready := time.Now(); ctx.Err() == nil && !d.meter.answeredSince(ready); {
 		sleep(ctx, time.Millisecond)
 	}

@@ -26,6 +26,11 @@ func (d *demo) load(ctx context.Context) error {
 	defer finish()
 	// Goroutine: the clients; they finish their requests when running ends.
 	group.Go(func() error { return d.runClients(loading, running, d.clients) })
+	if d.paced != nil {
+		d.paced.start(d.meter.begin)
+		// Goroutine: the caller at a fixed rate; it finishes its transfers when running ends.
+		group.Go(func() error { return d.runPaced(loading, running) })
+	}
 	var killed *Node
 	// Goroutine: causes the faults; ends with the measurement, which a last fault may prolong.
 	group.Go(func() (err error) {
@@ -46,7 +51,7 @@ func (d *demo) load(ctx context.Context) error {
 	})
 	var used usage
 	for sleep(running, d.warmup); sleep(running, time.Second); {
-		if rate := d.meter.endInterval(); d.faults {
+		if rate := d.endInterval(); d.faults {
 			used.sample(d.cluster, min(time.Since(d.meter.begin), d.duration-1))
 		} else {
 			fmt.Printf("%10.0f transfers/s\n", rate)
@@ -55,17 +60,31 @@ func (d *demo) load(ctx context.Context) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	d.meter.endInterval()
+	d.endInterval()
 	total := d.meter.printTotal()
+	logErr := d.meter.logErr
+	if d.paced != nil {
+		fmt.Printf("fixed rate: %d transfers/s, %s; all %d answered, and timed from when they were due\n",
+			d.rate, d.paced.latencies(), d.paced.requests.TotalCount())
+		logErr = errors.Join(logErr, d.paced.logErr)
+	}
 	if d.faults {
 		fmt.Printf("between the faults: %.0f transfers/s; the mean is %.2f of that\n", d.calm.rate(), total.rate()/d.calm.rate())
 		fmt.Printf("longest pause: %.2f s\n", total.pause.Seconds())
 		used.print()
 	}
 	if killed != nil {
-		return errors.Join(d.meter.logErr, killed.Restart(ctx))
+		return errors.Join(logErr, killed.Restart(ctx))
 	}
-	return d.meter.logErr
+	return logErr
+}
+
+// endInterval writes a line of each interval log, and returns the rate of the waiting clients.
+func (d *demo) endInterval() float64 {
+	if d.paced != nil {
+		d.paced.endInterval()
+	}
+	return d.meter.endInterval()
 }
 
 // runClients sends requests until running ends. Only the end of ctx abandons a request, since the
@@ -92,17 +111,30 @@ func (d *demo) runClient(ctx, running context.Context) error {
 	}
 	for running.Err() == nil {
 		for _, t := range transfers {
-			t.From, t.To = 1+rand.Uint32N(accounts), 1+rand.Uint32N(accounts)
-			t.Amount = 1 + rand.Int64N(1000)
+			randomize(t)
 		}
-		sent := time.Now()
-		results, err := session.Post(ctx, transfers...)
-		if err != nil {
+		if err := d.post(ctx, &session, transfers); err != nil {
 			return err
 		}
-		d.meter.record(sent)
-		d.books.Record(transfers, results)
 		watchdog.Reset(timeout)
 	}
 	return session.Close(ctx)
+}
+
+func (d *demo) post(ctx context.Context, session *client.Session, transfers []*pb.Transfer) error {
+	d.traffic.RLock()
+	defer d.traffic.RUnlock()
+	sent := time.Now()
+	results, err := session.Post(ctx, transfers...)
+	if err != nil {
+		return err
+	}
+	d.meter.record(sent)
+	d.books.Record(transfers, results)
+	return nil
+}
+
+func randomize(t *pb.Transfer) {
+	t.From, t.To = 1+rand.Uint32N(accounts), 1+rand.Uint32N(accounts)
+	t.Amount = 1 + rand.Int64N(1000)
 }

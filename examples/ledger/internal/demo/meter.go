@@ -102,9 +102,14 @@ func (m *meter) endInterval() float64 {
 // printTotal returns the whole measurement. The clients must have finished.
 func (m *meter) printTotal() span {
 	m.lap()
-	ms := func(percentile float64) float64 { return float64(m.requests.ValueAtPercentile(percentile)) / 1e3 }
-	fmt.Printf("total: %.0f transfers/s, p50 %.2f ms, p99 %.2f ms, max %.2f ms\n", m.past.rate(), ms(50), ms(99), ms(100))
+	fmt.Printf("total: %.0f transfers/s, %s\n", m.past.rate(), m.latencies())
 	return m.past
+}
+
+// latencies describes all requests. The clients must have finished.
+func (m *meter) latencies() string {
+	ms := func(percentile float64) float64 { return float64(m.requests.ValueAtPercentile(percentile)) / 1e3 }
+	return fmt.Sprintf("p50 %.2f ms, p99 %.2f ms, max %.2f ms", ms(50), ms(99), ms(100))
 }
 
 // percentiles returns the text of an .hgrm file. The clients must have finished.
