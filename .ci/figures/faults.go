@@ -10,18 +10,25 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/millrace/millrace/cluster_benchmark/report"
 )
 
-// The ledger under faults is a single long run. So apart from wholeRun, its series have a value for
-// each second, minute or fault instead of each round.
+// The ledger under faults is a single long run. So apart from wholeRun and fixedRate, its series
+// have a value for each second, minute or fault instead of each round.
 const (
 	ledgerFaults  = "ledger-faults"
-	faultsCommand = ledgerCommand + " -faults -duration 10m"
+	faultsCommand = ledgerCommand + " -faults -rate 100 -duration 10m"
 	faultsPicture = "docs/ledger-faults.svg"
+	// waitsPicture has the histograms of the waiting clients and of the caller at a fixed rate.
+	waitsPicture = "docs/ledger-latency.svg"
 
 	wholeRun, bySecond, byMinute = "whole run", "seconds", "minutes"
+	// fixedRate labels the caller that doesn't wait for answers. All other series are of the waiting clients.
+	fixedRate = "fixed rate"
 )
 
 var faultNames = []string{"kill the leader", "freeze a follower", "freeze the leader", "restart all in turn", "kill all three", "triple the load"}
@@ -38,8 +45,8 @@ func measureFaults(command string) (map[string]series, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	logFile := filepath.Join(dir, "ledger.hlog")
-	words := append(strings.Fields(command), "-hgrm", os.DevNull, "-hlog", logFile)
+	logFile, rateLogFile := filepath.Join(dir, "ledger.hlog"), filepath.Join(dir, "ledger-rate.hlog")
+	words := append(strings.Fields(command), "-hgrm", os.DevNull, "-hlog", logFile, "-rate-hlog", rateLogFile)
 	said, err := exec.Command(words[0], words[1:]...).CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %s", command, err, said)
@@ -48,18 +55,28 @@ func measureFaults(command string) (map[string]series, error) {
 	if err != nil {
 		return nil, err
 	}
-	return readFaults(string(said), string(log))
+	rateLog, err := os.ReadFile(rateLogFile)
+	if err != nil {
+		return nil, err
+	}
+	return readFaults(string(said), string(log), string(rateLog))
 }
 
-// readFaults takes the demo's output and its interval log.
-func readFaults(output, log string) (map[string]series, error) {
-	total, err := readLedger(output)
+// readFaults takes the demo's output and the interval logs of its waiting clients and of its
+// caller at a fixed rate.
+func readFaults(output, log, rateLog string) (map[string]series, error) {
+	total, err := readLedger(output, totalLine)
 	calm := calmLine.FindStringSubmatch(output)
 	if err != nil || calm == nil {
 		return nil, fmt.Errorf("the ledger printed no rates: %s", output)
 	}
+	paced, err := readLedger(output, fixedRateLine)
+	if err != nil {
+		return nil, err
+	}
 	all := map[string]series{}
 	record(all, wholeRun, 1, &total)
+	record(all, fixedRate, 1, &paced)
 	add := func(label, figure string, value float64) {
 		if all[label] == nil {
 			all[label] = series{}
@@ -76,14 +93,48 @@ func readFaults(output, log string) (map[string]series, error) {
 		add(byMinute, "memory_mib", largest(m[1]))
 		add(byMinute, "disk_mib", largest(m[2]))
 	}
-	for intervals := hdrhistogram.NewHistogramLogReader(strings.NewReader(log)); ; {
-		h, err := intervals.NextIntervalHistogram()
-		if err != nil || h == nil {
-			return all, err
-		}
+	seconds, err := readIntervals(log)
+	if err != nil {
+		return nil, err
+	}
+	for _, h := range seconds {
 		add(bySecond, "at_s", float64(h.EndTimeMs())/1e3)
 		add(bySecond, rate, math.Round(1e3*float64(h.TotalCount())/float64(max(1, h.EndTimeMs()-h.StartTimeMs()))))
 	}
+	pacedSeconds, err := readIntervals(rateLog)
+	if err != nil {
+		return nil, err
+	}
+	all[wholeRun].putHistogram(1, sumInNanoseconds(seconds))
+	all[fixedRate].putHistogram(1, sumInNanoseconds(pacedSeconds))
+	return all, nil
+}
+
+func readIntervals(log string) (all []*hdrhistogram.Histogram, err error) {
+	for intervals := hdrhistogram.NewHistogramLogReader(strings.NewReader(log)); ; {
+		h, err := intervals.NextIntervalHistogram()
+		switch {
+		case err != nil:
+			return nil, err
+		case h != nil:
+			all = append(all, h)
+		case len(all) == 0:
+			return nil, fmt.Errorf("the ledger's log has no interval: %q", log)
+		default:
+			return all, nil
+		}
+	}
+}
+
+// sumInNanoseconds adds up the demo's intervals, which are in microseconds.
+func sumInNanoseconds(intervals []*hdrhistogram.Histogram) *hdrhistogram.Histogram {
+	sum := hdrhistogram.New(1, (2 * time.Hour).Nanoseconds(), 3) // the demo records up to an hour
+	for _, h := range intervals {
+		for _, bar := range h.Distribution() {
+			sum.RecordValues(1000*bar.To, bar.Count)
+		}
+	}
+	return sum
 }
 
 // largest returns the largest of the numbers in a text.
@@ -114,10 +165,54 @@ func faultsTable(d *data) string {
 	for _, what := range []string{"memory", "disk"} {
 		across(peaks, what, minutes[what+"_mib"], func(v float64) string { return fmt.Sprint(v) })
 	}
-	return fmt.Sprintf("The mean was **%s transfers a second**, %.2f of the rate between the faults, with a p99 of %s. The audit passed.\n\n"+
+	return fmt.Sprintf("The mean was **%s transfers a second**, %.2f of the rate between the faults. The audit passed.\n\n%s\n"+
 		"![The ledger's rate in each second, with a letter for each fault](%s)\n\n%s\n%s",
 		d.count(ledgerFaults, wholeRun), d.median(ledgerFaults, wholeRun, rate)/d.median(ledgerFaults, wholeRun, "calm"),
-		d.time(ledgerFaults, wholeRun, p99), filepath.Base(faultsPicture), t, peaks)
+		waitsTable(d), filepath.Base(faultsPicture), t, peaks)
+}
+
+// waitsTable has the latencies of both kinds of caller, and their picture.
+func waitsTable(d *data) string {
+	t := newTable("latency", "transfers per second", "p50", "p99")
+	row := func(title, own string) {
+		t.row(title, d.count(ledgerFaults, own), d.time(ledgerFaults, own, p50), d.time(ledgerFaults, own, p99))
+	}
+	const paced = "**a caller at a fixed rate**, from when each transfer was due"
+	row("64 waiting clients, from when each request was sent", wholeRun)
+	if d.awaits(ledgerFaults, fixedRate) {
+		t.row(paced, awaited, "", "")
+		return t.String()
+	}
+	row(paced, fixedRate)
+	return fmt.Sprintf("%s\n![Latency histograms of the waiting clients and of the caller at a fixed rate](%s)\n", t, filepath.Base(waitsPicture))
+}
+
+// waitsCell is the ledger's p99 in the README.
+func waitsCell(d *data) string {
+	waiting := d.time(ledgerFaults, wholeRun, p99) + " for its waiting clients"
+	if d.awaits(ledgerFaults, fixedRate) {
+		return waiting
+	}
+	return fmt.Sprintf("%s; **%s** for a caller at a fixed rate ([histogram](%s))", waiting, d.time(ledgerFaults, fixedRate, p99), waitsPicture)
+}
+
+// drawWaits returns an SVG image of the latencies.
+func drawWaits(d *data) string {
+	row := func(name, own string) report.HistogramRow {
+		return report.HistogramRow{
+			Name: name, Highlighted: own == fixedRate, Bins: d.histogram(ledgerFaults, own),
+			P99: d.median(ledgerFaults, own, p99), Label: d.time(ledgerFaults, own, p99),
+		}
+	}
+	picture := report.Histograms{
+		Title: "Latency of the ledger under faults",
+		Panels: []report.HistogramPanel{{
+			Title: "the whole run",
+			Rows:  []report.HistogramRow{row("waiting clients", wholeRun), row("fixed rate", fixedRate)},
+		}},
+		Notes: []string{"Waiting clients send nothing during a pause. The caller at a fixed rate goes on, and is timed from when each transfer was due."},
+	}
+	return picture.SVG()
 }
 
 // drawFaults returns an SVG image of the rate over time.

@@ -41,7 +41,7 @@ func runLedger(command string) ([]result.Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %s", command, err, said)
 	}
-	r, err := readLedger(string(said))
+	r, err := readLedger(string(said), totalLine)
 	used := program.ProcessState.UserTime() + program.ProcessState.SystemTime()
 	r.Machine.Cores = runtime.NumCPU()
 	r.Disturbance = result.ReadMachineTime(0).Since(before, used.Seconds(), r.Machine.Cores)
@@ -50,11 +50,15 @@ func runLedger(command string) ([]result.Result, error) {
 	return results, err
 }
 
-func readLedger(output string) (r result.Result, err error) {
-	_, total, _ := strings.Cut(output, "total: ")
+// The demo has a line of figures for its waiting clients, and one for its caller at a fixed rate.
+const totalLine, fixedRateLine = "total: ", "fixed rate: "
+
+// readLedger returns the figures in the line that begins so.
+func readLedger(output, line string) (r result.Result, err error) {
+	_, figures, _ := strings.Cut(output, line)
 	var median, tail float64
-	if _, err := fmt.Sscanf(total, "%f transfers/s, p50 %f ms, p99 %f ms", &r.PutPerS, &median, &tail); err != nil {
-		return r, fmt.Errorf("the ledger printed no total: %w: %s", err, output)
+	if _, err := fmt.Sscanf(figures, "%f transfers/s, p50 %f ms, p99 %f ms", &r.PutPerS, &median, &tail); err != nil {
+		return r, fmt.Errorf("the ledger printed no line %q: %w: %s", line, err, output)
 	}
 	r.Latency.P50, r.Latency.P99 = math.Round(1e3*median), math.Round(1e3*tail)
 	return r, nil

@@ -31,6 +31,9 @@ func writePages(d *data) (changed []string, err error) {
 	}
 	if run := d.Sets[ledgerFaults]; run != nil {
 		files[faultsPicture] = drawFaults(run)
+		if run[fixedRate] != nil {
+			files[waitsPicture] = drawWaits(d)
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if old, err := os.ReadFile(name); err == nil && string(old) == files[name] {

@@ -37,8 +37,9 @@ func readmeSpeed(d *data) string {
 	row("batches of 16-byte writes", "million", "durable, batches of 16-byte writes", "2 s")
 	row("the same into a map of 100,000 keys, with the default `GOGC`", "million", "durable, batches of 16-byte writes, map of 100,000 keys", "2 s")
 	row("**batches of 16-byte writes, with default settings and `GOGC`**", sustained, millrace, "**10 min**")
-	row("**transfers of the [gRPC ledger](examples/ledger/README.md)** in requests of 1,024, with the same defaults, "+
-		"[while nodes are killed, frozen and overloaded](docs/performance.md#ten-minutes-of-faults)", ledgerFaults, wholeRun, "**10 min**")
+	t.row("**transfers of the [gRPC ledger](examples/ledger/README.md)** in requests of 1,024, with the same defaults, "+
+		"[while nodes are killed, frozen and overloaded](docs/performance.md#ten-minutes-of-faults)",
+		d.count(ledgerFaults, wholeRun), waitsCell(d), "**10 min**")
 	return fmt.Sprintf("Three nodes shared one virtual machine and disk: %s. Figures of several rounds are medians.\n\n%s",
 		strings.Join(d.machines(d.used), machinesJoint), t)
 }
