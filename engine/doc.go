@@ -21,11 +21,11 @@
 //   - [Config] has the cluster's name, the data directory and the addresses.
 //   - [Open] starts a node and returns its handle, a [Raft]. The state loads in the background.
 //   - [Raft.WaitLeader] waits until the cluster has a leader.
-//   - [Raft.Submit] writes, and returns the state machine's result. With [Proposal].Forward it
-//     works on any node.
-//   - [SessionPool] retries writes across leader changes, and none takes effect twice.
+//   - [SessionPool.Do] writes on any node, and returns the state machine's result. It retries
+//     across leader changes, and no write takes effect twice.
 //   - [Raft.EnsureLinearizable] makes the next read on this node see every earlier write.
-//   - [ClassOf] says what to do about an error: retry, ask the leader, or give up.
+//   - [FateOf] says whether a failed write may still take effect, and [ClassOf] what to do about an
+//     error: retry, ask the leader, or give up.
 //   - [Snapshotter] is a state machine that can be saved. Without it, the log grows forever.
 //   - [Raft.Close] stops the node.
 //
@@ -52,14 +52,16 @@
 //
 // # Choosing a write call
 //
+// [SessionPool.Do] is the usual choice. It works on any node, retries across leader changes, and no
+// write takes effect twice. It manages each [Session] for you.
+//
 // These calls work on any node, with [Proposal].Forward or a session opened with [Forwarding]:
 //
-//   - [Raft.Submit] is the usual choice. It waits until the entry is applied.
+//   - [Raft.Submit] makes one attempt, and waits until the entry is applied. Use it for the options
+//     of a [Proposal], or for writes that may safely take effect twice.
 //   - [Raft.SubmitAsync] calls a function instead. Use it with hundreds of writes in flight, as in
 //     a pipelining server or for bulk writes. A leader's failure can leave all their outcomes
 //     unknown.
-//   - [SessionPool.Do] retries across leader changes, and no write takes effect twice. It needs no
-//     option, and manages each [Session] for you.
 //
 // [Raft.ProposeOnce] always forwards. Use it if remote clients number and retry their own commands.
 //
@@ -73,6 +75,9 @@
 //
 // The fastest way to write is to put several commands in one entry, which Apply splits.
 // "Writing a lot" in docs/guide.md compares the ways.
+//
+// With any call, a write whose context has ended may still take effect later. "After a timeout" in
+// docs/guide.md shows how to go on without writing twice.
 //
 // # Guarantees
 //

@@ -154,7 +154,7 @@ func ExampleFateOf() {
 			fmt.Printf("%s\n", result.Data)
 			return
 		case engine.FateUnknown:
-			fmt.Println("it may have happened: look, or use a session")
+			fmt.Println("it may have happened, or may still happen: don't send it again")
 			return
 		case engine.FateNotDone:
 			fmt.Println("not done")

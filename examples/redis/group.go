@@ -51,7 +51,7 @@ func (g *group) write(ctx context.Context, r *request) ([]byte, error) {
 	g.store.awaited.Store(r.seed, own)
 	defer g.store.awaited.Delete(r.seed)
 	result, err := g.pool.Do(ctx, r.encode())
-	if errors.As(err, new(*engine.AppliedError)) {
+	if err != nil && engine.FateOf(err) == engine.FateDone {
 		select {
 		case answers := <-own:
 			return answers, nil

@@ -145,6 +145,8 @@ var sleepFiles = map[string]string{
 	"engine/example_class_test.go":                        "shows the loop of a program, which rests between two attempts",
 	"engine/example_port_test.go":                         "shows a server, which pauses after a failed Accept",
 	"engine/example_server_test.go":                       "shows a server, which pauses after a failed Accept",
+	"engine/example_timeout_test.go":                      "shows the loop of a program, which rests between two attempts",
+	"engine/timeout_test.go":                              "helpers of tests in virtual time",
 	"engine/tests/hosts/cost_test.go":                     "measures groups at rest, only with a flag",
 	"engine/tests/hosts/scale_test.go":                    "a benchmark of groups at rest",
 	"engine/tests/writes/distance_bench_test.go":          "a benchmark whose proposals take their time",

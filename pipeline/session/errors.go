@@ -12,8 +12,8 @@ import (
 var ErrTaken = errors.New("another session has this id; register with a new one")
 
 // ExpiredError is the answer to a command or close of a session that the table doesn't hold: it was closed, evicted,
-// or never opened. The entry has no effect, but an earlier one with the same serial may have had. The client opens a
-// new session, and must find out otherwise whether its open commands took effect.
+// or never opened. The entry has no effect, but an earlier one with the same serial may have had.
+// No command of the session can take effect any more, so a linearizable read shows which did.
 type ExpiredError struct {
 	Session ID
 	// NoEffect is set by a client that knows that none of its attempts took effect. The table can't
