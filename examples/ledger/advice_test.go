@@ -30,7 +30,7 @@ var advice = map[codes.Code]func(t *testing.T, s single, r *pb.PostRequest){
 	},
 	codes.ResourceExhausted: func(t *testing.T, s single, r *pb.PostRequest) {
 		s.limits.acquire(s.limits.bytesMax)
-		wantCode(t, codes.ResourceExhausted, errorOf(s.Post(t.Context(), r)))
+		wantRefusal(t, errorOf(s.Post(t.Context(), r)))
 		s.limits.release(s.limits.bytesMax)
 		wantBalance(t, s, 0)
 		repeatPaysOnce(t, s, r)
@@ -104,6 +104,71 @@ func TestAdviceOfTheREADME(t *testing.T) {
 			})
 		}
 	}
+}
+
+// delaying keeps each Post back, as a slow network would, and reports a timeout.
+type delaying struct {
+	pb.LedgerClient
+	cancel func()
+	held   *pb.PostRequest
+}
+
+func (d *delaying) Post(_ context.Context, r *pb.PostRequest, _ ...grpc.CallOption) (*pb.PostResponse, error) {
+	d.held = r
+	d.cancel()
+	return nil, status.Error(codes.DeadlineExceeded, "delayed")
+}
+
+func TestWhenBalancesAreFinal(t *testing.T) {
+	s, ctx := startSingle(t, 100), t.Context()
+	var session client.Session
+	// delay returns a deposit of 5 whose outcome is unknown, and which is still on its way.
+	delay := func() *pb.PostRequest {
+		ctx, cancel := context.WithCancel(ctx)
+		network := &delaying{LedgerClient: s, cancel: cancel}
+		session.Ledger = network
+		if _, err := session.Post(ctx, &pb.Transfer{To: 1, Amount: 5}); !errors.Is(err, client.ErrUnknown) {
+			t.Fatalf("got %v, want ErrUnknown", err)
+		}
+		session.Ledger = s
+		return network.held
+	}
+
+	// A read alone is not final.
+	late := delay()
+	wantBalance(t, s, 0)
+	must(s.Post(ctx, late))
+	wantBalance(t, s, 5)
+
+	for name, end := range map[string]func(){
+		"a later Post": func() { must(session.Post(ctx, &pb.Transfer{To: 2, Amount: 1})) },
+		"Close":        func() { check(t, session.Close(ctx)) },
+	} {
+		late := delay()
+		end()
+		if _, err := s.Post(ctx, late); status.Code(err) != codes.FailedPrecondition {
+			t.Errorf("after %s, the late request got %v", name, err)
+		}
+		wantBalance(t, s, 5)
+	}
+}
+
+func TestCallerWaitsForItsPendingTransfer(t *testing.T) {
+	s := startSingle(t, 100)
+	c := client.New(s, client.Config{})
+	ctx, cancel := context.WithCancel(t.Context())
+	resume := s.machine.holdApply(cancel)
+	_, err := c.Transfer(ctx, client.Transfer{To: 1, Amount: 5})
+	resume()
+	pending, ok := errors.AsType[*client.PendingError](err)
+	if !ok {
+		t.Fatalf("got %v, want a PendingError", err)
+	}
+	if result := must(pending.Wait(t.Context())); result != pb.Result_RESULT_OK {
+		t.Errorf("got %v, want OK", result)
+	}
+	check(t, c.Close(t.Context()))
+	wantBalance(t, s, 5)
 }
 
 // forgetful loses each answer to Post, and then evicts its session.

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -45,6 +46,15 @@ func wantCode(t *testing.T, want codes.Code, err error) {
 	t.Helper()
 	if status.Code(err) != want {
 		t.Errorf("got %v, want %v", err, want)
+	}
+}
+
+// wantRefusal checks that clients can tell err from a stream reset.
+func wantRefusal(t *testing.T, err error) {
+	t.Helper()
+	wantCode(t, codes.ResourceExhausted, err)
+	if !strings.HasSuffix(status.Convert(err).Message(), pb.RefusalSuffix) {
+		t.Errorf("got %v, want it to end with %q", err, pb.RefusalSuffix)
 	}
 }
 
@@ -192,7 +202,14 @@ func TestMisusedSessionsApplyNothing(t *testing.T) {
 }
 
 func TestStatusOf(t *testing.T) {
+	// In an errgroup, one call's error becomes the cause of the others' context.
+	canceledBy := func(cause error) error { return &engine.ContextError{Err: context.Canceled, Cause: cause} }
 	for err, want := range map[error]codes.Code{
+		&engine.UnknownError{Cause: canceledBy(&engine.SessionExpiredError{NoEffect: true})}: codes.Unknown,
+		&engine.OpenCommandError{Cause: &engine.SessionAnsweredError{NoEffect: true}}:        codes.Unknown,
+		canceledBy(&engine.SessionExpiredError{NoEffect: true}):                              codes.Canceled,
+		canceledBy(engine.ErrBusy): codes.Canceled,
+
 		&engine.UnknownError{Cause: context.DeadlineExceeded}: codes.Unknown,
 		&engine.UnknownError{Cause: engine.ErrStopped}:        codes.Unknown,
 		&engine.OpenCommandError{Cause: engine.ErrBusy}:       codes.Unknown,
@@ -208,15 +225,16 @@ func TestStatusOf(t *testing.T) {
 		engine.ErrTooLarge:                                    codes.InvalidArgument,
 		context.DeadlineExceeded:                              codes.DeadlineExceeded,
 	} {
-		wantCode(t, want, statusOf(fmt.Errorf("wrapped: %w", err)))
+		wantCode(t, want, statusOf(err))
 	}
+	wantRefusal(t, statusOf(fmt.Errorf("wrapped: %w", engine.ErrBusy)))
 }
 
 func TestFullServerServesProbesAndStreams(t *testing.T) {
 	s, ctx := startSingle(t, 1), t.Context()
 	must(must(s.Watch(ctx, &pb.WatchRequest{})).Recv())
 	held := must(s.conn.NewStream(ctx, &grpc.StreamDesc{}, pb.Ledger_OpenSession_FullMethodName))
-	wantCode(t, codes.ResourceExhausted, errorOf(s.GetRole(ctx, &pb.GetRoleRequest{})))
+	wantRefusal(t, errorOf(s.GetRole(ctx, &pb.GetRoleRequest{})))
 	must(healthpb.NewHealthClient(s.conn).Check(ctx, &healthpb.HealthCheckRequest{}))
 	stream := must(s.Watch(ctx, &pb.WatchRequest{}))
 	must(stream.Recv())
@@ -241,9 +259,9 @@ func TestOneLargeRequestUsesUpTheBudget(t *testing.T) {
 	<-reached
 
 	check(t, early.SendMsg(r))
-	wantCode(t, codes.ResourceExhausted, early.RecvMsg(&pb.PostResponse{}))
+	wantRefusal(t, early.RecvMsg(&pb.PostResponse{}))
 	unsent := must(s.conn.NewStream(ctx, &grpc.StreamDesc{}, pb.Ledger_Post_FullMethodName))
-	wantCode(t, codes.ResourceExhausted, unsent.RecvMsg(&pb.PostResponse{}))
+	wantRefusal(t, unsent.RecvMsg(&pb.PostResponse{}))
 	must(healthpb.NewHealthClient(s.conn).Check(ctx, &healthpb.HealthCheckRequest{}))
 	resume()
 	check(t, <-answered)

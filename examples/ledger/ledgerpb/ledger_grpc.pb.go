@@ -36,12 +36,16 @@ type LedgerClient interface {
 	// OpenSession returns a session for Post. Keep it for many requests.
 	OpenSession(ctx context.Context, in *OpenSessionRequest, opts ...grpc.CallOption) (*OpenSessionResponse, error)
 	// CloseSession ends a session, so that it doesn't displace those of other clients. Closing one
-	// that is gone is no error.
+	// that is gone is no error. Once it has succeeded, no request of the session can take effect.
 	CloseSession(ctx context.Context, in *CloseSessionRequest, opts ...grpc.CallOption) (*CloseSessionResponse, error)
 	// Post applies transfers in order. If it fails, repeat the same request at any node: it takes
-	// effect only once.
+	// effect only once. A failed call may still take effect later, unless a node answered with
+	// InvalidArgument, FailedPrecondition, AlreadyExists, or a ResourceExhausted whose message ends
+	// with "; try again later". Even those say nothing about other calls with the same request.
 	Post(ctx context.Context, in *PostRequest, opts ...grpc.CallOption) (*PostResponse, error)
 	// GetBalances reads accounts at one instant, after all requests that were answered before.
+	// An unanswered request may still take effect after the read, until its session has ended or has
+	// applied a later serial.
 	GetBalances(ctx context.Context, in *GetBalancesRequest, opts ...grpc.CallOption) (*GetBalancesResponse, error)
 	// Watch sends an account's balance, and then newer ones. It skips short-lived balances.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
@@ -135,12 +139,16 @@ type LedgerServer interface {
 	// OpenSession returns a session for Post. Keep it for many requests.
 	OpenSession(context.Context, *OpenSessionRequest) (*OpenSessionResponse, error)
 	// CloseSession ends a session, so that it doesn't displace those of other clients. Closing one
-	// that is gone is no error.
+	// that is gone is no error. Once it has succeeded, no request of the session can take effect.
 	CloseSession(context.Context, *CloseSessionRequest) (*CloseSessionResponse, error)
 	// Post applies transfers in order. If it fails, repeat the same request at any node: it takes
-	// effect only once.
+	// effect only once. A failed call may still take effect later, unless a node answered with
+	// InvalidArgument, FailedPrecondition, AlreadyExists, or a ResourceExhausted whose message ends
+	// with "; try again later". Even those say nothing about other calls with the same request.
 	Post(context.Context, *PostRequest) (*PostResponse, error)
 	// GetBalances reads accounts at one instant, after all requests that were answered before.
+	// An unanswered request may still take effect after the read, until its session has ended or has
+	// applied a later serial.
 	GetBalances(context.Context, *GetBalancesRequest) (*GetBalancesResponse, error)
 	// Watch sends an account's balance, and then newer ones. It skips short-lived balances.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error

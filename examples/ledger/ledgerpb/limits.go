@@ -10,6 +10,9 @@ const (
 	ItemsMax = 8192
 	// LastAccount is the highest account.
 	LastAccount = 1<<20 - 1
+	// RefusalSuffix ends the message of a ResourceExhausted with which a node refuses a call. It
+	// tells clients that the call had no effect, so it must not change.
+	RefusalSuffix = "; try again later"
 )
 
 // CheckTransfers returns the status InvalidArgument unless a request may have these transfers.
