@@ -65,6 +65,8 @@ type member struct {
 	state                          *state
 	hasLeases                      bool
 	isClosing, isClosed, lostPower atomic.Bool
+	// book is the state machine instead of state if the workload makes payments.
+	book *book
 	// effects counts the writes that were made here, and that any member has applied.
 	effects atomic.Int64
 	// inPool counts the calls that are in the pool.
@@ -209,11 +211,16 @@ func (c *cluster) open(m *site.Machine) {
 
 func (c *cluster) openMember(g *group, m *site.Machine) {
 	opened := &member{state: &state{history: g.history, machine: m}, hasLeases: m.Config().LeaseReads}
+	var machine engine.StateMachine = opened.state
+	if c.makesPayments {
+		opened.book = &book{machine: m}
+		machine = opened.book
+	}
 	var err error
 	if c.hosts == nil {
-		opened.Raft, err = engine.Open(c.config(m), opened.state)
+		opened.Raft, err = engine.Open(c.config(m), machine)
 	} else {
-		opened.Raft, err = c.hosts[m.ID].Open(g.id, engine.GroupConfig{}, opened.state)
+		opened.Raft, err = c.hosts[m.ID].Open(g.id, engine.GroupConfig{}, machine)
 	}
 	if err != nil {
 		c.t.Fatal(err)

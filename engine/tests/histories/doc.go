@@ -25,6 +25,11 @@
 // have given back what they borrowed. When the engine gets a counter, a queue or a permit, add it to
 // the tables in borrowed_test.go. The audit does not run under the race detector.
 //
+// TestAdvice tests docs/errors.md. Its clients make payments, and follow the page after each error.
+// An audit then checks that no payment was made twice, and that each client was told the truth.
+// TestWrongAdviceIsCaught plants advice that is known to be unsafe, and the audit must object. When
+// a row of the page changes, TestAdviceIsThatOfThePage fails until rows_test.go follows it.
+//
 // The membership never changes, and the state machine is in memory.
 //
 // # Reading order
@@ -36,4 +41,8 @@
 // the checks at the end of a run. borrowed_test.go has the audit, which reads the nodes through
 // walk_test.go. calls_test.go adds Config.CallsMax. close_test.go tests faults that the histories
 // found.
+//
+// advice_test.go runs and audits the payments. book_test.go has their state machine, and
+// payments_test.go the ways to send them. rows_test.go has the advice, and planted_test.go the wrong
+// advice.
 package histories

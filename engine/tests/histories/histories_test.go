@@ -44,6 +44,8 @@ type workload struct {
 	sessionsMax int
 	// endsSessions is set if calls may find their session evicted, or their serial number overtaken.
 	endsSessions bool
+	// makesPayments gives each member a [book] as its state machine.
+	makesPayments bool
 	// callsMax has the values of Config.CallsMax, from which each node draws one at every start.
 	callsMax []int
 	// events must all happen, or a pass would prove too little.
