@@ -39,8 +39,8 @@
 // sessions_test.go, effects_test.go, pool_test.go and reads_test.go, and crowds_test.go makes many at once.
 // history_test.go records them, messages_test.go sees how they are forwarded, and check_test.go has
 // the checks at the end of a run. borrowed_test.go has the audit, which reads the nodes through
-// walk_test.go. calls_test.go adds Config.CallsMax. close_test.go tests faults that the histories
-// found.
+// walk_test.go. calls_test.go adds Config.CallsMax. close_test.go and late_test.go test faults that
+// these tests found.
 //
 // advice_test.go runs and audits the payments. book_test.go has their state machine, and
 // payments_test.go the ways to send them. rows_test.go has the advice, and planted_test.go the wrong

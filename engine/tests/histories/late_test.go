@@ -1,0 +1,61 @@
+package histories
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+// TestEndedSessionStaysEnded: a read is final once a session has ended. So an attempt of OpenSession
+// that arrives late must not bring the session back, and admit the commands behind it.
+func TestEndedSessionStaysEnded(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		ctx := t.Context()
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
+		c.AwaitApplied()
+		leader, follower := c.Follower()
+		other := c.Nodes[c.Others(leader.NodeID(), follower.NodeID())[0]]
+
+		// The first attempt stays on its way, and the next leader answers the second.
+		deliver := c.Cables.Delay(follower.NodeID(), leader.NodeID())
+		var s *engine.Session
+		opened := make(chan error, 1)
+		// Goroutine: opens the session; ends with ctx, and is awaited below.
+		go func() {
+			var err error
+			s, err = follower.OpenSession(ctx, engine.Forwarding())
+			opened <- err
+		}()
+		synctest.Wait()
+		must(leader.TransferLeadership(ctx, other.NodeID()))
+		must(<-opened)
+
+		// The first leader returns, so the command follows the first attempt on the same stream.
+		must(other.TransferLeadership(ctx, leader.NodeID()))
+		must(errOf(follower.Wait(ctx, engine.LeaderIs(leader.NodeID()))))
+		soon, cancel := context.WithTimeout(ctx, electionTimeout)
+		defer cancel()
+		if _, err := s.Propose(soon, []byte("late")); engine.FateOf(err) != engine.FateUnknown {
+			t.Fatalf("the delayed command returned %v, want an unknown outcome", err)
+		}
+		resumed, err := engine.ResumeSession(leader, s.State())
+		must(err)
+		must(resumed.Close(ctx))
+
+		// This write is on the same stream too, so the leader handles the late packets before it.
+		deliver()
+		must(errOf(follower.Submit(ctx, engine.Proposal{Data: []byte("last"), Forward: true})))
+		if c.Machines[leader.NodeID()].Holds("late") {
+			t.Error("a command took effect after its session was closed")
+		}
+	})
+}
