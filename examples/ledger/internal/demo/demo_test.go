@@ -117,6 +117,7 @@ func TestDoublePaymentIsFoundBeforeAFaultHidesIt(t *testing.T) {
 		if err := d.post(t.Context(), &client.Session{Ledger: d.ledger}, []*pb.Transfer{{From: 1, To: 2, Amount: 1}}); err != nil {
 			t.Fatal(err)
 		}
+		d.meter.answeredAt = d.end // no client runs, so the fault must not wait for an answer
 		wantError(t, d.injectFaults(t.Context()), "on node second, but the answers add up to")
 	})
 }
