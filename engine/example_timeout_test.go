@@ -68,11 +68,15 @@ func openSerial(err error) uint64 {
 	return 0
 }
 
-// repeat sends an open command again, until it is no longer open or ctx ends.
+// repeat sends an open command again, until it has an outcome, the node stops or ctx ends.
 func repeat(ctx context.Context, s *engine.Session, serial uint64, data []byte) (engine.Result, error) {
 	for {
 		result, err := s.Retry(ctx, serial, data)
-		if openSerial(err) == 0 {
+		if engine.FateOf(err) == engine.FateNotDone {
+			// Only this attempt had no effect, for example because another call is sending the command.
+			err = &engine.OpenCommandError{Session: s.ID(), Serial: serial, Cause: err}
+		}
+		if openSerial(err) == 0 || errors.Is(err, engine.ErrStopped) {
 			return result, err
 		}
 		select {

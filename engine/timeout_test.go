@@ -110,6 +110,17 @@ func TestGuideRepeatsUnderTheSerial(t *testing.T) {
 		if serial == 0 {
 			t.Fatalf("a delayed payment ended with %v, want an open command", err)
 		}
+		// A second caller repeats it meanwhile, and must not hear that it had no effect.
+		second := make(chan error, 1)
+		time.AfterFunc(10*time.Millisecond, func() {
+			_, err := repeat(b.hurried(), s, serial, order("second", 10))
+			second <- err
+		})
+		defer func() {
+			if err := <-second; engine.FateOf(err) != engine.FateUnknown {
+				t.Errorf("the second caller got %v, want an unknown outcome", err)
+			}
+		}()
 		// A real retry has the same data. Another ID shows that it is the session that pays only once.
 		result, err := repeat(t.Context(), s, serial, order("retry", 10))
 		if err != nil || string(result.Data) != "total 10" {

@@ -84,3 +84,22 @@ func TestErrorOfAnotherCallIsNotTakenForOurs(t *testing.T) {
 		})
 	}
 }
+
+// unwrapCounter counts how often it is looked into.
+type unwrapCounter struct{ calls int }
+
+func (c *unwrapCounter) Error() string { return "the first failure" }
+func (c *unwrapCounter) Unwrap() error { c.calls++; return nil }
+
+// Each stage's error may cancel the next stage. That must not multiply the cost of errors.Is.
+func TestNestedCausesAreCheap(t *testing.T) {
+	t.Parallel()
+	first := new(unwrapCounter)
+	var err error = first
+	for range 5 {
+		err = fmt.Errorf("stage: %w", &engine.ContextError{Err: context.Canceled, Cause: err})
+	}
+	if errors.Is(err, engine.ErrBusy) || first.calls > 2 {
+		t.Errorf("errors.Is looked into the first error %d times, want at most 2, and no match", first.calls)
+	}
+}
