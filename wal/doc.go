@@ -70,7 +70,8 @@
 //     behind (see [Config].ReclaimPercent and SpareBytes).
 //   - Memory: frames that are not durable yet, the newest durable ones (see [Config].RecentBytesMax and [Group.Release]), a few frames that were
 //     read ahead, and about 8 bytes for each frame in the log. A frame read from disk keeps at most 64 KiB of neighboring
-//     frames in memory.
+//     frames in memory. While a log writes a batch of more than 1 MiB, it borrows a buffer of 9 MiB,
+//     or two with direct writes. The logs of a process share these buffers.
 //
 // # Crashes and damage
 //
