@@ -31,6 +31,12 @@
 // A directory can't be copied like that. A new process syncs it and trusts the result, which is
 // right for file systems that accept no more changes once their journal has failed.
 //
+// # Hints
+//
+// The log gives two hints about the page cache, if a [File] has the methods Prefetch(offset int64,
+// bytes int) error and Evict() error. Only speed depends on them. Files of [OS] take them on Linux,
+// unless the process has a seccomp filter.
+//
 // # Windows
 //
 // [OS] expects NTFS. It flushes files and directories with FlushFileBuffers, and renames with
@@ -42,7 +48,8 @@
 //
 // # Reading the code
 //
-// vfs.go has the interface. os.go, owned.go, heir.go, direct.go, reread_linux.go, lock_unix.go and space_unix.go are the real
-// file system, with os_windows.go, lock_windows.go and space_windows.go for Windows. syncer.go with ring_linux.go and
+// vfs.go has the interface. os.go, owned.go, heir.go, direct.go, advice_linux.go,
+// reread_linux.go, lock_unix.go and space_unix.go are the real file system, with os_windows.go,
+// lock_windows.go and space_windows.go for Windows. syncer.go with ring_linux.go and
 // seccomp_linux.go syncs its files. mem.go, crash.go, rot.go and fault.go are for tests.
 package vfs

@@ -251,6 +251,24 @@ func (f *faultFile) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
+// Prefetch passes the hint to the wrapped file. It is not counted.
+func (f *faultFile) Prefetch(offset int64, bytes int) error {
+	if file, ok := f.file.(interface {
+		Prefetch(offset int64, bytes int) error
+	}); ok {
+		return file.Prefetch(offset, bytes)
+	}
+	return pathError("prefetch", f.name, errors.ErrUnsupported)
+}
+
+// Evict passes the hint to the wrapped file. It is not counted.
+func (f *faultFile) Evict() error {
+	if file, ok := f.file.(interface{ Evict() error }); ok {
+		return file.Evict()
+	}
+	return pathError("evict", f.name, errors.ErrUnsupported)
+}
+
 // WriteAt implements [File].
 func (f *faultFile) WriteAt(p []byte, off int64) (n int, err error) {
 	n = len(p) // an ignored write reports success

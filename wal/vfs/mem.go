@@ -314,6 +314,17 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
+// Prefetch accepts the hint, so that a simulated log reads as it does on Linux.
+func (f *memFile) Prefetch(int64, int) error { return nil }
+
+// Evict drops the blocks of failed syncs from the cache. Other clean blocks are the same on disk.
+func (f *memFile) Evict() error {
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
+	f.mem.evict(f.node, 0, len(f.node.data))
+	return nil
+}
+
 // WriteAt implements [File].
 func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	f.mem.mu.Lock()
