@@ -238,3 +238,61 @@ func TestOutboxForgetsFormerPeers(t *testing.T) {
 		t.Errorf("the outbox has %+v, want only node 3", out.peers)
 	}
 }
+
+// costlyMember is a member whose rounds take a while, and that has no deadlines.
+type costlyMember struct {
+	busyMember
+	cost   time.Duration
+	rounds *sync.WaitGroup
+	driver *Outbox // of the worker that ran its last round
+}
+
+func (m *costlyMember) Round(out *Outbox) {
+	time.Sleep(m.cost)
+	m.driver = out
+	m.rounds.Done()
+}
+
+func (m *costlyMember) Next() Next { return Next{At: never} }
+
+// A sync wakes all groups together. Idle workers share those with costly rounds, and leave the cheap
+// ones to one worker, which sends their packets together.
+func TestIdleWorkersTakeSlowMembers(t *testing.T) {
+	t.Parallel()
+	for cost, want := range map[time.Duration]int{slowRound: passMax, slowRound / 2: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			ws := NewWorkers(2*passMax, &wire{}, NewTimers(func() time.Duration { return time.Since(start) }, time.Millisecond))
+			defer ws.Close()
+			var rounds sync.WaitGroup
+			members := make([]*costlyMember, passMax)
+			for i := range members {
+				members[i] = &costlyMember{cost: cost, rounds: &rounds}
+				members[i].turn = ws.Join(members[i])
+				rounds.Add(1)
+				members[i].turn.Start()
+			}
+			rounds.Wait()
+			synctest.Wait()
+
+			// No worker may look before all are queued.
+			ws.mu.Lock()
+			for _, m := range members {
+				rounds.Add(1)
+				m.turn.state.Store(queued)
+				ws.busy.push(m.turn)
+			}
+			first := ws.next()
+			ws.mu.Unlock()
+			first.wake <- struct{}{}
+			rounds.Wait()
+			drivers := map[*Outbox]bool{}
+			for _, m := range members {
+				drivers[m.driver] = true
+			}
+			if len(drivers) != want {
+				t.Errorf("%d workers ran rounds of %v, want %d", len(drivers), cost, want)
+			}
+		})
+	}
+}
