@@ -53,24 +53,31 @@ func ParseCompression(name string) (Compression, error) {
 // frames in memory for a long time and count only their length.
 var compressScratch = sync.Pool{New: func() any { return new([]byte) }}
 
-// compressBody returns buf with a compressed body, or buf itself if that is not smaller.
-func compressBody(buf []byte, c Compression) ([]byte, Compression) {
-	scratch := compressScratch.Get().(*[]byte)
-	defer compressScratch.Put(scratch)
-	body := buf[FrameHeaderSize:]
-	*scratch = Compress((*scratch)[:0], body, c)
-	stored := *scratch
-	if len(stored) >= len(body) {
-		return buf, CompressionNone
+// compressBody returns a new buffer with room for a header and the compressed body of buf, or nil
+// if that is not smaller. It reads only the body.
+func compressBody(buf []byte, c Compression, compress func(dst, src []byte, c Compression) []byte) []byte {
+	scratch := getShared[[]byte](&compressScratch)
+	defer putShared(&compressScratch, scratch)
+	var header [FrameHeaderSize]byte
+	*scratch = compress(append((*scratch)[:0], header[:]...), buf[FrameHeaderSize:], c)
+	if len(*scratch) >= len(buf) {
+		return nil
 	}
-	out := make([]byte, FrameHeaderSize+len(stored))
-	copy(out[FrameHeaderSize:], stored)
-	return out, c
+	return slices.Clone(*scratch) // unlike make and copy, this doesn't clear the memory first
 }
 
 // Compress appends the compressed form of src to dst. If it is not smaller than src, store src with [CompressionNone]
 // instead.
 func Compress(dst, src []byte, c Compression) []byte {
+	if c == CompressionZstd {
+		zstdEncoderSemaphore.acquire()
+		defer zstdEncoderSemaphore.release()
+	}
+	return compress(dst, src, c)
+}
+
+// compress is [Compress] without a bound on the encoders in use.
+func compress(dst, src []byte, c Compression) []byte {
 	switch c {
 	case CompressionS2:
 		n := len(dst)

@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -36,5 +37,33 @@ func TestLaterBatchesLeaveFramesIntact(t *testing.T) {
 		if encoded, ok := forwarded[i]; ok && !bytes.HasSuffix(encoded, dataOf(i)) {
 			t.Errorf("the forwarded bytes of batch %d were overwritten", i)
 		}
+	}
+}
+
+// A driver may keep the entries of a batch, for example for an audit trail.
+func TestEncodedOutlastsSeal(t *testing.T) {
+	in, err := NewIntake(IntakeConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var kept, copies [][]byte
+	for i := range 50 {
+		size := 100
+		if i%10 == 0 {
+			size = 50_000 // so that the next batches leave their buffers mostly empty
+		}
+		if err := in.ProposeAsync(bytes.Repeat([]byte{byte(i)}, size), func(Result, error) {}); err != nil {
+			t.Fatal(err)
+		}
+		b := in.Take(nil)[0]
+		kept = append(kept, b.Encoded())
+		copies = append(copies, bytes.Clone(b.Encoded()))
+		if _, err := b.Seal(1, codec.LeaderID{}, 1, codec.CompressionNone); err != nil {
+			t.Fatal(err)
+		}
+		b.Fail(ErrStopped)
+	}
+	if !slices.EqualFunc(kept, copies, bytes.Equal) {
+		t.Error("the bytes that Encoded returned have changed")
 	}
 }

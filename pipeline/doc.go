@@ -53,24 +53,22 @@
 //
 // # With many cores
 //
-// The intake's lock, the loop, the log's writer and the applier each run on one core at a time, so the
-// slowest of them bounds a group's rate. That is the applier with its wake-ups, level with the lock for
-// waiting callers. CPU profiles on a Xeon at 2 GHz project 1.1 million writes a second for those, and
-// 2.7 million with 16 in flight each. The projection ignores the disk, the network and contention:
-//
-//	./bench.sh run durable --processes --connections 0 --clients 1024 --inflight 1,16 --gomaxprocs 1 --out /dev/shm/millrace --cpuprofile cpu
+// The intake's lock, the loop, the log's writer and the applier each run on one core at a time, so
+// the slowest of them bounds a group's rate. "Sizing" in docs/deployment.md has a projection.
+// Compression is spread over the cores; see helpers.go.
 //
 // # Ownership
 //
 // All callers and the loop share an [Intake], under a lock that is held while one entry is copied. [CommitStage] and
-// [StreamStage] belong to the loop. The [Applier] has the only goroutine of this package, started by [NewApplier] and
-// ended by [Applier.Close]; only that goroutine calls the state machine and the callers' functions. The
+// [StreamStage] belong to the loop. The [Applier] has a goroutine, started by [NewApplier] and
+// ended by [Applier.Close]; only that goroutine calls the state machine and the callers' functions.
+// [Batch.Seal] may start short-lived goroutines that compress the batches taken with it. The
 // receiver of a capture writes its source, or waits for its sync, on a goroutine of its own.
 //
 // # Reading order
 //
 // interfaces.go, what users implement; errors.go; call.go, batch.go and buffers.go, proposals and batches; admit.go,
-// how writes wait; intake.go with enter.go, queue.go, memory.go and filling.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
+// how writes wait; intake.go with enter.go, queue.go, memory.go and filling.go; helpers.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
 // entries, with unpacked.go; apply.go, applying them; capture.go with sessions.go; sync.go; compare.go; cell.go;
 // progress.go.
 package pipeline

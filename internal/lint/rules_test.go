@@ -23,7 +23,7 @@ var mayImport = map[string][]string{
 	".": {},
 
 	// The lowest layer.
-	"codec/...":    {"internal/brief"},
+	"codec/...":    {"internal/brief", "internal/sealing"},
 	"internal/...": {"codec", "internal/..."},
 
 	// The hot path. None of the three imports another.
