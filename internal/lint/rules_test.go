@@ -140,6 +140,7 @@ var forPrograms = []string{
 var sleepFiles = map[string]string{
 	"cluster_benchmark/meter/meter_linux_test.go":         "stops another process for a time, which is the input of the test",
 	"engine/internal/host/yield_test.go":                  "yields that take their time, in virtual time",
+	"engine/internal/host/workers_test.go":                "rounds that take their time, in virtual time",
 	"cluster_benchmark/chaos/testbed/testbed_test.go":     "looks whether another process listens, and whether a link was in use",
 	"cluster_benchmark/chaos/testbed/whole_linux_test.go": "looks whether a thread of another process waits for its disk",
 	"engine/example_class_test.go":                        "shows the loop of a program, which rests between two attempts",
