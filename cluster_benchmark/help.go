@@ -234,11 +234,14 @@ func printParagraphs(w io.Writer, text string) {
 	}
 }
 
-// printWrapped prints a text after a prefix, and indents further lines by the width of the prefix.
-func printWrapped(w io.Writer, prefix, text string) {
+// printWrapped is [printWithin] the width of help.
+func printWrapped(w io.Writer, prefix, text string) { printWithin(w, helpColumns, prefix, text) }
+
+// printWithin prints a text after a prefix, and indents further lines by the width of the prefix.
+func printWithin(w io.Writer, columns int, prefix, text string) {
 	line, space := prefix, ""
 	for word := range strings.FieldsSeq(text) {
-		if space != "" && utf8.RuneCountInString(line+space+word) > helpColumns {
+		if space != "" && utf8.RuneCountInString(line+space+word) > columns {
 			fmt.Fprintln(w, line)
 			line, space = strings.Repeat(" ", utf8.RuneCountInString(prefix)), ""
 		}

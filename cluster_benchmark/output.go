@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -196,20 +197,30 @@ func (w *checkedWriter) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// columnsDefault is the width of output that goes to no terminal.
-const columnsDefault = 100
+const (
+	// columnsDefault is the width of a terminal that doesn't know its own.
+	columnsDefault = 100
+	// columnsUnlimited is the width of a pipe or file, where scripts expect one record on each line.
+	columnsUnlimited = math.MaxInt32
+)
 
 // Columns implements [report.Screen]. As in POSIX, the variable COLUMNS overrides the terminal.
 func (w *checkedWriter) Columns() int {
 	if columns, err := strconv.Atoi(os.Getenv("COLUMNS")); err == nil && columns > 0 {
 		return columns
 	}
-	if f, ok := w.to.(*os.File); ok {
-		if columns, _, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
-			return columns
-		}
+	if !w.isTerminal() {
+		return columnsUnlimited
+	}
+	if columns, _, err := term.GetSize(int(w.to.(*os.File).Fd())); err == nil && columns > 0 {
+		return columns
 	}
 	return columnsDefault
+}
+
+func (w *checkedWriter) isTerminal() bool {
+	f, ok := w.to.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // plain replaces control codes but for ends of lines and tabs.
