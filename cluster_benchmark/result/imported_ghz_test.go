@@ -1,6 +1,7 @@
 package result
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -37,5 +38,26 @@ func TestFileWithoutLatenciesIsNamed(t *testing.T) {
 		if _, err := histogramsIn(t, c[0]); err == nil || !strings.Contains(err.Error(), c[1]) {
 			t.Errorf("%q: %v", c, err)
 		}
+	}
+}
+
+// Before 0.39, ghz lists the latencies of the successful calls beside the errors of all calls.
+// Before 0.21, failed calls also have no status.
+func TestOlderGhzKeepsItsFailuresAndLatencies(t *testing.T) {
+	const report = `{"count":5,"errorDistribution":{"gone":2},"statusCodeDistribution":{%s},"details":[
+{"latency":1000,"error":""},{"latency":8000,"error":"gone"},{"latency":3000,"error":""}]}`
+	for _, statuses := range []string{`"OK":3`, `"OK":3,"Internal":2`} {
+		all, err := histogramsIn(t, fmt.Sprintf(report, statuses))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := all[0].Result(0)
+		if err != nil || r.Ops != 3 || r.Errors != 2 || r.Latency.Mean != 4 || r.Configuration != "calls of ghz" {
+			t.Errorf("%s: %v; %d answers with a mean of %g µs and %d errors, from %s", statuses, err, r.Ops, r.Latency.Mean, r.Errors, r.Configuration)
+		}
+	}
+	const allFailed = `{"count":2,"errorDistribution":{"gone":2},"statusCodeDistribution":{},"details":null}`
+	if _, err := histogramsIn(t, allFailed); err == nil || !strings.Contains(err.Error(), `failed, some with "gone"`) {
+		t.Errorf("a run without answers: %v", err)
 	}
 }
