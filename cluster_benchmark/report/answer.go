@@ -147,8 +147,12 @@ func (p *page) answerLatency(usable []*run) (string, []*run) {
 	if r := usable[0]; len(p.Runs) == 1 && r.lacksP99() {
 		return fmt.Sprintf("Of %s, too few for a p99, the slowest took %s.", setting.Plural(r.group.Rounds[0].Samples(), "operation"), r.latency("max")), usable
 	} else if len(p.Runs) == 1 {
+		operations := setting.Plural(r.group.Rounds[0].Samples(), "operation")
+		if p.OverTime() {
+			operations += p.atRate(r)
+		}
 		return fmt.Sprintf("Of %s, half took at most %s, 99 %% at most %s, and the slowest took %s.",
-			setting.Plural(r.group.Rounds[0].Samples(), "operation"), r.latency("p50"), r.latency("p99"), r.latency("max")), usable
+			operations, r.latency("p50"), r.latency("p99"), r.latency("max")), usable
 	}
 	measured := headline(groupBy(only(usable, func(r *run) bool { return !r.imported() }), func(r *run) string { return r.Settings }))
 	featured := only(usable, func(r *run) bool { return r.imported() || slices.Contains(measured, r) })

@@ -3,7 +3,8 @@ package report
 import (
 	"cmp"
 	"math"
-	"slices"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
@@ -21,6 +22,10 @@ type data struct {
 	Loads    []load   `json:"loads"`
 	// ShortSweep is set if each RowColor belongs to a single run of a sweep.
 	ShortSweep bool `json:"shortSweep,omitempty"`
+	// Latency is the figure that the chart of latency over time shows initially.
+	Latency string `json:"latency"`
+	// Faults is the legend of all runs' faults.
+	Faults faultLegend `json:"-"`
 	// Each flag tells the template whether any run has that kind of data.
 	Curves, Reads, Series, Events, Overload, Stall, Machine, Disturbed bool `json:"-"`
 }
@@ -50,7 +55,7 @@ type drawn struct {
 	Machine []*float64 `json:"machine,omitempty"`
 	// Reads is like Curve for reads, if there were any.
 	Reads []*float64 `json:"reads,omitempty"`
-	// T is the end of each interval in seconds. Ops, P50, P99 and Max have one value per interval.
+	// T has the times of the [moments] in seconds. Ops, P50, P99 and Max have one value for each.
 	T   []float64  `json:"t"`
 	Ops []float64  `json:"ops"` // operations per second
 	P50 []*float64 `json:"p50"`
@@ -58,6 +63,8 @@ type drawn struct {
 	Max []*float64 `json:"max"`
 	// Events holds the start and end time of each event, in seconds.
 	Events [][2]float64 `json:"events"`
+	// Faults are those that an interval log states.
+	Faults []faultMark `json:"faults,omitempty"`
 	// Overload is nil without a deadline.
 	Overload *overloaded `json:"overload,omitempty"`
 }
@@ -107,6 +114,8 @@ func (p *page) charts(featured []*run) data {
 	if colors := p.rowColors(); colors != nil {
 		d.showRows(colors)
 	}
+	p.addFaults(&d)
+	d.Latency = d.firstLatency()
 	for _, runs := range p.scenarios {
 		runs = only(runs, func(r *run) bool { return !r.ceiling() })
 		if p.sectioned() && len(p.scenarios) <= choicesMax && len(runs) > 1 {
@@ -169,42 +178,33 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 	answered := ok && g.Value("latency_us.max") > 0
 	d.Medians = map[string]*float64{
 		"rate": some(g.Value("put_per_s"), ok),
-		"p50":  some(g.Value("latency_us.p50"), answered),
-		"p99":  some(g.Value("latency_us.p99"), answered && figuresNamed("p99")[0].isReached(g)),
+		"p50":  some(g.Value("latency_us.p50"), answered && figuresNamed("p50")[0].isDrawn(g)),
+		"p99":  some(g.Value("latency_us.p99"), answered && figuresNamed("p99")[0].isDrawn(g)),
 	}
-	d.Curve = curve(g.Rounds, axis, func(r *result.Result) string { return r.Histogram })
+	d.Curve = writeCurve(g.Rounds, axis)
 	d.Machine = machineCurve(g, axis, d.Curve)
-	d.Reads = curve(g.Rounds, axis, func(r *result.Result) string { return cmp.Or(r.Reads, &result.Reads{}).Histogram })
+	if reads := result.Merged(g.Rounds, func(r *result.Result) string { return cmp.Or(r.Reads, &result.Reads{}).Histogram }); reads != nil {
+		d.Reads = curve(reads, float64(reads.TotalCount()), axis)
+	}
 	d.overTime(g.Rounds)
 	return d
 }
 
-// overTime fills in the time series and events of the round with the median throughput.
-func (d *drawn) overTime(rounds []result.Result) {
-	rounds = slices.Clone(rounds)
-	slices.SortStableFunc(rounds, func(a, b result.Result) int { return cmp.Compare(a.PutPerS, b.PutPerS) })
-	shown := &rounds[(len(rounds)-1)/2]
-	for i := range shown.Events {
-		d.Events = append(d.Events, [2]float64{round(shown.Events[i].At), round(shown.Events[i].End())})
-	}
-	begin, withP99 := 0.0, hasP99(rounds...)
-	for _, p := range shown.Series {
-		d.T, d.Ops = append(d.T, round(p.End)), append(d.Ops, math.Round(float64(p.Ops)/max(p.End-begin, 1e-9)))
-		begin = p.End
-		d.P50, d.P99, d.Max = append(d.P50, some(p.P50, p.Ops > 0)), append(d.P99, some(p.P99, p.Ops > 0 && withP99)), append(d.Max, some(p.Max, p.Ops > 0))
-	}
-}
-
-// curve returns the latency of all rounds together, by percentile; nil if no round has a histogram.
-func curve(rounds []result.Result, axis []float64, of func(*result.Result) string) []*float64 {
-	h := result.Merged(rounds, of)
+// writeCurve returns the [curve] of the writes of all rounds together; nil if no round has a histogram.
+func writeCurve(rounds []result.Result, axis []float64) []*float64 {
+	h := result.Merged(rounds, func(r *result.Result) string { return r.Histogram })
 	if h == nil {
 		return nil
 	}
+	return curve(h, requestsIn(&rounds[0], float64(h.TotalCount())), axis)
+}
+
+// curve returns the latency by percentile, as far as the number of requests supports it.
+func curve(h *hdrhistogram.Histogram, requests float64, axis []float64) []*float64 {
 	points := make([]*float64, len(axis))
 	for i, x := range axis {
 		// Omit the minimum (i == 0), which is uninformative and would stretch the axis.
-		points[i] = some(float64(result.ValueAt(h, 100*(1-1/x)))/1e3, i > 0 && x <= float64(h.TotalCount()))
+		points[i] = some(float64(result.ValueAt(h, 100*(1-1/x)))/1e3, i > 0 && supports(requests, 1/x))
 	}
 	return points
 }

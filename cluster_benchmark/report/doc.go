@@ -28,6 +28,9 @@
 //     the usable results, and a chart of the runs that it mentions. If the profile has named rows
 //     or is a short sweep, each row gets a color and a throughput bar above that chart. Tables and
 //     other charts follow. Warnings and setup details come last, collapsed.
+//   - Interval logs, runs with events and long runs lead with rate and latency over time instead,
+//     with a mark for each fault. An outage is a rate of zero and a gap in the latency.
+//   - No chart shows a percentile without a request above it. A batch counts as one request.
 //   - Each table of ratios names its baseline. Paths in messages are shortened to the file name.
 //   - The page loads no external resources, which its content security policy enforces. All text is
 //     escaped.
@@ -44,10 +47,10 @@
 //
 // figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks, with pauses.go; share.go, interval.go and judge.go,
 // verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
-// results, with answer.go, page_tables.go and charts.go; rates.go, open loops at several rates; imported.go, histogram
+// results, with answer.go, page_tables.go, charts.go, over_time.go and support.go; rates.go, open loops at several rates; imported.go, histogram
 // files; names.go and rows.go, the names of runs, named rows and short sweeps;
 // screen.go, text_table.go and text_answer.go, the layout in a terminal; rounds.go and marks.go, warnings of rounds
 // and their cells; probes.go, the figures of a rate search; causes.go with bottleneck.go and answers.go, the lines below a table;
-// machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go and
-// histograms_svg.go, the SVG images. browser_test.go opens pages in Chromium, where go test has the tag browser.
+// machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go,
+// histograms_svg.go and over_time_svg.go, the SVG images. browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

@@ -257,9 +257,9 @@ func (f *Figure) isReached(g *result.Group) bool {
 	}
 	samples := g.Value(f.ops)
 	if first := &g.Rounds[0]; first.Imported() && f.ops == "ops" {
-		samples = float64(first.Samples())
+		samples = requestsIn(first, float64(first.Samples()))
 	}
-	return f.slower*samples >= 1-1e-6
+	return supports(samples, f.slower)
 }
 
 // hasP99 reports whether rounds have enough writes for a p99. Without one, nothing derived from it is shown.

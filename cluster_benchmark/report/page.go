@@ -235,7 +235,7 @@ func (p *page) countRounds() {
 func (p *page) addHead(sources []Source) {
 	all := only(slices.Concat(Results(sources)...), func(r result.Result) bool { return !r.Imported() })
 	if len(all) == 0 {
-		p.Title, p.Lead = "Latency", setting.Plural(len(sources), "histogram")
+		p.Title, p.Lead = p.histogramsHead()
 		return
 	}
 	var profiles, targets, machines, builds distinct

@@ -105,7 +105,7 @@ func (p *page) eventsTable() *Table {
 	}}
 	t.About = "Before, during and after are put/s. Recovery lasts until the next acknowledged write after the leader is killed, " +
 		"until 90 % of the full rate is sustained after a stall, and otherwise until the node has caught up."
-	for _, r := range p.Runs {
+	for _, r := range p.measured() {
 		for i := range r.all.Rounds {
 			round := &r.all.Rounds[i]
 			for j := range round.Events {

@@ -169,7 +169,7 @@ func (p *page) latencies(l *ladder, t *result.Trial) map[string]float64 {
 	g, all := p.runAt(l, t).group, map[string]float64{}
 	for _, f := range figuresNamed("p50", "p99", "p99.9") {
 		all[f.Name] = 0
-		if f.isReached(g) {
+		if f.isDrawn(g) {
 			all[f.Name] = g.Value(f.field)
 		}
 	}

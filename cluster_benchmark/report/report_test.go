@@ -263,7 +263,7 @@ func TestResultsWithoutHistograms(t *testing.T) {
 func TestCurve(t *testing.T) {
 	g := result.Group{Rounds: []result.Result{measured("a", 1, 1, 1, 10), measured("a", 1, 2, 1, 10)}}
 	x := newPage([]Source{{Name: "a", Results: g.Rounds}}).Data.Axis
-	points := curve(g.Rounds, x, func(r *result.Result) string { return r.Histogram })
+	points := writeCurve(g.Rounds, x)
 	for i, p := range points {
 		if told := i > 0 && x[i] <= 200_000; told != (p != nil) {
 			t.Fatalf("point %d at %g is told: %v", i, x[i], p != nil)

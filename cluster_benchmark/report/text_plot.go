@@ -26,19 +26,19 @@ const (
 type textCurve struct {
 	mark      rune
 	histogram *hdrhistogram.Histogram
-	nines     float64 // extent of the curve: 3 for 1,000 writes, which reach 99.9 %
+	nines     float64 // extent of the curve: 3 for 1,000 requests, which reach 99.9 %
 }
 
-// plotLatency draws latency by percentile, with each source's letter as its mark. A histogram may be nil. The axis
-// of percentiles is logarithmic: each step has a tenth of the writes of the one before.
+// plotLatency draws latency by percentile, with each source's letter as its mark. A histogram may be nil, and requests
+// has the number behind each. The axis of percentiles is logarithmic: each step has a tenth of the writes of the one before.
 //
 // The plot is drawn here because terminal chart libraries lack such an axis, or need color to
 // distinguish curves.
-func plotLatency(w io.Writer, letters []string, histograms []*hdrhistogram.Histogram) {
+func plotLatency(w io.Writer, letters []string, histograms []*hdrhistogram.Histogram, requests []float64) {
 	var list []textCurve
 	for i, h := range histograms {
 		if h != nil && len(letters[i]) == 1 { // a mark is one character
-			list = append(list, textCurve{rune(letters[i][0]), h, min(plotNines, math.Log10(float64(h.TotalCount())))})
+			list = append(list, textCurve{rune(letters[i][0]), h, min(plotNines, math.Log10(max(1, requests[i])))})
 		}
 	}
 	if len(list) == 0 {

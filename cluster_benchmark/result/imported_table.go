@@ -125,6 +125,7 @@ func (h *Histogram) recognizeTable(around []string) {
 	if bySuite(around) {
 		h.program, h.Unit = suiteName, cmp.Or(h.Unit, Unit(time.Microsecond))
 	}
+	h.findBatch(around)
 	for _, line := range around {
 		if heading := wrk2Heading.FindStringSubmatch(line); heading != nil {
 			h.program, h.Unit, h.Tag = "wrk2", cmp.Or(h.Unit, Unit(time.Millisecond)), strings.ToLower(heading[1])

@@ -7,7 +7,7 @@
   const dashes = [[], [9, 6], [3, 4], [12, 4, 3, 4]]; // as in the style sheet; further runs reuse them with thick lines
   const printWidth = 700; // in pixels; the style sheet scales charts to the paper
   let printing = false;
-  let percentile = "p99";
+  let percentile = data.latency;
   let sweep = 0;
   let plots = [];
 
@@ -236,15 +236,46 @@
     });
   };
 
+  // faultsOf returns the faults of the runs in order. The logs of one run state the same faults, which count once.
+  const faultsOf = runs => [...new Map(runs.flatMap(run => run.faults ?? []).map(f => [`${f.number} ${f.from}`, f])).values()].sort((a, b) => a.from - b.from);
+
+  // labelFaults writes a label above each fault: with its name if all names fit, otherwise only its number. Crowded numbers take a second
+  // row, and those that find no room in either are left out.
+  const labelFaults = (u, faults) => {
+    const { ctx, bbox } = u, px = devicePixelRatio;
+    ctx.save();
+    Object.assign(ctx, { fillStyle: css("--text"), font: `${11 * px}px system-ui, sans-serif`, textAlign: "left", textBaseline: "bottom" });
+    const lefts = faults.map(f => Math.max(bbox.left, u.valToPos(f.from, "x", true))), end = (i, text) => lefts[i] + ctx.measureText(text).width + 3 * px;
+    const names = faults.map(f => `${f.number} ${f.name}`), fit = names.every((name, i) => end(i, name) <= (lefts[i + 1] ?? ctx.canvas.width));
+    const free = [0, 0];
+    faults.forEach((f, i) => {
+      const text = fit ? names[i] : String(f.number), row = free.findIndex(from => from <= lefts[i]);
+      if (row < 0) return;
+      ctx.fillText(text, lefts[i], bbox.top - (1 + 11 * row) * px);
+      free[row] = end(i, text);
+    });
+    ctx.restore();
+  };
+
+  // The time axis has round seconds or, for a long run, round minutes.
+  const clock = () => ({
+    ...axis((u, ticks, index, space, step) => ticks.map(v => step >= 60 ? digits(v / 60) + " min" : digits(v) + " s")), space: 64,
+    incrs: [.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 20, 30, ...[1, 10, 100, 1e3, 1e4, 1e5, 1e6].flatMap(m => [60 * m, 120 * m, 300 * m])],
+  });
+
   const upwards = { range: (u, low, high) => [0, high > 0 ? high * 1.08 : 1] };
   const overTime = (id, field, value, tick, y) => {
     const runs = briefly(drawn().filter(run => run.t));
     // Mode 2 extends a run's gaps over the x values that only other runs have.
     const joined = runs.length ? uPlot.join(runs.map(run => [run.t, run[field]]), runs.map(() => [0, 2])) : [[]];
+    const faults = faultsOf(runs), during = v => unique(faults.filter(f => f.from <= v && v <= f.to).map(f => ", " + f.name)).join("");
     chart(id, joined[0], joined.slice(1), {
-      scales: { x: { time: false }, y: y.scale }, hooks: { drawClear: [u => bands(u, drawn())] },
-      axes: [{ ...axis((u, ticks) => ticks.map(v => digits(v) + " s")), space: 80 }, { ...axis((u, ticks) => ticks.map(tick)), size: 64, ...y.axis }],
-      series: [{ label: "time", value: (u, v) => v == null ? "–" : v.toFixed(1) + " s" }, ...runs.map(run => series(run, (u, v) => value(v)))],
+      // Two leading charts share the first screen.
+      ...document.querySelector(".leading") ? { height: 230 } : {}, ...faults.length ? { padding: [24, 20, 0, 0] } : {},
+      scales: { x: { time: false, range: (u, from, to) => [0, to || 1] }, y: y.scale },
+      hooks: { drawClear: [u => bands(u, [...drawn(), { events: faults.map(f => [f.from, f.to]) }])], draw: [u => labelFaults(u, faults)] },
+      axes: [clock(), { ...axis((u, ticks) => ticks.map(tick)), size: 64, ...y.axis }],
+      series: [{ label: "time", value: (u, v) => v == null ? "–" : v.toFixed(1) + " s" + during(v) }, ...runs.map(run => series(run, (u, v) => value(v)))],
     });
   };
 
@@ -339,7 +370,7 @@
     const pauses = [...new Map(runs.map(run => [run.events.flat().map(s => s.toFixed(1)).join(), { events: run.events }])).values()];
     chart("chart-stall", x, [...full.map(v => x.map(() => v)), ...ys], {
       scales: { x: { time: false }, y: upwards }, hooks: { drawClear: [u => bands(u, pauses)] },
-      axes: [{ ...axis((u, ticks) => ticks.map(v => digits(v) + " s")), space: 80 }, rates],
+      axes: [clock(), rates],
       series: [
         { label: "time", value: (u, v) => v == null ? "–" : v.toFixed(1) + " s" }, ...full.map(() => ideal("full rate")),
         ...runs.map(run => series(run, (u, v) => rate(v))),
@@ -420,7 +451,10 @@
   };
 
   boxes.forEach(box => box.addEventListener("change", draw));
-  document.querySelectorAll("[name=p]").forEach(choice => choice.addEventListener("change", () => { percentile = choice.value; draw(); }));
+  document.querySelectorAll("[name=p]").forEach(choice => {
+    choice.checked = choice.value === percentile;
+    choice.addEventListener("change", () => { percentile = choice.value; draw(); });
+  });
   document.addEventListener("theme", draw);
   // A link to a collapsed section opens it.
   document.querySelectorAll(".status a").forEach(link => link.addEventListener("click", () => document.querySelector(link.hash).parentNode.open = true));
