@@ -13,6 +13,8 @@ import (
 // surge is the factor by which a fault raises the number of clients.
 const surge = 3
 
+const killTheLeader = "kill the leader"
+
 type fault struct {
 	name         string
 	needsSignals bool
@@ -23,7 +25,7 @@ type fault struct {
 func (d *demo) allFaults() []fault {
 	hold := d.rest / 2
 	return []fault{
-		{name: "kill the leader", run: func(ctx context.Context, leader *Node) error {
+		{name: killTheLeader, run: func(ctx context.Context, leader *Node) error {
 			return kill(ctx, hold, leader)
 		}},
 		{name: "freeze a follower", needsSignals: true, run: func(ctx context.Context, leader *Node) error {
@@ -71,15 +73,26 @@ func (d *demo) injectFaults(ctx context.Context) error {
 			return err
 		}
 		d.calm.add(d.meter.lap())
-		f, at := faults[i%len(faults)], time.Since(d.meter.begin)
-		if err := d.inject(ctx, f); err != nil {
+		f, at := faults[i%len(faults)], time.Now()
+		err := d.inject(ctx, f)
+		d.noteFault(f.name, at) // also after an error, since the logs then show what led to it
+		if err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
 		}
 		lap := d.meter.lap()
 		fmt.Printf("%4.0f s  %-20s answers paused for %.2f s; %7.0f transfers/s until all served, after %.1f s\n",
-			at.Seconds(), f.name+":", lap.pause.Seconds(), lap.rate(), lap.length.Seconds())
+			at.Sub(d.meter.begin).Seconds(), f.name+":", lap.pause.Seconds(), lap.rate(), lap.length.Seconds())
 	}
 	return ctx.Err()
+}
+
+// noteFault notes in each interval log a fault that has lasted until now.
+func (d *demo) noteFault(name string, from time.Time) {
+	to := time.Now()
+	d.meter.noteFault(name, from, to)
+	if d.paced != nil {
+		d.paced.noteFault(name, from, to)
+	}
 }
 
 // inject returns once the cluster has recovered from a fault.

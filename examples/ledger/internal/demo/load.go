@@ -43,7 +43,9 @@ func (d *demo) load(ctx context.Context) error {
 			if killed, err = d.cluster.Leader(loading); err != nil {
 				return err
 			}
+			at := time.Now()
 			killed.Stop(os.Kill)
+			d.noteFault(killTheLeader, at)
 			fmt.Println("killed the leader at", killed.Address)
 		}
 		sleep(loading, time.Until(d.end))

@@ -52,7 +52,21 @@ func newMeter(log io.Writer, batch int) *meter {
 
 func (m *meter) start(at time.Time) {
 	m.begin, m.answeredAt = at, at
-	m.logErr = cmp.Or(m.log.OutputLogFormatVersion(), m.log.OutputComment(" unit: microseconds"), m.log.OutputLegend())
+	m.logErr = cmp.Or(
+		m.log.OutputLogFormatVersion(),
+		m.log.OutputComment(" unit: microseconds"),
+		m.log.OutputComment(fmt.Sprint(" values per request: ", m.batch)),
+		m.log.OutputLegend(),
+	)
+}
+
+// noteFault writes a comment for "bench.sh report", which marks the fault in its charts. Other
+// readers of the log skip it.
+func (m *meter) noteFault(name string, from, to time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	comment := fmt.Sprintf(" fault: at %.3f s for %.3f s: %s", from.Sub(m.begin).Seconds(), to.Sub(from).Seconds(), name)
+	m.logErr = cmp.Or(m.logErr, m.log.OutputComment(comment))
 }
 
 func (m *meter) record(sent time.Time) {
