@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -12,9 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
-
 	"github.com/millrace/millrace/cluster_benchmark/report"
+	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
 // The ledger under faults is a single long run. So apart from wholeRun and fixedRate, its series
@@ -27,14 +27,17 @@ const (
 	waitsPicture = "docs/ledger-latency.svg"
 
 	wholeRun, bySecond, byMinute = "whole run", "seconds", "minutes"
-	// fixedRate labels the caller that doesn't wait for answers. All other series are of the waiting clients.
-	fixedRate = "fixed rate"
+	// fixedRate labels the caller that doesn't wait for answers, as does fixedRateBySecond. All
+	// other series are of the waiting clients.
+	fixedRate         = "fixed rate"
+	fixedRateBySecond = "fixed rate, seconds"
 )
 
+// faultNames is in the order of the demo, so that the table and the picture number them alike.
 var faultNames = []string{"kill the leader", "freeze a follower", "freeze the leader", "restart all in turn", "kill all three", "triple the load"}
 
 var (
-	faultLine  = regexp.MustCompile(`(\d+) s  ([a-z ]+): +answers paused for (\S+) s; +(\d+) transfers/s`)
+	faultLine  = regexp.MustCompile(`\d+ s  ([a-z ]+): +answers paused for (\S+) s; +(\d+) transfers/s`)
 	minuteLine = regexp.MustCompile(`minute \d+ +\[([\d ]+)\] +\[([\d ]+)\]`)
 	calmLine   = regexp.MustCompile(`between the faults: (\d+) `)
 )
@@ -51,20 +54,12 @@ func measureFaults(command string) (map[string]series, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %s", command, err, said)
 	}
-	log, err := os.ReadFile(logFile)
-	if err != nil {
-		return nil, err
-	}
-	rateLog, err := os.ReadFile(rateLogFile)
-	if err != nil {
-		return nil, err
-	}
-	return readFaults(string(said), string(log), string(rateLog))
+	return readFaults(string(said), logFile, rateLogFile)
 }
 
-// readFaults takes the demo's output and the interval logs of its waiting clients and of its
-// caller at a fixed rate.
-func readFaults(output, log, rateLog string) (map[string]series, error) {
+// readFaults takes the demo's output and the files with the interval logs of its waiting clients and
+// of its caller at a fixed rate.
+func readFaults(output, logFile, rateLogFile string) (map[string]series, error) {
 	total, err := readLedger(output, totalLine)
 	calm := calmLine.FindStringSubmatch(output)
 	if err != nil || calm == nil {
@@ -85,56 +80,72 @@ func readFaults(output, log, rateLog string) (map[string]series, error) {
 	}
 	add(wholeRun, "calm", largest(calm[1]))
 	for _, m := range faultLine.FindAllStringSubmatch(output, -1) {
-		add(m[2], "at_s", largest(m[1]))
-		add(m[2], "pause_s", largest(m[3]))
-		add(m[2], rate, largest(m[4]))
+		add(m[1], "pause_s", largest(m[2]))
+		add(m[1], rate, largest(m[3]))
 	}
 	for _, m := range minuteLine.FindAllStringSubmatch(output, -1) {
 		add(byMinute, "memory_mib", largest(m[1]))
 		add(byMinute, "disk_mib", largest(m[2]))
 	}
-	seconds, err := readIntervals(log)
+	log, err := readLog(logFile)
 	if err != nil {
 		return nil, err
 	}
-	for _, h := range seconds {
-		add(bySecond, "at_s", float64(h.EndTimeMs())/1e3)
-		add(bySecond, rate, math.Round(1e3*float64(h.TotalCount())/float64(max(1, h.EndTimeMs()-h.StartTimeMs()))))
-	}
-	pacedSeconds, err := readIntervals(rateLog)
+	rateLog, err := readLog(rateLogFile)
 	if err != nil {
 		return nil, err
 	}
-	all[wholeRun].putHistogram(1, sumInNanoseconds(seconds))
-	all[fixedRate].putHistogram(1, sumInNanoseconds(pacedSeconds))
+	for _, fault := range log.Events {
+		add(fault.Kind, "at_s", hundredths(fault.At))
+		add(fault.Kind, "took_ms", math.Round(fault.Took))
+	}
+	all[bySecond], all[fixedRateBySecond] = saveIntervals(log.Series), saveIntervals(rateLog.Series)
+	all[wholeRun].putHistogram(1, result.Decode(log.Histogram))
+	all[fixedRate].putHistogram(1, result.Decode(rateLog.Histogram))
 	return all, nil
 }
 
-func readIntervals(log string) (all []*hdrhistogram.Histogram, err error) {
-	for intervals := hdrhistogram.NewHistogramLogReader(strings.NewReader(log)); ; {
-		h, err := intervals.NextIntervalHistogram()
-		switch {
-		case err != nil:
-			return nil, err
-		case h != nil:
-			all = append(all, h)
-		case len(all) == 0:
-			return nil, fmt.Errorf("the ledger's log has no interval: %q", log)
-		default:
-			return all, nil
-		}
+// readLog reads an interval log of the demo as "bench.sh report" does.
+func readLog(file string) (result.Result, error) {
+	histograms, err := result.ReadHistograms(file)
+	if err != nil {
+		return result.Result{}, fmt.Errorf("the ledger's log: %w", err)
 	}
+	log, err := histograms[0].Result(result.Unit(time.Microsecond))
+	if err == nil && len(log.Series) == 0 {
+		err = fmt.Errorf("the intervals of %s overlap", file)
+	}
+	return log, err
 }
 
-// sumInNanoseconds adds up the demo's intervals, which are in microseconds.
-func sumInNanoseconds(intervals []*hdrhistogram.Histogram) *hdrhistogram.Histogram {
-	sum := hdrhistogram.New(1, (2 * time.Hour).Nanoseconds(), 3) // the demo records up to an hour
-	for _, h := range intervals {
-		for _, bar := range h.Distribution() {
-			sum.RecordValues(1000*bar.To, bar.Count)
-		}
+// saveIntervals keeps the figures of each interval that the picture needs.
+func saveIntervals(intervals []result.Interval) series {
+	s, begin := series{}, 0.0
+	for i, in := range intervals {
+		s.put("at_s", i+1, math.Round(1e3*in.End)/1e3)
+		s.put(rate, i+1, math.Round(float64(in.Ops)/(in.End-begin)))
+		s.put("max", i+1, math.Round(in.Max))
+		begin = in.End
 	}
-	return sum
+	return s
+}
+
+// intervals is the inverse of [saveIntervals].
+func (s series) intervals() (all []result.Interval) {
+	begin := 0.0
+	for i, end := range s["at_s"] {
+		all = append(all, result.Interval{End: end, Ops: uint64(math.Round(s[rate][i] * (end - begin))), Max: s.orZero("max", i)})
+		begin = end
+	}
+	return all
+}
+
+// orZero returns a value, counted from 0, or 0 if the run did not record that figure.
+func (s series) orZero(figure string, i int) float64 {
+	if i >= len(s[figure]) {
+		return 0
+	}
+	return s[figure][i]
 }
 
 // largest returns the largest of the numbers in a text.
@@ -154,7 +165,7 @@ func faultsTable(d *data) string {
 	t := newTable("fault", "times", "longest pause", "transfers per second until all nodes serve, median")
 	for i, name := range faultNames {
 		if pauses := d.series(ledgerFaults, name)["pause_s"]; len(pauses) > 0 {
-			t.row(fmt.Sprintf("%c: %s", 'A'+i, name), fmt.Sprint(len(pauses)), fmt.Sprintf("%.2f s", slices.Max(pauses)), d.count(ledgerFaults, name))
+			t.row(fmt.Sprintf("%d: %s", i+1, name), fmt.Sprint(len(pauses)), fmt.Sprintf("%.2f s", slices.Max(pauses)), d.count(ledgerFaults, name))
 		}
 	}
 	minutes, titles := d.series(ledgerFaults, byMinute), []string{"largest node, peak MiB in minute"}
@@ -166,7 +177,7 @@ func faultsTable(d *data) string {
 		across(peaks, what, minutes[what+"_mib"], func(v float64) string { return fmt.Sprint(v) })
 	}
 	return fmt.Sprintf("The mean was **%s transfers a second**, %.2f of the rate between the faults. The audit passed.\n\n%s\n"+
-		"![The ledger's rate in each second, with a letter for each fault](%s)\n\n%s\n%s",
+		"![The ledger's run over time, with a number for each fault](%s)\n\n%s\n%s",
 		d.count(ledgerFaults, wholeRun), d.median(ledgerFaults, wholeRun, rate)/d.median(ledgerFaults, wholeRun, "calm"),
 		waitsTable(d), filepath.Base(faultsPicture), t, peaks)
 }
@@ -215,39 +226,21 @@ func drawWaits(d *data) string {
 	return picture.SVG()
 }
 
-// drawFaults returns an SVG image of the rate over time.
+// drawFaults returns the suite's picture of the run over time.
 func drawFaults(run map[string]series) string {
-	const left, top, width, height = 40.0, 54.0, 740.0, 180.0
-	times, rates := run[bySecond]["at_s"], run[bySecond][rate]
-	end, millions := slices.Max(times), math.Ceil(slices.Max(rates)/1e6)
-	x := func(seconds float64) float64 { return left + width*seconds/end }
-	y := func(rate float64) float64 { return top + height*(1-rate/1e6/millions) }
-
-	var svg strings.Builder
-	svg.WriteString(`<svg xmlns="http://www.w3.org/2000/svg" width="810" height="264" viewBox="0 0 810 264" role="img"
-font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1c2430" text-anchor="middle">
-<rect width="100%" height="100%" rx="6" fill="#fff"/>
-<text x="12" y="22" text-anchor="start" font-weight="bold">The ledger under faults: million transfers per second</text>
-`)
-	text := func(x, y float64, words any) {
-		fmt.Fprintf(&svg, "<text x=\"%.0f\" y=\"%.0f\">%v</text>\n", x, y, words)
+	waiting := run[bySecond].intervals()
+	picture := report.OverTime{
+		Title: "The ledger under faults", RateTitle: "Transfers per second", Rate: waiting,
+		Latencies: []report.NamedSeries{
+			{Name: "waiting clients", Series: waiting},
+			{Name: "caller at a fixed rate", Series: run[fixedRateBySecond].intervals()},
+		},
 	}
-	for m := 0.0; m <= millions; m++ {
-		fmt.Fprintf(&svg, "<path d=\"M%v %.0fh%v\" stroke=\"#d5dae1\"/>\n", left, y(1e6*m), width)
-		text(left-16, y(1e6*m)+4, m)
-	}
-	for minute := 0.0; 60*minute <= end; minute++ {
-		text(x(60*minute), top+height+20, fmt.Sprint(minute, " min"))
-	}
-	for i, name := range faultNames {
-		for _, at := range run[name]["at_s"] {
-			fmt.Fprintf(&svg, "<path d=\"M%.0f %vv%v\" stroke=\"#f0dcc8\"/>\n", x(at), top, height)
-			text(x(at), top-6, string(rune('A'+i)))
+	for _, name := range faultNames {
+		for i, at := range run[name]["at_s"] {
+			picture.Faults = append(picture.Faults, result.Event{Kind: name, At: at, Took: run[name].orZero("took_ms", i)})
 		}
 	}
-	svg.WriteString(`<polyline fill="none" stroke="#0b6bcb" stroke-width="1.3" stroke-linejoin="round" points="`)
-	for i, at := range times {
-		fmt.Fprintf(&svg, "%.1f,%.1f ", x(at), y(rates[i]))
-	}
-	return svg.String() + "\"/>\n</svg>\n"
+	slices.SortStableFunc(picture.Faults, func(a, b result.Event) int { return cmp.Compare(a.At, b.At) })
+	return picture.SVG()
 }

@@ -1,10 +1,15 @@
 package main
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
 func TestRunWithFaultsIsPublished(t *testing.T) {
@@ -15,16 +20,22 @@ fixed rate: 100 transfers/s, p50 2.00 ms, p99 660.00 ms, max 900.00 ms; all 200 
 between the faults: 1000 transfers/s; the mean is 0.90 of that
   minute 1         [  19  115   97]    [1243  263  252]
 `
-	interval := func(microseconds, count int64) string {
-		var log strings.Builder
+	interval := func(second, microseconds, count int64) string {
 		h := hdrhistogram.New(1, 1e6, 2)
-		h.SetEndTimeMs(2000)
-		if h.RecordValues(microseconds, count) != nil || hdrhistogram.NewHistogramLogWriter(&log).OutputIntervalHistogram(h) != nil {
-			t.Fatal("no interval log")
+		if err := h.RecordValues(microseconds, count); err != nil {
+			t.Fatal(err)
 		}
-		return log.String()
+		return fmt.Sprintf("%d.000,2.000,0.000,%s\n", second, result.Encode(h))
 	}
-	log, rateLog := interval(5, 1e6), interval(2000, 190)+interval(660_000, 10)
+	file := func(text string) string {
+		name := filepath.Join(t.TempDir(), "a.hlog")
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		return name
+	}
+	log := file(interval(0, 5, 1e6) + "# fault: at 1.000 s for 0.500 s: kill the leader\n" + interval(2, 5, 5e5))
+	rateLog := file(interval(0, 2000, 190) + interval(2, 660_000, 10))
 	run, err := readFaults(output, log, rateLog)
 	if err != nil {
 		t.Fatal(err)
@@ -33,8 +44,10 @@ between the faults: 1000 transfers/s; the mean is 0.90 of that
 	d.add(ledgerFaults, run)
 	text := faultsTable(d) + drawFaults(run) + waitsCell(d) + drawWaits(d)
 	for _, want := range []string{
-		"**900 transfers a second**, 0.90 of", "| A: kill the leader | 2 | 1.50 s | 400 |", "| memory | 115 |", "| disk | 1243 |",
-		`points="780.0,144.0 "`, // at the right edge, and half a million
+		"**900 transfers a second**, 0.90 of", "| 1: kill the leader | 2 | 1.50 s | 400 |", "| memory | 115 |", "| disk | 1243 |",
+		">1: kill the leader<", `class="fault" x="242.0" y="95" width="90.0"`, // from 1 s to 1.5 s of 4 s
+		`d="M422.0 95.0h0L782.0 170.0"`, // 500,000 a second, and then half of that
+		">caller at a fixed rate<", ">100 ms<",
 		"was sent | 900 | 1.5 ms | 20 ms |", "was due | 100 | 2 ms | 660 ms |", "(ledger-latency.svg)",
 		"20 ms for its waiting clients; **660 ms** for a caller at a fixed rate",
 	} {
@@ -48,7 +61,7 @@ between the faults: 1000 transfers/s; the mean is 0.90 of that
 	for name, run := range map[string][3]string{
 		"rates":                 {"audit failed", log, rateLog},
 		"the fixed rate's line": {strings.ReplaceAll(output, fixedRateLine, ""), log, rateLog},
-		"the fixed rate's log":  {output, log, ""},
+		"the fixed rate's log":  {output, log, file("")},
 	} {
 		if _, err := readFaults(run[0], run[1], run[2]); err == nil {
 			t.Errorf("a run without %s was accepted", name)
