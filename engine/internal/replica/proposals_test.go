@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -26,26 +27,54 @@ func TestCompressedProposalCountsOnce(t *testing.T) {
 	}
 }
 
+const burstWrites, burstSize = 24, 256 << 10
+
+// compressingLeader returns a leader whose admission window takes a whole burst.
+func compressingLeader(t *testing.T, size int) (g *group, leader *member) {
+	g = newGroup(t, size)
+	for _, m := range g.members {
+		m.adjust = func(cfg *Config) {
+			cfg.Compression = codec.CompressionS2
+			cfg.UnappliedBytesMax = 2 * burstWrites * burstSize
+			cfg.AdmitAll = true
+		}
+		m.restart(func(*codec.LogState) {})
+	}
+	_, leader, _ = g.lead()
+	return g, leader
+}
+
+func proposeBurst(t *testing.T, leader *member) *answers {
+	a := &answers{}
+	for range burstWrites {
+		if err := leader.proposed.ProposeAsync(make([]byte, burstSize), a.Answer); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return a
+}
+
 // Nothing is answered during a round, so a long queue is compressed over several.
 func TestRoundCompressesABoundedAmount(t *testing.T) {
-	const writes, size = 24, 256 << 10
-	g, leader, _ := led(t, 1)
-	leader.cfg.Compression = codec.CompressionS2
-	leader.cfg.UnappliedBytesMax = 2 * writes * size
-	data, most := make([]byte, size), 0
-	for range 8 { // until admission has seen how fast this leader is
-		a := &answers{}
-		for range writes {
-			if err := leader.proposed.ProposeAsync(data, a.Answer); err != nil {
-				t.Fatal(err)
-			}
-		}
-		before := leader.proposals.entries
-		leader.round()
-		most = max(most, int(leader.proposals.entries-before)*size)
-		g.until("all answers", func() bool { return len(a.errs) == writes })
+	g, leader := compressingLeader(t, 1)
+	before := leader.proposals.entries
+	a := proposeBurst(t, leader)
+	leader.round()
+	if took := int(leader.proposals.entries-before) * burstSize; took <= compressBytesMax/2 || took > compressBytesMax {
+		t.Errorf("one round took %d bytes, want nearly %d", took, compressBytesMax)
 	}
-	if most <= compressBytesMax/2 || most > compressBytesMax {
-		t.Errorf("a round took up to %d bytes, want nearly %d", most, compressBytesMax)
+	g.until("all answers", func() bool { return len(a.errs) == burstWrites })
+}
+
+// The writes that wait for the next round were accepted, so the leader serves them before it leaves.
+func TestTransferWaitsForUncompressedWrites(t *testing.T) {
+	for _, request := range []Ask{Transfer{Caller: &answers{}}, Close{Timeout: 10 * timeout}} {
+		g, leader := compressingLeader(t, 3)
+		a := proposeBurst(t, leader)
+		leader.inbox.Asks = []Ask{request}
+		g.until("all answers", func() bool { return len(a.errs) == burstWrites })
+		if err := errors.Join(a.errs...); err != nil {
+			t.Errorf("before a %T: %v", request, err)
+		}
 	}
 }
