@@ -117,6 +117,11 @@
     const told = u.data[index].map((v, i) => [v, i]).filter(([v]) => v !== undefined);
     return told.filter(([v], k) => v != null && told[k - 1]?.[0] == null && told[k + 1]?.[0] == null).map(([v, i]) => i);
   };
+  // afterGaps adds the first point after each gap. It has the requests that waited for an outage to end, and the gap clips its line.
+  const afterGaps = (u, index) => {
+    const told = u.data[index].map((v, i) => [v, i]).filter(([v]) => v !== undefined);
+    return unique([...alone(u, index), ...told.filter(([v], k) => v != null && told[k - 1]?.[0] === null).map(([, i]) => i)]);
+  };
   const named = line => {
     const label = document.createElement("span"), name = document.createElement("bdi");
     label.innerHTML = `<svg class="key c${+line.color} d${+line.dash}" aria-hidden="true"><path d="M0 3h26"/></svg>`;
@@ -269,13 +274,18 @@
     // Mode 2 extends a run's gaps over the x values that only other runs have.
     const joined = runs.length ? uPlot.join(runs.map(run => [run.t, run[field]]), runs.map(() => [0, 2])) : [[]];
     const faults = faultsOf(runs), during = v => unique(faults.filter(f => f.from <= v && v <= f.to).map(f => ", " + f.name)).join("");
+    // Hundreds of intervals need a thinner line, or their dips merge.
+    const line = run => ({
+      ...series(run, (u, v) => value(v)), width: thickness(run) * (run.t.length > 300 ? .6 : 1),
+      points: { show: false, filter: afterGaps, size: 5, fill: color(run) },
+    });
     chart(id, joined[0], joined.slice(1), {
       // Two leading charts share the first screen.
       ...document.querySelector(".leading") ? { height: 230 } : {}, ...faults.length ? { padding: [24, 20, 0, 0] } : {},
       scales: { x: { time: false, range: (u, from, to) => [0, to || 1] }, y: y.scale },
       hooks: { drawClear: [u => bands(u, [...drawn(), { events: faults.map(f => [f.from, f.to]) }])], draw: [u => labelFaults(u, faults)] },
       axes: [clock(), { ...axis((u, ticks) => ticks.map(tick)), size: 64, ...y.axis }],
-      series: [{ label: "time", value: (u, v) => v == null ? "–" : v.toFixed(1) + " s" + during(v) }, ...runs.map(run => series(run, (u, v) => value(v)))],
+      series: [{ label: "time", value: (u, v) => v == null ? "–" : v.toFixed(1) + " s" + during(v) }, ...runs.map(line)],
     });
   };
 
