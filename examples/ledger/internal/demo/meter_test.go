@@ -2,6 +2,7 @@ package demo
 
 import (
 	"bytes"
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -57,7 +58,9 @@ func TestFaultIsInBothLogsEvenIfItFails(t *testing.T) {
 		d.paced.log = hdrhistogram.NewHistogramLogWriter(&logs[1])
 		d.rest, d.end = time.Second, time.Now().Add(time.Minute)
 		d.meter.answeredAt = d.end // in place of clients
-		wantError(t, d.injectFaults(t.Context()), killTheLeader)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // the model has no leader to find
+		defer cancel()
+		wantError(t, d.injectFaults(ctx), killTheLeader)
 		if text := logs[0].String(); !strings.HasPrefix(text, "# fault: at 1.000 s for ") || logs[1].String() != text {
 			t.Errorf("the logs have %q and %q, want the same fault", text, &logs[1])
 		}
