@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -76,6 +77,27 @@ func TestHostsAreMeasured(t *testing.T) {
 			}
 			s.awaitClean(t)
 		})
+	}
+}
+
+func TestNarrowLinkOfHostIsNamed(t *testing.T) {
+	s, binary := newSSHHosts(t), theProgram(t)
+	if _, err := exec.LookPath("tc"); err != nil {
+		t.Skip("needs the program tc")
+	}
+	leaderSends := func(rate string) result.Result {
+		mustRun(t, "tc", "-n", s.namespaces[0], "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "16kb", "limit", "16mb")
+		out := t.TempDir()
+		const args = "run durable --hosts a,b,c --insecure --connections 0 --clients 128 --inflight 1 --payload 1000 --warmup 1s --duration 2s"
+		if code, stdout, stderr := runBinary(t, binary, append(strings.Fields(args), "--data-dir", s.disk, "--out", out)...); code != exitOK {
+			t.Fatalf("exit code %d: %s%s", code, stdout, stderr)
+		}
+		return saved(t, out)[0]
+	}
+	narrow := leaderSends("8mbit")
+	wantLimit(t, result.LimitNetwork, narrow, leaderSends("40mbit"))
+	if sent := narrow.NodeLoads[0].SentBytesPerS; sent < 0.5e6 || sent > 1.3e6 {
+		t.Errorf("the leader sent %.0f bytes a second, want about the link's million", sent)
 	}
 }
 

@@ -1,8 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"os"
-	"runtime"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -12,87 +13,135 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/simdisk"
 	"github.com/millrace/millrace/cluster_benchmark/workload"
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/testenv"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // plantedLimit names the variable that makes the test binary register a workload with a limit.
 const plantedLimit = "MILLRACE_TEST_LIMIT"
 
 func init() {
-	if os.Getenv(plantedLimit) != "" {
-		workload.Register(workload.Workload{Name: "planted", New: openRejecting, Commands: workload.Lines([]byte("a\n"))})
+	plant := os.Getenv(plantedLimit)
+	if plant == "" {
+		return
 	}
+	command := []byte("a")
+	if strings.HasPrefix(plant, "large") { // so that a snapshot is soon due
+		command = bytes.Repeat(command, 128<<10)
+	}
+	workload.Register(workload.Workload{Name: "planted", New: openRejecting, Commands: workload.Lines(command)})
 }
 
 // rejecting rejects each command, at the pace of another state machine.
-type rejecting struct{ pace *safety.Machine }
+type rejecting struct {
+	*safety.Machine
+	last codec.LogID
+}
 
-func openRejecting(string) (engine.StateMachine, error) {
-	r := rejecting{safety.NewMachine(0, 0)}
+func openRejecting(dir string) (engine.StateMachine, error) {
+	r := &rejecting{Machine: safety.NewMachine(0, 0)}
 	switch os.Getenv(plantedLimit) {
 	case "apply":
-		r.pace.Throttle(200)
-	case "processors":
-		// Goroutine: uses all spare processor time; ends with its process.
-		go func() {
-			for {
-				runtime.Gosched()
-			}
-		}()
+		r.Throttle(200)
+	case "follower":
+		if strings.Contains(filepath.Base(filepath.Dir(dir)), "3") {
+			r.Throttle(200)
+		}
+	case "large-snapshot":
+		return slowSnapshot{r}, nil
+	case "large-sync":
+		return slowSync{r}, nil
 	}
 	return r, nil
 }
 
-func (r rejecting) Apply(entries []engine.Entry, results []engine.Result) error {
+func (r *rejecting) Apply(entries []engine.Entry, results []engine.Result) error {
 	for i := range results {
-		results[i].Data = []byte("bad command")
+		results[i].Data, r.last = []byte("bad command"), entries[i].ID
 	}
-	return r.pace.Apply(entries, results)
+	return r.Machine.Apply(entries, results)
 }
 
+// workForThreeSeconds is the cost of a slow Snapshot or Sync: that of three entries at a capacity of one.
+func workForThreeSeconds() {
+	m := safety.NewMachine(0, 0)
+	m.Throttle(1)
+	_ = m.Apply(make([]engine.Entry, 3), nil) // it never fails
+}
+
+type slowSnapshot struct{ *rejecting }
+
+func (s slowSnapshot) Snapshot() (pipeline.SnapshotSource, error) {
+	workForThreeSeconds()
+	return s.rejecting.Snapshot()
+}
+
+type slowSync struct{ *rejecting }
+
+func (slowSync) Applied() (codec.LogID, error) { return codec.LogID{}, nil }
+
+func (s slowSync) Sync() (codec.LogID, error) {
+	workForThreeSeconds()
+	return s.last, nil
+}
+
+// planting is a value of [plantedLimit], and flags.
+type planting struct{ plant, flags string }
+
+// TestPlantedLimitIsNamed plants limits that are large enough to hold on a busy machine. Those of
+// the processors can't be, so package result judges recorded runs of them.
 func TestPlantedLimitIsNamed(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
-	cases := []struct {
-		plant, flags string
-		want         result.Limit
+	const large = "--clients 16 --duration 3s"
+	for _, c := range []struct {
+		planted, relieved planting // the latter's flags override the former's
+		want              result.Limit
 	}{
-		{"apply", "--clients 32", result.LimitApply},
-		{"apply", "--clients 64 --groups 2", result.LimitApply},
-		{"disk", "--clients 64 --sync-time 100ms", result.LimitDisk},
-		{"disk", "--clients 64 --sync-time 100ms --groups 2", result.LimitDisk},
-		{"processors", "--clients 64 --gomaxprocs 1", result.LimitProcessors},
-		{"flight", "--clients 1", result.LimitInFlight},
-		{"flight", "--clients 64 --delay 100ms", result.LimitInFlight},
-	}
-	for _, c := range cases {
-		for _, flags := range []string{c.flags, c.flags + " --processes"} {
-			t.Run(c.plant+" "+flags, func(t *testing.T) {
-				r := measurePlanted(t, c.plant, flags)
+		{planting{"apply", "--clients 32"}, planting{"none", ""}, result.LimitApply},
+		{planting{"apply", "--clients 64 --groups 2"}, planting{"none", ""}, result.LimitApply},
+		{planting{"none", "--sync-time 100ms"}, planting{"none", "--sync-time 10ms"}, result.LimitDisk},
+		{planting{"none", "--sync-time 100ms --groups 2"}, planting{"none", "--sync-time 10ms"}, result.LimitDisk},
+		{planting{"follower", "--sync-time 100ms --duration 1500ms"}, planting{"follower", "--sync-time 25ms --duration 500ms"}, result.LimitDisk},
+		{planting{"none", "--clients 1 --delay 20ms"}, planting{"none", "--clients 16"}, result.LimitInFlight},
+		{planting{"none", "--delay 200ms"}, planting{"none", "--clients 256"}, result.LimitInFlight},
+		{planting{"large-snapshot", large}, planting{"large", ""}, result.LimitSnapshot},
+		{planting{"large-sync", large}, planting{"large", ""}, result.LimitSync},
+	} {
+		for _, flags := range []string{c.planted.flags, c.planted.flags + " --processes"} {
+			t.Run(c.planted.plant+" "+flags, func(t *testing.T) {
+				r := measurePlanted(t, c.planted.plant, flags)
 				if a := r.Answers; a == nil || !slices.Equal(a.Commonest, []own.Answer{{Text: "bad command", Count: a.Sampled}}) {
 					t.Errorf("answers %+v, want only rejections", a)
 				}
-				b, ok := result.Groups([]result.Result{r})[0].Bottleneck()
-				t.Logf("%+v", b)
-				switch {
-				case !ok:
-					t.Fatal("the result has no shares")
-				case b.Limit == c.want:
-				case (c.plant == "processors" || c.plant == "flight") && b.InFlight > 1 && (b.Others >= 0.1 || r.Machine.CPULimit > 0):
-					// The other plants hold however busy the machine is.
-					t.Skip("other work on the machine has added a limit of its own")
-				default:
-					t.Errorf("limit %d, want %d", b.Limit, c.want)
+				wantLimit(t, c.want, r, measurePlanted(t, c.relieved.plant, flags+" "+c.relieved.flags))
+				if c.planted.plant != "follower" {
+					return
+				}
+				if lags := result.Groups([]result.Result{r})[0].Lags(); len(lags) != 1 || lags[0].Node != 3 {
+					t.Errorf("%+v fall behind, want node 3", lags)
 				}
 			})
 		}
 	}
 }
 
+// wantLimit checks that a limit is named, and that it was the cause: relieving it raised the rate.
+func wantLimit(t *testing.T, want result.Limit, planted, relieved result.Result) {
+	t.Helper()
+	if b, ok := result.Groups([]result.Result{planted})[0].Bottleneck(); !ok || b.Limit != want {
+		t.Errorf("want limit %d, got %+v", want, b)
+	}
+	if relieved.PutPerS < 1.5*planted.PutPerS {
+		t.Errorf("%.0f put/s with the limit and %.0f without, want half as many again", planted.PutPerS, relieved.PutPerS)
+	}
+}
+
 func measurePlanted(t *testing.T, plant, flags string) result.Result {
 	t.Helper()
-	if plant == "disk" {
+	if strings.Contains(flags, "--sync-time") {
 		if err := simdisk.Check(); err != nil {
 			t.Skip(err)
 		}
@@ -104,10 +153,23 @@ func measurePlanted(t *testing.T, plant, flags string) result.Result {
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
 		args := []string{playedWorkload + "=unregistered", plantedLimit + "=" + plant, theProgram(t), "run", "durable", "--out", out}
-		return runBinary(t, "env", append(args, strings.Fields("--inflight 1 --warmup 100ms --duration 700ms "+flags)...)...)
+		const usual = "--clients 64 --inflight 1 --warmup 0s --duration 1s "
+		return runBinary(t, "env", append(args, lastOfEach(usual+flags)...)...)
 	})
 	if code != exitOK {
 		t.Fatalf("exit code %d: %s%s", code, stdout, stderr)
 	}
 	return saved(t, out)[0]
+}
+
+// lastOfEach splits flags into words, and drops those that a later one overrides.
+func lastOfEach(flags string) (words []string) {
+	all := strings.Split(flags, "--")[1:]
+	for i, flag := range all {
+		name := strings.Fields(flag)[0]
+		if !slices.ContainsFunc(all[i+1:], func(later string) bool { return strings.Fields(later)[0] == name }) {
+			words = append(words, strings.Fields("--"+flag)...)
+		}
+	}
+	return words
 }

@@ -1,10 +1,12 @@
 package measure
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
 )
@@ -25,6 +27,33 @@ func TestSharesOfNodesAreCombined(t *testing.T) {
 	}
 	if got := busyBetween(one, &reading{}, &reading{}); got != nil {
 		t.Errorf("%+v from nodes that report nothing", got)
+	}
+}
+
+func TestLoadIsOfTheGroupsThatANodeAnswersFor(t *testing.T) {
+	const s = time.Second
+	start := target.BusyTime{Apply: make([]time.Duration, 2), Groups: make([]target.GroupTime, 2)}
+	before := reading{busy: map[codec.NodeID]target.BusyTime{1: start, 2: start}}
+	after := reading{busy: map[codec.NodeID]target.BusyTime{
+		1: {
+			Elapsed: 4 * s, Log: s, Apply: []time.Duration{s, 4 * s}, Counters: target.Counters{WALBytes: 400, WALSyncs: 8, WireBytes: 800},
+			Groups: []target.GroupTime{{Leads: true, Applied: 40, Snapshot: 2 * s}, {Applied: 8, Sync: s}},
+		},
+		2: {Elapsed: 4 * s, Apply: []time.Duration{4 * s, 0}, Groups: []target.GroupTime{{Applied: 4}, {Applied: 8, Sync: 2 * s}}},
+	}}
+	want := []result.NodeLoad{
+		{Node: 1, Answers: true, Apply: 0.25, Snapshot: 0.5, Log: 0.25, LogBytesPerS: 100, LogSyncsPerS: 2, SentBytesPerS: 200, AppliedPerS: 12},
+		{Node: 2, Apply: 1, Sync: 0.25, AppliedPerS: 3, Behind: 36},
+	}
+	if got := loadsBetween(&result.Key{}, &before, &after); !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	if got := loadsBetween(&result.Key{Read: setting.ReadFollower}, &before, &after); !got[1].Answers {
+		t.Errorf("%+v, want a follower that serves reads to count", got[1])
+	}
+	after.busy[2] = target.BusyTime{Elapsed: 4 * s, Apply: start.Apply}
+	if got := loadsBetween(&result.Key{}, &before, &after); got != nil {
+		t.Errorf("%+v beside a node of an older version", got)
 	}
 }
 

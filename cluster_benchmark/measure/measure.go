@@ -266,6 +266,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	}
 	one.SetStages(after.stages)
 	one.Busy, one.Answers = busyBetween(one, &before, &after), after.answers
+	one.NodeLoads = loadsBetween(&one.Key, &before, &after)
 	one.MaxRSS, err = result.Peak()
 	one.MaxRSS += counted.PeakRSS
 	return errors.Join(err, profiled)

@@ -162,7 +162,8 @@ func (n *Node) counted() (counted, error) {
 	for _, g := range n.groups[1:] {
 		c.Add(g.Counters().WithLogOf(target.Counters{})) // the groups share the log
 	}
-	c.Busy, c.Answers = n.busy.Read(), n.states.Answers.Take()
+	c.Busy = n.busy.Read(c.Counters, func(group int) bool { return n.groups[group].Leads() })
+	c.Answers = n.states.Answers.Take()
 	c.CPU, c.Alloc = usage.CPU, usage.Alloc
 	if c.PeakRSS, err = result.Peak(); err != nil {
 		return c, err

@@ -3,17 +3,36 @@ package report
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // causes returns the notes that belong directly below a table of rates: what limited them, and what
 // a user's Apply answered.
-func causes(sources ...Source) []Note { return collect(sources, noteBottleneck, noteAnswers) }
+func causes(sources ...Source) []Note {
+	return collect(sources, noteBottleneck, noteTraffic, noteLags, noteAnswers)
+}
 
 // PrintCauses prints what limited the rates of results, and what a user's Apply answered.
 func PrintCauses(w io.Writer, results []result.Result) {
-	printBriefly(w, causes(Source{Results: results}))
+	source, limits := Source{Results: results}, limitsOf(results)
+	if len(limits) <= advisedMax {
+		printBriefly(w, causes(source))
+		return
+	}
+	t := limitsTable(limits)
+	fmt.Fprintln(w)
+	t.Print(w, true)
+	fmt.Fprintln(w, t.About)
+	untimed := func(r result.Result) bool {
+		return r.Target == setting.Millrace && r.Store == setting.StoreMemory && r.Busy == nil
+	}
+	if slices.ContainsFunc(results, untimed) {
+		fmt.Fprintln(w, "Rows with the log in memory are left out, since timing their parts would slow them.")
+	}
+	printBriefly(w, collect([]Source{source}, noteLags, noteAnswers))
 }
 
 // causes returns the [causes] of one scenario, with the letters of its sources.

@@ -55,7 +55,7 @@ func (w lineWrapper) Write(data []byte) (int, error) {
 func widthOf(line string) int { return text.StringWidth(line) + strings.Count(line, "\x1b") }
 
 // unbroken matches a word with the spaces before it. A number keeps its unit.
-var unbroken = regexp.MustCompile(` *(?:[^ ]*\d (?:%|(?:[µm]?s|[KMG]iB|B)\b)[^ ]*|[^ ]+)`)
+var unbroken = regexp.MustCompile(` *(?:[^ ]*\d (?:%|(?:[µm]?s|[KMG]iB|M?B|Mbit)\b)[^ ]*|[^ ]+)`)
 
 // wrap breaks a line between words, and indents the rest by two more spaces. It never splits a
 // word, which may be a path to copy.

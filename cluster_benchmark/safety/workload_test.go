@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
@@ -67,6 +69,42 @@ func TestWorkloadSeesOnlyItsOwnBytes(t *testing.T) {
 			t.Errorf("%q: restored %q and %+v: %v", commands, state.text, other.state, err)
 		}
 	}
+}
+
+// stalling takes a second for Snapshot, and two for Sync and StartSync.
+type stalling struct {
+	echo
+	spend func(time.Duration)
+}
+
+func (s *stalling) Snapshot() (pipeline.SnapshotSource, error) {
+	s.spend(time.Second)
+	return s.echo.Snapshot()
+}
+
+func (s *stalling) Sync() (codec.LogID, error) {
+	s.spend(2 * time.Second)
+	return s.echo.Sync()
+}
+
+func (s *stalling) StartSync() (func() (codec.LogID, error), error) {
+	s.spend(2 * time.Second)
+	return s.Sync, nil
+}
+
+func TestOnlyCallsThatHoldUpApplyAreTimed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		record := NewMachine(0, 0)
+		record.Capturing, record.Syncing = NewStopwatch(), NewStopwatch()
+		sm := record.Around("stalling", &stalling{spend: func(d time.Duration) { <-time.After(d) }}).(checkedSyncer)
+		_, _ = sm.Snapshot()
+		_, _ = sm.Sync()
+		wait, _ := sm.StartSync()
+		_, _ = wait()
+		if capturing, syncing := record.Capturing.Total(), record.Syncing.Total(); capturing != time.Second || syncing != 4*time.Second {
+			t.Errorf("%v in Snapshot and %v in syncs, want 1s and 4s", capturing, syncing)
+		}
+	})
 }
 
 func TestWorkloadKeepsItsOptionalInterfaces(t *testing.T) {

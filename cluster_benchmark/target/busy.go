@@ -27,57 +27,102 @@ type BusyTime struct {
 	Elapsed time.Duration   // by the node's own clock, so that a late reply distorts no share
 	Log     time.Duration   // with a write that was not durable yet
 	Apply   []time.Duration // for each group
+
+	// Older versions send none of the following.
+	Groups      []GroupTime
+	FastestSync time.Duration // the log's shortest busy period
+	Counters    Counters      // of which those of the log and the network count
+}
+
+// GroupTime describes a node's replica of a group.
+type GroupTime struct {
+	Leads          bool
+	Applied        codec.Index
+	Snapshot, Sync time.Duration // in these calls of the state machine
 }
 
 // Watch measures the [BusyTime] of a node. A nil Watch measures nothing.
 type Watch struct {
-	started time.Time
-	log     *safety.Stopwatch // nil for a log in memory
-	apply   []*safety.Stopwatch
+	started  time.Time
+	log      *backlog          // nil for a log in memory
+	machines []*safety.Machine // for each group
 }
 
 // NewWatch returns the watch of a node whose log is from [OpenLog]. It returns nil for a log in
 // memory without a user's workload: such batches are so short that reading the clock would slow them.
 func NewWatch(log engine.Log, groups int, workload string) *Watch {
-	w := &Watch{started: time.Now()}
+	w := &Watch{started: time.Now(), machines: make([]*safety.Machine, max(1, groups))}
 	if files, ok := log.(fileLog); ok {
-		w.log = files.backlog.busy
+		w.log = files.backlog
 	} else if workload == "" {
 		return nil
-	}
-	for range max(1, groups) {
-		w.apply = append(w.apply, safety.NewStopwatch())
 	}
 	return w
 }
 
-// Attach measures the state machine of a group, counted from 0. Call it before the machine is used.
+// Attach measures the state machine of a group, counted from 0. Call it for each group, before the
+// machine is used.
 func (w *Watch) Attach(m *safety.Machine, group int) {
 	if w != nil {
-		m.Busy = w.apply[group]
+		m.Busy, m.Capturing, m.Syncing = safety.NewStopwatch(), safety.NewStopwatch(), safety.NewStopwatch()
+		w.machines[group] = m
 	}
 }
 
-// Read returns the times so far, or nil. Any goroutine may call it.
-func (w *Watch) Read() *BusyTime {
+// Read returns the times so far, or nil. It takes the node's counters, and a function that reports
+// whether the node leads a group. Any goroutine may call it.
+func (w *Watch) Read(counters Counters, leads func(group int) bool) *BusyTime {
 	if w == nil {
 		return nil
 	}
-	b := &BusyTime{Started: w.started, Elapsed: time.Since(w.started), Log: w.log.Total()}
-	for _, s := range w.apply {
-		b.Apply = append(b.Apply, s.Total())
+	b := &BusyTime{Started: w.started, Elapsed: time.Since(w.started), Counters: counters}
+	if w.log != nil {
+		b.Log, b.FastestSync = w.log.read()
+	}
+	for i, m := range w.machines {
+		b.Apply = append(b.Apply, m.Busy.Total())
+		b.Groups = append(b.Groups, GroupTime{leads(i), m.Last(), m.Capturing.Total(), m.Syncing.Total()})
 	}
 	return b
+}
+
+// busyTimes implements [Watched] for groups that share their nodes.
+func busyTimes(groups ...*cluster) map[codec.NodeID]BusyTime {
+	times := map[codec.NodeID]BusyTime{}
+	for i, m := range groups[0].all() {
+		if m.watch != nil && m.Running() {
+			leads := func(group int) bool { return groups[group].all()[i].Leads() }
+			times[m.node.NodeID()] = *m.watch.Read(Count(m.node), leads)
+		}
+	}
+	return times
 }
 
 // backlog runs a stopwatch while any group of a log waits for a write.
 type backlog struct {
 	busy *safety.Stopwatch
 
-	// mu guards waiting and each group's awaited. There is no single owner: the groups' loops
-	// submit, and the log's writer reports.
-	mu      sync.Mutex
-	waiting int // groups
+	// mu guards the fields below and each group's awaited. There is no single owner: the groups'
+	// loops submit, and the log's writer reports.
+	mu       sync.Mutex
+	waiting  int           // groups
+	ended    time.Duration // the sum of the busy periods that have ended
+	shortest time.Duration // of these
+}
+
+func (b *backlog) read() (total, shortest time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.busy.Total(), b.shortest
+}
+
+func (b *backlog) endPeriod() {
+	b.busy.Stop()
+	period := b.busy.Total() - b.ended
+	b.ended += period
+	if b.shortest == 0 || period < b.shortest {
+		b.shortest = period
+	}
 }
 
 // timedGroup is a group's log that keeps a [backlog] up to date.
@@ -116,6 +161,6 @@ func (g *timedGroup) noteFlushed(seq uint64) {
 	}
 	g.awaited = 0
 	if b.waiting--; b.waiting == 0 {
-		b.busy.Stop()
+		b.endPeriod()
 	}
 }

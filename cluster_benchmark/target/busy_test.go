@@ -27,6 +27,10 @@ func TestLogIsBusyWhileAnyGroupWaits(t *testing.T) {
 				t.Fatalf("step %d: busy for %v, want %g s", i, got, step.seconds)
 			}
 		}
+		b.noteFlushed(2)
+		if _, shortest := log.read(); shortest != time.Second {
+			t.Errorf("the shortest period took %v, want the last one's second", shortest)
+		}
 	})
 }
 
@@ -36,13 +40,14 @@ func TestApplyIsTimedOnceForItsGroup(t *testing.T) {
 		slow, record := safety.NewMachine(0, 0), safety.NewMachine(0, 0)
 		slow.Throttle(1)
 		watch.Attach(slow, 0)
+		watch.Attach(safety.NewMachine(0, 0), 1)
 		watch.Attach(record, 2)
 		entries := []engine.Entry{{Data: make([]byte, safety.IdentityBytes)}}
 		if err := record.Around("slow", slow).Apply(entries, make([]engine.Result, 1)); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(time.Second)
-		if b := watch.Read(); b.Elapsed != 2*time.Second || [3]time.Duration(b.Apply) != [3]time.Duration{time.Second, 0, time.Second} {
+		if b := watch.Read(Counters{}, func(int) bool { return true }); b.Elapsed != 2*time.Second || [3]time.Duration(b.Apply) != [3]time.Duration{time.Second, 0, time.Second} {
 			t.Errorf("%+v, want one of two seconds in the first and last group", b)
 		}
 	})

@@ -186,7 +186,7 @@ func (h *hosts) Close() error {
 }
 
 // BusyTimes implements [Watched].
-func (h *hosts) BusyTimes() map[codec.NodeID]BusyTime { return h.Groups[0].BusyTimes() }
+func (h *hosts) BusyTimes() map[codec.NodeID]BusyTime { return busyTimes(h.Groups...) }
 
 // TakeAnswers implements [Watched].
 func (h *hosts) TakeAnswers() *own.Answers { return h.nodes.TakeAnswers() }
