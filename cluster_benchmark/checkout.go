@@ -78,6 +78,8 @@ type side struct {
 	dirty   bool // with changes that are not committed
 	program string
 	results []result.Result
+	// recorded is its [result.Result].Side, or "" if its build tells it from the other side.
+	recorded string
 }
 
 // builds returns the two sides, not built yet: another commit, and the checkout itself.

@@ -47,6 +47,9 @@ func compareWorkloads(c *cobra.Command, stdout, stderr io.Writer) {
 			if sides[0].name == sides[1].name { // which shows the machine's noise
 				sides[1].name += " again"
 			}
+			for _, s := range sides {
+				s.recorded = s.name
+			}
 			return interleave(ctx, newRunner(plan, &out), sides, &asked)
 		})
 	}

@@ -283,6 +283,9 @@ func TestTwoWorkloadsAreInterleaved(t *testing.T) {
 	if order != "1 short 1 B, 1 v2 40 B, 2 v2 40 B, 2 short 1 B, " {
 		t.Errorf("measured %s%v", order, err)
 	}
+	if code, stdout, stderr := try("compare", file); code != exitOK || !strings.Contains(stdout, "(old/bench)") || !strings.Contains(stdout, "(new/bench)") {
+		t.Errorf("exit code %d, want the saved results compared by their folders: %s%s", code, stdout, stderr)
+	}
 	for _, args := range []string{"max-rate", "versus main", "run quick --hosts a"} {
 		if code, _, stderr := both(args); code != exitUsage || !strings.Contains(stderr, "two --with") {
 			t.Errorf("%s: exit code %d: %s", args, code, stderr)

@@ -237,6 +237,7 @@ var optionalColumns = []struct {
 	{callsColumns, func(r Result) bool { return r.CallsMax > 0 }},
 	{stateColumns, func(r Result) bool { return r.Keys > 0 }},
 	{workloadColumns, func(r Result) bool { return r.Workload != "" }},
+	{[]string{"side"}, func(r Result) bool { return r.Side != "" }},
 }
 
 // columnsFor returns all columns up to the last that a result needs, so that each keeps its position.
