@@ -17,6 +17,6 @@ import (
 // [UnknownError] the time may have advanced, and the call can be retried.
 func (r *Raft) TrustClock(ctx context.Context) (LogID, error) {
 	c := newCaller("the time to be committed")
-	id, err := r.ask(ctx, c, replica.TrustClock{Caller: c})
+	id, err := r.request(ctx, c, replica.TrustClock{Caller: c})
 	return id, r.logCall("TrustClock", err, "entry", id)
 }

@@ -36,6 +36,6 @@ func (r *Raft) Floor() (floor Floor, below bool) {
 func (t Trigger) LiftFloor(ctx context.Context) error {
 	c := newCaller("the floor to be lifted")
 	floor, _ := t.r.Floor()
-	err := t.r.askDurable(ctx, c, replica.LiftFloor{Caller: c})
+	err := t.r.requestDurable(ctx, c, replica.LiftFloor{Caller: c})
 	return t.r.logCall("Trigger.LiftFloor", err, "entry", floor.Entry)
 }

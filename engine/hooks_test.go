@@ -28,7 +28,7 @@ func (c *Config) SetDataFS(fsys vfs.FS) { c.fs = fsys }
 // InitializeUnasked initializes a node without asking its peers, as if they could not be reached or were initialized at the same moment.
 func (r *Raft) InitializeUnasked(ctx context.Context, m Membership) error {
 	call := newCaller("")
-	return r.askDurable(ctx, call, replica.Initialize{Caller: call, Membership: &m})
+	return r.requestDurable(ctx, call, replica.Initialize{Caller: call, Membership: &m})
 }
 
 func (r *Raft) SubmitRestore(ctx context.Context, e snapshots.Entry) error {

@@ -137,7 +137,7 @@ func (r *Raft) TransferLeadership(ctx context.Context, target NodeID) error {
 func (r *Raft) transfer(ctx context.Context, target NodeID, choose replica.Choice) error {
 	c := newCaller("the leadership to be transferred")
 	noLeader := &ContextError{Err: context.DeadlineExceeded, Cause: context.DeadlineExceeded, What: c.what}
-	_, err := r.ask(ctx, c, replica.Transfer{Caller: c, Target: target, Choose: choose, Timeout: timeLeft(ctx), NoLeader: noLeader})
+	_, err := r.request(ctx, c, replica.Transfer{Caller: c, Target: target, Choose: choose, Timeout: timeLeft(ctx), NoLeader: noLeader})
 	return r.logCall("TransferLeadership", err, "peer", target)
 }
 

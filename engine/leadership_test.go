@@ -139,7 +139,7 @@ func TestLateFrameDoesNotEnterTheLog(t *testing.T) {
 				late := lateAppend(t, old, before.Last.Index+ahead)
 				if err := leader.Inspect(t.Context(), func(*engine.View) {
 					time.Sleep(200 * time.Millisecond) // the transfer's time is up when the loop goes on
-					leader.Mailbox().Post(func(m *node.Inbox) { m.Packets = slices.Insert(m.Packets, 0, late) })
+					leader.Mailbox().Post(func(m *node.Mail) { m.Packets = slices.Insert(m.Packets, 0, late) })
 				}); err != nil {
 					t.Fatal(err)
 				}

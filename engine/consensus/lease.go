@@ -99,12 +99,14 @@ func (c *Core) diskDeadline() Instant {
 func (c *Core) forgetLeader(*Input) {
 	if c.cfg.LeaseReads {
 		c.refuse(ErrLeaseReads)
-	} else if !c.forgets() {
+	} else if !c.dropLeader() {
 		c.refuse(ErrNoLeaderToForget)
 	}
 }
 
-func (c *Core) forgets() bool {
+// dropLeader stops following the leader, which ends the lease that this node has granted it. It
+// reports whether there was a leader to drop.
+func (c *Core) dropLeader() bool {
 	e := &c.election
 	if c.role >= Candidate || !c.vote.Committed || c.spent || e.forgot {
 		return false
@@ -116,7 +118,7 @@ func (c *Core) forgets() bool {
 // peerEnded lets this node vote and campaign without waiting for the timeout if the ended process was that of its leader. A firewall that rejects
 // connections looks the same from here. Entries are safe whenever an election starts, but reads by lease are not, so with those the timeout counts.
 func (c *Core) peerEnded(in *Input) {
-	if c.cfg.LeaseReads || in.Peer != c.vote.Leader.Node || !c.forgets() {
+	if c.cfg.LeaseReads || in.Peer != c.vote.Leader.Node || !c.dropLeader() {
 		return
 	}
 	c.election.hurry = c.cfg.HeartbeatInterval

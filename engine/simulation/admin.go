@@ -154,7 +154,7 @@ func (a *admin) put(n *node, in consensus.Input, done func(refused bool, reason 
 	}
 	a.s.note(70, uint64(n.id), uint64(in.Kind))
 	c := n.ask(func(_ pipeline.Result, err error) { done(err != nil, err) })
-	n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, replica.Command{Caller: c, Input: in}) })
+	n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, replica.Command{Caller: c, Input: in}) })
 }
 
 // setSwitches sets a node's switches for a while.

@@ -41,7 +41,7 @@ func (s *run) endUnderBacklog() {
 		transfers := s.seed/overloadEvery%2 == 0
 		if transfers {
 			ask := replica.Transfer{Caller: l.ask(func(pipeline.Result, error) {})}
-			l.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, ask) })
+			l.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, ask) })
 		} else {
 			l.applierFailed(fmt.Errorf("injected: %w", wal.ErrPoisoned))
 		}

@@ -76,9 +76,9 @@ func (n *node) initialize() {
 	n.post(func(inbox *replica.Inbox) {
 		c := n.ask(func(pipeline.Result, error) {})
 		if n.rng.IntN(2) == 0 {
-			inbox.Asks = append(inbox.Asks, replica.Bootstrap{Caller: c, Membership: &m})
+			inbox.Requests = append(inbox.Requests, replica.Bootstrap{Caller: c, Membership: &m})
 		} else {
-			inbox.Asks = append(inbox.Asks, replica.Initialize{Caller: c, Membership: &m})
+			inbox.Requests = append(inbox.Requests, replica.Initialize{Caller: c, Membership: &m})
 		}
 	})
 }
@@ -221,7 +221,7 @@ func (n *node) retire() {
 	all := !n.isAlone() && n.rng.IntN(2) == 0
 	for _, o := range n.members {
 		if o == n || all && o.up {
-			o.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, replica.Close{Timeout: 2 * o.s.shape.timeout}) })
+			o.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, replica.Close{Timeout: 2 * o.s.shape.timeout}) })
 		}
 	}
 }
@@ -268,9 +268,9 @@ func (n *node) checkAllAnswered() {
 			readers++
 		}
 	}
-	asks, forwards := n.inbox.Asks, -len(n.inbox.Results)
+	asks, forwards := n.inbox.Requests, -len(n.inbox.Results)
 	if n.read.Failure != nil { // after which the member has read no more requests
-		asks, forwards = append(asks, n.read.Asks...), forwards-len(n.read.Results)
+		asks, forwards = append(asks, n.read.Requests...), forwards-len(n.read.Results)
 	}
 	clients := 0
 	for _, a := range n.outstanding {

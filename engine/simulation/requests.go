@@ -14,18 +14,18 @@ import (
 // Administrative requests that take a member more than one step. An administrator who has waited long enough cancels
 // the request and checks the answer to that.
 
-func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.Ask, done func(pipeline.Result, error)) {
+func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.Request, done func(pipeline.Result, error)) {
 	if n == nil || !n.up {
 		done(pipeline.Result{}, errDown)
 		return
 	}
 	a.s.counts[CountRequests]++
 	c, life := n.ask(done), n.life
-	n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, ask(c)) })
+	n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, ask(c)) })
 	a.s.after(logDuration(r, a.s.shape.timeout/2, 30*a.s.shape.timeout), func() {
 		if n.life == life && n.up && c.done != nil {
 			n.left = append(n.left, c)
-			n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, replica.Cancel{Caller: c, Cause: errLeft}) })
+			n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, replica.Cancel{Caller: c, Cause: errLeft}) })
 		}
 	})
 }
@@ -39,7 +39,7 @@ func (a *admin) changeTo(l *node, r *rand.Rand, want *codec.Membership, done fun
 		}
 		return replica.Wanted{Membership: want.Clone()}, nil
 	}
-	a.request(l, r, func(c replica.Caller) replica.Ask { return replica.Change{Caller: c, Edit: edit} }, func(result pipeline.Result, err error) {
+	a.request(l, r, func(c replica.Caller) replica.Request { return replica.Change{Caller: c, Edit: edit} }, func(result pipeline.Result, err error) {
 		a.s.tracef("node %d has changed the membership to %v: %v, %v", l.id, describe(want), result.LogID, err)
 		switch id := result.LogID; {
 		case err == nil:
@@ -60,7 +60,7 @@ func staged(now, want *codec.Membership) bool {
 
 // requestTransfer requests a transfer of leadership and checks who leads once it is reported as done.
 func (a *admin) requestTransfer(l *node, r *rand.Rand, target codec.NodeID) {
-	ask := func(c replica.Caller) replica.Ask {
+	ask := func(c replica.Caller) replica.Request {
 		return replica.Transfer{Caller: c, Target: target, Timeout: logDuration(r, a.s.shape.timeout/50, 8*a.s.shape.timeout)}
 	}
 	a.request(l, r, ask, func(_ pipeline.Result, err error) {
@@ -77,7 +77,7 @@ func (a *admin) requestTransfer(l *node, r *rand.Rand, target codec.NodeID) {
 // checkBarrier appends a blank entry and checks that it follows everything acknowledged before.
 func (a *admin) checkBarrier(l *node, r *rand.Rand) {
 	acked := a.s.check.acknowledged()
-	a.request(l, r, func(c replica.Caller) replica.Ask { return replica.Barrier{Caller: c} }, func(result pipeline.Result, err error) {
+	a.request(l, r, func(c replica.Caller) replica.Request { return replica.Barrier{Caller: c} }, func(result pipeline.Result, err error) {
 		if err != nil {
 			return
 		}
@@ -92,5 +92,5 @@ func (a *admin) checkBarrier(l *node, r *rand.Rand) {
 // awaitAll waits until all members have caught up with their leader.
 func (a *admin) awaitAll(l *node, r *rand.Rand) {
 	ids := idsOf(a.s.check.seen[l.id].member)
-	a.request(l, r, func(c replica.Caller) replica.Ask { return replica.CaughtUp{Caller: c, Nodes: ids} }, func(pipeline.Result, error) {})
+	a.request(l, r, func(c replica.Caller) replica.Request { return replica.CaughtUp{Caller: c, Nodes: ids} }, func(pipeline.Result, error) {})
 }

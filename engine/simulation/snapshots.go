@@ -239,7 +239,7 @@ func (k *snapshotFiles) Round() {
 	if k.greedy && k.n.alive() {
 		k.greedy = false
 		purge := replica.Purge{Caller: k.n.ask(func(pipeline.Result, error) {}), Index: k.n.status.LastLog.Index}
-		k.n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, purge) })
+		k.n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, purge) })
 	}
 }
 

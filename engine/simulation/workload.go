@@ -263,7 +263,7 @@ func (w *workload) forwardUntil(n *node, p *pipeline.Proposal, timeout time.Dura
 	c, life := &call{answer, n}, n.life
 	f := &replica.Forward{Caller: c, Proposal: *p, Timeout: timeout}
 	f.Proposal.Kind = cmp.Or(p.Kind, codec.EntryNormal)
-	n.post(func(m *replica.Inbox) { m.Asks = append(m.Asks, f) })
+	n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, f) })
 	w.s.after(timeout, func() {
 		if c.done != nil && n.life == life {
 			n.post(func(m *replica.Inbox) { m.Abandon(f, errLeft) })

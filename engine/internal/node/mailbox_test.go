@@ -14,7 +14,7 @@ func TestPacketsBeyondTheBound(t *testing.T) {
 	packets := make([]codec.Packet, 5)
 	b.Deliver(packets[:2])
 	b.Deliver(packets)
-	got := b.Take(&Inbox{})
+	got := b.Take(&Mail{})
 	if _, dropped := b.Packets(); len(got.Packets) != 3 || dropped != 4 {
 		t.Errorf("%d packets wait, %d were dropped; want 3 and 4", len(got.Packets), dropped)
 	}
@@ -43,7 +43,7 @@ func TestIdleMemberIsNotCalled(t *testing.T) {
 		t.Errorf("%d calls for an old acknowledgement and a flush, want none", calls)
 	}
 	b.Deliver(ack(6))
-	if inbox := b.Take(&Inbox{}); calls != 1 || len(inbox.Packets) != 2 {
+	if inbox := b.Take(&Mail{}); calls != 1 || len(inbox.Packets) != 2 {
 		t.Errorf("%d calls and %d packets after a new acknowledgement, want 1 and both", calls, len(inbox.Packets))
 	}
 	b.Deliver(ack(5)) // during the round, after which the member waits for everything

@@ -141,8 +141,8 @@ func (s *starting) openSnapshots() (err error) {
 		s.Files.Register(storage.Member{
 			Snapshots: s.Snapshots,
 			InRound:   s.cfg.Env.Post,
-			Ask: func(a replica.Ask) bool {
-				return driver.Post(func(m *replica.Inbox) { m.Asks = append(m.Asks, a) })
+			Request: func(a replica.Request) bool {
+				return driver.Post(func(m *replica.Inbox) { m.Requests = append(m.Requests, a) })
 			},
 		})
 	}

@@ -14,7 +14,7 @@ type barrier struct {
 	id     codec.LogID   // zero until then
 }
 
-func (b Barrier) begin(r *Replica) { r.requests.add(&barrier{Barrier: b, after: r.intake.Mark()}) }
+func (b Barrier) begin(r *Replica) { r.operations.add(&barrier{Barrier: b, after: r.intake.Mark()}) }
 
 func (b *barrier) caller() Caller { return b.Caller }
 

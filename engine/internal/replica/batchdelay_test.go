@@ -264,7 +264,7 @@ func TestBarrierAfterDelayedProposals(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader.round()
-	leader.inbox.Asks = []Ask{Barrier{barrier}}
+	leader.inbox.Requests = []Request{Barrier{barrier}}
 	g.until("both are answered", func() bool { return len(last.errs) > 0 && len(barrier.errs) > 0 })
 	if before, behind := last.results[0].LogID.Index, barrier.results[0].LogID.Index; before == 0 || before >= behind {
 		t.Fatalf("proposed at %d before a barrier at %d", before, behind)
@@ -283,7 +283,7 @@ func TestCloseFinishesDelayedProposals(t *testing.T) {
 	if leader.Gauges(g.now).Frames != before {
 		t.Fatal("it does not wait")
 	}
-	leader.inbox.Asks = []Ask{Close{Timeout: timeout}}
+	leader.inbox.Requests = []Request{Close{Timeout: timeout}}
 	if leader.round(); leader.Gauges(g.now).Frames != before+1 {
 		t.Fatalf("ended %v, and what waited is not in the log", leader.Ended())
 	}
@@ -296,7 +296,7 @@ func TestCloseWaitsForRoom(t *testing.T) {
 	large := strings.Repeat("x", leader.cfg.UnappliedBytesMax)
 	propose(t, leader, large)
 	propose(t, leader, "last")
-	leader.inbox.Asks = []Ask{Close{Timeout: timeout}}
+	leader.inbox.Requests = []Request{Close{Timeout: timeout}}
 	if leader.round(); leader.Ended() {
 		t.Fatal("it ends, and a proposal waits for room")
 	}

@@ -17,7 +17,7 @@ type caughtUp struct {
 	behind error // of the first member that has not caught up
 }
 
-func (c CaughtUp) begin(r *Replica) { r.requests.add(&caughtUp{CaughtUp: c}) }
+func (c CaughtUp) begin(r *Replica) { r.operations.add(&caughtUp{CaughtUp: c}) }
 
 func (c *caughtUp) caller() Caller { return c.Caller }
 

@@ -17,7 +17,7 @@ func TestClosedLeaderHandsOverToAMemberThatCanAnswer(t *testing.T) {
 		hangs.slow = true
 		leader.submit(t)
 		g.pass(2e6)
-		leader.inbox.Asks = []Ask{Close{Timeout: 10 * timeout}}
+		leader.inbox.Requests = []Request{Close{Timeout: 10 * timeout}}
 		began := g.now
 		g.until("the member that can answer leads", func() bool { return g.newLeader(leader) == ready })
 		if took := time.Duration(g.now - began); took > 5*timeout/10 {

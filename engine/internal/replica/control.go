@@ -40,7 +40,7 @@ type peering struct{ *Replica }
 
 func (r peering) Notice(n event.Notice) { r.notice(n) }
 
-func (r peering) Refused(id codec.NodeID, cause error) { r.requests.refused(id, cause) }
+func (r peering) Refused(id codec.NodeID, cause error) { r.operations.refused(id, cause) }
 
 func (r peering) Send(lane codec.Lane, p codec.Packet) { r.streams.Send(lane, p, codec.FrameMeta{}) }
 

@@ -176,7 +176,7 @@ func TestDivergenceEndsWithReplacedLog(t *testing.T) {
 			g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
 			g.pass(20 * timeout) // greetings have been given up
 			cut(leader)
-			replaced.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}} // the member behind answers before it asks
+			replaced.inbox.Requests = []Request{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}} // the member behind answers before it asks
 			g.until("the others have a leader", func() bool {
 				return replaced.Status().Role == consensus.Leader && behind.Status().Leader == replaced.id
 			})
@@ -261,7 +261,7 @@ func TestMemberAddedAgainIsChecked(t *testing.T) {
 	g.pass(2 * timeout)
 	change := func(edit func(*codec.Membership)) {
 		caller := &answers{}
-		leader.inbox.Asks = append(leader.inbox.Asks, Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
+		leader.inbox.Requests = append(leader.inbox.Requests, Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
 			next := now.Clone()
 			edit(&next)
 			return Wanted{Membership: next}, nil
@@ -298,7 +298,7 @@ func TestDigestAheadOfTheLeaderIsComparedLater(t *testing.T) {
 		}
 		return from != leader.id
 	}
-	leader.inbox.Asks = []Ask{Barrier{&answers{}}}
+	leader.inbox.Requests = []Request{Barrier{&answers{}}}
 	g.until("the follower acknowledges the entry", func() bool { return reply.Message.Log == next })
 	reply.Node = follower.id
 	leader.inbox.Packets = append(leader.inbox.Packets, reply)

@@ -19,7 +19,7 @@
 //   - admitting.go, handover.go, proposals.go, batchdelay.go, entrytime.go, announcing.go, apply.go: the path of a write
 //   - uncommitted.go: the backlog that a group shows to the others on its host
 //   - reads.go: the path of a read
-//   - requests.go: requests that take several steps, in change.go, caughtup.go, transfer.go, barrier.go and closing.go
+//   - operations.go: requests that take several steps, in change.go, caughtup.go, transfer.go, barrier.go and closing.go
 //   - upstream.go, forwarding*.go, relay.go, serving.go, refusal.go: proposals sent to the leader
 //   - members.go, moves.go, memberdata.go, removal.go, bootstrap.go: membership and addresses; package peers decides which nodes belong to it
 //   - watch.go, applywatch.go: stalled disks, peers and state machines

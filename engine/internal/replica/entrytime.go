@@ -251,7 +251,7 @@ type trusting struct {
 	entry codec.LogID // zero until the time is written
 }
 
-func (c TrustClock) begin(r *Replica) { r.requests.add(&trusting{TrustClock: c}) }
+func (c TrustClock) begin(r *Replica) { r.operations.add(&trusting{TrustClock: c}) }
 
 func (c *trusting) caller() Caller { return c.Caller }
 

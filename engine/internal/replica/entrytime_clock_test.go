@@ -76,7 +76,7 @@ func (g *timedGroup) leader() (leader *member) {
 func (g *timedGroup) transfer(to codec.NodeID) *member {
 	g.t.Helper()
 	if from := g.leader(); from.id != to {
-		from.inbox.Asks = []Ask{Transfer{Caller: &answers{}, Target: to}}
+		from.inbox.Requests = []Request{Transfer{Caller: &answers{}, Target: to}}
 	}
 	g.until("the next leader", func() bool { return g.members[to].Status().Established })
 	return g.members[to]
@@ -213,9 +213,9 @@ func TestTrustClock(t *testing.T) {
 	}
 	g.wantTime(0)
 	var follower, leader, cutOff answers
-	g.members[2].inbox.Asks = []Ask{TrustClock{&follower}}
+	g.members[2].inbox.Requests = []Request{TrustClock{&follower}}
 	g.wantTime(0)
-	g.members[1].inbox.Asks = []Ask{TrustClock{&leader}}
+	g.members[1].inbox.Requests = []Request{TrustClock{&leader}}
 	g.pass(timeout)
 	if len(follower.errs) != 1 || !errors.As(follower.errs[0], new(*NotLeaderError)) {
 		t.Errorf("a follower answers %v", follower.errs)
@@ -226,7 +226,7 @@ func TestTrustClock(t *testing.T) {
 	g.transfer(2)
 	g.wantTime(decade)
 	g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
-	g.members[2].inbox.Asks = []Ask{TrustClock{&cutOff}}
+	g.members[2].inbox.Requests = []Request{TrustClock{&cutOff}}
 	g.until("an answer without a quorum", func() bool { return len(cutOff.errs) > 0 })
 	if !errors.As(cutOff.errs[0], new(*pipeline.UnknownError)) {
 		t.Errorf("a leader without a quorum answers %v", cutOff.errs)

@@ -17,7 +17,7 @@ import (
 func (g *timedGroup) restartUnder(id codec.NodeID) {
 	g.t.Helper()
 	g.restart(1, 2, 3)
-	g.members[id].inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.members[id].inbox.Requests = []Request{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	if leader := g.leader(); leader.id != id {
 		g.t.Fatalf("member %d leads, want %d", leader.id, id)
 	}

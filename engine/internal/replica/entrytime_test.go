@@ -25,7 +25,7 @@ func TestLeaderWithoutItsSnapshotWritesNoTime(t *testing.T) {
 		state.Frames, state.Memberships = nil, nil
 	})
 	for _, m := range g.members {
-		m.inbox.Asks = append(m.inbox.Asks, Command{&answers{}, consensus.Input{Kind: consensus.InputSwitch, Switches: consensus.Switches{NoElections: m != leader}}})
+		m.inbox.Requests = append(m.inbox.Requests, Command{&answers{}, consensus.Input{Kind: consensus.InputSwitch, Switches: consensus.Switches{NoElections: m != leader}}})
 	}
 	led := false
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
@@ -82,7 +82,7 @@ func TestTimeUnderClocksThatDiffer(t *testing.T) {
 	if off := clock(leader).UnixMilli() - int64(newest); off < 0 || off > 20 {
 		t.Errorf("the time in the log is %d ms behind the leader's clock", off)
 	}
-	leader.inbox.Asks = []Ask{Transfer{Caller: &answers{}, Target: follower.id}}
+	leader.inbox.Requests = []Request{Transfer{Caller: &answers{}, Target: follower.id}}
 	g.until("the next leader", func() bool { return follower.Status().Role == consensus.Leader })
 	newest = max(newest, follower.machine.Time())
 	check(follower, 200*time.Millisecond, 100*time.Millisecond)

@@ -22,7 +22,7 @@ func TestProposalWaitsForTheConnectionToTheLeader(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.disconnect(follower.id, leader.id)
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	g.pass(timeout / 2)
 	if len(a.errs) != 0 {
 		t.Fatalf("answered %v without a connection, want it to wait for one", a.errs)
@@ -40,7 +40,7 @@ func TestProposalWithoutConnectionIsRefused(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.disconnect(follower.id, leader.id)
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	g.until("the answer", func() bool { return len(a.errs) > 0 })
 	if refused := new(NotLeaderError); !errors.As(a.errs[0], &refused) || refused.Leader.ID != leader.id {
 		t.Fatalf("answered %v, want a NotLeaderError that names node %d", a.errs[0], leader.id)
@@ -56,7 +56,7 @@ func TestAnswerWaitsForTheConnectionToItsAsker(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.disconnect(leader.id, follower.id)
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	g.pass(timeout / 2)
 	if len(leader.applied) != 1 || len(a.errs) != 0 {
 		t.Fatalf("applied %v, answered %v, want it applied and the answer held", leader.applied, a.errs)
@@ -68,7 +68,7 @@ func TestAnswerWaitsForTheConnectionToItsAsker(t *testing.T) {
 	}
 	g.disconnect(leader.id, follower.id)
 	f, _ = forwarding1("y")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	g.pass(3 * timeout)
 	if !leader.forwarding.idle() {
 		t.Error("the answer for a lost node is never dropped")

@@ -22,7 +22,7 @@ func forwarding1(data string) (*Forward, *answers) {
 func TestAnswerThatCameBeforeTheLaneBroke(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	follower.round()
 	var reply codec.Packet
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
@@ -40,7 +40,7 @@ func TestAnswerThatCameBeforeTheLaneBroke(t *testing.T) {
 		t.Fatalf("answered %v, %v", a.results, a.errs)
 	}
 	f, a = forwarding1("y")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	follower.round()
 	follower.inbox.Downs = append(follower.inbox.Downs, leader.id)
 	follower.round()
@@ -69,11 +69,11 @@ func TestRefusalOfAnEarlierLeadership(t *testing.T) {
 		return true
 	}
 	handOver := func(from, to *member) {
-		from.inbox.Asks = append(from.inbox.Asks, Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: to.id}})
+		from.inbox.Requests = append(from.inbox.Requests, Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: to.id}})
 		g.until("the next one to lead", func() bool { return follower.Status().Leader == to.id && from.Status().Leader == to.id })
 	}
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	follower.round()
 	handOver(first, second)
 	first.inbox.Packets = append(first.inbox.Packets, forward...)
@@ -92,14 +92,14 @@ func TestRefusalOfAnEarlierLeadership(t *testing.T) {
 func TestAbandonedProposalIsNotSent(t *testing.T) {
 	_, _, follower := led(t, 3)
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	follower.inbox.Abandon(f, nil)
 	follower.round()
 	if !follower.forwarding.idle() || len(a.errs) > 0 {
 		t.Error("it waits for an answer")
 	}
 	f, a = forwarding1("y")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	follower.round()
 	if follower.forwarding.idle() {
 		t.Fatal("nothing was sent")
@@ -181,7 +181,7 @@ func TestForwardsBesideAFailureAreAnswered(t *testing.T) {
 	var a answers
 	failure := errors.New("the disk is gone")
 	follower.inbox.Failure = failure
-	follower.inbox.Asks = append(follower.inbox.Asks, &Forward{Caller: &a})
+	follower.inbox.Requests = append(follower.inbox.Requests, &Forward{Caller: &a})
 	follower.inbox.Results = append(follower.inbox.Results, Submitted{own: &Forward{Caller: &a}})
 	follower.round()
 	if len(a.errs) != 2 || !errors.Is(a.errs[0], failure) || !errors.Is(a.errs[1], failure) {
@@ -240,7 +240,7 @@ func TestProposalWaitsForALeaderThatResumes(t *testing.T) {
 		return true
 	}
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	g.pass(timeout / 2)
 	if !refused || len(a.errs) != 1 || a.errs[0] != nil {
 		t.Fatalf("refused: %v, answered %v, %v", refused, a.results, a.errs)
@@ -252,7 +252,7 @@ func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 	g, _, follower := led(t, 3)
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageHeartbeat }
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	g.until("the answer", func() bool { return len(a.errs) > 0 })
 	if a.errs[0] != nil || follower.Given() != a.results[0].LogID.Index {
 		t.Errorf("answered %v, %v; the follower's state machine has the entries up to %d", a.results, a.errs, follower.Given())
@@ -265,11 +265,11 @@ func TestDroppedProposalsDoNotBlockTheQueue(t *testing.T) {
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
 	for range 2 {
 		dropped, _ := forwarding1(string(make([]byte, 300<<10)))
-		follower.inbox.Asks = append(follower.inbox.Asks, dropped)
+		follower.inbox.Requests = append(follower.inbox.Requests, dropped)
 	}
 	g.pass(350 * time.Millisecond) // the window shrinks
 	f, a := forwarding1("x")
-	follower.inbox.Asks = append(follower.inbox.Asks, f)
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	follower.round()
 	if g.lost = nil; !follower.forwarding.waits() {
 		t.Fatal("nothing waits in line")

@@ -18,7 +18,7 @@ func Wakes(idle consensus.Idle, packets []codec.Packet) bool {
 // idle returns the events that need not wake the loop; see [Work].Idle. It narrows the core's
 // answer, since pending requests and proposals may also wait for acknowledgements or flushes.
 func (r *Replica) idle() consensus.Idle {
-	if r.status.Role != consensus.Leader || r.failure != nil || len(r.requests.open) > 0 || r.shutdown.draining || r.status.Blocked {
+	if r.status.Role != consensus.Leader || r.failure != nil || len(r.operations.open) > 0 || r.shutdown.draining || r.status.Blocked {
 		return consensus.Idle{}
 	}
 	idle := r.core.Idle()

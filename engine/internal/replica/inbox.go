@@ -28,7 +28,7 @@ type Inbox struct {
 	RelayedAt consensus.Instant
 	Sums      []Summed // checksums of the state machine
 	Reads     []Read
-	Asks      []Ask
+	Requests  []Request
 }
 
 // Reset empties the inbox but keeps its memory.
@@ -38,10 +38,10 @@ func (m *Inbox) Reset() {
 	clear(m.Cold)
 	clear(m.Results)
 	clear(m.Reads)
-	clear(m.Asks)
+	clear(m.Requests)
 	m.Packets = blocks.Trim(m.Packets[:0])
 	m.Downs, m.Broken, m.Trusted, m.Refused = m.Downs[:0], m.Broken[:0], m.Trusted[:0], m.Refused[:0]
-	m.Cold, m.Results, m.Sums, m.Reads, m.Asks = m.Cold[:0], m.Results[:0], m.Sums[:0], m.Reads[:0], m.Asks[:0]
+	m.Cold, m.Results, m.Sums, m.Reads, m.Requests = m.Cold[:0], m.Results[:0], m.Sums[:0], m.Reads[:0], m.Requests[:0]
 	m.Ended, m.Apply, m.Failure = m.Ended[:0], nil, nil
 	m.Relayed, m.RelayedAt = 0, 0
 }
@@ -93,8 +93,8 @@ type Reader interface {
 	Waits() bool
 }
 
-// Ask is a request of a caller: one of the types below.
-type Ask interface{ begin(*Replica) }
+// Request is something that a caller wants of the replica: one of the types below.
+type Request interface{ begin(*Replica) }
 
 // Command is one step of the core.
 type Command struct {
@@ -215,18 +215,18 @@ type Forward struct {
 // Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet,
 // it is taken back.
 func (m *Inbox) Abandon(f *Forward, cause error) {
-	if i := slices.Index(m.Asks, Ask(f)); i >= 0 {
-		m.Asks = slices.Delete(m.Asks, i, i+1)
+	if i := slices.Index(m.Requests, Request(f)); i >= 0 {
+		m.Requests = slices.Delete(m.Requests, i, i+1)
 	} else {
-		m.Asks = append(m.Asks, abandonForward{f, cause})
+		m.Requests = append(m.Requests, abandonForward{f, cause})
 	}
 }
 
 // EachForward visits the callers of the proposals in an inbox that no round will read. None of those
 // proposals is in any log.
 func (m *Inbox) EachForward(visit func(Caller)) {
-	for _, ask := range m.Asks {
-		if f, is := ask.(*Forward); is {
+	for _, request := range m.Requests {
+		if f, is := request.(*Forward); is {
 			visit(f.Caller)
 		}
 	}

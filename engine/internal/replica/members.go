@@ -28,7 +28,7 @@ func (m *members) changed() {
 	m.noteCommit()
 	r.table.SetMembership()
 	if now != nil {
-		r.requests.noteFinal(now, r.status.MemberAt)
+		r.operations.noteFinal(now, r.status.MemberAt)
 		forgetFormer(r.serving.traced, now)
 		forgetFormer(r.silence.peers, now)
 		forgetFormer(r.compare.peers, now)
@@ -169,7 +169,7 @@ func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Members
 		return false
 	}
 	m.noteOwnChange()
-	for _, q := range r.requests.open {
+	for _, q := range r.operations.open {
 		if c, is := q.(*change); is {
 			c.noteUnasked(before, m.ownChange)
 		}

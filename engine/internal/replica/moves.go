@@ -44,7 +44,7 @@ func (m *moves) round() {
 		if n.ID != r.cfg.Node {
 			m.tell(now, n.ID, place)
 		}
-		if r.requests.stages(n.ID) {
+		if r.operations.stages(n.ID) {
 			continue // the caller's change would put its own address back
 		}
 		if moved || slices.ContainsFunc(now.Nodes, func(o codec.Node) bool { return o.ID != n.ID && o.Address == n.Address }) {

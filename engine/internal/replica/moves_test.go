@@ -29,7 +29,7 @@ func (m *member) address(id codec.NodeID) string {
 func (m *member) set(id codec.NodeID, address string) {
 	m.g.t.Helper()
 	caller := &answers{}
-	m.inbox.Asks = append(m.inbox.Asks, Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
+	m.inbox.Requests = append(m.inbox.Requests, Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
 		next := now.Clone()
 		SetNode(&next, codec.Node{ID: id, Address: address})
 		return Wanted{Membership: next}, nil

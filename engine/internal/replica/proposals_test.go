@@ -68,10 +68,10 @@ func TestRoundCompressesABoundedAmount(t *testing.T) {
 
 // The writes that wait for the next round were accepted, so the leader serves them before it leaves.
 func TestTransferWaitsForUncompressedWrites(t *testing.T) {
-	for _, request := range []Ask{Transfer{Caller: &answers{}}, Close{Timeout: 10 * timeout}} {
+	for _, request := range []Request{Transfer{Caller: &answers{}}, Close{Timeout: 10 * timeout}} {
 		g, leader := compressingLeader(t, 3)
 		a := proposeBurst(t, leader)
-		leader.inbox.Asks = []Ask{request}
+		leader.inbox.Requests = []Request{request}
 		g.until("all answers", func() bool { return len(a.errs) == burstWrites })
 		if err := errors.Join(a.errs...); err != nil {
 			t.Errorf("before a %T: %v", request, err)

@@ -28,7 +28,7 @@ func ledWithStuckFollower(t *testing.T) (g *group, leader, follower *member) {
 	g, leader, follower = led(t, 3)
 	g.pass(timeout)
 	follower.slow = true
-	leader.inbox.Asks = []Ask{Barrier{Caller: &answers{}}}
+	leader.inbox.Requests = []Request{Barrier{Caller: &answers{}}}
 	g.pass(timeout)
 	return g, leader, follower
 }
@@ -92,7 +92,7 @@ func TestManyReadsWaitForNoLaterEntry(t *testing.T) {
 			g.pass(time.Millisecond)
 		}
 		g.pass(timeout)
-		leader.inbox.Asks = []Ask{Barrier{Caller: &answers{}}}
+		leader.inbox.Requests = []Request{Barrier{Caller: &answers{}}}
 		g.pass(timeout)
 	}
 	for follower.machine.PumpOne() && follower.machine.Applied() < follower.Status().Commit {
@@ -111,7 +111,7 @@ func TestReadsOfAnUnprovenPeer(t *testing.T) {
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
 		return p.Node == behind.id && p.Message.Kind == codec.MessageAppend
 	}
-	old.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: leader.id, Timeout: timeout}}}
+	old.inbox.Requests = []Request{Command{&answers{}, consensus.Input{Kind: consensus.InputTransfer, Peer: leader.id, Timeout: timeout}}}
 	g.until("another leader", func() bool { return leader.Status().Established && leader.Core().Unproven(behind.id) })
 	g.pass(timeout)
 	const reads = 3 * ReadRequestsMax

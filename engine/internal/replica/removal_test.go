@@ -24,7 +24,7 @@ func TestFormerMembersStayConnected(t *testing.T) {
 		}
 	}
 	caller := &answers{}
-	leader.inbox.Asks = []Ask{Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
+	leader.inbox.Requests = []Request{Change{Caller: caller, Edit: func(now *codec.Membership) (Wanted, error) {
 		next := now.Clone()
 		next.Nodes = slices.DeleteFunc(next.Nodes, func(n codec.Node) bool { return n.ID == follower.id })
 		next.Configs = []codec.VoterConfig{codec.MajorityConfig(idsOf(next.Nodes)...)}

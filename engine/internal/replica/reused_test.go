@@ -43,7 +43,7 @@ func TestFollowerAppliesNothingUnderReusedLogIDs(t *testing.T) {
 					return !isForward && (from == stale.id || p.Node == stale.id)
 				}
 				f, answer := forwarding1("committed")
-				stale.inbox.Asks = append(stale.inbox.Asks, f)
+				stale.inbox.Requests = append(stale.inbox.Requests, f)
 				g.until("the answer", func() bool { return len(answer.errs) > 0 })
 			} else {
 				g.submitEach(leader, "committed")
@@ -87,7 +87,7 @@ func TestRestoredNodeThatIsAWriteQuorumVotesAgain(t *testing.T) {
 	t.Parallel()
 	g, leader, back := led(t, 2)
 	change := &answers{}
-	leader.inbox.Asks = []Ask{Change{Caller: change, Edit: func(now *codec.Membership) (Wanted, error) {
+	leader.inbox.Requests = []Request{Change{Caller: change, Edit: func(now *codec.Membership) (Wanted, error) {
 		m := now.Clone()
 		m.Configs[0].Quorum = codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: 2, Write: 1}
 		return Wanted{Membership: m}, nil

@@ -36,7 +36,7 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 	for _, m := range g.members {
 		m.inbox.Packets = nil
 	}
-	candidate.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	candidate.inbox.Requests = []Request{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	candidate.round()
 	back.round() // answers the pre-vote, since it does not know yet
 	last := back.Status().LastLog
@@ -51,7 +51,7 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 		candidate.round()
 	}
 	g.pass(timeout / 10) // it learns where the candidate's log ends
-	candidate.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	candidate.inbox.Requests = []Request{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(timeout / 10)
 	if len(noticesOf[event.NodeRolledBack](back)) != 1 {
 		t.Error("the node did not learn that it was rolled back")
@@ -82,7 +82,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == other.id || p.Node == other.id }
 	kept := back.Status().LastLog
 	write := &answers{}
-	leader.inbox.Asks = []Ask{Barrier{write}}
+	leader.inbox.Requests = []Request{Barrier{write}}
 	g.until("the entry is committed", func() bool { return len(write.errs) > 0 })
 	entry := leader.Status().LastLog
 
@@ -132,7 +132,7 @@ func TestLeaderStoresProgressInTime(t *testing.T) {
 	} {
 		g, leader, follower := led(t, 3)
 		g.pass(timeout)
-		leader.inbox.Asks = []Ask{Barrier{&answers{}}}
+		leader.inbox.Requests = []Request{Barrier{&answers{}}}
 		g.pass(timeout)
 		end(g, leader, follower)
 		if got, want := leader.metadata.Epoch(follower.id).Index, leader.Status().Commit; got != want {
@@ -298,7 +298,7 @@ func TestFloorOfALongerLogStaysUntilLifted(t *testing.T) {
 	}
 	for _, id := range []codec.NodeID{1, 2} {
 		m := g.members[id]
-		m.inbox.Asks = []Ask{LiftFloor{&answers{}}}
+		m.inbox.Requests = []Request{LiftFloor{&answers{}}}
 		m.round()
 		m.restart(func(*codec.LogState) {})
 	}
@@ -381,7 +381,7 @@ func TestRestoredLeaderIsNotElectedByALaggard(t *testing.T) {
 		leader.restart(func(state *codec.LogState) { state.Commit = kept.Index })
 	}
 
-	leader.inbox.Asks = []Ask{LiftFloor{&answers{}}}
+	leader.inbox.Requests = []Request{LiftFloor{&answers{}}}
 	g.until("a leader after the floor was lifted", func() bool { return laggard.PublishedStatus().Leader.ID != 0 })
 }
 
@@ -411,11 +411,11 @@ func TestLeadersWordIsNotEnough(t *testing.T) {
 	t.Parallel()
 	for name, remedy := range map[string]func(g *group, back *member){
 		"the voter returns":   func(g *group, _ *member) { g.lost = nil },
-		"the floor is lifted": func(_ *group, back *member) { back.inbox.Asks = []Ask{LiftFloor{&answers{}}} },
+		"the floor is lifted": func(_ *group, back *member) { back.inbox.Requests = []Request{LiftFloor{&answers{}}} },
 	} {
 		g, leader, back, third := restoredBesideLeader(t)
 		commit := leader.Status().Commit
-		leader.inbox.Asks = []Ask{Barrier{&answers{}}}
+		leader.inbox.Requests = []Request{Barrier{&answers{}}}
 		g.pass(10 * timeout)
 		if s := leader.Status(); s.Commit != commit || s.Role == consensus.Leader {
 			t.Fatalf("the leader went on with a node that does not know its own votes: %+v", s)
@@ -438,7 +438,7 @@ func TestRemovalOfTheSilentVoterEndsNoWait(t *testing.T) {
 	if err := leader.metadata.Complete(&pair); err != nil {
 		t.Fatal(err)
 	}
-	leader.inbox.Asks = []Ask{Command{&answers{}, consensus.Input{Kind: consensus.InputChange, Membership: &pair}}}
+	leader.inbox.Requests = []Request{Command{&answers{}, consensus.Input{Kind: consensus.InputChange, Membership: &pair}}}
 	g.until("the node has the change", func() bool { return back.Status().MemberAt.Index > commit })
 	g.pass(10 * timeout)
 	if leader.Status().Commit != commit || !back.table.AwaitsReports() {
@@ -454,7 +454,7 @@ func TestLiftedFloorKeepsReportedVotes(t *testing.T) {
 	leader.restart(func(state *codec.LogState) { state.Vote = later })
 	back.restart(func(*codec.LogState) {})
 	g.pass(timeout / 5)
-	back.inbox.Asks = []Ask{LiftFloor{&answers{}}}
+	back.inbox.Requests = []Request{LiftFloor{&answers{}}}
 	back.round()
 	if vote := back.Status().Vote; vote != later {
 		t.Errorf("the vote is %v, want %v", vote, later)
@@ -468,7 +468,7 @@ func TestSilentVotersMustNotElectEither(t *testing.T) {
 	g := newGroup(t, 4)
 	first := g.firstMembership()
 	first.Configs[0].Quorum = codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: 2, Write: 3}
-	g.members[1].inbox.Asks = []Ask{Initialize{&answers{}, first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.members[1].inbox.Requests = []Request{Initialize{&answers{}, first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(2 * timeout)
 	g.lost = without(g.members[4])
 	back := g.members[2]
@@ -495,7 +495,7 @@ func TestVoterThatWasNeverMetIsAsked(t *testing.T) {
 		asked = asked || (from == back.id && p.Node == third.id && p.Message.Stamp >= 1<<62)
 		return without(third)(from, p)
 	}
-	back.inbox.Asks = []Ask{Initialize{&answers{}, g.firstMembership()}}
+	back.inbox.Requests = []Request{Initialize{&answers{}, g.firstMembership()}}
 	g.pass(timeout / 50)
 	back.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 10}})
 	g.until("the voter is asked", func() bool { return asked })
@@ -590,6 +590,6 @@ func TestUnconfirmedReportBarsElectionUntilFloorIsLifted(t *testing.T) {
 	if floor, _ := m.table.Floor(); hasLeader() || floor.Entry != otherEntryAfter(last) {
 		t.Fatalf("got leader %d and floor %v, want no leader and the reported entry", m.Status().Leader, floor.Entry)
 	}
-	m.inbox.Asks = []Ask{LiftFloor{&answers{}}}
+	m.inbox.Requests = []Request{LiftFloor{&answers{}}}
 	g.until("a leader is elected", hasLeader)
 }

@@ -43,7 +43,7 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 		},
 		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.upstream.bytes, TakenBytes: r.serving.bytes,
 		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
-		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.requests.open) + len(r.requests.writes),
+		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.operations.open) + len(r.operations.writes),
 		ReadRequests: r.reads.queued(),
 	}
 	g.ForwardsWaiting, g.Refusals.Overload = r.forwarding.counts()

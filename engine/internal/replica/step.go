@@ -125,7 +125,7 @@ func (r *Replica) noteFlushed() {
 	} else {
 		r.Step(consensus.Input{Kind: consensus.InputFlushed, Seq: seq})
 	}
-	r.requests.flushed(seq)
+	r.operations.flushed(seq)
 }
 
 // noteEvents refreshes the cached status, and handles the events of the last step.

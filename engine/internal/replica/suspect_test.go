@@ -40,7 +40,7 @@ func TestHelloDoesNotProveEqualLogs(t *testing.T) {
 				}
 				return commits
 			}
-			leader.inbox.Asks = []Ask{Barrier{&answers{}}}
+			leader.inbox.Requests = []Request{Barrier{&answers{}}}
 			g.pass(timeout / 5)
 			if kind == codec.MessageAppend {
 				g.submit(leader, "y")
@@ -131,7 +131,7 @@ func TestSuspectAcknowledgementWaitsForItsDigest(t *testing.T) {
 				}
 				return p.Node == leader.id
 			}
-			leader.inbox.Asks = []Ask{Barrier{&answers{}}}
+			leader.inbox.Requests = []Request{Barrier{&answers{}}}
 			g.pass(timeout / 5)
 			entry := leader.Status().LastLog
 			leader.tell(follower, entry, true)

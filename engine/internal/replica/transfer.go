@@ -20,7 +20,7 @@ type transfer struct {
 	until timer
 }
 
-func (t Transfer) begin(r *Replica) { r.requests.add(&transfer{Transfer: t}) }
+func (t Transfer) begin(r *Replica) { r.operations.add(&transfer{Transfer: t}) }
 
 func (t *transfer) caller() Caller { return t.Caller }
 
@@ -92,7 +92,7 @@ func (r *Replica) deferCampaign(request *codec.Packet) bool {
 		post, held := r.post, heldRequest{*request, r.now.Add(r.cfg.HeartbeatInterval)}
 		r.applier.Await(func(err error) {
 			if err == nil {
-				post(func(m *Inbox) { m.Asks = append(m.Asks, held) })
+				post(func(m *Inbox) { m.Requests = append(m.Requests, held) })
 			}
 		})
 	}

@@ -25,8 +25,8 @@ type Group struct {
 // return false once the member has ended.
 type Member struct {
 	Snapshots *snapshots.Group
-	InRound   func(func()) bool      // runs a function in the next round
-	Ask       func(replica.Ask) bool // leaves a request for the next round
+	InRound   func(func()) bool          // runs a function in the next round
+	Request   func(replica.Request) bool // leaves a request for the next round
 
 	starting bool // see [Group.Register]
 }

@@ -199,7 +199,7 @@ func (s *Storage) purgeKept(members []*Member, log optional.Reclaimer) (purged b
 		upTo, p := m.Snapshots.KeptUpTo(), new(purge)
 		p.ended, p.end = context.WithCancelCause(m.Snapshots.Ending())
 		defer p.end(nil)
-		if upTo != 0 && m.Ask(replica.Purge{Caller: p, Index: upTo, KeptAfter: upTo}) {
+		if upTo != 0 && m.Request(replica.Purge{Caller: p, Index: upTo, KeptAfter: upTo}) {
 			asked = append(asked, p)
 		}
 	}

@@ -55,7 +55,7 @@ func (m *memo) feed(n *node, in input) {
 		n.storage.flush(len(n.storage.pending))
 	case inputInitialize:
 		first := n.cluster.membership(n.cluster.first)
-		n.inbox.Asks = append(n.inbox.Asks, replica.Initialize{Caller: n, Membership: first})
+		n.inbox.Requests = append(n.inbox.Requests, replica.Initialize{Caller: n, Membership: first})
 		n.run()
 	case inputTell:
 		n.observer.add(fact{kind: factTold})

@@ -159,10 +159,10 @@ func (n *node) run() {
 		// A leader waits a nanosecond to tell the messages after a read from those before it.
 		if _, out := n.member.Newest(); out.Deadline == n.now+1 {
 			n.now++
-			n.inbox.Asks = append(n.inbox.Asks, replica.Command{Caller: n, Input: consensus.Input{Kind: consensus.InputTick}})
+			n.inbox.Requests = append(n.inbox.Requests, replica.Command{Caller: n, Input: consensus.Input{Kind: consensus.InputTick}})
 		}
 		m := &n.inbox
-		hasInput := len(m.Trusted)+len(m.Packets)+len(m.Cold)+len(m.Asks) > 0 || m.Apply != nil
+		hasInput := len(m.Trusted)+len(m.Packets)+len(m.Cold)+len(m.Requests) > 0 || m.Apply != nil
 		if !flushes && !hasInput && n.work.Deadline > n.now && len(n.snapshots.wanted) == 0 {
 			return
 		}
@@ -184,7 +184,7 @@ func (n *node) round() {
 
 // command runs a step of the core, and the rounds that follow from it.
 func (n *node) command(in consensus.Input) {
-	n.inbox.Asks = append(n.inbox.Asks, replica.Command{Caller: n, Input: in})
+	n.inbox.Requests = append(n.inbox.Requests, replica.Command{Caller: n, Input: in})
 	n.run()
 }
 

@@ -24,12 +24,12 @@ var alwaysFree = map[string]string{
 	"event.Hub":             "live streams",
 
 	// Writes and requests.
-	"pipeline.Intake":   "bytes covered copies answers",
-	"pipeline.filling":  "bytes open closed",
-	"pipeline.queue":    "first last needsMemory length calls bytes counted",
-	"replica.admitting": "covered",
-	"replica.proposals": "bytes open watched",
-	"replica.requests":  "open writes",
+	"pipeline.Intake":    "bytes covered copies answers",
+	"pipeline.filling":   "bytes open closed",
+	"pipeline.queue":     "first last needsMemory length calls bytes counted",
+	"replica.admitting":  "covered",
+	"replica.proposals":  "bytes open watched",
+	"replica.operations": "open writes",
 
 	// Snapshots.
 	"slots.Slots":        "tickets",
@@ -54,7 +54,7 @@ var freeWhenIdle = map[string]string{
 	"replica.callQueue":    "first last len",
 	"replica.upstream":     "bytes",
 	"replica.serving":      "bytes byPeer inQueue expiring late traced",
-	"replica.requests":     "done",
+	"replica.operations":   "done",
 	"replica.applying":     "loading",
 	"consensus.Core":       "deferred reads.n",
 	"consensus.progress":   "inflightBytes inflight.n",

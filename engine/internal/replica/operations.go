@@ -11,16 +11,17 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// requests are unanswered requests of callers.
-type requests struct {
+// operations are the requests of callers that have begun, and are not answered yet.
+type operations struct {
 	r      *Replica
-	open   []request
+	open   []operation
 	done   []done    // answered once the state machine has caught up
 	writes []durable // answered once a write is durable
 }
 
-// request takes several steps: it is a small state machine that advances at the end of each round.
-type request interface {
+// operation is a [Request] in progress that takes several steps: a small state machine that advances
+// at the end of each round.
+type operation interface {
 	caller() Caller
 	// advance does what is possible now. It reports whether the caller was answered, and whether a step was taken,
 	// which may let another request advance.
@@ -31,7 +32,7 @@ type request interface {
 
 // done is a request whose caller the applier will answer, unless it stops waiting first.
 type done struct {
-	request
+	operation
 	to codec.Index
 }
 
@@ -41,50 +42,50 @@ type durable struct {
 }
 
 // round advances every request, repeatedly as long as one of them takes a step.
-func (q *requests) round() {
-	if len(q.done) > 0 {
-		applied := q.r.applier.Applied()
-		q.done = slices.DeleteFunc(q.done, func(x done) bool { return x.to <= applied })
+func (ops *operations) round() {
+	if len(ops.done) > 0 {
+		applied := ops.r.applier.Applied()
+		ops.done = slices.DeleteFunc(ops.done, func(x done) bool { return x.to <= applied })
 	}
-	for again := len(q.open) > 0; again && q.r.failure == nil; {
+	for again := len(ops.open) > 0; again && ops.r.failure == nil; {
 		again = false
-		for i := 0; i < len(q.open); {
-			answered, stepped := q.open[i].advance(q.r)
+		for i := 0; i < len(ops.open); {
+			answered, stepped := ops.open[i].advance(ops.r)
 			if answered {
-				q.done = append(q.done, done{q.open[i], q.r.apply.to})
-				q.open = slices.Delete(q.open, i, i+1)
+				ops.done = append(ops.done, done{ops.open[i], ops.r.apply.to})
+				ops.open = slices.Delete(ops.open, i, i+1)
 			} else {
 				i++
 			}
 			again = again || stepped
 		}
-		q.r.apply.round()
+		ops.r.apply.round()
 	}
 }
 
-func (q *requests) add(x request) { q.open = append(q.open, x) }
+func (ops *operations) add(x operation) { ops.open = append(ops.open, x) }
 
-func (q *requests) flushed(seq uint64) {
-	q.writes = slices.DeleteFunc(q.writes, func(w durable) bool {
+func (ops *operations) flushed(seq uint64) {
+	ops.writes = slices.DeleteFunc(ops.writes, func(w durable) bool {
 		if w.seq > seq {
 			return false
 		}
-		q.r.answer(w.to, pipeline.Result{}, nil)
+		ops.r.answer(w.to, pipeline.Result{}, nil)
 		return true
 	})
 }
 
-func (q *requests) refused(peer codec.NodeID, cause error) {
-	for _, x := range q.open {
+func (ops *operations) refused(peer codec.NodeID, cause error) {
+	for _, x := range ops.open {
 		if w, waits := x.(interface{ refused(codec.NodeID, error) }); waits {
 			w.refused(peer, cause)
 		}
 	}
 }
 
-func (q *requests) deadline() consensus.Instant {
+func (ops *operations) deadline() consensus.Instant {
 	at := consensus.Never
-	for _, x := range q.open {
+	for _, x := range ops.open {
 		if w, waits := x.(interface{ deadline() consensus.Instant }); waits {
 			at = min(at, w.deadline())
 		}
@@ -92,39 +93,39 @@ func (q *requests) deadline() consensus.Instant {
 	return at
 }
 
-func (q *requests) end(cause error) {
-	for _, w := range q.writes {
-		q.r.answerFailed(w.to, &pipeline.UnknownError{Cause: cause})
+func (ops *operations) end(cause error) {
+	for _, w := range ops.writes {
+		ops.r.answerFailed(w.to, &pipeline.UnknownError{Cause: cause})
 	}
-	for _, x := range q.open {
-		x.abandon(q.r, cause)
+	for _, x := range ops.open {
+		x.abandon(ops.r, cause)
 	}
-	q.writes, q.open = nil, nil
+	ops.writes, ops.open = nil, nil
 }
 
-func (c Cancel) begin(r *Replica) { r.requests.cancel(c.Caller, c.Cause) }
+func (c Cancel) begin(r *Replica) { r.operations.cancel(c.Caller, c.Cause) }
 
 // cancel abandons the request of a caller, if that has no answer yet.
-func (q *requests) cancel(caller Caller, cause error) {
-	for i, x := range q.open {
+func (ops *operations) cancel(caller Caller, cause error) {
+	for i, x := range ops.open {
 		if x.caller() == caller {
-			q.open = slices.Delete(q.open, i, i+1)
-			x.abandon(q.r, cause)
+			ops.open = slices.Delete(ops.open, i, i+1)
+			x.abandon(ops.r, cause)
 			return
 		}
 	}
-	for i, x := range q.done {
+	for i, x := range ops.done {
 		if x.caller() == caller {
-			q.done = slices.Delete(q.done, i, i+1)
-			x.abandon(q.r, cause)
+			ops.done = slices.Delete(ops.done, i, i+1)
+			x.abandon(ops.r, cause)
 			return
 		}
 	}
 }
 
 // answerWhenDurable answers a caller once the write of the core's last step is on disk.
-func (q *requests) answerWhenDurable(caller Caller) {
-	q.writes = append(q.writes, durable{q.r.out.Write.Seq, caller})
+func (ops *operations) answerWhenDurable(caller Caller) {
+	ops.writes = append(ops.writes, durable{ops.r.out.Write.Seq, caller})
 }
 
 func (c Command) begin(r *Replica) {
@@ -151,7 +152,7 @@ func (p Purge) begin(r *Replica) {
 	case r.out.Refused:
 		r.answerFailed(p.Caller, r.out.Reason)
 	default:
-		r.requests.answerWhenDurable(p.Caller)
+		r.operations.answerWhenDurable(p.Caller)
 	}
 }
 
@@ -172,7 +173,7 @@ func (i Initialize) begin(r *Replica) {
 		}
 		r.answerFailed(i.Caller, reason)
 	default:
-		r.requests.answerWhenDurable(i.Caller)
+		r.operations.answerWhenDurable(i.Caller)
 	}
 }
 
