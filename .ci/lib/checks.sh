@@ -193,6 +193,11 @@ planted() {
     fi
 }
 
+# planted_compile FOLDER checks that the planted bugs in a package still compile.
+planted_compile() {
+    go_test engine/simulation/internal/planted -run '^TestPlantedCompile$' -compile "$1"
+}
+
 # chaos GROUPS leases|default injects faults. The seed comes from the files, so that a second run
 # chooses the same faults. An even seed turns on lease reads, and an odd one tests fast failover.
 chaos() {

@@ -168,6 +168,9 @@ func isSearched(file string) bool {
 	return path.Ext(file) == ".go" && !isTest(file) && slices.Contains(searched, path.Dir(file))
 }
 
+// plantedFolders has the planted bugs of the simulator and of the search.
+var plantedFolders = []string{"engine/simulation/{,search/}testdata/planted/"}
+
 // packageChecks returns the checks of one package.
 func (t *tree) packageChecks(folder string) (checks []check) {
 	p := t.packages[folder]
@@ -184,6 +187,14 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 			root.watched = anyOf(root.watched, filesOf("engine"), below("engine/internal/{host,node,storage}/"))
 		}
 		checks = append(checks, root)
+	}
+	if p.hasPlantedBugs {
+		// A bug may use a name of an imported package that the sound code doesn't use.
+		checks = append(checks, check{
+			name:    "planted bugs compile in " + folder,
+			command: "planted_compile " + folder,
+			watched: anyOf(t.importsOf(folder), below(plantedFolders...)),
+		})
 	}
 	if tests := p.uses.sampledTests(); tests != "" {
 		checks = append(checks, check{name: "full " + folder, command: "full " + folder + " " + tests, always: true})

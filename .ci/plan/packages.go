@@ -21,6 +21,7 @@ type pkg struct {
 	imports, testImports []string // folders of this repository
 	hasTests             bool
 	hasLongForm          bool
+	hasPlantedBugs       bool
 	fuzzers              []string
 	rootTests            []string // the tests behind the build tag root
 	uses                 uses     // among the test files
@@ -33,11 +34,12 @@ type tree struct {
 }
 
 var (
-	fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
-	testName   = regexp.MustCompile(`(?m)^func (Test\w*)\(t `)
-	longForm   = regexp.MustCompile(`testenv\.(Long|Pick|OnlyLong)\b`)
-	fullForm   = regexp.MustCompile(`testenv\.(Full|Sample)[(\[]`)
-	rootTag    = regexp.MustCompile(`(?m)^//go:build root$`)
+	fuzzTarget  = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
+	testName    = regexp.MustCompile(`(?m)^func (Test\w*)\(t `)
+	longForm    = regexp.MustCompile(`testenv\.(Long|Pick|OnlyLong)\b`)
+	fullForm    = regexp.MustCompile(`testenv\.(Full|Sample)[(\[]`)
+	rootTag     = regexp.MustCompile(`(?m)^//go:build root$`)
+	plantedFile = regexp.MustCompile(`(?m)^--- file (.+)$`)
 )
 
 // readTree parses the imports itself. go list would download the dependencies of every nested module.
@@ -61,7 +63,33 @@ func (r repository) readTree() (*tree, error) {
 		}
 		return nil
 	})
-	return t, err
+	if err != nil {
+		return nil, err
+	}
+	return t, t.markPlanted(root)
+}
+
+// markPlanted marks the packages that a planted bug changes.
+func (t *tree) markPlanted(root fs.FS) error {
+	for _, folder := range expand(plantedFolders...) {
+		bugs, err := fs.Glob(root, folder+"*.txt")
+		if err != nil {
+			return err
+		}
+		for _, bug := range bugs {
+			text, err := fs.ReadFile(root, bug)
+			if err != nil {
+				return err
+			}
+			for _, file := range namesIn(string(text), plantedFile) {
+				// If the package is gone, TestPlantedApply says so.
+				if p := t.packages[path.Dir(file)]; p != nil {
+					p.hasPlantedBugs = true
+				}
+			}
+		}
+	}
+	return nil
 }
 
 func (t *tree) add(file, text string) error {

@@ -94,6 +94,9 @@ func TestWatchesOfThisRepository(t *testing.T) {
 			"{engine/a_test,examples/kv/a}.go"},
 		"many sites": {"{engine/internal/admission/a,engine/internal/replica/relay,engine/consensus/window,pipeline/admit,wal/gather,internal/site/a,engine/tests/sites/a_test}.go",
 			"{engine/internal/replica/reads,engine/consensus/election,pipeline/intake_test,wal/a}.go"},
+		"planted bugs compile in pipeline": {"{pipeline/a.go,codec/a.go,engine/simulation/testdata/planted/a.txt}",
+			"{pipeline/a_test,examples/kv/a}.go"},
+		"planted bugs compile in engine/internal/replica": {"{engine/internal/replica,pipeline}/a.go", "examples/kv/a.go"},
 		"upgrades":                {"{engine/a.go,.ci/released}", "engine/a_test.go"},
 		"root wal":                {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
 		"root engine/tests/crash": {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
@@ -221,12 +224,29 @@ func TestReleasesOnlyGrow(t *testing.T) {
 
 // TestWatchedPathsExist fails when a folder is renamed, which would leave its check blind.
 func TestWatchedPathsExist(t *testing.T) {
-	paths := slices.Concat(rustSources, reportSources, buildSources, sceneSources, upgradeSources, wineSources,
-		flowSources, diskSources, withPowerCuts, searched, withoutGoroutines)
-	for _, prefix := range expand(paths...) {
-		found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
-		if len(found) == 0 {
-			t.Errorf("%s does not exist", prefix)
+	for list, paths := range map[string][]string{
+		"rustSources":       rustSources,
+		"reportSources":     reportSources,
+		"hostSources":       hostSources,
+		"buildSources":      buildSources,
+		"sceneSources":      sceneSources,
+		"siteSources":       siteSources,
+		"upgradeSources":    upgradeSources,
+		"wineSources":       wineSources,
+		"flowSources":       flowSources,
+		"diskSources":       diskSources,
+		"withPowerCuts":     withPowerCuts,
+		"searched":          searched,
+		"withoutGoroutines": withoutGoroutines,
+		"alwaysRaced":       alwaysRaced,
+		"inVirtualTime":     inVirtualTime,
+		"plantedFolders":    plantedFolders,
+	} {
+		for _, prefix := range expand(paths...) {
+			found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
+			if len(found) == 0 {
+				t.Errorf("%s does not exist: correct the list %s in .ci/plan/checks.go", prefix, list)
+			}
 		}
 	}
 }

@@ -29,7 +29,10 @@ const root = "../.."
 // TestPlantedApply checks that the old text of every planted bug exists, and any test that it names.
 func TestPlantedApply(t *testing.T) {
 	for _, p := range planted.Load(t, root, "testdata/planted") {
-		if len(p.ChangedFiles(t)) == 0 || p.What == "" {
+		if _, err := p.Apply(); err != nil {
+			t.Error(err)
+		}
+		if len(p.Edits) == 0 || p.What == "" {
 			t.Errorf("planted bug %s says %q and changes %d places", p.Name, p.What, len(p.Edits))
 		}
 		if hasTest(p) && !testExists(t, &p) {

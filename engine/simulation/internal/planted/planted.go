@@ -1,6 +1,7 @@
 package planted
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -56,19 +57,34 @@ func Load(t *testing.T, root, folder string) []Bug {
 	return bugs
 }
 
-// ChangedFiles returns the texts of the files that the bug changes. It fails the test unless each
-// old text occurs exactly once.
-func (b *Bug) ChangedFiles(t *testing.T) map[string]string {
-	t.Helper()
+// Apply returns the texts of the files that the bug changes. It returns an error, which names the
+// bug, unless each old text occurs exactly once.
+func (b *Bug) Apply() (map[string]string, error) {
 	texts := map[string]string{}
 	for _, e := range b.Edits {
 		if texts[e.File] == "" {
-			texts[e.File] = read(t, b.root, e.File)
+			text, err := os.ReadFile(filepath.Join(b.root, e.File))
+			if err != nil {
+				return nil, fmt.Errorf("planted bug %s: %w", b.Name, err)
+			}
+			texts[e.File] = string(text)
 		}
 		if count := strings.Count(texts[e.File], e.Old); count != 1 {
-			t.Errorf("planted bug %s: an old text occurs %d times in %s, want once", b.Name, count, e.File)
+			return nil, fmt.Errorf("planted bug %s: this text occurs %d times in %s, want once:\n%s",
+				b.Name, count, e.File, e.Old)
 		}
 		texts[e.File] = strings.Replace(texts[e.File], e.Old, e.New, 1)
+	}
+	return texts, nil
+}
+
+// ChangedFiles is [Bug.Apply] for a test. If the bug does not apply, it fails the test and returns
+// no file. The test goes on, so that one run names all such bugs.
+func (b *Bug) ChangedFiles(t *testing.T) map[string]string {
+	t.Helper()
+	texts, err := b.Apply()
+	if err != nil {
+		t.Error(err)
 	}
 	return texts
 }
