@@ -193,7 +193,7 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		checks = append(checks, check{
 			name:    "planted bugs compile in " + folder,
 			command: "planted_compile " + folder,
-			watched: anyOf(t.importsOf(folder), below(plantedFolders...)),
+			watched: anyOf(sourceOf(folder), t.importsOf(folder), below(plantedFolders...)),
 		})
 	}
 	if tests := p.uses.sampledTests(); tests != "" {

@@ -150,6 +150,13 @@ func filesOf(folder string) watch {
 	}
 }
 
+// sourceOf watches the Go files of a package, except its tests.
+func sourceOf(folder string) watch {
+	return func(file string) bool {
+		return path.Dir(file) == folder && path.Ext(file) == ".go" && !isTest(file)
+	}
+}
+
 // importsOf watches go.mod, and the code that some packages and their tests import, directly or not.
 func (t *tree) importsOf(folders ...string) watch {
 	imported := map[string]bool{}
