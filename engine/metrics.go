@@ -169,7 +169,9 @@ type Counts struct {
 	// or because another disk had used its ID before the membership recorded the right one. The
 	// latter lasts until this node is opened again.
 	Untrusted uint64
-	Malformed uint64 // packets dropped because they are not for this node
+	// Malformed counts packets dropped because they are not for this node, can't be decoded, or say
+	// something that the protocol rules out.
+	Malformed uint64
 	Disagreed uint64 // packets dropped because the sender has another vote mode
 	Agreed    uint64 // comparisons in which this node's state machine agreed with others; see [Config].Compare
 }
