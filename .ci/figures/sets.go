@@ -140,8 +140,9 @@ var sets = []set{
 	{"service", 6, each(forwarding), bySessions},
 	// With the profile's 256 clients, the other libraries leave the cores idle so often that their rounds are never quiet.
 	{busyService, 8, each(forwarding + " --clients 2048"), bySessions},
-	{"compression", 6, each(many + " --content json --payload 128,4KiB --compression none,s2,zstd --clients 256"),
-		func(r *result.Result) string { return label(r.Payload, cmp.Or(r.Compression, setting.CompressionNone)) }},
+	{"compression", 6, each(many + " --content json --payload 128,4KiB --compression none,s2,zstd --clients 256"), byCompression},
+	// A lone node stands for a leader with cores of its own.
+	{compressionAlone, 6, each(many + " --content json --payload 4KiB --compression none,s2,zstd --clients 256 --nodes 1"), byCompression},
 	// The measured time is long enough to have a snapshot in it.
 	{"on-disk", 12, each(
 		"peers durable --inflight 1"+onPebble+" --duration 3s --warmup 2s",
@@ -263,4 +264,10 @@ func (s *set) commands() (lines []string) {
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+const compressionAlone = "compression-alone"
+
+func byCompression(r *result.Result) string {
+	return label(r.Payload, cmp.Or(r.Compression, setting.CompressionNone))
 }

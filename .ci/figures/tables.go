@@ -15,7 +15,8 @@ import (
 var tables = map[string]func(*data) string{
 	"million": million, "headline": headline, "histograms": histograms, "components": components,
 	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
-	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, "overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
+	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, compressionAlone: aloneCompression,
+	"overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
 	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses,
 	eventLoops: loopsTable, "deployed": deployed, "method": methodTable, ledger: ledgerTable,
 	ledgerFaults: faultsTable, sustained: sustainedTable, "readme-speed": readmeSpeed,
@@ -218,6 +219,17 @@ func (d *data) compressedRate(payloadBytes int, kind string) string {
 		return "1"
 	}
 	return d.spread("compression", label(payloadBytes, kind), label(payloadBytes, setting.CompressionNone), rate)
+}
+
+func aloneCompression(d *data) string {
+	t := newTable("a lone node, 4 KiB", "write/s", "relative throughput")
+	plain := label(4<<10, setting.CompressionNone)
+	t.row("uncompressed", d.count(compressionAlone, plain), "1")
+	for _, kind := range [][2]string{{"with S2", "s2"}, {"with zstd", "zstd"}} {
+		own := label(4<<10, kind[1])
+		t.row(kind[0], d.count(compressionAlone, own), d.spread(compressionAlone, own, plain, rate))
+	}
+	return t.String()
 }
 
 func compression(d *data) string {
