@@ -11,7 +11,8 @@ import (
 // phase is a time in which a frame is appended every 10 ms, and each takes 80 ms.
 type phase struct {
 	lasts time.Duration
-	// full says that proposals wait for room. If cancelAge is set, each caller leaves after that time.
+	// full says that proposals wait for room. If cancelAge is set, each caller leaves after that
+	// time.
 	full      bool
 	cancelAge time.Duration
 }

@@ -21,7 +21,7 @@ func TestLimitsHoldForAnyEvents(t *testing.T) {
 		var last, committed, applied codec.Index
 		for step := range 2000 {
 			// In the second half, other groups hold more than any link could have moved.
-			crowded, before := step >= 1000, w.path.toCommit()
+			crowded, before := step >= 1000, w.baseline.toCommit()
 			if crowded {
 				w.NoteOthers(bytesMax, random.IntN(2) == 0)
 			}
@@ -45,18 +45,19 @@ func TestLimitsHoldForAnyEvents(t *testing.T) {
 			switch a := w.Allowance(); {
 			case w.Target() < w.Latency()*3/2:
 				t.Fatalf("seed %d, step %d: a target of %v for a path of %v", seed, step, w.Target(), w.Latency())
-			case !w.probe.active && a.Room < w.pathBytes()-w.held, w.held == 0 && a.Room == 0:
-				t.Fatalf("seed %d, step %d: room for %d bytes beside %d, and the path holds %d", seed, step, a.Room, w.held, w.pathBytes())
-			case w.held < w.pathBytes()*2/3 && a.Needs(0, 0) > w.Latency():
+			case !w.probe.active && a.Room < w.baselineBytes()-w.held, w.held == 0 && a.Room == 0:
+				t.Fatalf("seed %d, step %d: room for %d bytes beside %d, and the path holds %d", seed, step, a.Room, w.held, w.baselineBytes())
+			case w.held < w.baselineBytes()*2/3 && a.Needs(0, 0) > w.Latency():
 				t.Fatalf("seed %d, step %d: a forecast of %v on a free path of %v", seed, step, a.Needs(0, 0), w.Latency())
-			case crowded && w.path.toCommit() > before:
-				t.Fatalf("seed %d, step %d: the path grew from %v to %v", seed, step, before, w.path.toCommit())
+			case crowded && w.baseline.toCommit() > before:
+				t.Fatalf("seed %d, step %d: the path grew from %v to %v", seed, step, before, w.baseline.toCommit())
 			}
 		}
 	}
 }
 
-// TestProbeBehindDrainingGroups: at the old rate, the others' bytes explain little of a late commit.
+// TestProbeBehindDrainingGroups: at the old rate, the others' bytes explain little of a late
+// commit.
 func TestProbeBehindDrainingGroups(t *testing.T) {
 	t.Parallel()
 	const drained = 64 << 10
@@ -64,14 +65,14 @@ func TestProbeBehindDrainingGroups(t *testing.T) {
 		p := model{delay: 4 * time.Millisecond, bytesPerSecond: 10e6}
 		p.run(time.Second)
 		p.Update(p.now, p.last, p.last, true)
-		before := p.path.toCommit()
+		before := p.baseline.toCommit()
 
 		p.probe.active = true
 		p.NoteOthers(others, true)
 		p.Append(Frame{Last: p.last + 1, Entries: 1, Bytes: p.Portion()})
 		p.NoteOthers(drained, true)
 		p.Commit(p.now.Add(500*time.Millisecond), p.last+1)
-		if after := p.path.toCommit(); (after > before) != wantLonger {
+		if after := p.baseline.toCommit(); (after > before) != wantLonger {
 			t.Errorf("behind %d bytes, the path went from %v to %v, want it longer: %v", others, before, after, wantLonger)
 		}
 	}
@@ -100,7 +101,7 @@ func TestBulkDoubtsOneSlowCommit(t *testing.T) {
 		for range c.commits {
 			commitIn(&w, slow)
 		}
-		if c.wantBelieved && w.Latency() != slow || !c.wantBelieved && w.Target()-w.Latency() != queueTime {
+		if (c.wantBelieved && w.Latency() != slow) || (!c.wantBelieved && w.Target()-w.Latency() != queueTime) {
 			t.Errorf("%s: a path of %v and a target of %v, want the slow commit believed: %v", name, w.Latency(), w.Target(), c.wantBelieved)
 		}
 	}
@@ -120,7 +121,7 @@ func TestRefusalsDoNotLowerTheCapacity(t *testing.T) {
 	for range 50 {
 		p.burst(0, 10_000)
 	}
-	if p.meter.carried < 0.9e6 || p.pathBytes() < 100_000 {
-		t.Errorf("%.0f bytes a second, and a floor of %d, want those of the full path", p.meter.carried, p.pathBytes())
+	if p.meter.carried < 0.9e6 || p.baselineBytes() < 100_000 {
+		t.Errorf("%.0f bytes a second, and a floor of %d, want those of the full path", p.meter.carried, p.baselineBytes())
 	}
 }

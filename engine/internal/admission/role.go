@@ -2,7 +2,8 @@ package admission
 
 import "time"
 
-// Role says which writes a [Window] limits. All roles follow the same rules, with the parameters below.
+// Role says which writes a [Window] limits. All roles follow the same rules, with the parameters
+// below.
 type Role uint8
 
 const (
@@ -20,30 +21,33 @@ const (
 
 // parameters are all that differs between roles.
 type parameters struct {
-	// sizeMin is the smallest size in bytes, and startSize that of a window which knows nothing yet.
+	// sizeMin is the smallest size in bytes, and startSize that of a window without measurements.
 	sizeMin, startSize int
-	// forgetAfter is the time without work after which the window forgets its size and the capacity.
+	// forgetAfter is the time without work after which the window forgets its size and the
+	// capacity.
 	forgetAfter time.Duration
 	// targets is how many target times a frame may take.
 	targets time.Duration
-	// probes lets a full window drain itself now and then, to measure its path.
+	// probes lets a full window drain itself now and then, to measure its baseline latency.
 	probes bool
-	// heedsCancelAge lowers the target under overload, to what callers wait for.
+	// heedsCancelAge lowers the target under overload, to fit the time after which callers give up.
 	heedsCancelAge bool
 }
 
 var roles = [...]parameters{
 	Leader: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true},
 
-	// Earlier writes say nothing of what bulk writes cost, so these start small each time. Other writes
-	// that fill the leader's window add its target to their latency. That window measures the path.
+	// Earlier writes say nothing of what bulk writes cost, so these start small each time. Other
+	// writes that fill the leader's window add its target to their latency. That window measures
+	// the baseline latency.
 	Bulk: {sizeMin: bytesMin, startSize: bytesMin, forgetAfter: time.Second, targets: 2},
 
-	// A follower does not know how far away its leader is, so it starts with room for a distant one.
+	// A follower does not know how far away its leader is, so it starts with a window for a distant
+	// one.
 	Forwarding: {sizeMin: bytesMin, startSize: 4 << 20, forgetAfter: forgetAfter, targets: 1, probes: true},
 
-	// The path of a follower may be the queue of an overloaded leader. Below level 5, that can't refuse
-	// late batches, which would crowd out the writes that still have a caller.
+	// A follower's baseline latency may be the queue of an overloaded leader. Below level 5, the
+	// leader can't refuse late batches, which would crowd out the writes that still have a caller.
 	Relay: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true, heedsCancelAge: true},
 
 	// No call waits for a window that is never full, so none leaves evidence of overload either.

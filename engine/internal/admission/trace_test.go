@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestTraces takes a window of each role through the same events, so that the diff of a change shows
-// its effect on every role. Record the traces again with -rewrite.
+// TestTraces takes a window of each role through the same events, so that the diff of a change
+// shows its effect on every role. Record the traces again with -rewrite.
 //
 //	start role=R                      a new window
 //	path [delay=D] [sync=D] [kB/s=N]  changes the pipeline

@@ -14,18 +14,22 @@ const (
 	tripSamples = 4
 )
 
-// usual smooths the two times of a [path], for decisions that one slow commit must not overturn.
+// usual smooths the two times of a [baseline], for decisions that one slow commit must not
+// overturn.
 type usual struct {
 	// commit is the mean time from an append to its commit.
 	commit time.Duration
 	// trip and tripBefore are the shortest round trips of this period and the one before. With the
-	// mean, busy processors would look like distance.
+	// mean, busy processors would look like a long link.
 	trip, tripBefore time.Duration
-	samples          int
-	periodEnd        consensus.Instant
+	// samples counts the heartbeats of this period, which lasts at least until periodEnd.
+	samples   int
+	periodEnd consensus.Instant
 }
 
 func (u *usual) noteCommit(took time.Duration) {
+	// A much faster commit replaces the mean at once, while a slow one counts as at most twice the
+	// mean. So one stall hardly moves it.
 	if u.commit == 0 || took < u.commit/4 {
 		u.commit = took
 	}
@@ -34,8 +38,10 @@ func (u *usual) noteCommit(took time.Duration) {
 
 func (u *usual) noteTrip(d time.Duration, now consensus.Instant) {
 	if u.samples == 0 || (u.samples >= tripSamples && now >= u.periodEnd) {
-		u.tripBefore, u.trip = cmp.Or(u.trip, d), d
-		u.samples, u.periodEnd = 0, now.Add(tripPeriod)
+		u.tripBefore = cmp.Or(u.trip, d)
+		u.trip = d
+		u.samples = 0
+		u.periodEnd = now.Add(tripPeriod)
 	}
 	u.trip = min(u.trip, d)
 	u.samples++

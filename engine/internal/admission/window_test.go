@@ -13,7 +13,8 @@ import (
 // model is a pipeline with one slowest stage, and callers that always have more to write.
 type model struct {
 	Window
-	// A frame takes delay, and then waits for a stage that needs fixed for all frames that are ready, and bytesPerSecond.
+	// A frame takes delay, and then waits for a stage that needs fixed for all frames that are
+	// ready, and bytesPerSecond.
 	delay, fixed   time.Duration
 	bytesPerSecond float64
 	// groups makes the stage finish frames that were sent together at once, like a group commit.
@@ -103,7 +104,8 @@ func (p *model) append(bytes int) {
 	p.Append(Frame{Last: p.last, Entries: entries, Bytes: bytes})
 }
 
-// A frame that is appended just before a long sync ends is done soon, but the backlog before it was not.
+// A frame that is appended just before a long sync ends is done soon, but the backlog before it was
+// not.
 func TestWindowDoesNotGrowByABacklogThatWasNearlyDone(t *testing.T) {
 	t.Parallel()
 	at := func(ms int) consensus.Instant { return consensus.Instant(time.Duration(ms) * time.Millisecond) }
@@ -235,7 +237,8 @@ func TestRestEndsAnOverloadAndKeepsTheCapacity(t *testing.T) {
 	}
 }
 
-// TestOnlyWastedWorkIsOverload: neither a backlog, nor one impatient caller, nor callers that left while queued are.
+// TestOnlyWastedWorkIsOverload: neither a backlog, nor one impatient caller, nor callers that left
+// while queued are.
 func TestOnlyWastedWorkIsOverload(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 1e6}
@@ -264,7 +267,8 @@ func TestOnlyWastedWorkIsOverload(t *testing.T) {
 	}
 }
 
-// TestSharedWindowDoesNotTakeOthersForDistance: the 400 ms are the backlog of other groups on the same link.
+// TestSharedWindowDoesNotTakeOthersForDistance: the 400 ms are the backlog of other groups on the
+// same link.
 func TestSharedWindowDoesNotTakeOthersForDistance(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 10e6}
@@ -287,8 +291,8 @@ func TestSharedWindowLearnsALongerPath(t *testing.T) {
 	}
 }
 
-// TestJitterDoesNotShrinkTheWindow: a few late writes say nothing of the next burst, nor does the young
-// and small first frame of that burst.
+// TestJitterDoesNotShrinkTheWindow: a few late writes say nothing of the next burst, nor does the
+// young and small first frame of that burst.
 func TestJitterDoesNotShrinkTheWindow(t *testing.T) {
 	t.Parallel()
 	p := model{bytesPerSecond: 1e9}
@@ -366,8 +370,8 @@ func TestSheddingEndsWithTheBacklog(t *testing.T) {
 	}
 }
 
-// TestUnappliedWritesAreNoRest: writes that count until their commit leave the window empty, even if
-// the state machine is far behind. The evidence against them must not be dropped then.
+// TestUnappliedWritesAreNoRest: writes that count until their commit leave the window empty, even
+// if the state machine is far behind. The evidence against them must not be dropped then.
 func TestUnappliedWritesAreNoRest(t *testing.T) {
 	t.Parallel()
 	var w Window
