@@ -1,6 +1,7 @@
 package replica
 
-// callQueue is a doubly linked list. A call leaves it in constant time, since thousands may time out at once.
+// callQueue is a doubly linked list. Removing a call takes constant time, since thousands may time
+// out at once.
 type callQueue struct {
 	first, last *Forward
 	len         int

@@ -9,13 +9,14 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// lastWrites are the writes that a leader had accepted when it began to give up its leadership, by a
-// transfer or by its own removal. Afterwards it could only refuse them, so it serves them first. It
-// does so at the usual pace, since the next leader would inherit a backlog in the log, and all its
-// writes would wait behind that. Bulk proposals get only the [Replica.graceTime].
+// lastWrites are the writes that a leader had accepted when it began to give up its leadership, by
+// a transfer or by its own removal. Afterwards it could only refuse them, so it serves them first.
+// It does so at the usual pace, since the next leader would inherit a backlog in the log, and all
+// its writes would wait behind that. Bulk proposals get only the [Replica.graceTime].
 //
 // The zero value has no writes.
 type lastWrites struct {
+	// mark is the position in the proposal queue after the last of these writes.
 	mark pipeline.Mark
 	// end is when the caller needs the rest of its time for the change of leader.
 	end consensus.Instant
@@ -26,36 +27,48 @@ type lastWrites struct {
 	movedAt consensus.Instant
 }
 
-// graceTime returns how long a leader serves the writes that must not hold up a change of leader. It
-// is enough for a few windows, so the last few bulk writes are not refused.
+// graceTime returns how long a leader serves the writes that must not hold up a change of leader.
+// It is enough for a few windows, so the last few bulk writes are not refused.
 func (r *Replica) graceTime() time.Duration { return 2 * r.admitting.window.Target() }
 
-// progress returns a number that grows whenever this member or the target of its transfer applies entries.
+// progress returns a number that grows whenever this member or the target of its transfer applies
+// entries.
 func (r *Replica) progress() codec.Index {
 	return r.applier.Applied() + r.admitting.transfer.targetApplied
 }
 
 // lastWrites marks the writes that wait now, for a caller with that deadline.
 func (r *Replica) lastWrites(deadline consensus.Instant) lastWrites {
-	w := lastWrites{mark: r.intake.Mark(), end: deadline, applied: r.progress(), movedAt: r.now.Add(-r.applyWatch.waited())}
-	w.graceEnd = r.now.Add(r.graceTime())
+	w := lastWrites{
+		mark:    r.intake.Mark(),
+		end:     deadline,
+		applied: r.progress(),
+		// A stall that began earlier counts from its start.
+		movedAt:  r.now.Add(-r.applyWatch.waited()),
+		graceEnd: r.now.Add(r.graceTime()),
+	}
 	if deadline != consensus.Never {
+		// Reserve time to drain the window and elect the successor, but at most half of the
+		// caller's.
 		change := r.admitting.window.Target() + r.cfg.ElectionTimeoutMin
 		w.end = deadline.Add(-min(change, time.Duration(deadline-r.now)/2))
 	}
 	return w
 }
 
-// wait reports whether the leader should still wait for these writes. It gives up if none is applied
-// any more, since another leader may be the remedy. Its heartbeats bring the rounds that notice that.
+// wait reports whether the leader should still wait for these writes. It gives up if none is
+// applied any more, since another leader may be the remedy. Its heartbeats bring the rounds that
+// notice that.
 func (w *lastWrites) wait(r *Replica) bool {
 	if w.mark == 0 {
 		return false
 	}
 	if applied := r.progress(); applied != w.applied {
-		w.applied, w.movedAt = applied, r.now
+		w.applied = applied
+		w.movedAt = r.now
 	}
-	stalled := r.status.Apply == consensus.ApplyStalled || r.now >= w.movedAt.Add(2*r.cfg.ElectionTimeoutMax)
+	stalled := r.status.Apply == consensus.ApplyStalled ||
+		r.now >= w.movedAt.Add(2*r.cfg.ElectionTimeoutMax)
 	switch {
 	case stalled || r.now >= w.end:
 		return false
@@ -73,30 +86,38 @@ func (r *Replica) deadlineAfter(timeout time.Duration) consensus.Instant {
 	return r.now.Add(min(timeout, time.Duration(consensus.Never-r.now)))
 }
 
-// postponedMax stands for no limit. The writes before a mark end, or stall, long before.
+// postponedMax is the timeout of a postponed transfer, and stands for no limit. The writes before a
+// mark end, or stall, long before.
 const postponedMax = 24 * time.Hour
 
-// transferHold keeps a transfer of the leadership from blocking proposals before its [lastWrites] are in the log.
+// transferHold keeps a transfer of the leadership from blocking proposals before its [lastWrites]
+// are in the log.
 type transferHold struct {
 	writes lastWrites
-	// postponed is set while a transfer without a caller's deadline has no limit. Its own begins after the writes.
+	// postponed is set while a transfer whose caller has no deadline runs with postponedMax. Its
+	// usual timeout starts only after the writes, which could otherwise use all of it.
 	postponed bool
-	// targetApplied is an entry that the target has applied. asked is the one that it was last asked
-	// about, and askAgain is when to repeat that, since a busy target drops the request.
-	targetApplied, asked codec.Index
-	askAgain             timer
+	// targetApplied is an entry that the target has applied.
+	targetApplied codec.Index
+	// probed is the entry in the last probe to the target. probeAgain is when to repeat that probe,
+	// since a busy target drops it.
+	probed     codec.Index
+	probeAgain timer
 }
 
 // begin is called when a transfer has begun, with the time that its caller has, 0 if unknown.
 func (h *transferHold) begin(r *Replica, timeout time.Duration) {
 	if r.status.Transferee != 0 && !r.status.Blocked {
 		// If this replaces a transfer, the backlog that its target has allowed is still no stall.
-		*h = transferHold{writes: r.lastWrites(r.deadlineAfter(timeout)), targetApplied: h.targetApplied}
+		*h = transferHold{
+			writes:        r.lastWrites(r.deadlineAfter(timeout)),
+			targetApplied: h.targetApplied,
+		}
 		r.requestRound()
 	}
 }
 
-// giveUp ends the wait for the writes before a mark, whose caller has left.
+// giveUp ends the wait for the writes before a mark, when the caller of the transfer has given up.
 func (h *transferHold) giveUp(r *Replica, mark pipeline.Mark) {
 	if mark != 0 && h.writes.mark == mark {
 		h.writes = lastWrites{}
@@ -104,12 +125,13 @@ func (h *transferHold) giveUp(r *Replica, mark pipeline.Mark) {
 	}
 }
 
-// round holds or releases the transfer. The core may begin one in any step, so it must know of a backlog before.
-func (h *transferHold) round(r *Replica, backlog bool) {
+// round holds or releases the transfer, at the end of [admitting.round].
+func (h *transferHold) round(r *Replica) {
 	target := r.status.Transferee
 	if target == 0 || r.status.Blocked {
 		*h = transferHold{}
-		r.core.HoldTransfer(backlog)
+		// The core may begin a transfer in any step, so it must know beforehand that writes wait.
+		r.core.HoldTransfer(r.admitting.writesWait)
 		return
 	}
 	hold := h.writes.wait(r)
@@ -117,39 +139,51 @@ func (h *transferHold) round(r *Replica, backlog bool) {
 	restart := consensus.Input{Kind: consensus.InputTransfer, Peer: target, Ready: true}
 	switch {
 	case hold && !h.postponed && h.writes.end == consensus.Never:
+		// Restart the transfer without a limit, so that it can't time out behind the writes.
 		h.postponed = true
 		restart.Timeout = postponedMax
 		r.Step(restart)
 	case !hold && h.postponed:
+		// Restart it once more, now with its usual timeout.
 		*h = transferHold{}
 		r.Step(restart)
 	case released:
+		// The core acts on the release only in a step.
 		h.writes = lastWrites{}
 		r.Step(consensus.Input{Kind: consensus.InputTick})
 	case hold:
-		h.askTarget(r)
+		h.probeTarget(r)
 	}
 }
 
-// askTarget asks the target whether it has applied more than this member.
-func (h *transferHold) askTarget(r *Replica) {
+// probeTarget asks the target whether it has applied more than this member.
+func (h *transferHold) probeTarget(r *Replica) {
 	target := r.peer(r.status.Transferee)
 	if target == nil {
 		return
 	}
-	probe := control.ApplyProbe{Vote: r.status.Vote, Mode: r.core.Membership().Mode, Commit: min(r.out.Commit, target.Match)}
-	if probe.Commit <= r.admitting.applied() || (probe.Commit == h.asked && h.askAgain.pending(r.now)) {
+	probe := control.ApplyProbe{
+		Vote:   r.status.Vote,
+		Mode:   r.core.Membership().Mode,
+		Commit: min(r.out.Commit, target.Match),
+	}
+	if probe.Commit <= r.admitting.applied() {
+		return // the answer would free nothing in the window
+	}
+	if probe.Commit == h.probed && h.probeAgain.pending(r.now) {
 		return
 	}
-	h.asked, h.askAgain = probe.Commit, timerAt(r.now.Add(r.cfg.HeartbeatInterval))
+	h.probed = probe.Commit
+	h.probeAgain = timerAt(r.now.Add(r.cfg.HeartbeatInterval))
 	// The heartbeat goes first on the same stream, and tells the target of the commit.
 	to := target.Node
 	r.Step(consensus.Input{Kind: consensus.InputHeartbeat})
 	r.SendControl(to, probe)
 }
 
+// noteApplied records the target's answer to a probe.
 func (h *transferHold) noteApplied(r *Replica, from codec.NodeID, applied codec.Index) {
-	if from == r.status.Transferee && applied <= h.asked {
+	if from == r.status.Transferee && applied <= h.probed {
 		h.targetApplied = max(h.targetApplied, applied)
 	}
 }

@@ -22,7 +22,7 @@ type Inbox struct {
 	Refused []RefusedPeer        // connections that were refused for a lasting reason
 	Cold    []pipeline.ColdFrame // frames read back for peers
 	Apply   *ColdFrame           // a frame read back for the state machine
-	Results []Submitted          // of proposals that forwarding submitted here
+	Results []Submitted          // outcomes of forwarded proposals in this member's queue
 	Relayed int                  // bytes of relayed batches whose callbacks have run
 	// RelayedAt is when the newest of those batches was answered.
 	RelayedAt consensus.Instant
@@ -32,39 +32,52 @@ type Inbox struct {
 }
 
 // Reset empties the inbox but keeps its memory.
-func (m *Inbox) Reset() {
-	clear(m.Packets)
-	clear(m.Refused)
-	clear(m.Cold)
-	clear(m.Results)
-	clear(m.Reads)
-	clear(m.Requests)
-	m.Packets = blocks.Trim(m.Packets[:0])
-	m.Downs, m.Broken, m.Trusted, m.Refused = m.Downs[:0], m.Broken[:0], m.Trusted[:0], m.Refused[:0]
-	m.Cold, m.Results, m.Sums, m.Reads, m.Requests = m.Cold[:0], m.Results[:0], m.Sums[:0], m.Reads[:0], m.Requests[:0]
-	m.Ended, m.Apply, m.Failure = m.Ended[:0], nil, nil
-	m.Relayed, m.RelayedAt = 0, 0
+func (in *Inbox) Reset() {
+	// Elements beyond the new length would still keep payloads and callers in memory.
+	clear(in.Packets)
+	clear(in.Refused)
+	clear(in.Cold)
+	clear(in.Results)
+	clear(in.Reads)
+	clear(in.Requests)
+	in.Packets = blocks.Trim(in.Packets[:0])
+	in.Downs = in.Downs[:0]
+	in.Ended = in.Ended[:0]
+	in.Broken = in.Broken[:0]
+	in.Trusted = in.Trusted[:0]
+	in.Refused = in.Refused[:0]
+	in.Cold = in.Cold[:0]
+	in.Results = in.Results[:0]
+	in.Sums = in.Sums[:0]
+	in.Reads = in.Reads[:0]
+	in.Requests = in.Requests[:0]
+	in.Failure = nil
+	in.Apply = nil
+	in.Relayed = 0
+	in.RelayedAt = 0
 }
 
 // Deliver adds packets until the inbox holds bytesMax bytes of them, and returns how many it
 // dropped. The last one may exceed that: if a packet larger than bytesMax had to find the inbox
 // empty, heartbeats could keep it out forever.
-func (m *Inbox) Deliver(packets []codec.Packet, bytes *int, bytesMax int) (dropped int) {
+func (in *Inbox) Deliver(packets []codec.Packet, bytes *int, bytesMax int) (dropped int) {
 	for i := range packets {
 		if *bytes >= bytesMax {
 			return len(packets) - i
 		}
 		*bytes += codec.MessageHeaderSize + len(packets[i].Body())
-		m.Packets = append(m.Packets, packets[i])
+		in.Packets = append(in.Packets, packets[i])
 	}
 	return 0
 }
 
 // RefusedPeer is a peer to which no connection was made, and the reason.
 type RefusedPeer struct {
-	Peer  codec.NodeID
-	Cause error        // an IncarnationError about this node if the peer knows it by another data directory
-	Other codec.NodeID // that answers at the peer's address instead; 0 for none
+	Peer codec.NodeID
+	// Cause is an IncarnationError about this node if the peer knows it by another data directory.
+	Cause error
+	// Other is the node that answers at the peer's address instead, 0 for none.
+	Other codec.NodeID
 }
 
 // ColdFrame is the result of reading a frame that was no longer in memory.
@@ -148,7 +161,8 @@ type Transfer struct {
 	Choose Choice       // nil for the first of them
 	// Timeout is how long the caller will wait, 0 if unknown.
 	Timeout time.Duration
-	// NoLeader is the cause for a caller without a Timeout if no leader is known long after the transfer.
+	// NoLeader is the cause for a caller without a Timeout if no leader is known long after the
+	// transfer.
 	NoLeader error
 }
 
@@ -180,16 +194,16 @@ type Barrier struct{ Caller Caller }
 //	waits for a leader              message, entry and dispatch.number; dispatch.under is zero
 //	in flight                       message, entry and all of dispatch
 //	rejected, waits for a retry     wasRefused; links, in forwarding.refused
-//	in this node's own intake       ticket, if the intake returned one; permit is nil
+//	in this node's proposal queue   queuedCall, if the queue returned one; permit is nil
 //
 // Only links and message are cleared when their state ends. leaderWait starts when a known leader
 // first proves unusable, and abandoned may be set in any state.
 type Forward struct {
 	Caller   Caller
 	Proposal pipeline.Proposal
-	// Claim, if not nil, is called before the proposal is sent or goes to this node's own intake.
-	// False means that the caller has stopped waiting and was told that the proposal did not happen.
-	// Release is called when a peer or the intake has refused it.
+	// Claim, if not nil, is called before the proposal is sent or goes to this node's own queue.
+	// False means that the caller has stopped waiting and was told that the proposal did not
+	// happen. Release is called when a peer or that queue has refused it.
 	Claim   func() bool
 	Release func()
 	Parent  TraceParent // the caller's span, if the leader should trace the proposal too; else zero
@@ -198,45 +212,55 @@ type Forward struct {
 	// Timeout is how long the caller will wait, 0 if unknown.
 	Timeout time.Duration
 
-	cost     int
-	after    pipeline.Mark    // the asynchronous writes before this mark go first
-	deadline timer            // of the caller
-	permit   *pipeline.Ticket // if it had to wait in the queue to be sent
-	ticket   *pipeline.Ticket // while it may wait in this node's own intake
-	links    queueLinks
+	// cost is the proposal's [ForwardCost].
+	cost int
+	// after marks the asynchronous writes that must go first.
+	after pipeline.Mark
+	// deadline is the caller's deadline.
+	deadline timer
+	// permit is the call's handle in forwarding.permits, if it had to wait for the window.
+	permit *pipeline.Ticket
+	// queuedCall is its handle in this node's proposal queue, if that returned one.
+	queuedCall *pipeline.Ticket
+	links      queueLinks
 	dispatch
-	message    *sentCalls // while it is among the sent ones
-	entry      uint64     // its position in that message
-	wasRefused bool       // set for a retry, which is never batched
-	leaderWait timer      // limits the wait for a usable leader; see [upstream.route]
-	abandoned  error      // what the caller was told when it stopped waiting; nil while it waits
+	// message is the call's item in forwarding.sent, and entry is its position in that message.
+	message *sentCalls
+	entry   uint64
+	// wasRefused is set for a retry, which is never batched.
+	wasRefused bool
+	// leaderWait limits the wait for a usable leader; see [upstream.route].
+	leaderWait timer
+	// abandoned is the error for a caller that has given up. It is nil while the caller waits.
+	abandoned error
 }
 
 // Abandon says that a [Forward]'s caller no longer waits. If the replica has not received it yet,
 // it is taken back.
-func (m *Inbox) Abandon(f *Forward, cause error) {
-	if i := slices.Index(m.Requests, Request(f)); i >= 0 {
-		m.Requests = slices.Delete(m.Requests, i, i+1)
+func (in *Inbox) Abandon(f *Forward, cause error) {
+	if i := slices.Index(in.Requests, Request(f)); i >= 0 {
+		in.Requests = slices.Delete(in.Requests, i, i+1)
 	} else {
-		m.Requests = append(m.Requests, abandonForward{f, cause})
+		in.Requests = append(in.Requests, abandonForward{f, cause})
 	}
 }
 
-// EachForward visits the callers of the proposals in an inbox that no round will read. None of those
-// proposals is in any log.
-func (m *Inbox) EachForward(visit func(Caller)) {
-	for _, request := range m.Requests {
+// EachForward visits the callers of the proposals in an inbox that no round will read. None of
+// those proposals is in any log.
+func (in *Inbox) EachForward(visit func(Caller)) {
+	for _, request := range in.Requests {
 		if f, is := request.(*Forward); is {
 			visit(f.Caller)
 		}
 	}
-	for i := range m.Results {
-		if f := m.Results[i].own; f != nil {
+	for i := range in.Results {
+		if f := in.Results[i].own; f != nil {
 			visit(f.Caller)
 		}
 	}
 }
 
+// abandonForward is the request to cancel a [Forward] that the replica has received.
 type abandonForward struct {
 	forward *Forward
 	cause   error

@@ -2,22 +2,27 @@ package replica
 
 import "fmt"
 
-// checkInvariants panics if a round left a count that does not fit what it counts. A wrong count
+// checkInvariants panics if a round left a count that contradicts the counted items. A wrong count
 // would otherwise show much later, as a limit that never frees up or a Close that waits in vain.
 //
 // These checks cost a few comparisons and always run. The build tag "invariants" adds a recount.
 func (r *Replica) checkInvariants() {
-	p, f, s := &r.proposals, &r.forwarding, &r.serving
-	covered := r.admitting.covered
+	p := &r.proposals
+	f := &r.forwarding
+	s := &r.serving
+	charged := r.admitting.charged
 	switch {
-	case covered < 0 || !plausible(p.bytes-covered, len(p.open)):
-		r.broken("%d open proposals and %d covered bytes count as %d bytes", len(p.open), covered, p.bytes)
+	case charged < 0 || !plausible(p.bytes-charged, len(p.open)):
+		r.broken("%d open proposals and %d covered bytes count as %d bytes",
+			len(p.open), charged, p.bytes)
 	case r.relay.bytes < 0 || !plausible(r.upstream.bytes-r.relay.bytes, len(f.sent)):
-		r.broken("%d forwarded proposals and %d relayed bytes count as %d bytes", len(f.sent), r.relay.bytes, r.upstream.bytes)
+		r.broken("%d forwarded proposals and %d relayed bytes count as %d bytes",
+			len(f.sent), r.relay.bytes, r.upstream.bytes)
 	case !plausible(s.bytes, len(s.byPeer)):
 		r.broken("the proposals of %d peers count as %d bytes", len(s.byPeer), s.bytes)
 	case r.reads.open < 0 || (r.reads.open > 0 && r.reads.queued() == 0):
-		r.broken("%d reads count as open, with %d reads and questions queued", r.reads.open, r.reads.queued())
+		r.broken("%d reads count as open, with %d reads and questions queued",
+			r.reads.open, r.reads.queued())
 	}
 	r.checkCostly()
 }

@@ -16,7 +16,7 @@ func (r *Replica) checkCostly() {
 }
 
 func (p *proposals) recount() {
-	sum := p.r.admitting.covered
+	sum := p.r.admitting.charged
 	for i := range p.open {
 		sum += p.open[i].cost()
 	}
@@ -25,23 +25,23 @@ func (p *proposals) recount() {
 	}
 }
 
-func (w *forwarding) recount() {
-	sent := w.r.relay.bytes
-	for _, f := range w.inOrder() {
+func (fw *forwarding) recount() {
+	sent := fw.r.relay.bytes
+	for _, f := range fw.inOrder() {
 		sent += f.cost
 	}
-	if sent != w.r.upstream.bytes {
-		w.r.broken("forwarded proposals have %d bytes, counted as %d", sent, w.r.upstream.bytes)
+	if sent != fw.r.upstream.bytes {
+		fw.r.broken("forwarded proposals have %d bytes, counted as %d", sent, fw.r.upstream.bytes)
 	}
 }
 
-func (w *serving) recount() {
+func (s *serving) recount() {
 	sum := 0
-	for _, peer := range slices.Sorted(maps.Keys(w.byPeer)) {
-		sum += w.byPeer[peer]
+	for _, peer := range slices.Sorted(maps.Keys(s.byPeer)) {
+		sum += s.byPeer[peer]
 	}
-	if sum != w.bytes {
-		w.r.broken("proposals of peers have %d bytes, counted as %d", sum, w.bytes)
+	if sum != s.bytes {
+		s.r.broken("proposals of peers have %d bytes, counted as %d", sum, s.bytes)
 	}
 }
 

@@ -25,7 +25,7 @@ func wantBroken(t *testing.T, want string, miscount func(*Replica)) {
 
 func TestInvariantsFindLeftoverCounts(t *testing.T) {
 	wantBroken(t, "0 open proposals", func(r *Replica) { r.proposals.bytes++ })
-	wantBroken(t, "1 covered bytes", func(r *Replica) { r.admitting.covered++ })
+	wantBroken(t, "1 covered bytes", func(r *Replica) { r.admitting.charged++ })
 	wantBroken(t, "0 forwarded proposals", func(r *Replica) { r.upstream.bytes++ })
 	wantBroken(t, "of 0 peers", func(r *Replica) { r.serving.bytes-- })
 	wantBroken(t, "1 reads count as open", func(r *Replica) { r.reads.open++ })

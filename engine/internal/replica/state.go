@@ -16,16 +16,24 @@ type Refusals struct{ NotLeader, Leadership, ForwardFull, Overload uint64 }
 // Gauges are the sizes of a member's queues, and counters since [New].
 type Gauges struct {
 	Refusals Refusals
-	// Bytes that are proposed but not yet given to the state machine, submitted to the log but not durable, waiting for
-	// another node's answer, and waiting for this node's answer.
-	OpenBytes, UnflushedBytes, ForwardedBytes, TakenBytes int
-	Frames, Entries, Reads, ColdReads                     uint64
-	Untrusted, Malformed, Agreed                          uint64
-	// Callers wait for requests that take several steps, and ReadRequests are reads that wait for an index.
-	Callers, ReadRequests int
-	// ApplyWaits is how long, at least, the oldest committed entry has been waiting for the state machine.
+	// OpenBytes are proposed but not yet given to the state machine.
+	OpenBytes int
+	// UnflushedBytes are submitted to the log but not yet durable.
+	UnflushedBytes int
+	// ForwardedBytes wait for the leader's answer.
+	ForwardedBytes int
+	// TakenBytes were forwarded by peers, and wait for this node's answer.
+	TakenBytes                        int
+	Frames, Entries, Reads, ColdReads uint64
+	Untrusted, Malformed, Agreed      uint64
+	// Callers counts the operations in progress, and the requests that wait for a durable write.
+	Callers int
+	// ReadRequests counts the reads that wait for an index.
+	ReadRequests int
+	// ApplyWaits is how long, at least, the oldest committed entry has been waiting for the state
+	// machine.
 	ApplyWaits time.Duration
-	// DeferredBytes are the part of OpenBytes that still waits in the intake.
+	// DeferredBytes are the part of OpenBytes that still waits in the proposal queue.
 	DeferredBytes int
 	// ForwardsWaiting counts the calls that wait to be forwarded.
 	ForwardsWaiting int
@@ -34,21 +42,31 @@ type Gauges struct {
 	Overloaded  bool
 }
 
-// Gauges returns them; waiting times last until now.
+// Gauges returns the current gauges. Waiting times are measured up to now.
 func (r *Replica) Gauges(now consensus.Instant) Gauges {
 	g := Gauges{
 		Refusals: Refusals{
 			NotLeader: r.proposals.notLeader, Leadership: r.proposals.wrongLeadership,
 			ForwardFull: r.serving.full,
 		},
-		OpenBytes: r.proposals.bytes, UnflushedBytes: r.commits.UnflushedBytes(), ForwardedBytes: r.upstream.bytes, TakenBytes: r.serving.bytes,
-		Frames: r.proposals.frames, Entries: r.proposals.entries, Reads: r.reads.confirmed, ColdReads: r.streams.ColdReads(),
-		Untrusted: r.table.Untrusted(), Malformed: r.malformed + r.status.Malformed, Agreed: r.compare.count, Callers: len(r.operations.open) + len(r.operations.writes),
-		ReadRequests: r.reads.queued(),
+		OpenBytes:      r.proposals.bytes,
+		UnflushedBytes: r.commits.UnflushedBytes(),
+		ForwardedBytes: r.upstream.bytes,
+		TakenBytes:     r.serving.bytes,
+		Frames:         r.proposals.frames,
+		Entries:        r.proposals.entries,
+		Reads:          r.reads.confirmed,
+		ColdReads:      r.streams.ColdReads(),
+		Untrusted:      r.table.Untrusted(),
+		Malformed:      r.malformed + r.status.Malformed,
+		Agreed:         r.compare.count,
+		Callers:        len(r.operations.open) + len(r.operations.writes),
+		ReadRequests:   r.reads.queued(),
 	}
 	g.ForwardsWaiting, g.Refusals.Overload = r.forwarding.counts()
-	a := &r.admitting
-	g.DeferredBytes, g.WindowBytes, g.Overloaded = a.covered, a.window.Size(), a.window.Overloaded()
+	g.DeferredBytes = r.admitting.charged
+	g.WindowBytes = r.admitting.window.Size()
+	g.Overloaded = r.admitting.window.Overloaded()
 	if r.applier.Applied() < r.applyWatch.mark {
 		g.ApplyWaits = time.Duration(now - r.applyWatch.markedAt)
 	}
@@ -78,7 +96,8 @@ func (r *Replica) Commit() codec.Index { return r.out.Commit }
 // Given returns the last index given to the state machine.
 func (r *Replica) Given() codec.Index { return r.apply.to }
 
-// Truncations returns how often the log was cut at either end. A read that failed meanwhile may be repeated.
+// Truncations returns how often the log was cut at either end. A read that failed meanwhile may be
+// repeated.
 func (r *Replica) Truncations() uint64 { return r.streams.Truncations() }
 
 // Flushed returns the Seq up to which the core knows the log to be durable.
@@ -87,15 +106,16 @@ func (r *Replica) Flushed() uint64 { return r.disk.flushed }
 // DiskWaits returns how long the log has made no progress with waiting writes, 0 if none wait.
 func (r *Replica) DiskWaits(now consensus.Instant) time.Duration { return r.disk.waits(now) }
 
-// Hears reports whether this member itself, or a peer, was heard since packets to it were last lost, and answers requests for its vote: the connection to a process
-// that hangs stays open.
+// Hears reports whether a peer was heard since packets to it were last lost, and answers requests
+// for its vote. An open connection is not enough, since that to a hanging process stays open. A
+// member always hears itself.
 func (r *Replica) Hears(peer codec.NodeID) bool {
-	return peer == r.cfg.Node || r.table.Reaches(peer) && !r.core.IgnoresVotes(peer)
+	return peer == r.cfg.Node || (r.table.Reaches(peer) && !r.core.IgnoresVotes(peer))
 }
 
-// StartsAnew reports whether a log belongs to a member whose group was removed from this node before, and which has no
-// entries yet. What the former member left beside the log must then be deleted before the member is opened: the node may
-// have crashed during the removal.
+// StartsAnew reports whether a log belongs to a member whose group was removed from this node
+// before, and which has no entries yet. The files that the former member left beside the log must
+// then be deleted before the member is opened: the node may have crashed during the removal.
 func StartsAnew(state *codec.LogState) bool {
 	if state.Removed == nil || !state.Base.ID.IsZero() {
 		return false

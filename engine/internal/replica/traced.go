@@ -33,15 +33,17 @@ func (u *upstream) sendTrace(number uint64, parent TraceParent, state string) {
 // traceBytesMax bounds the traces of one message.
 const traceBytesMax = 4 << 20
 
-// traces are those that a peer has announced for its next message, by the numbers of its writes.
+// traces holds the trace contexts that a peer has sent ahead of its next message, by the numbers of
+// their writes.
 type traces struct {
 	byNumber map[uint64]control.TraceContext
 	bytes    int
 }
 
-func (w *serving) handleTraceContext(from codec.NodeID, m control.TraceContext) {
-	t := w.traced[from]
-	if !w.r.metadata.IsMember(from) || t.bytes > traceBytesMax {
+func (s *serving) handleTraceContext(from codec.NodeID, m control.TraceContext) {
+	t := s.traced[from]
+	// Traces are kept until the peer's next proposal, which may never come, so limit their memory.
+	if !s.r.metadata.IsMember(from) || t.bytes > traceBytesMax {
 		return
 	}
 	if t.byNumber == nil {
@@ -49,13 +51,14 @@ func (w *serving) handleTraceContext(from codec.NodeID, m control.TraceContext) 
 	}
 	t.byNumber[m.Proposal] = m
 	t.bytes += pipeline.EntryOverhead + len(m.State)
-	w.traced[from] = t
+	s.traced[from] = t
 }
 
-// follow lets the observer follow a peer's proposal if its call is traced there. It returns what to call at the end.
-func (w *serving) follow(id servedID, proposal *pipeline.Proposal) (end func(codec.LogID, error)) {
-	if t, known := w.traced[id.peer].byNumber[id.number]; known && w.r.observer != nil {
-		proposal.Observe, end = w.r.observer.Forwarded(TraceParent(t.Parent), t.State, len(proposal.Data))
+// follow lets the observer follow a peer's proposal if its call is traced there. It returns the
+// function to call with the outcome, which is never nil.
+func (s *serving) follow(id servedID, proposal *pipeline.Proposal) (end func(codec.LogID, error)) {
+	if t, known := s.traced[id.peer].byNumber[id.number]; known && s.r.observer != nil {
+		proposal.Observe, end = s.r.observer.Forwarded(TraceParent(t.Parent), t.State, len(proposal.Data))
 	}
 	if end == nil {
 		return func(codec.LogID, error) {}

@@ -27,7 +27,7 @@ var alwaysFree = map[string]string{
 	"pipeline.Intake":    "bytes covered copies answers",
 	"pipeline.filling":   "bytes open closed",
 	"pipeline.queue":     "first last needsMemory length calls bytes counted",
-	"replica.admitting":  "covered",
+	"replica.admitting":  "charged",
 	"replica.proposals":  "bytes open watched",
 	"replica.operations": "open writes",
 
