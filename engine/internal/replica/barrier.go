@@ -9,33 +9,23 @@ import (
 // barrier is a [Barrier] in progress.
 type barrier struct {
 	Barrier
-	after  pipeline.Mark // the proposals before it come first
+	after  pipeline.Mark // the proposals before this mark are appended first
 	leader codec.Vote    // leadership that appended the entry
-	id     codec.LogID   // zero until then
+	id     codec.LogID   // of the entry; zero until it is appended
 }
 
-func (b Barrier) begin(r *Replica) { r.operations.add(&barrier{Barrier: b, after: r.intake.Mark()}) }
+func (b Barrier) begin(r *Replica) {
+	r.operations.add(&barrier{Barrier: b, after: r.intake.Mark()})
+}
 
 func (b *barrier) caller() Caller { return b.Caller }
 
 func (b *barrier) advance(r *Replica) (done, stepped bool) {
-	switch s := &r.status; {
-	case b.id.IsZero() && (s.Blocked && s.Transferee != 0 || s.Role != consensus.Leader && r.proposals.paused()):
-		return false, false // it can be answered with the next leader's name
-	case b.id.IsZero() && s.Role == consensus.Leader && (!r.intake.Passed(b.after) || r.relay.holdsBefore(b.after)):
-		return false, false
+	switch {
 	case b.id.IsZero():
-		r.Step(consensus.Input{Kind: consensus.InputBarrier})
-		switch {
-		case r.failure != nil:
-			return false, false
-		case r.out.Refused:
-			r.answerFailed(b.Caller, r.passOnRefusal())
-			return true, false
-		}
-		b.leader, b.id = s.Vote, r.out.Write.Frame.LastID()
-		return false, true
+		return b.appendEntry(r)
 	case r.committed(b.id) && !r.stranded(b.leader):
+		// The answer waits only for entries that the applier already has in its queue.
 		if r.apply.to < b.id.Index {
 			return false, false
 		}
@@ -48,7 +38,34 @@ func (b *barrier) advance(r *Replica) (done, stepped bool) {
 	return false, false
 }
 
+// appendEntry appends the barrier's blank entry once all earlier proposals are in the log.
+func (b *barrier) appendEntry(r *Replica) (done, stepped bool) {
+	s := &r.status
+	leads := s.Role == consensus.Leader
+	// Wait for a transfer to end, so that a refusal can name the next leader.
+	if (s.Blocked && s.Transferee != 0) || (!leads && r.proposals.paused()) {
+		return false, false
+	}
+	// Earlier proposals may still wait in the proposal queue or in the relay. If the entry overtook
+	// them, the caller would be answered before they are applied.
+	if leads && (!r.intake.Passed(b.after) || r.relay.holdsBefore(b.after)) {
+		return false, false
+	}
+	r.Step(consensus.Input{Kind: consensus.InputBarrier})
+	switch {
+	case r.failure != nil:
+		return false, false // [Replica.End] answers the caller
+	case r.out.Refused:
+		r.answerFailed(b.Caller, r.passOnRefusal())
+		return true, false
+	}
+	b.leader = s.Vote
+	b.id = r.out.Write.Frame.LastID()
+	return false, true
+}
+
 func (b *barrier) abandon(r *Replica, cause error) {
+	// An entry that was appended may still be committed.
 	if !b.id.IsZero() {
 		cause = &pipeline.UnknownError{LogID: b.id, Cause: cause}
 	}

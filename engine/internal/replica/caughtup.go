@@ -12,9 +12,11 @@ import (
 type caughtUp struct {
 	CaughtUp
 	blockers
-	began  bool
+	began bool
+	// leader is the leadership under which the wait began.
 	leader codec.Vote
-	behind error // of the first member that has not caught up
+	// behind describes the first member that has not caught up, for a caller that gives up.
+	behind error
 }
 
 func (c CaughtUp) begin(r *Replica) { r.operations.add(&caughtUp{CaughtUp: c}) }
@@ -23,30 +25,35 @@ func (c *caughtUp) caller() Caller { return c.Caller }
 
 func (c *caughtUp) advance(r *Replica) (done, stepped bool) {
 	if !c.began {
-		c.began, c.leader = true, r.status.Vote
+		c.began = true
+		c.leader = r.status.Vote
 	}
 	if !r.LeadsUnder(c.leader) {
 		r.answerFailed(c.Caller, r.RefuseAsNonLeader())
 		return true, false
 	}
 	for _, id := range c.Nodes {
-		if err := r.lacks(id); err != nil {
-			if c.behind = err; !errors.Is(err, consensus.ErrNotMember) {
-				err = c.blockedBy(r, id)
-			}
-			if err != nil {
-				r.answerFailed(c.Caller, err)
-				return true, false
-			}
-			return false, false
+		err := r.checkCaughtUp(id)
+		if err == nil {
+			continue
 		}
+		c.behind = err
+		// Waiting is useless only for a node that is no member, or that can never catch up.
+		if !errors.Is(err, consensus.ErrNotMember) {
+			err = c.blockedBy(r, id)
+		}
+		if err != nil {
+			r.answerFailed(c.Caller, err)
+			return true, false
+		}
+		return false, false
 	}
 	r.answerDone(c.Caller, codec.LogID{})
 	return true, false
 }
 
-// lacks returns how far a member is behind, nil if it has caught up.
-func (r *Replica) lacks(id codec.NodeID) error {
+// checkCaughtUp returns an error that says how far a member is behind, or nil if it has caught up.
+func (r *Replica) checkCaughtUp(id codec.NodeID) error {
 	if id == r.cfg.Node {
 		return nil
 	}
@@ -76,14 +83,15 @@ func (b *blockers) refused(peer codec.NodeID, cause error) {
 	b.causes[peer] = cause
 }
 
-// blockedBy returns why a member will never catch up, nil if it may. If the member still answers, the refused peer was
-// another one with its ID.
+// blockedBy returns why a member will never catch up, or nil if it may.
 func (b *blockers) blockedBy(r *Replica, id codec.NodeID) error {
 	cause := b.causes[id]
 	if cause == nil {
 		return nil
 	}
-	if p := r.peer(id); p != nil && p.LastAnswer != 0 && r.now < p.LastAnswer.Add(r.cfg.ElectionTimeoutMax) {
+	// If the member still answers, the refused peer was another node with its ID.
+	p := r.peer(id)
+	if p != nil && p.LastAnswer != 0 && r.now < p.LastAnswer.Add(r.cfg.ElectionTimeoutMax) {
 		return nil
 	}
 	return cause

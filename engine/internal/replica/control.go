@@ -6,10 +6,10 @@ import (
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
-// SendControl queues a message that is no part of Raft.
+// SendControl queues a message that is not part of Raft.
 func (r *Replica) SendControl(to codec.NodeID, m control.Message) {
-	lane, p := control.Encode(r.cfg.Group, to, m)
-	r.streams.Send(lane, p, codec.FrameMeta{})
+	stream, p := control.Encode(r.cfg.Group, to, m)
+	r.streams.Send(stream, p, codec.FrameMeta{})
 }
 
 // receiveControl dispatches a control message. Those of newer versions are ignored.
@@ -35,16 +35,19 @@ func (r *Replica) receiveControl(p *codec.Packet) {
 	}
 }
 
-// peering is the member as its table of peers sees it.
+// peering adapts the replica to the interface that its [peers.Table] calls.
 type peering struct{ *Replica }
 
-func (r peering) Notice(n event.Notice) { r.notice(n) }
+func (p peering) Notice(n event.Notice) { p.notice(n) }
 
-func (r peering) Refused(id codec.NodeID, cause error) { r.operations.refused(id, cause) }
+func (p peering) Refused(id codec.NodeID, cause error) { p.operations.refused(id, cause) }
 
-func (r peering) Send(lane codec.Lane, p codec.Packet) { r.streams.Send(lane, p, codec.FrameMeta{}) }
+func (p peering) Send(stream codec.Lane, packet codec.Packet) {
+	p.streams.Send(stream, packet, codec.FrameMeta{})
+}
 
-// AdmitSnapshot reports whether a leader's snapshot may continue this member's log, and rejects the leader if not.
+// AdmitSnapshot reports whether a leader's snapshot may continue this member's log, and rejects the
+// leader if not.
 func (r *Replica) AdmitSnapshot(leader codec.NodeID, base *codec.LogBase) bool {
 	return r.table.AdmitSnapshot(leader, base)
 }

@@ -1,29 +1,58 @@
-// Package replica is one member of a Raft group as a passive object. Package engine runs it on real nodes, and
-// engine/simulation runs the same code under injected faults.
+// Package replica is one member of a Raft group as a passive object. Package engine runs it on real
+// nodes, and engine/simulation runs the same code under injected faults.
 //
-//	             Inbox: packets, flushed writes, requests of callers, results of background work
+//	             Inbox: packets, requests of callers, results of background work
 //	               |
-//	now ---> Replica.Round ---> Work: answers, notices, peers to connect to, deadline of the next round
+//	now ---> Replica.Round ---> Work: answers, notices, peers to connect to, next deadline
 //	           |   |   |
 //	      consensus.Core          the protocol; only the replica steps it
-//	      pipeline                Intake, CommitStage, StreamStage, Applier: the queues before and after it
+//	      pipeline                Intake, CommitStage, StreamStage, Applier: the queues around it
 //
-// The caller owns everything that is not deterministic: the clock, goroutines, locks, contexts, files and callbacks.
-// The same rounds therefore always have the same result, and a fault found by the simulator can be replayed.
+// The caller owns everything that is not deterministic: the clock, goroutines, locks, contexts,
+// files and callbacks. The same rounds therefore always have the same result, and a fault found by
+// the simulator can be replayed.
 //
 // # Reading order
 //
-//   - replica.go, step.go: a round and a step; idle.go: what needs no round
-//   - inbox.go, work.go: input and output
-//   - status.go: what the member knows about its leader, its membership and its removal, and why it can't serve
-//   - admitting.go, handover.go, proposals.go, batchdelay.go, entrytime.go, announcing.go, apply.go: the path of a write
+// The event loop:
+//
+//   - config.go: the settings, and the components that the caller supplies
+//   - inbox.go, work.go: the input and output of a round
+//   - replica.go, step.go, write.go: a round, a step of the core, and the step's write to the log
+//   - timer.go, idle.go: deadlines, and the events that need no round
+//   - status.go: the published leader and membership, and why the member can't serve
+//   - state.go, errors.go: the getters for use between rounds, and the errors
+//
+// A write on the leader (docs/flow-control.md has the overview of queues and control loops):
+//
+//   - admitting.go, batchdelay.go: when writes are taken from the proposal queue
 //   - uncommitted.go: the backlog that a group shows to the others on its host
-//   - reads.go: the path of a read
-//   - operations.go: requests that take several steps, in change.go, caughtup.go, transfer.go, barrier.go and closing.go
-//   - upstream.go, forwarding*.go, relay.go, serving.go, refusal.go: proposals sent to the leader
-//   - members.go, moves.go, memberdata.go, removal.go, bootstrap.go: membership and addresses; package peers decides which nodes belong to it
+//   - proposals.go, announcing.go, apply.go: from the log to the commit and the state machine
+//   - handover.go: the writes that a leader serves before it gives up its leadership
+//   - entrytime.go, entrytime_clock.go, entrytime_poll.go: when a leader writes the time, which
+//     time it writes, and how it polls the voters' clocks
+//
+// A write on another member:
+//
+//   - upstream.go: the rules for all writes that are sent to the leader
+//   - forwarding.go, forwarding_batch.go, forwarding_queue.go: blocking writes
+//   - relay.go: asynchronous writes
+//   - serving.go, refusal.go: the leader's side, and how it encodes the outcome
+//   - traced.go: traces that continue on the leader
+//
+// Reads and other requests:
+//
+//   - reads.go: linearizable reads
+//   - operations.go: a [Request] that takes several rounds is an operation
+//   - barrier.go, bootstrap.go, change.go, caughtup.go, transfer.go, closing.go: one operation each
+//
+// Background work:
+//
+//   - members.go, moves.go, memberdata.go, removal.go: the membership, the members' addresses and
+//     data, and this member's removal; package peers decides which nodes belong to the cluster
+//   - control.go: the messages between peers that are not part of Raft
+//   - level.go, compare.go: the protocol level, and the comparison of state machines
 //   - watch.go, applywatch.go: stalled disks, peers and state machines
-//   - control.go, level.go, compare.go: what peers tell each other besides Raft's messages, comparing states with them
-//   - write.go: what a step writes to the log
-//   - invariants.go: the counts that are checked after each round
+//   - unreadable.go: frames that a leader can't read back for a peer
+//   - invariants.go, invariants_on.go, invariants_off.go: the checks after each round
 package replica

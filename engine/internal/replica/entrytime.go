@@ -17,8 +17,8 @@ import (
 //
 //	10:00:00.000, tick | set x | set y | 10:00:00.120 | set z | ... | 10:00:01.000, tick
 //
-// A leader writes it if the log has a time already, or if [Config.EntryTime] is set and the cluster's
-// protocol level allows it:
+// A leader writes it if the log has a time already, or if [Config.EntryTime] is set and the
+// cluster's protocol level allows it:
 //
 //   - after its election, and when a peer has returned, so that followers can check their clocks;
 //   - when the voters' clocks show that the time lags;
@@ -32,17 +32,24 @@ type entryTimes struct {
 	unread codec.Index
 
 	// The fields below describe the current leadership.
-	vote     codec.Vote        // zero if this member does not lead
-	due      bool              // the time is to be written even without proposals
-	freshTo  consensus.Instant // proposals before this instant need no new time
-	tickAt   consensus.Instant // when the next tick is due
-	returned []codec.NodeID    // peers that are connected again and have not caught up yet
+
+	// vote is that leadership, or zero if this member does not lead.
+	vote codec.Vote
+	// due is set when the time must be written even without proposals.
+	due bool
+	// freshTo is the instant before which proposals need no new time.
+	freshTo consensus.Instant
+	// tickAt is when the next tick is due.
+	tickAt consensus.Instant
+	// returned has the peers that are connected again and have not caught up yet.
+	returned []codec.NodeID
 }
 
 func newEntryTimes(r *Replica, clock func() int64, state *codec.LogState) entryTimes {
 	t := entryTimes{r: r, timekeeper: newTimekeeper(r, clock)}
 	for f := range state.All() {
-		if mayHoldTime(f) { // its entries are on disk
+		// The entries are on disk, so every frame that looks like a time must count as one.
+		if mayHoldTime(f) {
 			t.unread = f.Last()
 		}
 	}
@@ -57,7 +64,8 @@ const (
 
 // mayHoldTime reports whether a frame has the kind and size of those that [entryTimes.write] makes.
 func mayHoldTime(f *codec.FrameMeta) bool {
-	return f.Kind == codec.EntrySession && f.Count <= timeFrameEntriesMax && f.Size <= timeFrameBytesMax
+	return f.Kind == codec.EntrySession &&
+		f.Count <= timeFrameEntriesMax && f.Size <= timeFrameBytesMax
 }
 
 // noteFrame is called for each frame that the leader has sent.
@@ -94,7 +102,8 @@ func (t *entryTimes) handleClockReply(from codec.NodeID, m control.ClockReply) {
 	t.due = t.due || (lag > ClockLeadMax && lag <= OutageMax)
 }
 
-// refresh takes note of the applied time and of a new leadership. It precedes the proposals of a round.
+// refresh takes note of the applied time and of a new leadership. It precedes the proposals of a
+// round.
 func (t *entryTimes) refresh() {
 	r := t.r
 	t.observe()
@@ -104,13 +113,19 @@ func (t *entryTimes) refresh() {
 		return
 	}
 	if t.vote != r.status.Vote {
-		t.vote, t.due, t.freshTo, t.tickAt, t.returned = r.status.Vote, true, 0, r.now, nil
+		t.vote = r.status.Vote
+		t.due = true
+		t.freshTo = 0
+		t.tickAt = r.now
+		t.returned = nil
+		// A snapshot may hold a time. An index beyond the log's end belongs to a truncated frame,
+		// and waiting for it to be applied could block proposals for ever.
 		t.unread = min(max(t.unread, r.status.Snapshot.Index), r.status.LastLog.Index)
 		if r.cfg.EntryTime {
 			// If the snapshot of the purged entries is lost, this leader would take the log for one
-			// without a time, and write its own clock's. A leader without the setting writes no time
-			// until it has applied one, so its entries keep the log's last time. It does not wait,
-			// since that would also delay the programs that use no times.
+			// without a time, and write its own clock's. A leader without the setting writes no
+			// time until it has applied one, so its entries keep the log's last time. It does not
+			// wait, since that would also delay the programs that use no times.
 			t.unread = max(t.unread, r.status.Purged.Index)
 		}
 		t.beginLeadership()
@@ -134,7 +149,7 @@ func (t *entryTimes) awaitLog() {
 	}
 }
 
-// pollRound asks for the voters' clocks at the start of a leadership and after a pause.
+// pollRound polls the voters' clocks at the start of a leadership and after a pause.
 // [entryTimes.write] begins the later polls.
 func (t *entryTimes) pollRound() {
 	waited := t.needsPoll()
@@ -176,6 +191,8 @@ func (t *entryTimes) round() {
 		return
 	}
 	t.pollRound()
+	// A peer checks its clock only against a recent time. One that was written while the peer was
+	// still catching up could be too old when it is applied there.
 	if len(t.returned) > 0 {
 		t.returned = slices.DeleteFunc(t.returned, func(id codec.NodeID) bool {
 			p := t.r.peer(id)
@@ -208,7 +225,8 @@ func (t *entryTimes) deadline() consensus.Instant {
 	return consensus.Never
 }
 
-// write appends the time to the log. If that is refused, the next proposals are refused or wait, too.
+// write appends the time to the log. If that is refused, the next proposals are refused or wait,
+// too.
 func (t *entryTimes) write() {
 	r := t.r
 	tick := t.tickDue()
@@ -219,15 +237,21 @@ func (t *entryTimes) write() {
 	if r.now >= t.poll.nextAt && !t.poll.open() {
 		t.beginPoll()
 	}
-	count, body := uint32(1), make([]byte, codec.FrameHeaderSize, timeFrameBytesMax)
+	count := uint32(1)
+	body := make([]byte, codec.FrameHeaderSize, timeFrameBytesMax)
 	if r.applier.Time() == 0 {
-		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0)) // for versions before 0.4
+		// Versions before 0.4 need the clock's session to be registered.
+		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0))
 		count++
 	}
 	e := session.Time(t.takeTime(), tick)
 	body = codec.AppendEntry(body, session.AppendEntry(nil, &e))
 	r.in = consensus.Input{Kind: consensus.InputPropose}
-	r.in.Frame = codec.FrameMeta{Group: r.cfg.Group, Kind: codec.EntrySession, Count: count, Size: len(body)}
+	r.in.Frame = codec.FrameMeta{
+		Group: r.cfg.Group, Kind: codec.EntrySession, Count: count, Size: len(body),
+	}
+	// This can't use [Replica.step]: the frame is sealed with the header that the core assigns,
+	// between the step and the handling of its output.
 	r.core.Step(r.now, &r.in, &r.out)
 	if r.out.Refused {
 		r.handleOutput(codec.Frame{})
@@ -241,7 +265,7 @@ func (t *entryTimes) write() {
 	r.handleOutput(f)
 }
 
-// TrustClock asks a leader to advance the time of entries to its clock, however far ahead that is.
+// TrustClock makes a leader advance the time of entries to its clock, however far ahead that is.
 // The answer has the ID of the entry with that time, or a zero ID if entries have no time.
 type TrustClock struct{ Caller Caller }
 
@@ -251,43 +275,44 @@ type trusting struct {
 	entry codec.LogID // zero until the time is written
 }
 
-func (c TrustClock) begin(r *Replica) { r.operations.add(&trusting{TrustClock: c}) }
+func (t TrustClock) begin(r *Replica) { r.operations.add(&trusting{TrustClock: t}) }
 
-func (c *trusting) caller() Caller { return c.Caller }
+func (t *trusting) caller() Caller { return t.Caller }
 
-func (c *trusting) advance(r *Replica) (done, stepped bool) {
-	t, written := &r.times, !c.entry.IsZero()
+func (t *trusting) advance(r *Replica) (done, stepped bool) {
+	written := !t.entry.IsZero()
 	switch {
-	case written && r.committed(c.entry):
-		r.answerDone(c.Caller, c.entry)
+	case written && r.committed(t.entry):
+		r.answerDone(t.Caller, t.entry)
 		return true, false
-	case r.status.Role != consensus.Leader, written && r.status.Vote.Leader != c.entry.Leader:
+	case r.status.Role != consensus.Leader, written && r.status.Vote.Leader != t.entry.Leader:
 		cause := r.RefuseAsNonLeader()
 		if written {
 			cause = ErrLostLeadership
 		}
-		c.abandon(r, cause)
+		t.abandon(r, cause)
 		return true, false
 	case written || r.status.Blocked:
 		return false, false
 	}
-	t.refresh()
-	if t.waits() || r.levels.imminent() {
+	// This member may have been elected after the round's own refresh.
+	r.times.refresh()
+	if r.times.waits() || r.levels.imminent() {
 		return false, false
 	}
-	if !t.writes() {
-		r.answerDone(c.Caller, codec.LogID{})
+	if !r.times.writes() {
+		r.answerDone(t.Caller, codec.LogID{})
 		return true, false
 	}
-	t.trust()
-	t.write()
-	c.entry = r.status.LastLog
+	r.times.trust()
+	r.times.write()
+	t.entry = r.status.LastLog
 	return false, true
 }
 
-func (c *trusting) abandon(r *Replica, cause error) {
-	if !c.entry.IsZero() {
-		cause = &pipeline.UnknownError{LogID: c.entry, Cause: cause}
+func (t *trusting) abandon(r *Replica, cause error) {
+	if !t.entry.IsZero() {
+		cause = &pipeline.UnknownError{LogID: t.entry, Cause: cause}
 	}
-	r.answerFailed(c.Caller, cause)
+	r.answerFailed(t.Caller, cause)
 }

@@ -12,16 +12,18 @@ import (
 const (
 	// ClockLeadMax is how far a clock may be ahead of the expected time and still be used.
 	ClockLeadMax = 10 * time.Second
-	// OutageMax is the longest time for which a group is believed to have been stopped or suspended.
+	// OutageMax is the longest time for which a group is believed to have been stopped or
+	// suspended.
 	OutageMax = 180 * 24 * time.Hour
-	// catchUpMax is the largest lead of the log over a clock that is worth running at half rate for.
+	// catchUpMax is the largest lead of the log over a clock that is worth running at half rate
+	// for.
 	catchUpMax = 24 * time.Hour
 	// recentMax is how soon after its arrival a time must be applied to count as the present time.
 	recentMax = ClockLeadMax / 2
 	// leapReportedMin is the shortest accepted leap that is reported. Restarts cause shorter ones.
 	leapReportedMin = time.Hour
-	// clockSetMin is the year 2000, in milliseconds since 1970. An earlier time in the log comes from
-	// a clock that was never set.
+	// clockSetMin is the year 2000, in milliseconds since 1970. An earlier time in the log comes
+	// from a clock that was never set.
 	clockSetMin = 946_684_800_000
 )
 
@@ -29,17 +31,17 @@ const (
 // into the future can't be undone, whereas a time that lags still measures durations correctly. In
 // doubt, the timekeeper therefore does not leap.
 //
-// Each member keeps an expected time: a time from the log, plus what has elapsed since on its
-// monotonic clock. A leader raises it to the time that a majority's clocks agree on (see
+// Each member keeps an expected time: a time from the log, plus the time that has elapsed since on
+// its monotonic clock. A leader raises it to the time that a majority's clocks agree on (see
 // [clockPoll]), if that is at most [OutageMax] ahead. It then writes
 //
 //   - its wall clock, if that is at most [ClockLeadMax] ahead of the expected time;
 //   - the expected time, if the wall clock is further ahead;
 //   - the agreed time, if the wall clock is more than ClockLeadMax behind that;
-//   - the log's time plus half of the elapsed time, if that is later still. If the clocks would take
-//     days to catch up, all of the elapsed time.
+//   - the log's time plus half of the elapsed time, if that is later still. If the clocks would
+//     take days to catch up, all of the elapsed time.
 //
-// A leader that has no majority to ask follows its wall clock for up to OutageMax, if it is the only
+// A leader that can't poll a majority follows its wall clock for up to OutageMax, if it is the only
 // voter or has not seen the present time in the log since it started or was paused.
 //
 // Only leaders use these rules, so they can't make replicas differ.
@@ -75,23 +77,25 @@ type reading struct {
 }
 
 // advance moves the reading to now. Each millisecond of it takes step.
-func (x *reading) advance(now consensus.Instant, step time.Duration) {
-	passed := time.Duration(now-x.at) / step
-	x.millis, x.at = x.millis+int64(passed), x.at.Add(passed*step)
+func (rd *reading) advance(now consensus.Instant, step time.Duration) {
+	passed := time.Duration(now-rd.at) / step
+	rd.millis += int64(passed)
+	// Move by whole steps only. Setting at to now would lose the remainder in every call.
+	rd.at = rd.at.Add(passed * step)
 }
 
 // raise replaces the reading by a later time.
-func (x *reading) raise(millis int64, now consensus.Instant) {
-	if millis > x.millis {
-		*x = reading{millis, now}
+func (rd *reading) raise(millis int64, now consensus.Instant) {
+	if millis > rd.millis {
+		*rd = reading{millis, now}
 	}
 }
 
-// leaderClock is what a follower knows about the time from the messages of its leader.
+// leaderClock lets a follower tell from its leader's messages whether an applied time is recent.
 type leaderClock struct {
 	id codec.LeaderID
-	// The leader's entries above commit were uncommitted at the start of a period of recentMax, which
-	// ends at recentUntil.
+	// The leader's entries above commit were uncommitted at the start of a period of recentMax,
+	// which ends at recentUntil.
 	commit      codec.Index
 	recentUntil consensus.Instant
 }
@@ -123,186 +127,204 @@ func between(from, to int64) time.Duration {
 }
 
 // advanceUptime adds the time since the last round, unless that was a pause: a member can't tell
-// whether it was suspended or its monotonic clock is faulty. An only voter has nobody to ask, and
+// whether it was suspended or its monotonic clock is faulty. An only voter has nobody to poll, and
 // may have no rounds while it is idle.
-func (k *timekeeper) advanceUptime() {
-	gap := time.Duration(k.r.now - k.lastRound)
-	k.lastRound = k.r.now
-	long := gap > ClockLeadMax+k.r.cfg.HeartbeatInterval
-	if long && (gap > OutageMax || !k.onlyVoter()) {
-		k.checked, k.pausedAt, k.poll = false, k.uptime, clockPoll{}
+func (tk *timekeeper) advanceUptime() {
+	gap := time.Duration(tk.r.now - tk.lastRound)
+	tk.lastRound = tk.r.now
+	long := gap > ClockLeadMax+tk.r.cfg.HeartbeatInterval
+	if long && (gap > OutageMax || !tk.onlyVoter()) {
+		tk.checked = false
+		tk.pausedAt = tk.uptime
+		tk.poll = clockPoll{}
 		return
 	}
-	k.uptime = k.uptime.Add(gap)
+	tk.uptime = tk.uptime.Add(gap)
 }
 
-// noteLeaderMessage is called with each append and heartbeat from the leader that this member follows.
-func (k *timekeeper) noteLeaderMessage(m *codec.Message) {
-	l := &k.leader
+// noteLeaderMessage is called with each append and heartbeat from the leader that this member
+// follows.
+func (tk *timekeeper) noteLeaderMessage(m *codec.Message) {
+	l := &tk.leader
 	if l.id != m.Vote.Leader {
 		*l = leaderClock{id: m.Vote.Leader}
 	}
-	if m.Kind == codec.MessageAppend && k.uptime >= l.recentUntil {
-		l.commit, l.recentUntil = m.Commit, k.uptime.Add(recentMax)
+	if m.Kind == codec.MessageAppend && tk.uptime >= l.recentUntil {
+		l.commit = m.Commit
+		l.recentUntil = tk.uptime.Add(recentMax)
 	}
 }
 
 // observe takes note of the newest applied time.
-func (k *timekeeper) observe() {
-	if k.r.applier.Time() == 0 {
+func (tk *timekeeper) observe() {
+	if tk.r.applier.Time() == 0 {
 		return
 	}
-	id := k.r.applier.TimeID()
-	millis := int64(k.r.applier.Time())          // at least as new as id
-	k.floor.millis = max(k.floor.millis, millis) // of an earlier leader, so it counts from the election
-	if k.expected.millis != 0 {
-		k.expected.advance(k.uptime, time.Millisecond)
+	// The applier runs meanwhile. Reading the ID first makes millis at least as new as id.
+	id := tk.r.applier.TimeID()
+	millis := int64(tk.r.applier.Time())
+	// A later time than the floor is an earlier leader's, so it counts from the election: floor.at
+	// stays as it is.
+	tk.floor.millis = max(tk.floor.millis, millis)
+	if tk.expected.millis != 0 {
+		tk.expected.advance(tk.uptime, time.Millisecond)
 	}
-	l := &k.leader
-	recent := id != k.applied && id.Leader == l.id && id.Index > l.commit && k.uptime < l.recentUntil
-	k.applied = id
-	if millis > k.written {
-		k.expected.raise(millis, k.uptime)
+	l := &tk.leader
+	// An entry that was still uncommitted less than recentMax ago has about the present time.
+	recent := id != tk.applied && id.Leader == l.id &&
+		id.Index > l.commit && tk.uptime < l.recentUntil
+	tk.applied = id
+	if millis > tk.written {
+		tk.expected.raise(millis, tk.uptime)
 	}
-	mayHaveWaited := k.pausedAt != 0 && k.uptime < k.pausedAt.Add(recentMax) // in a buffer
+	// Just after a pause, a message that seems new may have waited in a buffer all that time.
+	mayHaveWaited := tk.pausedAt != 0 && tk.uptime < tk.pausedAt.Add(recentMax)
 	if recent && !mayHaveWaited {
-		k.check(millis)
+		tk.check(millis)
 	}
 }
 
 // check compares the wall clock with a time that the leader has just written. The expected time
 // starts again from there, so that the drift of the monotonic clock does not add up.
-func (k *timekeeper) check(written int64) {
-	clock := k.clock()
-	ahead, behind := between(k.expected.millis, clock), between(clock, written)
-	k.checked, k.expected = true, reading{written, k.uptime}
+func (tk *timekeeper) check(written int64) {
+	clock := tk.clock()
+	ahead, behind := between(tk.expected.millis, clock), between(clock, written)
+	tk.checked = true
+	tk.expected = reading{written, tk.uptime}
 	switch {
 	case ahead > ClockLeadMax:
-		k.warn(clockAhead, ahead)
+		tk.warn(clockAhead, ahead)
 	case behind > ClockLeadMax:
-		k.warnBehind(behind)
+		tk.warnBehind(behind)
 	default:
-		k.warning = clockWarning{}
+		tk.warning = clockWarning{}
 	}
 }
 
 // beginLeadership is called once this member is elected. A clock that is behind counts from here.
-func (k *timekeeper) beginLeadership() {
-	k.floor = reading{max(int64(k.r.applier.Time()), k.expected.millis), k.uptime}
-	k.leader, k.warning = leaderClock{}, clockWarning{}
-	k.poll, k.written = clockPoll{}, 0
+func (tk *timekeeper) beginLeadership() {
+	tk.floor = reading{max(int64(tk.r.applier.Time()), tk.expected.millis), tk.uptime}
+	tk.leader = leaderClock{}
+	tk.warning = clockWarning{}
+	tk.poll = clockPoll{}
+	tk.written = 0
 }
 
-// needsPoll reports whether this leader has no idea of the present time, and awaits the voters' clocks.
-func (k *timekeeper) needsPoll() bool {
-	return !k.poll.settled && (!k.checked || k.expected.millis < clockSetMin)
+// needsPoll reports whether this leader has no idea of the present time, and awaits the voters'
+// clocks.
+func (tk *timekeeper) needsPoll() bool {
+	return !tk.poll.settled && (!tk.checked || tk.expected.millis < clockSetMin)
 }
 
 // trust makes the wall clock the expected time, if it is later.
-func (k *timekeeper) trust() {
-	k.observe()
-	k.expected.raise(k.clock(), k.uptime)
+func (tk *timekeeper) trust() {
+	tk.observe()
+	tk.expected.raise(tk.clock(), tk.uptime)
 }
 
 // takeTime chooses the time for new entries, in milliseconds since 1970.
-func (k *timekeeper) takeTime() uint64 {
-	k.observe()
-	clock := k.clock()
-	millis, refused := k.advanceLimit(clock)
+func (tk *timekeeper) takeTime() uint64 {
+	tk.observe()
+	clock := tk.clock()
+	millis, refused := tk.advanceLimit(clock)
+	// While the log is ahead of the clock, its time runs at half rate: it must not stand still, and
+	// the clock can catch up. If that would take days, it runs at the full rate.
 	step := 2 * time.Millisecond
-	if between(millis, k.floor.millis) > catchUpMax {
+	if between(millis, tk.floor.millis) > catchUpMax {
 		step = time.Millisecond
 	}
-	k.floor.advance(k.uptime, step)
-	k.floor.raise(millis, k.uptime)
-	if k.poll.unaided || k.onlyVoter() || k.expected.millis < clockSetMin {
-		k.expected.raise(k.floor.millis, k.uptime)
+	tk.floor.advance(tk.uptime, step)
+	tk.floor.raise(millis, tk.uptime)
+	if tk.poll.unaided || tk.onlyVoter() || tk.expected.millis < clockSetMin {
+		tk.expected.raise(tk.floor.millis, tk.uptime)
 	} else {
-		k.written = k.floor.millis
+		tk.written = tk.floor.millis
 	}
-	k.checked = true
-	switch behind := between(clock, k.floor.millis); {
+	tk.checked = true
+	switch behind := between(clock, tk.floor.millis); {
 	case refused:
-		k.warn(clockAhead, -behind)
+		tk.warn(clockAhead, -behind)
 	case behind >= time.Second:
-		k.warnBehind(behind)
+		tk.warnBehind(behind)
 	case behind <= 0:
-		k.warning = clockWarning{}
+		tk.warning = clockWarning{}
 	}
-	return uint64(max(k.floor.millis, 1)) // 0 means that there is none
+	return uint64(max(tk.floor.millis, 1)) // 0 means that there is none
 }
 
 // advanceLimit moves the expected time on, and returns the time that this leader takes for the
 // present: its wall clock, unless that is too far ahead of the expected time or behind the agreed
 // one.
-func (k *timekeeper) advanceLimit(clock int64) (millis int64, tooFarAhead bool) {
-	if k.expected.millis != 0 {
-		k.expected.advance(k.uptime, time.Millisecond)
+func (tk *timekeeper) advanceLimit(clock int64) (millis int64, tooFarAhead bool) {
+	if tk.expected.millis != 0 {
+		tk.expected.advance(tk.uptime, time.Millisecond)
 	}
-	agreed := &k.poll.agreed
+	agreed := &tk.poll.agreed
 	if agreed.millis != 0 {
-		agreed.advance(k.uptime, time.Millisecond)
-		if k.leapTo(agreed.millis) && between(clock, agreed.millis) > ClockLeadMax {
+		agreed.advance(tk.uptime, time.Millisecond)
+		if tk.leapTo(agreed.millis) && between(clock, agreed.millis) > ClockLeadMax {
 			return agreed.millis, false
 		}
 	}
-	if between(k.expected.millis, clock) <= ClockLeadMax || k.expected.millis < clockSetMin {
+	if between(tk.expected.millis, clock) <= ClockLeadMax || tk.expected.millis < clockSetMin {
 		return clock, false
 	}
-	ownWordCounts := k.onlyVoter() || (k.poll.unaided && !k.checked)
-	if ownWordCounts && k.leapTo(clock) {
+	trustsOwnClock := tk.onlyVoter() || (tk.poll.unaided && !tk.checked)
+	if trustsOwnClock && tk.leapTo(clock) {
 		return clock, false
 	}
-	return k.expected.millis, true
+	return tk.expected.millis, true
 }
 
 // leapTo raises the expected time, unless no outage explains that much. It reports whether the
 // expected time has reached millis.
-func (k *timekeeper) leapTo(millis int64) bool {
-	ahead := between(k.expected.millis, millis)
+func (tk *timekeeper) leapTo(millis int64) bool {
+	ahead := between(tk.expected.millis, millis)
 	switch {
-	case k.expected.millis < clockSetMin:
+	case tk.expected.millis < clockSetMin:
+		// The log has no real time yet, so any leap is allowed.
 	case ahead > OutageMax:
 		return false
 	case ahead >= leapReportedMin:
-		k.r.notice(event.TimeLeapt{By: ahead})
+		tk.r.notice(event.TimeLeapt{By: ahead})
 	}
-	k.expected.raise(millis, k.uptime)
+	tk.expected.raise(millis, tk.uptime)
 	return true
 }
 
-func (k *timekeeper) onlyVoter() bool {
-	m := k.r.core.Membership()
-	return m != nil && m.IsOnlyVoter(k.r.cfg.Node)
+func (tk *timekeeper) onlyVoter() bool {
+	m := tk.r.core.Membership()
+	return m != nil && m.IsOnlyVoter(tk.r.cfg.Node)
 }
 
-func (k *timekeeper) warnBehind(behind time.Duration) {
+func (tk *timekeeper) warnBehind(behind time.Duration) {
 	if behind > catchUpMax {
-		k.warn(clockFarBehind, behind)
+		tk.warn(clockFarBehind, behind)
 	} else {
-		k.warn(clockBehind, behind)
+		tk.warn(clockBehind, behind)
 	}
 }
 
 // warn reports a wrong clock at once, after a minute, and then at doubling intervals.
-func (k *timekeeper) warn(fault clockFault, by time.Duration) {
-	w := &k.warning
+func (tk *timekeeper) warn(fault clockFault, by time.Duration) {
+	w := &tk.warning
 	if w.fault != fault {
-		*w = clockWarning{fault: fault, next: k.uptime, interval: time.Minute}
+		*w = clockWarning{fault: fault, next: tk.uptime, interval: time.Minute}
 	}
-	if k.uptime < w.next {
+	if tk.uptime < w.next {
 		return
 	}
-	w.next, w.interval = k.uptime.Add(w.interval), 2*w.interval
+	w.next = tk.uptime.Add(w.interval)
+	w.interval *= 2
 	switch fault {
 	case clockAhead:
-		k.r.notice(event.ClockAhead{By: by})
+		tk.r.notice(event.ClockAhead{By: by})
 	case clockBehind:
-		k.r.notice(event.ClockBehind{By: by})
+		tk.r.notice(event.ClockBehind{By: by})
 	case clockFarBehind:
-		k.r.notice(event.TimeFarAhead{By: by})
+		tk.r.notice(event.TimeFarAhead{By: by})
 	}
 }
 
 // forgetWritten is called when the member does not lead, since written holds for one leadership.
-func (k *timekeeper) forgetWritten() { k.written = 0 }
+func (tk *timekeeper) forgetWritten() { tk.written = 0 }

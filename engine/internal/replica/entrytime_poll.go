@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
-// pollInterval is how often a leader that writes the time asks for the clocks of the voters.
+// pollInterval is how often a leader that writes the time polls the clocks of the voters.
 const pollInterval = ClockLeadMax / 2
 
 // clockPoll finds the agreed time of a leadership: the latest time that the wall clocks of a
@@ -27,6 +27,7 @@ type clockPoll struct {
 	// voters have the protocol level.
 	unaided bool
 
+	// token identifies the open poll, so that a late answer to an earlier one does not count.
 	token          uint64
 	endsAt, nextAt consensus.Instant // of the open poll, and of the next one
 	// voters has the other voters while a poll is open, and is empty otherwise.
@@ -35,7 +36,7 @@ type clockPoll struct {
 
 type polledVoter struct {
 	id       codec.NodeID
-	askAt    consensus.Instant // when the query is to be sent, or sent again
+	queryAt  consensus.Instant // when the query is to be sent, or sent again
 	answered bool
 	clock    reading
 }
@@ -45,10 +46,11 @@ func (p *clockPoll) open() bool { return len(p.voters) > 0 }
 // majority returns how many voters are a majority, the leader included. The poll must be open.
 func (p *clockPoll) majority() int { return (len(p.voters)+1)/2 + 1 }
 
-// beginPoll opens a poll, if there is anybody to ask.
-func (k *timekeeper) beginPoll() {
-	r, p := k.r, &k.poll
-	p.token, p.endsAt = uint64(r.now), r.now.Add(r.cfg.ElectionTimeoutMin)
+// beginPoll opens a poll, if there is another voter.
+func (tk *timekeeper) beginPoll() {
+	r, p := tk.r, &tk.poll
+	p.token = uint64(r.now)
+	p.endsAt = r.now.Add(r.cfg.ElectionTimeoutMin)
 	p.nextAt = r.now.Add(pollInterval)
 	m := r.core.Membership()
 	for i := range m.Nodes {
@@ -57,61 +59,64 @@ func (k *timekeeper) beginPoll() {
 		}
 	}
 	if !p.open() {
-		k.endPoll()
+		tk.endPoll()
 		return
 	}
-	k.continuePoll()
+	tk.continuePoll()
 }
 
 // continuePoll sends the queries that are due. A leader has a round at least with each heartbeat.
-func (k *timekeeper) continuePoll() {
-	r, p := k.r, &k.poll
+func (tk *timekeeper) continuePoll() {
+	r, p := tk.r, &tk.poll
 	if r.now >= p.endsAt {
-		k.endPoll()
+		tk.endPoll()
 	}
 	for i := range p.voters {
 		v := &p.voters[i]
-		if !v.answered && r.now >= v.askAt && r.table.TellsClock(v.id) {
-			v.askAt = r.now.Add(r.cfg.HeartbeatInterval)
+		if !v.answered && r.now >= v.queryAt && r.table.TellsClock(v.id) {
+			v.queryAt = r.now.Add(r.cfg.HeartbeatInterval)
 			r.SendControl(v.id, control.ClockQuery{Token: p.token})
 		}
 	}
 }
 
-func (k *timekeeper) endPoll() {
-	r, p := k.r, &k.poll
-	able := 1
+func (tk *timekeeper) endPoll() {
+	r, p := tk.r, &tk.poll
+	able := 1 // the leader itself
 	for _, v := range p.voters {
 		if r.table.TellsClock(v.id) {
 			able++
 		}
 	}
 	p.unaided = able < p.majority() && !r.levels.reached(timeLevel)
-	p.voters, p.settled = p.voters[:0], true
+	p.voters = p.voters[:0]
+	p.settled = true
 }
 
 // handleClockQuery answers even if the leader's level is not known yet: the query proves it.
-func (k *timekeeper) handleClockQuery(from codec.NodeID, m control.ClockQuery) {
-	if k.r.cfg.level() >= timeLevel {
-		k.r.SendControl(from, control.ClockReply{Token: m.Token, Millis: k.clock()})
+func (tk *timekeeper) handleClockQuery(from codec.NodeID, m control.ClockQuery) {
+	if tk.r.cfg.level() >= timeLevel {
+		tk.r.SendControl(from, control.ClockReply{Token: m.Token, Millis: tk.clock()})
 	}
 }
 
 // noteAnswer counts a voter's clock. The time that the answer has travelled is not added, so the
 // agreed time errs on the early side.
-func (k *timekeeper) noteAnswer(from codec.NodeID, m control.ClockReply) {
-	p := &k.poll
+func (tk *timekeeper) noteAnswer(from codec.NodeID, m control.ClockReply) {
+	p := &tk.poll
 	i := slices.IndexFunc(p.voters, func(v polledVoter) bool { return v.id == from })
 	if i < 0 || m.Token != p.token {
 		return
 	}
-	p.voters[i].answered, p.voters[i].clock = true, reading{m.Millis, k.uptime}
+	p.voters[i].answered = true
+	p.voters[i].clock = reading{m.Millis, tk.uptime}
 
-	own := k.clock()
-	clocks, near := []int64{own}, 1
+	own := tk.clock()
+	clocks := []int64{own}
+	near := 1 // clocks that are close to the leader's, its own included
 	for _, v := range p.voters {
 		if v.answered {
-			v.clock.advance(k.uptime, time.Millisecond)
+			v.clock.advance(tk.uptime, time.Millisecond)
 			clocks = append(clocks, v.clock.millis)
 			if between(own, v.clock.millis).Abs() <= ClockLeadMax {
 				near++
@@ -122,9 +127,11 @@ func (k *timekeeper) noteAnswer(from codec.NodeID, m control.ClockReply) {
 		return
 	}
 	slices.Sort(clocks)
-	p.agreed, p.unaided = reading{clocks[len(clocks)-p.majority()], k.uptime}, false
+	// A majority has reached this time, so a minority of fast clocks can't raise it.
+	p.agreed = reading{clocks[len(clocks)-p.majority()], tk.uptime}
+	p.unaided = false
 	p.settled = p.settled || near >= p.majority()
-	if len(clocks) > len(p.voters) {
-		k.endPoll()
+	if len(clocks) > len(p.voters) { // all have answered
+		tk.endPoll()
 	}
 }

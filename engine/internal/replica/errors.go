@@ -14,15 +14,17 @@ import (
 // Package engine exports these errors and documents them for callers.
 
 type (
-	// WitnessError says that a node was opened as a witness but is an ordinary member, or the reverse.
+	// WitnessError says that a node was opened as a witness but is an ordinary member, or the
+	// reverse.
 	WitnessError = peers.WitnessError
 	// OtherClusterError says that a node belongs to another cluster, or has a diverged log.
 	OtherClusterError = peers.OtherClusterError
-	// LevelError: a node has a lower protocol level than its cluster.
+	// LevelError says that a node has a lower protocol level than its cluster.
 	LevelError = peers.LevelError
 )
 
-// Name returns a node's name for errors, with the group if that is not 0: it is, unless the node is in several groups.
+// Name returns a node's name for errors, with the group unless that is 0. Callers pass 0 unless the
+// node is in several groups.
 func Name(node codec.NodeID, group codec.GroupID) string {
 	if group == 0 {
 		return fmt.Sprintf("node %d", node)
@@ -30,8 +32,8 @@ func Name(node codec.NodeID, group codec.GroupID) string {
 	return fmt.Sprintf("node %d (group %d)", node, group)
 }
 
-// ErrLostLeadership is the cause for proposals that a leader accepted but had not committed when it lost its
-// leadership.
+// ErrLostLeadership is the cause for proposals that a leader accepted but had not committed when it
+// lost its leadership.
 var ErrLostLeadership = errors.New("this node lost its leadership")
 
 // ErrTransferEnded is the cause in a [TransferError] when the leader gave up the transfer.
@@ -43,16 +45,17 @@ var (
 	ErrLeaderChanged = errors.New("the leader changed before it answered")
 
 	// Don't reword these two: peers of every release recognize them by their text.
-	errAnswerDropped = errors.New("too many results were waiting to be sent, so the one for this proposal was dropped")
-	errCallerLeft    = errors.New("the caller has stopped waiting")
+	errAnswerDropped = errors.New("too many results were waiting to be sent, " +
+		"so the one for this proposal was dropped")
+	errCallerGaveUp = errors.New("the caller has stopped waiting")
 )
 
 // QuorumError says that a leader could not confirm its leadership, because too few voters answered.
 type QuorumError struct {
-	Node   codec.NodeID // that was asked, or that led
+	Node   codec.NodeID // that got the request, or that led
 	Leader codec.NodeID // as known to Node: itself, or a leader that did not answer either
-	// Waited is how long no write quorum answered: since a read began, or at least that long for a leader that stepped
-	// down.
+	// Waited is how long no write quorum answered: since a read began, or at least that long for a
+	// leader that stepped down.
 	Waited time.Duration
 	// Cause is the error of the context that ended first; nil if the leader stepped down.
 	Cause error
@@ -64,7 +67,8 @@ func (e *QuorumError) Error() string {
 	waited := cmp.Or(e.Waited.Round(time.Millisecond), e.Waited)
 	s := fmt.Sprintf("no write quorum has answered %s for %v", Name(e.Node, e.Group), waited)
 	if e.Leader != e.Node {
-		s = fmt.Sprintf("node %d has not confirmed to %s for %v that it still leads", e.Leader, Name(e.Node, e.Group), waited)
+		s = fmt.Sprintf("node %d has not confirmed to %s for %v that it still leads",
+			e.Leader, Name(e.Node, e.Group), waited)
 	}
 	if e.Cause != nil {
 		s += ": " + e.Cause.Error()
@@ -86,7 +90,8 @@ func (e *DiskStallError) Error() string {
 	return fmt.Sprintf("the disk of node %d has flushed nothing for %v", e.Node, e.Waits)
 }
 
-// ApplyStallError says that a leader transferred its leadership because its state machine applied nothing for too long.
+// ApplyStallError says that a leader transferred its leadership because its state machine applied
+// nothing for too long.
 type ApplyStallError struct {
 	Node  codec.NodeID
 	Waits time.Duration // how long committed entries have been waiting
@@ -94,23 +99,25 @@ type ApplyStallError struct {
 
 // Error names the node and the time.
 func (e *ApplyStallError) Error() string {
-	return fmt.Sprintf("committed entries have been waiting %v for the state machine of node %d", e.Waits, e.Node)
+	return fmt.Sprintf("committed entries have been waiting %v for the state machine of node %d",
+		e.Waits, e.Node)
 }
 
-// StagedError ends a membership change that has added the new voters as learners but not yet made them voters.
+// StagedError ends a membership change that has added the new voters as learners but not yet made
+// them voters.
 type StagedError struct {
 	// LogID is the membership entry that added them.
 	LogID    codec.LogID
 	Learners []codec.NodeID
-	// Cause says why the call ended: a context's error together with the [BehindError] of a learner, or lost
-	// leadership.
+	// Cause says why the call ended: a context's error together with the [BehindError] of a
+	// learner, or lost leadership.
 	Cause error
 }
 
 // Error names the learners and the cause.
 func (e *StagedError) Error() string {
-	return fmt.Sprintf("nodes %v were added as learners by entry %v and are not voters yet; repeat the call to continue, or remove them: %v",
-		e.Learners, e.LogID, e.Cause)
+	return fmt.Sprintf("nodes %v were added as learners by entry %v and are not voters yet; "+
+		"repeat the call to continue, or remove them: %v", e.Learners, e.LogID, e.Cause)
 }
 
 // Unwrap returns the cause.
@@ -142,18 +149,21 @@ func (e *TransferError) Error() string {
 // Unwrap returns the cause.
 func (e *TransferError) Unwrap() error { return e.Cause }
 
-// DivergedError says that a node's state machine has a different state, or returns different results, than all others.
+// DivergedError says that a node's state machine has a different state, or returns different
+// results, than all others.
 type DivergedError struct {
 	Node codec.NodeID
-	// First and Last bound the entries at which the states diverged. First is 1 if that may be before the first
-	// comparison.
+	// First and Last bound the entries at which the states diverged. First is 1 if that may be
+	// before the first comparison.
 	First, Last codec.Index
 }
 
 // Error names the node, the entries and what to do.
 func (e *DivergedError) Error() string {
-	return fmt.Sprintf("the state machine of node %d diverged from all others between entries %d and %d; check that it runs the same program, "+
-		"then replace the node with one that has a new ID and an empty directory", e.Node, e.First, e.Last)
+	return fmt.Sprintf("the state machine of node %d diverged from all others "+
+		"between entries %d and %d; check that it runs the same program, "+
+		"then replace the node with one that has a new ID and an empty directory",
+		e.Node, e.First, e.Last)
 }
 
 // LeadershipError refuses a proposal that was bound to another leadership.
@@ -165,7 +175,7 @@ type LeadershipError struct {
 	Group codec.GroupID
 }
 
-// Error names both.
+// Error names the wanted leadership and the node's vote.
 func (e *LeadershipError) Error() string {
 	return fmt.Sprintf("%s does not lead under %v; its vote is %v", Name(e.Node, e.Group), e.Want, e.Vote)
 }
@@ -181,12 +191,13 @@ func (e *ForwardError) Error() string { return fmt.Sprintf("node %d: %s", e.Node
 
 // NotLeaderError is returned by a node that does not lead.
 type NotLeaderError struct {
-	// Node is the node that was asked.
+	// Node is the node that got the request.
 	Node codec.NodeID
-	// Leader is the leader that the node knows, with its address if that is known; the zero Node for none.
+	// Leader is the leader that the node knows, with its address if that is known; the zero Node
+	// for none.
 	Leader codec.Node
-	// Why explains a missing leader if the node knows the reason: it belongs to no cluster yet, found another node at a
-	// member's address, or does not reach the leader or a quorum.
+	// Why explains a missing leader if the node knows the reason: it belongs to no cluster yet,
+	// found another node at a member's address, or does not reach the leader or a quorum.
 	Why string
 	// Group is the one without a leader here, on a host with several; else 0.
 	Group codec.GroupID
@@ -204,33 +215,40 @@ func (e *NotLeaderError) Error() string {
 	if e.Leader.Address == "" {
 		return fmt.Sprintf("%s is not the leader; node %d is", Name(e.Node, e.Group), e.Leader.ID)
 	}
-	return fmt.Sprintf("%s is not the leader; node %d at %q is", Name(e.Node, e.Group), e.Leader.ID, e.Leader.Address)
+	return fmt.Sprintf("%s is not the leader; node %d at %q is",
+		Name(e.Node, e.Group), e.Leader.ID, e.Leader.Address)
 }
 
 // RemovedError says that this node was removed from its cluster.
 type RemovedError struct {
-	Node  codec.NodeID
-	LogID codec.LogID   // of a membership without the node; zero if the node only knows that too many others have left
-	Group codec.GroupID // that it was removed from, on a host with several; else 0
+	Node codec.NodeID
+	// LogID is the entry of a membership without the node. It is zero if the node only knows that
+	// too many other members were removed.
+	LogID codec.LogID
+	// Group is the one that it was removed from, on a host with several; else 0.
+	Group codec.GroupID
 }
 
 // Error names the node and the membership.
 func (e *RemovedError) Error() string {
 	if e.LogID.IsZero() {
-		return fmt.Sprintf("%s was removed from its cluster: too many of the members that it knows have left, so it is %v of any group that can elect a leader",
+		return fmt.Sprintf("%s was removed from its cluster: too many of the members that it "+
+			"knows have left, so it is %v of any group that can elect a leader",
 			Name(e.Node, e.Group), consensus.ErrNotMember)
 	}
-	return fmt.Sprintf("%s was removed from its cluster: it is %v in the membership at %v", Name(e.Node, e.Group), consensus.ErrNotMember, e.LogID)
+	return fmt.Sprintf("%s was removed from its cluster: it is %v in the membership at %v",
+		Name(e.Node, e.Group), consensus.ErrNotMember, e.LogID)
 }
 
 // Unwrap returns [consensus.ErrNotMember].
 func (e *RemovedError) Unwrap() error { return consensus.ErrNotMember }
 
-// ErrNoAnswer is the cause of an unknown outcome if the leader did not answer a forwarded proposal in time.
+// ErrNoAnswer is the cause of an unknown outcome if the leader did not answer a forwarded proposal
+// in time.
 var ErrNoAnswer = errors.New("the leader did not answer in time")
 
 // ErrReadAbandoned ends a confirmed read whose [Reader] no longer waited. Users never see it: a
-// caller that gets it all the same asks again.
+// caller that gets it all the same repeats the read.
 var ErrReadAbandoned = errors.New("nobody waited for the read")
 
 // SoughtError refuses a [Bootstrap] while members dial another ID at this node's address. Programs
@@ -240,9 +258,12 @@ type SoughtError struct {
 	ClusterID string
 }
 
+// Error names the dialing node and what to do.
 func (e *SoughtError) Error() string {
-	return fmt.Sprintf("%v: the node at %s expects another member of cluster %q at this address, which has probably lost its disk; "+
-		"add this node to that cluster, or stop that cluster's nodes to form a new one", e.Unwrap(), e.By, e.ClusterID)
+	return fmt.Sprintf("%v: the node at %s expects another member of cluster %q at this address, "+
+		"which has probably lost its disk; "+
+		"add this node to that cluster, or stop that cluster's nodes to form a new one",
+		e.Unwrap(), e.By, e.ClusterID)
 }
 
 // Unwrap returns [consensus.ErrInitialized].

@@ -12,7 +12,7 @@ func TestErrorTextsThatPeersCompare(t *testing.T) {
 	t.Parallel()
 	for err, want := range map[error]string{
 		errAnswerDropped: "too many results were waiting to be sent, so the one for this proposal was dropped",
-		errCallerLeft:    "the caller has stopped waiting",
+		errCallerGaveUp:  "the caller has stopped waiting",
 		session.ErrTaken: "another session has this id; register with a new one",
 	} {
 		if err.Error() != want {

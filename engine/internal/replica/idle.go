@@ -16,13 +16,18 @@ func Wakes(idle consensus.Idle, packets []codec.Packet) bool {
 }
 
 // idle returns the events that need not wake the loop; see [Work].Idle. It narrows the core's
-// answer, since pending requests and proposals may also wait for acknowledgements or flushes.
+// answer, since open operations and proposals may also wait for acknowledgements or flushes.
 func (r *Replica) idle() consensus.Idle {
-	if r.status.Role != consensus.Leader || r.failure != nil || len(r.operations.open) > 0 || r.shutdown.draining || r.status.Blocked {
+	if r.status.Role != consensus.Leader || r.failure != nil {
+		return consensus.Idle{}
+	}
+	if len(r.operations.open) > 0 || r.shutdown.draining || r.status.Blocked {
 		return consensus.Idle{}
 	}
 	idle := r.core.Idle()
-	// The window of bulk writes depends on how long flushes take.
-	idle.Flush = idle.Flush && r.commits.HoldsNothing() && r.admitting.waitReason() != waitDisk && !r.admitting.bulkWaits
+	// A flush must wake the loop if held messages or waiting writes need it. It must also while
+	// bulk writes wait, since their window depends on how long flushes take.
+	idle.Flush = idle.Flush && r.commits.HoldsNothing() &&
+		r.admitting.waitReason() != waitDisk && !r.admitting.bulkWaits
 	return idle
 }

@@ -45,7 +45,7 @@ func (s *serving) recount() {
 	}
 }
 
-func (d *reads) recount() {
+func (rs *reads) recount() {
 	// A read whose request was repeated is in several lists, and counts once.
 	open := map[*read]bool{}
 	note := func(reads []*read) {
@@ -55,12 +55,12 @@ func (d *reads) recount() {
 			}
 		}
 	}
-	note(d.waiting[0])
-	note(d.waiting[1])
-	for _, q := range d.asked {
+	note(rs.waiting[quorumReads])
+	note(rs.waiting[leaseReads])
+	for _, q := range rs.asked {
 		note(q.reads)
 	}
-	if len(open) != d.open {
-		d.r.broken("%d reads are open, counted as %d", len(open), d.open)
+	if len(open) != rs.open {
+		rs.r.broken("%d reads are open, counted as %d", len(open), rs.open)
 	}
 }

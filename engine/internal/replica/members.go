@@ -10,22 +10,31 @@ import (
 
 // members tracks the membership, and which peers this member connects to.
 type members struct {
-	r           *Replica
-	incomplete  bool              // the membership may lack incarnations that this node knows
-	witnessErr  error             // this member was opened as a witness but is none, or the reverse
-	ownChange   codec.LogID       // newest membership that this leader wrote by itself; other changes wait for it
-	uncommitted bool              // the current membership was not committed when it was announced
-	connected   []codec.Node      // peers, with former members until partAt
-	partAt      timer             // not set while the membership is not committed
-	heldUntil   consensus.Instant // changes of callers wait until then
-	moves       moves
-	data        memberData
+	r *Replica
+	// incomplete is set while the membership may lack incarnations that this node knows.
+	incomplete bool
+	// witnessErr is set if this member was opened as a witness but is none, or the reverse.
+	witnessErr error
+	// ownChange is the newest membership that this leader wrote by itself. The changes of callers
+	// wait for it instead of failing.
+	ownChange codec.LogID
+	// uncommitted is set until the current membership is known to be committed.
+	uncommitted bool
+	// connected has the peers to which the transport connects, with former members until partAt.
+	connected []codec.Node
+	// partAt is when former members are disconnected. It is not set while uncommitted is.
+	partAt timer
+	// heldUntil is how long the changes of callers wait; see [Replica.HoldChanges].
+	heldUntil consensus.Instant
+	moves     moves
+	data      memberData
 }
 
+// changed is called when the core has a new effective membership.
 func (m *members) changed() {
 	r := m.r
 	now := r.core.Membership()
-	m.noteCommit()
+	m.updateUncommitted()
 	r.table.SetMembership()
 	if now != nil {
 		r.operations.noteFinal(now, r.status.MemberAt)
@@ -41,8 +50,8 @@ func (m *members) changed() {
 	m.moves.hurry()
 }
 
-// forgetFormer deletes what is known about nodes that are no members. They send nothing more that
-// would clear it.
+// forgetFormer deletes the records of nodes that are no longer members. They send nothing more that
+// would clear them.
 func forgetFormer[V any](byPeer map[codec.NodeID]V, now *codec.Membership) {
 	maps.DeleteFunc(byPeer, func(id codec.NodeID, _ V) bool {
 		_, isMember := now.Node(id)
@@ -50,24 +59,27 @@ func forgetFormer[V any](byPeer map[codec.NodeID]V, now *codec.Membership) {
 	})
 }
 
-// enforceWitness stops this member if it was opened as the wrong kind. An old membership that is replayed on the way to
-// the commit index does not count, since it may have been corrected.
+// enforceWitness stops this member if it was opened as the wrong kind.
 func (m *members) enforceWitness() {
 	r := m.r
 	if m.witnessErr == nil {
 		return
 	}
-	fromLeader := r.in.Kind == consensus.InputMessage && (r.in.Message.Kind == codec.MessageAppend || r.in.Message.Kind == codec.MessageHeartbeat)
-	if r.status.Role == consensus.Leader || fromLeader && r.in.Message.Commit <= r.status.LastLog.Index {
+	// An old membership that is replayed on the way to the commit index may have been corrected
+	// since. So a follower stops only once its log has reached the leader's commit index.
+	fromLeader := r.in.Kind == consensus.InputMessage && isAppendOrHeartbeat(&r.in.Message)
+	caughtUp := fromLeader && r.in.Message.Commit <= r.status.LastLog.Index
+	if r.status.Role == consensus.Leader || caughtUp {
 		r.Fail(m.witnessErr)
 	}
 }
 
-// noteCommitted ends what waited for the current membership to be committed. Former members stay connected for a while, until
-// they have given and got the answers to what they were asked or asked, and have learned of their removal.
+// noteCommitted disconnects former members some time after the current membership is committed.
 func (m *members) noteCommitted() {
 	if m.uncommitted && m.r.status.MemberAt.Index <= m.r.out.Commit {
-		m.noteCommit()
+		m.updateUncommitted()
+		// Not at once: requests to and from former members still need their answers, and those
+		// members must learn of their removal.
 		m.partAt = timerAt(m.r.now.Add(2 * m.r.cfg.ElectionTimeoutMax))
 	}
 	if m.partAt.expired(m.r.now) {
@@ -78,15 +90,18 @@ func (m *members) noteCommitted() {
 
 func (m *members) deadline() consensus.Instant { return m.partAt.deadline() }
 
-func (m *members) noteCommit() {
+// updateUncommitted notes whether the current membership is committed. Former members stay
+// connected while it is not.
+func (m *members) updateUncommitted() {
 	status := m.r.core.Status()
-	if m.uncommitted = status.MemberAt.Index > status.Commit; m.uncommitted {
+	m.uncommitted = status.MemberAt.Index > status.Commit
+	if m.uncommitted {
 		m.partAt = timer{}
 	}
 }
 
-// setPeers tells the transport which peers to connect to. Earlier ones stay for now: a leader that removes itself needs
-// their answers.
+// setPeers tells the transport which peers to connect to. Earlier ones stay for now: a leader that
+// removes itself needs their answers.
 func (m *members) setPeers(now *codec.Membership) {
 	reached := m.peersOf(now)
 	if !m.uncommitted && !m.partAt.set {
@@ -106,8 +121,8 @@ func (m *members) setPeers(now *codec.Membership) {
 	m.r.connectTo(reached)
 }
 
-// peersOf returns the members that this one may need to talk to. Learners don't talk to each other unless one leads, so
-// that connections don't grow with the square of their number.
+// peersOf returns the members that this one may need to talk to. Learners don't talk to each other
+// unless one leads, so that connections don't grow with the square of their number.
 func (m *members) peersOf(now *codec.Membership) []codec.Node {
 	if now == nil {
 		return nil
@@ -115,22 +130,22 @@ func (m *members) peersOf(now *codec.Membership) []codec.Node {
 	self := m.r.cfg.Node
 	all := m.r.status.Role == consensus.Leader || now.IsVoter(self)
 	return slices.DeleteFunc(slices.Clone(now.Nodes), func(n codec.Node) bool {
-		return n.ID == self || !all && !now.IsVoter(n.ID)
+		return n.ID == self || (!all && !now.IsVoter(n.ID))
 	})
 }
 
-// settled reports whether no change of the membership or the leader is under way. A request that
-// only waits, as for a node to catch up, is none.
+// settled reports whether no change of the membership or the leader is under way. An operation that
+// only waits, such as for a node to catch up, does not count.
 func (m *members) settled(now *codec.Membership) bool {
 	r := m.r
 	return !now.Transient && !r.status.Blocked && r.committed(r.status.MemberAt)
 }
 
-// unaskedChange is a reason for which a leader changes the membership by itself.
-type unaskedChange uint8
+// autoReason is a reason for which a leader changes the membership by itself.
+type autoReason uint8
 
 const (
-	forLevel unaskedChange = iota
+	forLevel autoReason = iota
 	forData
 	forAddresses
 	forIncarnations
@@ -138,7 +153,7 @@ const (
 
 // mayChange reports whether this member may change the membership by itself now. An imminent level
 // comes first, since proposals wait for it and another change would hold it up.
-func (m *members) mayChange(why unaskedChange) bool {
+func (m *members) mayChange(why autoReason) bool {
 	r := m.r
 	if r.status.Role != consensus.Leader || !m.settled(r.core.Membership()) {
 		return false
@@ -146,11 +161,11 @@ func (m *members) mayChange(why unaskedChange) bool {
 	return why == forLevel || !r.levels.imminent()
 }
 
-// changeUnasked makes every change of the membership that no caller has asked for, and reports
-// whether it did. If a change is allowed now, edit gets a copy of the membership, and reports
-// whether that is to be appended. The open changes of callers wait for it, and their conditions
-// don't fail because of it.
-func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Membership) bool) bool {
+// changeAutomatically makes every change of the membership that no caller has requested, and
+// reports whether it did. If a change is allowed now, edit gets a copy of the membership, and
+// reports whether that is to be appended. The open changes of callers wait for it, and their
+// conditions don't fail because of it.
+func (m *members) changeAutomatically(why autoReason, edit func(next *codec.Membership) bool) bool {
 	r := m.r
 	if !m.mayChange(why) {
 		return false
@@ -169,9 +184,9 @@ func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Members
 		return false
 	}
 	m.noteOwnChange()
-	for _, q := range r.operations.open {
-		if c, is := q.(*change); is {
-			c.noteUnasked(before, m.ownChange)
+	for _, op := range r.operations.open {
+		if c, is := op.(*change); is {
+			c.noteAutomatic(before, m.ownChange)
 		}
 	}
 	return true
@@ -180,8 +195,9 @@ func (m *members) changeUnasked(why unaskedChange, edit func(next *codec.Members
 // noteOwnChange makes other changes wait for the membership that was just appended, and not fail.
 func (m *members) noteOwnChange() { m.ownChange = m.r.status.MemberAt }
 
-// HoldChanges lets the membership changes of callers wait for an election timeout. A peer that gets a log without a state
-// acknowledges entries before it reports that it lacks the state, and a change in between could remove all who have it.
+// HoldChanges lets the membership changes of callers wait for an election timeout. A peer that gets
+// a log without a state acknowledges entries before it reports that it lacks the state, and a
+// change in between could remove all who have it.
 func (r *Replica) HoldChanges() { r.members.hold() }
 
 func (m *members) hold() { m.heldUntil = m.r.now.Add(m.r.cfg.ElectionTimeoutMax) }
@@ -189,19 +205,23 @@ func (m *members) hold() { m.heldUntil = m.r.now.Add(m.r.cfg.ElectionTimeoutMax)
 // recheckIncarnations makes [members.writeIncarnations] look at the membership again.
 func (m *members) recheckIncarnations() { m.incomplete = true }
 
-// writeIncarnations adds the members' incarnations to the membership once a leader knows them all. Otherwise members
-// that never met one's data directory could accept another in its place, and lose entries.
+// writeIncarnations adds the members' incarnations to the membership once a leader knows them all.
+// Otherwise members that never met one's data directory could accept another in its place, and lose
+// entries.
 func (m *members) writeIncarnations() {
 	r := m.r
 	now := r.core.Membership()
-	m.incomplete = m.incomplete && r.status.Role == consensus.Leader && now != nil // that is this node's task when it becomes the leader
+	// Only a leader can write them. An election sets incomplete again.
+	m.incomplete = m.incomplete && r.status.Role == consensus.Leader && now != nil
 	if !m.incomplete {
 		return
 	}
-	written := m.changeUnasked(forIncarnations, func(next *codec.Membership) bool {
+	written := m.changeAutomatically(forIncarnations, func(next *codec.Membership) bool {
 		err := r.metadata.Complete(next)
 		// The first contact with an unknown member sets incomplete again.
-		unknown := slices.ContainsFunc(next.Nodes, func(n codec.Node) bool { return n.Incarnation.IsZero() })
+		unknown := slices.ContainsFunc(next.Nodes, func(n codec.Node) bool {
+			return n.Incarnation.IsZero()
+		})
 		m.incomplete = err == nil && !unknown && !sameMembership(now, next)
 		return m.incomplete
 	})
@@ -210,14 +230,17 @@ func (m *members) writeIncarnations() {
 	}
 }
 
-// CheckWitness returns an error if this node was opened as a witness but is an ordinary member, or the reverse.
+// CheckWitness returns an error if this node was opened as a witness but is an ordinary member, or
+// the reverse.
 func (r *Replica) CheckWitness() error {
 	m := r.core.Membership()
 	if m == nil {
 		return nil
 	}
 	if n, member := m.Node(r.cfg.Node); member && n.Witness != r.cfg.Witness {
-		return &WitnessError{Node: n.ID, Opened: r.cfg.Witness, Member: n.Witness, LogID: r.core.Status().MemberAt}
+		return &WitnessError{
+			Node: n.ID, Opened: r.cfg.Witness, Member: n.Witness, LogID: r.core.Status().MemberAt,
+		}
 	}
 	return nil
 }

@@ -9,19 +9,22 @@ import (
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
-// moves follows members to new addresses. Every member remembers where it reaches the others; the leader also corrects
-// the membership. See [identity.Registry.Locate] for which addresses it corrects. It also corrects one that another member has: that
-// of a member which seemed to be lost, and was to be replaced by a learner that moved; see engine/consensus/replace.go.
+// moves follows members to new addresses. Every member remembers where it reaches the others; the
+// leader also corrects the membership. See [identity.Registry.Locate] for which addresses it
+// corrects. It also corrects an address that two members share. A learner shares the address of the
+// lost member that it replaces, so if the learner moves, the lost member must get the new address
+// too; see engine/consensus/replace.go.
 type moves struct {
 	r    *Replica
 	due  consensus.Instant // next check
-	wait time.Duration     // since the last check
+	wait time.Duration     // between two checks; doubles up to checkIntervalMax
 }
 
-// lookEvery is the longest time between two checks while no connection changes.
-const lookEvery = time.Second
+// checkIntervalMax is the longest time between two checks while no connection changes.
+const checkIntervalMax = time.Second
 
-// hurry makes the next rounds check: a peer whose connection was lost may soon be back at another address.
+// hurry makes the next rounds check: a peer whose connection was lost may soon be back at another
+// address.
 func (m *moves) hurry() { m.due, m.wait = 0, 0 }
 
 func (m *moves) round() {
@@ -29,7 +32,7 @@ func (m *moves) round() {
 	if r.now < m.due {
 		return
 	}
-	m.wait = min(max(2*m.wait, r.cfg.HeartbeatInterval), lookEvery)
+	m.wait = min(max(2*m.wait, r.cfg.HeartbeatInterval), checkIntervalMax)
 	m.due = r.now.Add(m.wait)
 	now := r.core.Membership()
 	if now == nil {
@@ -47,7 +50,8 @@ func (m *moves) round() {
 		if r.operations.stages(n.ID) {
 			continue // the caller's change would put its own address back
 		}
-		if moved || slices.ContainsFunc(now.Nodes, func(o codec.Node) bool { return o.ID != n.ID && o.Address == n.Address }) {
+		shared := func(o codec.Node) bool { return o.ID != n.ID && o.Address == n.Address }
+		if moved || slices.ContainsFunc(now.Nodes, shared) {
 			n.Address = place
 			corrected = append(corrected, n)
 		}
@@ -55,7 +59,7 @@ func (m *moves) round() {
 	if len(corrected) == 0 {
 		return
 	}
-	r.members.changeUnasked(forAddresses, func(next *codec.Membership) bool {
+	r.members.changeAutomatically(forAddresses, func(next *codec.Membership) bool {
 		for _, n := range corrected {
 			i := slices.IndexFunc(next.Nodes, func(o codec.Node) bool { return o.ID == n.ID })
 			next.Nodes[i].Address = n.Address
@@ -64,8 +68,8 @@ func (m *moves) round() {
 	})
 }
 
-// tell sends a member's address to the leader, or to all voters if there is none: nodes that moved while one of them
-// was down don't know each other's address.
+// tell sends a member's address to the leader, or to all voters if there is none: nodes that moved
+// while one of them was down don't know each other's address.
 func (m *moves) tell(now *codec.Membership, id codec.NodeID, address string) {
 	r := m.r
 	for _, to := range now.Nodes {

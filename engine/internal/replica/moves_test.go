@@ -72,12 +72,12 @@ func TestLeaderCorrectsAddresses(t *testing.T) {
 				m.follow(at)
 			}
 			leader.set(other.id, c.member)
-			g.pass(2 * lookEvery)
+			g.pass(2 * checkIntervalMax)
 			if got := leader.address(other.id); got != c.member {
 				t.Fatalf("at first the membership has %q, want %q", got, c.member)
 			}
 			at[other.id] = c.then
-			g.pass(2 * lookEvery)
+			g.pass(2 * checkIntervalMax)
 			want := c.member
 			if c.corrected {
 				want = c.then.named
@@ -108,7 +108,7 @@ func TestLeaderKeepsAddressesSetByOperators(t *testing.T) {
 		if step.set != "" {
 			leader.set(other.id, step.set)
 		}
-		g.pass(2 * lookEvery)
+		g.pass(2 * checkIntervalMax)
 		if got := leader.address(other.id); got != step.want {
 			t.Fatalf("the membership has %q, want %q, after %+v", got, step.want, step)
 		}
@@ -122,9 +122,9 @@ func TestMovedLeaderCorrectsItself(t *testing.T) {
 	at := map[codec.NodeID]spot{}
 	leader.follow(at)
 	leader.set(leader.id, "10.0.0.1:7001")
-	g.pass(2 * lookEvery)
+	g.pass(2 * checkIntervalMax)
 	at[leader.id] = spot{"10.0.0.9:7001", "10.0.0.9:7001"}
-	g.pass(2 * lookEvery)
+	g.pass(2 * checkIntervalMax)
 	if got := follower.address(leader.id); got != "10.0.0.9:7001" {
 		t.Errorf("the leader is at %q by the membership", got)
 	}
@@ -143,12 +143,12 @@ func TestLeaderCorrectsSharedAddresses(t *testing.T) {
 	}
 	leader.set(third, shared)
 	leader.set(other.id, shared)
-	g.pass(2 * lookEvery)
+	g.pass(2 * checkIntervalMax)
 	if got := leader.address(other.id); got != shared {
 		t.Fatalf("while it is away the membership has %q, want %q", got, shared)
 	}
 	at[other.id] = spot{home, home}
-	g.pass(2 * lookEvery)
+	g.pass(2 * checkIntervalMax)
 	if got, kept := leader.address(other.id), leader.address(third); got != home || kept != shared {
 		t.Errorf("the membership has %q and %q, want %q and %q", got, kept, home, shared)
 	}

@@ -11,62 +11,71 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// operations are the requests of callers that have begun, and are not answered yet.
+// operations holds the requests of callers that are in progress.
 type operations struct {
-	r      *Replica
-	open   []operation
-	done   []done    // answered once the state machine has caught up
-	writes []durable // answered once a write is durable
+	r *Replica
+	// open has the operations that still advance, oldest first.
+	open []operation
+	// done has the finished operations whose answer may still wait for the applier. They are kept
+	// so that a caller that gives up can still be answered at once.
+	done []finished
+	// writes has the callers that are answered once a write is durable.
+	writes []durableWait
 }
 
-// operation is a [Request] in progress that takes several steps: a small state machine that advances
-// at the end of each round.
+// operation is a [Request] in progress that takes several steps: a small state machine that
+// advances at the end of each round.
 type operation interface {
 	caller() Caller
-	// advance does what is possible now. It reports whether the caller was answered, and whether a step was taken,
-	// which may let another request advance.
+	// advance makes as much progress as is possible now. It reports whether the operation has
+	// finished, and whether it took a step, which may let another operation advance.
 	advance(*Replica) (done, stepped bool)
-	// abandon answers a caller that stops waiting, or whose member ends.
+	// abandon answers a caller that gives up, or whose member ends.
 	abandon(r *Replica, cause error)
 }
 
-// done is a request whose caller the applier will answer, unless it stops waiting first.
-type done struct {
+// finished is an operation whose answer is on its way, perhaps through the applier.
+type finished struct {
 	operation
-	to codec.Index
+	// upTo is the last index that was queued for the applier when the operation finished.
+	upTo codec.Index
 }
 
-type durable struct {
+// durableWait is a caller that waits until the write with this Seq is durable.
+type durableWait struct {
 	seq uint64
 	to  Caller
 }
 
-// round advances every request, repeatedly as long as one of them takes a step.
+// round advances every operation, repeatedly as long as one of them takes a step.
 func (ops *operations) round() {
 	if len(ops.done) > 0 {
 		applied := ops.r.applier.Applied()
-		ops.done = slices.DeleteFunc(ops.done, func(x done) bool { return x.to <= applied })
+		ops.done = slices.DeleteFunc(ops.done, func(op finished) bool { return op.upTo <= applied })
 	}
 	for again := len(ops.open) > 0; again && ops.r.failure == nil; {
 		again = false
 		for i := 0; i < len(ops.open); {
-			answered, stepped := ops.open[i].advance(ops.r)
-			if answered {
-				ops.done = append(ops.done, done{ops.open[i], ops.r.apply.to})
+			done, stepped := ops.open[i].advance(ops.r)
+			if done {
+				ops.done = append(ops.done, finished{ops.open[i], ops.r.apply.to})
 				ops.open = slices.Delete(ops.open, i, i+1)
 			} else {
 				i++
 			}
 			again = again || stepped
 		}
+		// A step may have committed entries. An operation that waits for one of them finishes only
+		// after that entry is queued for the applier.
 		ops.r.apply.round()
 	}
 }
 
-func (ops *operations) add(x operation) { ops.open = append(ops.open, x) }
+func (ops *operations) add(op operation) { ops.open = append(ops.open, op) }
 
+// flushed answers the callers whose writes are durable now that the log has flushed up to seq.
 func (ops *operations) flushed(seq uint64) {
-	ops.writes = slices.DeleteFunc(ops.writes, func(w durable) bool {
+	ops.writes = slices.DeleteFunc(ops.writes, func(w durableWait) bool {
 		if w.seq > seq {
 			return false
 		}
@@ -75,9 +84,10 @@ func (ops *operations) flushed(seq uint64) {
 	})
 }
 
+// refused tells the operations that wait for peers that a peer was refused.
 func (ops *operations) refused(peer codec.NodeID, cause error) {
-	for _, x := range ops.open {
-		if w, waits := x.(interface{ refused(codec.NodeID, error) }); waits {
+	for _, op := range ops.open {
+		if w, waits := op.(interface{ refused(codec.NodeID, error) }); waits {
 			w.refused(peer, cause)
 		}
 	}
@@ -85,39 +95,41 @@ func (ops *operations) refused(peer codec.NodeID, cause error) {
 
 func (ops *operations) deadline() consensus.Instant {
 	at := consensus.Never
-	for _, x := range ops.open {
-		if w, waits := x.(interface{ deadline() consensus.Instant }); waits {
+	for _, op := range ops.open {
+		if w, waits := op.(interface{ deadline() consensus.Instant }); waits {
 			at = min(at, w.deadline())
 		}
 	}
 	return at
 }
 
+// end answers all callers when the member ends. The applier still answers those in done.
 func (ops *operations) end(cause error) {
+	// These writes were submitted, and may yet become durable.
 	for _, w := range ops.writes {
 		ops.r.answerFailed(w.to, &pipeline.UnknownError{Cause: cause})
 	}
-	for _, x := range ops.open {
-		x.abandon(ops.r, cause)
+	for _, op := range ops.open {
+		op.abandon(ops.r, cause)
 	}
 	ops.writes, ops.open = nil, nil
 }
 
 func (c Cancel) begin(r *Replica) { r.operations.cancel(c.Caller, c.Cause) }
 
-// cancel abandons the request of a caller, if that has no answer yet.
+// cancel abandons a caller's operation, unless the caller has been answered.
 func (ops *operations) cancel(caller Caller, cause error) {
-	for i, x := range ops.open {
-		if x.caller() == caller {
+	for i, op := range ops.open {
+		if op.caller() == caller {
 			ops.open = slices.Delete(ops.open, i, i+1)
-			x.abandon(ops.r, cause)
+			op.abandon(ops.r, cause)
 			return
 		}
 	}
-	for i, x := range ops.done {
-		if x.caller() == caller {
+	for i, op := range ops.done {
+		if op.caller() == caller {
 			ops.done = slices.Delete(ops.done, i, i+1)
-			x.abandon(ops.r, cause)
+			op.abandon(ops.r, cause)
 			return
 		}
 	}
@@ -125,10 +137,12 @@ func (ops *operations) cancel(caller Caller, cause error) {
 
 // answerWhenDurable answers a caller once the write of the core's last step is on disk.
 func (ops *operations) answerWhenDurable(caller Caller) {
-	ops.writes = append(ops.writes, durable{ops.r.out.Write.Seq, caller})
+	ops.writes = append(ops.writes, durableWait{ops.r.out.Write.Seq, caller})
 }
 
 func (c Command) begin(r *Replica) {
+	// A member that forgets its leader may vote at once, while that leader still serves reads from
+	// its lease.
 	if c.Input.Kind == consensus.InputForgetLeader && r.table.LeaderMayCountOnLease() {
 		r.answerFailed(c.Caller, consensus.ErrLeaseReads)
 		return
@@ -166,15 +180,23 @@ func (i Initialize) begin(r *Replica) {
 	case r.failure != nil:
 		r.answerFailed(i.Caller, r.StopCause())
 	case r.out.Refused:
-		reason := r.out.Reason
-		if now, first := r.core.Membership(), r.table.Fingerprint(); errors.Is(reason, consensus.ErrInitialized) && now != nil && first != 0 &&
-			!origin.SameMembers(first, origin.FingerprintOf(i.Membership)) {
-			reason = fmt.Errorf("%w with a different membership, %v", reason, now.Configs)
-		}
-		r.answerFailed(i.Caller, reason)
+		r.answerFailed(i.Caller, i.explain(r, r.out.Reason))
 	default:
 		r.operations.answerWhenDurable(i.Caller)
 	}
+}
+
+// explain adds the current membership to the core's refusal, if the cluster began with other
+// members than the caller has named.
+func (i Initialize) explain(r *Replica, reason error) error {
+	current, first := r.core.Membership(), r.table.Fingerprint()
+	if !errors.Is(reason, consensus.ErrInitialized) || current == nil || first == 0 {
+		return reason
+	}
+	if origin.SameMembers(first, origin.FingerprintOf(i.Membership)) {
+		return reason
+	}
+	return fmt.Errorf("%w with a different membership, %v", reason, current.Configs)
 }
 
 // LeadsUnder reports whether this member leads under a vote.
@@ -190,18 +212,20 @@ func (r *Replica) passOnRefusal() error {
 	return r.out.Reason
 }
 
-// committed reports whether the entry is committed, and in the log or purged from it. The log does not know purged
-// entries, but the current membership is never lost, and a leader never truncates its own entries.
+// committed reports whether the entry is committed, and in the log or purged from it.
 func (r *Replica) committed(id codec.LogID) bool {
 	if id.Index == 0 || id.Index > r.out.Commit {
 		return false
 	}
-	purged := id.Index <= r.status.Purged.Index && r.status.Role == consensus.Leader && r.status.Vote.Leader == id.Leader
+	// The log does not know purged entries. But a leader never truncates its own entries, and the
+	// core keeps the ID of the current membership.
+	purged := id.Index <= r.status.Purged.Index &&
+		r.status.Role == consensus.Leader && r.status.Vote.Leader == id.Leader
 	return purged || id == r.status.MemberAt || r.core.Holds(id)
 }
 
-// stranded reports whether a former leader may never apply what it committed: it waits for a snapshot, which a removed
-// node does not get.
+// stranded reports whether a former leader may never apply the entries that it committed: it waits
+// for a snapshot, which a removed node does not get.
 func (r *Replica) stranded(leader codec.Vote) bool {
 	return r.status.WantsSnapshot && !r.LeadsUnder(leader)
 }

@@ -11,37 +11,52 @@ import (
 	"github.com/millrace/millrace/engine/internal/peers"
 )
 
-// PublishedStatus is what a member knows about its leader, its membership and its removal, and so why it can't serve. It never changes: when the
-// member learns more, it publishes another one.
+// PublishedStatus is what a member knows about its leader, its membership and its removal, and so
+// why it can't serve. It never changes: when the member learns more, it publishes another one.
 type PublishedStatus struct {
 	facts
-	Leader     codec.Node        // the zero Node for none, or one that has been silent for too long; without an address if the membership has none
-	Membership *codec.Membership // the effective one; nil if the member knows none
-	Excluded   error             // why no other node can be its leader; nil if one may
-	Floor      peers.Floor       // what keeps it from voting, if BelowFloor is set
-	BelowFloor bool              // it may lack entries that it has acknowledged, and no leader alone can mend that
+	// Leader is the zero Node if there is none, or it has been silent for too long. Its address is
+	// empty if the membership has none.
+	Leader codec.Node
+	// Membership is the effective membership, or nil if the member knows none.
+	Membership *codec.Membership
+	// Excluded is why no other node can be this member's leader, or nil if one may.
+	Excluded error
+	// Floor keeps the member from voting, if BelowFloor is set.
+	Floor peers.Floor
+	// BelowFloor is set if the member may lack entries that it has acknowledged, and no leader
+	// alone can mend that.
+	BelowFloor bool
 
 	unreported string  // names the voters that a rolled-back node waits for
 	emptyCopy  string  // why a rolled-back node can't vote without a membership
 	noQuorum   string  // names the voters that prevent a quorum; "" if a leader is heard
-	wrongNode  string  // names a node that answers at another one's address; "" if there is a leader
+	wrongNode  string  // names a node that answers at another's address; "" if there is a leader
 	cfg        *Config // of the member
 
 	// otherImport is a member that began with another state than the one that this node holds.
 	otherImport codec.NodeID
 }
 
-// facts are all that can change while a leader is heard. They are compared after each step.
+// facts are the only part of the status that can change while a leader is heard. They are compared
+// after each step.
 type facts struct {
-	Leads         bool
-	leader        codec.NodeID
-	Silent        codec.NodeID // the leader that doesn't count, because it has been silent for too long or was not heard since this node started; else 0
-	Vote          codec.Vote
-	Cluster       uint64        // tells apart clusters of the same name; 0 if this member does not know that of its own
-	MemberAt      codec.LogID   // entry of the membership
-	Committed     bool          // that entry is, as far as the member knows
-	awaitsReports bool          // its disk was rolled back, and it counts in no quorum yet
-	Removed       *RemovedError // from the cluster; nil as far as the member knows
+	Leads  bool
+	leader codec.NodeID
+	// Silent is a leader that doesn't count, because it has been silent for too long or was not
+	// heard since this node started. It is 0 otherwise.
+	Silent codec.NodeID
+	Vote   codec.Vote
+	// Cluster is the fingerprint that tells apart clusters of the same name, or 0 if it is unknown.
+	Cluster uint64
+	// MemberAt is the entry of the membership.
+	MemberAt codec.LogID
+	// Committed is set once the member knows that entry to be committed.
+	Committed bool
+	// awaitsReports is set while the member counts in no quorum because its disk was rolled back.
+	awaitsReports bool
+	// Removed is set once the member knows that it was removed from the cluster.
+	Removed *RemovedError
 }
 
 // Has reports whether a node is a member.
@@ -53,8 +68,8 @@ func (s *PublishedStatus) Has(id codec.NodeID) bool {
 	return member
 }
 
-// Reachable returns the leader once its address is known, which callers need, and the zero Node before: a new node hears its leader before
-// it has the membership.
+// Reachable returns the leader once its address is known, which callers need, and the zero Node
+// before: a new node hears its leader before it has the membership.
 func (s *PublishedStatus) Reachable() codec.Node {
 	if s.Leads || s.Has(s.Leader.ID) {
 		return s.Leader
@@ -70,7 +85,8 @@ func (s *PublishedStatus) RemovedOrExcluded() error {
 	return s.Excluded
 }
 
-// Why explains in errors, health and logs why there is no leader. It is "" if there is one, or if the member knows no reason.
+// Why explains in errors, health and logs why there is no leader. It is "" if there is one, or if
+// the member knows no reason.
 func (s *PublishedStatus) Why() string {
 	var why string
 	switch {
@@ -112,7 +128,8 @@ func (s *PublishedStatus) FloorBlocks() string {
 	f := s.Floor
 	rule := fmt.Sprintf("it votes only for a node that has reached its floor, entry %v", f.Entry)
 	if f.Entry.IsZero() {
-		rule = "its floor lets it count in no quorum until more voters have reported where their logs end" + s.unreported
+		rule = "its floor lets it count in no quorum until more voters have reported " +
+			"where their logs end" + s.unreported
 	}
 	return fmt.Sprintf("its log ends at %v and may lack committed entries, so %s; "+
 		"start the nodes that have them, or if those are lost, see millrace lift-floor", f.Last, rule)
@@ -120,28 +137,31 @@ func (s *PublishedStatus) FloorBlocks() string {
 
 // describeDoubt is the reason of a node that was rolled back, and has no membership.
 func describeDoubt(d peers.Doubt) string {
-	const cause = "its host was once restored from a copy that lacks this group, so its floor lets it count in no quorum: "
+	const cause = "its host was once restored from a copy that lacks this group, " +
+		"so its floor lets it count in no quorum: "
 	if d.Used {
-		return cause + "the group has had a leader, and only a leader can tell it who the voters are now; " +
+		return cause + "the group has had a leader, " +
+			"and only a leader can tell it who the voters are now; " +
 			"if the other voters all run and can't elect one, see millrace lift-floor"
 	}
 	doubted := "other nodes"
 	if len(d.Nodes) > 0 {
 		doubted = fmt.Sprint("nodes ", d.Nodes)
 	}
-	return cause + "it may have formed the group with " + doubted + " since, which may have been replaced; " +
+	return cause + "it may have formed the group with " + doubted +
+		" since, which may have been replaced; " +
 		"if the group is new, give it Founders or call Initialize on this host too; " +
 		"otherwise start its other voters, or if those are lost, see millrace lift-floor"
 }
 
-// LiftFloor asks a member to give up the entries that it has lost. It changes
+// LiftFloor makes a member give up the entries that it has lost. It changes
 // nothing unless [PublishedStatus].BelowFloor is set.
 type LiftFloor struct{ Caller Caller }
 
 func (l LiftFloor) begin(r *Replica) {
 	r.updatePublishedStatus()
-	// Lifting the floor may lose committed entries. A member may get them back by itself at any time,
-	// so the request counts only if it is still stuck at this moment.
+	// Lifting the floor may lose committed entries. A member may get them back by itself at any
+	// time, so the request counts only if it is still stuck at this moment.
 	if r.publishedStatus.BelowFloor {
 		r.table.LiftFloor()
 	}
@@ -207,7 +227,9 @@ func (r *Replica) updatePublishedStatus() {
 	if known.leader != 0 {
 		r.wrongNode = ""
 	}
-	if before, now := r.publishedStatus, r.publishedStatusWith(known); now != *before {
+	before := r.publishedStatus
+	if now := r.publishedStatusWith(known); now != *before {
+		// A new leader may accept the reads that the last one rejected.
 		r.reads.retryNow()
 		r.setPublishedStatus(now)
 		r.noteNewLeader(before)
@@ -216,11 +238,17 @@ func (r *Replica) updatePublishedStatus() {
 
 func (r *Replica) currentFacts() facts {
 	known := facts{
-		Silent: r.silentLeader(), Vote: r.status.Vote, Cluster: r.table.Fingerprint(), MemberAt: r.status.MemberAt, Committed: !r.members.uncommitted,
-		Removed: r.removal.removed, awaitsReports: r.table.AwaitsReports(),
+		Silent:        r.silentLeader(),
+		Vote:          r.status.Vote,
+		Cluster:       r.table.Fingerprint(),
+		MemberAt:      r.status.MemberAt,
+		Committed:     !r.members.uncommitted,
+		Removed:       r.removal.removed,
+		awaitsReports: r.table.AwaitsReports(),
 	}
 	if !r.shutdown.over && known.Silent == 0 {
-		known.Leads, known.leader = r.status.Role == consensus.Leader, r.status.Leader
+		known.Leads = r.status.Role == consensus.Leader
+		known.leader = r.status.Leader
 	}
 	return known
 }
@@ -241,23 +269,37 @@ func (r *Replica) publishedStatusWith(known facts) PublishedStatus {
 	if known.leader != 0 {
 		now.Leader = r.Leader()
 	} else {
-		now.Excluded, now.wrongNode = r.table.Excluded(), r.wrongNode
-		if absent := r.Absent(); absent != nil {
-			now.noQuorum = QuorumLacks(absent)
-			if i := slices.IndexFunc(absent, func(id codec.NodeID) bool { return r.metadata.OtherDisk(id) != nil }); i >= 0 {
-				now.noQuorum += ": " + r.metadata.OtherDisk(absent[i]).Error()
-			}
-		} else if witness, last := r.core.WitnessAhead(); witness != 0 {
-			now.noQuorum = fmt.Sprintf("witness %d votes only for a node with the entries up to %v, and has no data to send; "+
-				"start a voter that has them, such as node %d, which wrote them", witness, last, last.Leader.Node)
-		}
+		now.Excluded = r.table.Excluded()
+		now.wrongNode = r.wrongNode
+		now.noQuorum = r.describeNoQuorum()
 	}
 	return now
 }
 
+// describeNoQuorum names the nodes that prevent an election, or returns "" if it knows none.
+func (r *Replica) describeNoQuorum() string {
+	if absent := r.Absent(); absent != nil {
+		why := QuorumLacks(absent)
+		for _, id := range absent {
+			if err := r.metadata.OtherDisk(id); err != nil {
+				return why + ": " + err.Error()
+			}
+		}
+		return why
+	}
+	if witness, last := r.core.WitnessAhead(); witness != 0 {
+		return fmt.Sprintf("witness %d votes only for a node with the entries up to %v, "+
+			"and has no data to send; start a voter that has them, such as node %d, "+
+			"which wrote them", witness, last, last.Leader.Node)
+	}
+	return ""
+}
+
+// noteNewLeader reports a change of the leader. The same node under a new vote is a change too.
 func (r *Replica) noteNewLeader(before *PublishedStatus) {
 	now := r.publishedStatus
-	if r.shutdown.over || now.Leader.ID == before.Leader.ID && (now.Leader.ID == 0 || now.Vote == before.Vote) {
+	same := now.Leader.ID == before.Leader.ID && (now.Leader.ID == 0 || now.Vote == before.Vote)
+	if r.shutdown.over || same {
 		return
 	}
 	r.notice(event.LeaderChanged{Leader: now.Leader, Role: r.status.Role, Vote: now.Vote})
@@ -270,10 +312,11 @@ func (r *Replica) setPublishedStatus(now PublishedStatus) {
 	}
 }
 
-// Absent returns the silent voters in ascending order if the others are no quorum without them, else nil.
+// Absent returns the silent voters in ascending order if the others are no quorum without them,
+// else nil.
 func (r *Replica) Absent() (absent []codec.NodeID) {
 	m := r.core.Membership()
-	if m == nil || consensus.CanElect(m, r.Hears) && consensus.CanCommit(m, r.Hears) {
+	if m == nil || (consensus.CanElect(m, r.Hears) && consensus.CanCommit(m, r.Hears)) {
 		return nil
 	}
 	for _, n := range m.Nodes {

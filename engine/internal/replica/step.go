@@ -33,7 +33,7 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	out := &r.out
 	r.deadline = out.Deadline
 	// The write comes first. A held message waits for the writes that were submitted before it, so
-	// a vote or an acknowledgement would otherwise leave before it is durable.
+	// a vote or an acknowledgement would otherwise be sent before it is durable.
 	if out.Write.Seq != 0 && !r.write(&out.Write, inputFrame) {
 		return
 	}
@@ -51,8 +51,8 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 	}
 	for i := range out.Now {
 		s := &out.Now[i]
-		// The peer table withholds a leader's messages from a peer that may belong to another cluster
-		// or is too old. To the core that is a lost message, which it resends.
+		// The peer table withholds a leader's messages from a peer that may belong to another
+		// cluster or is too old. To the core that is a lost message, which it resends.
 		if r.table.Outgoing(s) {
 			r.streams.Send(s.Lane, codec.Packet{Node: s.To, Message: s.Message}, s.Frame)
 		}
@@ -83,8 +83,8 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 		r.Fail(err)
 		return false
 	}
-	// Other entries will take the indexes of those that are truncated. A proposal that stayed pending
-	// would be matched with one of them when that is committed.
+	// Other entries will take the indexes of those that are truncated. A proposal that stayed
+	// pending would be matched with one of them when that is committed.
 	if w.HasTruncate {
 		r.streams.Truncated()
 		r.proposals.loseAbove(w.Truncate)
@@ -93,7 +93,7 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 		r.streams.Truncated()
 		r.proposals.loseAbove(0)
 	}
-	r.disk.submits(w.Seq)
+	r.disk.noteSubmit(w.Seq)
 	r.proposals.delay.noteWrite()
 	r.levels.noteFrame(&w.Frame)
 	r.admitting.uncommitted.add(&w.Frame)
@@ -113,8 +113,8 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 
 // noteFlushed tells the core and the commit stage how far the log is durable.
 func (r *Replica) noteFlushed() {
-	seq, news := r.disk.takeProgress()
-	if !news {
+	seq, progressed := r.disk.takeProgress()
+	if !progressed {
 		return
 	}
 	r.commits.Flushed(seq)
@@ -133,7 +133,7 @@ func (r *Replica) noteEvents() {
 	r.core.StatusTo(&r.status)
 	for i := range r.out.Events {
 		r.noteEvent(&r.out.Events[i])
-		r.members.recheckIncarnations() // if this node leads now
+		r.members.recheckIncarnations() // the event may have made this node the leader
 	}
 	r.members.enforceWitness()
 	r.silence.noteHeard()
@@ -144,7 +144,9 @@ func (r *Replica) noteEvents() {
 func (r *Replica) noteEvent(e *consensus.Event) {
 	switch e.Kind {
 	case consensus.ElectionStarted:
-		r.notice(event.ElectionStarted{Vote: e.Vote, LastLog: r.status.LastLog, LostLeader: e.Peer, LeaderEnded: e.Ended})
+		r.notice(event.ElectionStarted{
+			Vote: e.Vote, LastLog: r.status.LastLog, LostLeader: e.Peer, LeaderEnded: e.Ended,
+		})
 	case consensus.ElectionWon:
 		r.notice(event.ElectionWon{Vote: e.Vote})
 	case consensus.ElectionLost:
@@ -179,30 +181,35 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 func (r *Replica) noteRole(e *consensus.Event) (cause error) {
 	r.admitting.resetWindows()
 	if e.Before == consensus.Leader {
-		// Only this leader knows what its peers have acknowledged. Unless that is stored now, a
-		// peer could return with an older copy of its disk and go unnoticed.
+		// Only this leader knows which entries its peers have acknowledged. Unless that is stored
+		// now, a peer could return with an older copy of its disk and go unnoticed.
 		r.table.StoreHeld()
 		cause = r.endedBy(r.status.Ended)
 		r.proposals.noteLostLeadership(cause)
 		// After a transfer the successor has the pending proposals and is about to commit them, so
-		// their callers can still get results. Otherwise this node may never learn the outcome, so it
-		// reports that as unknown now.
+		// their callers can still get results. Otherwise this node may never learn the outcome, so
+		// it reports that as unknown now.
 		if e.Blocked {
 			r.proposals.awaitLeader()
 		} else {
 			r.proposals.abandon()
 		}
 	}
+	// A voter connects to every member in any role, but a non-voter does so only while it leads.
 	if m := r.core.Membership(); m != nil && !m.IsVoter(r.cfg.Node) {
-		r.members.setPeers(m) // a leader talks to everyone
+		r.members.setPeers(m)
 	}
 	return cause
 }
 
+// endedBy returns the error that explains why a leader stepped down, or nil if no fault caused it.
 func (r *Replica) endedBy(e consensus.Ending) error {
 	switch e {
 	case consensus.EndedQuorum:
-		return &QuorumError{Node: r.cfg.Node, Leader: r.cfg.Node, Waited: r.cfg.ElectionTimeoutMin, Group: r.cfg.GroupInErrors}
+		return &QuorumError{
+			Node: r.cfg.Node, Leader: r.cfg.Node, Waited: r.cfg.ElectionTimeoutMin,
+			Group: r.cfg.GroupInErrors,
+		}
 	case consensus.EndedDisk:
 		return &DiskStallError{Node: r.cfg.Node, Waits: r.disk.waits(r.now)}
 	case consensus.EndedApply:
@@ -211,6 +218,8 @@ func (r *Replica) endedBy(e consensus.Ending) error {
 	return nil
 }
 
+// reportLost tells the core of the peers whose append stream has ended. It repeats until there are
+// none, since each of these steps may end another stream.
 func (r *Replica) reportLost() {
 	for r.failure == nil {
 		r.lost = r.streams.Lost(r.lost[:0])

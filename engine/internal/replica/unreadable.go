@@ -10,45 +10,51 @@ import (
 )
 
 const (
-	// readRetryInterval is how often a leader reads a frame again that the log has failed to return, while no snapshot contains
-	// it. The error may be transient, and a snapshot may need the very peer that waits, such as during a restore.
+	// readRetryInterval is how often a leader reads a frame again that the log has failed to
+	// return, while no snapshot contains it. The error may be transient, and a snapshot may need
+	// the very peer that waits, such as during a restore.
 	readRetryInterval = 10 * time.Second
-	// handOverInterval is how often it may transfer its leadership for that reason. The next leader may have the same damage,
-	// and would hand it back at once.
-	handOverInterval = time.Minute
+	// transferInterval is how often it may transfer its leadership for that reason. The next leader
+	// may have the same damage, and would transfer it back at once.
+	transferInterval = time.Minute
 )
 
-// unreadable handles frames that a leader can't read back for a peer. The state machine does not need them any more, or will
-// report its own error, so the member goes on. The peer gets a snapshot instead, and the damaged frame is purged.
+// unreadable handles frames that a leader can't read back for a peer. The state machine does not
+// need them any more, or will report its own error, so the member goes on. The peer gets a snapshot
+// instead, and the damaged frame is purged.
 //
-// Without snapshots only another leader can fill the peer, so this one offers its leadership.
+// Without snapshots only another leader can bring the peer up to date, so this one offers its
+// leadership.
 type unreadable struct {
 	r          *Replica
 	last       codec.Index       // the highest entry that could not be read
 	retryAt    timer             // when the log is tried again
-	handOverAt consensus.Instant // earliest time for the next transfer
+	transferAt consensus.Instant // earliest time for the next transfer
 }
 
 func (u *unreadable) handle(cold *pipeline.ColdFrame, err error) {
 	r := u.r
 	err = fmt.Errorf("reading the log for node %d: %w", cold.Peer, err)
-	if cold.Last > r.out.Commit { // no snapshot can contain it, and the peer may be needed to commit it
+	// No snapshot can contain an uncommitted entry, and the peer may be needed to commit it.
+	if cold.Last > r.out.Commit {
 		r.Fail(err)
 		return
 	}
 	r.streams.Reset(cold.Peer)
 	r.Step(consensus.Input{Kind: consensus.InputUnreadable, Index: cold.Last})
 	r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: cold.Peer})
-	u.last, u.retryAt = max(u.last, cold.Last), timerAt(r.now.Add(readRetryInterval))
+	u.last = max(u.last, cold.Last)
+	u.retryAt = timerAt(r.now.Add(readRetryInterval))
 	if r.snapshots.Heal(cold.Last, err) {
 		return
 	}
-	if r.now < u.handOverAt || !r.core.Leads() {
+	if r.now < u.transferAt || !r.core.Leads() {
 		return
 	}
+	// Only a successor that has the entries can send them to the peer.
 	for _, next := range r.core.NextLeaders() {
 		if p := r.peer(next); p != nil && p.Match >= cold.Last {
-			u.handOverAt = r.now.Add(handOverInterval)
+			u.transferAt = r.now.Add(transferInterval)
 			r.Step(consensus.Input{Kind: consensus.InputTransfer, Peer: next})
 			return
 		}
@@ -62,6 +68,7 @@ func (u *unreadable) round() {
 		return
 	}
 	u.retryAt = timer{}
+	// No snapshot contains the frame yet, so let the core try the log again.
 	if u.last > u.r.status.Snapshot.Index {
 		u.r.Step(consensus.Input{Kind: consensus.InputUnreadable})
 	}

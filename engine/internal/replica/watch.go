@@ -10,16 +10,24 @@ import (
 
 // diskWatch tracks how far the log is durable, and detects a stalled disk.
 type diskWatch struct {
-	r                  *Replica
-	submitted, flushed uint64            // Seq of the newest write, and up to which the core knows all to be durable
-	others             uint64            // how often the log did other work first, as far as the core knows
-	waiting            consensus.Instant // when the log last completed a flush, or got the first write to flush
-	unwatched          bool              // a flush does not wake the member, so its time is unknown
-	stalled            bool
-	since              consensus.Instant
+	r *Replica
+	// submitted is the Seq of the newest write, and flushed the Seq up to which the core knows all
+	// writes to be durable.
+	submitted, flushed uint64
+	// others is how often the log did other work first, as of the last [diskWatch.takeProgress].
+	others uint64
+	// waiting is when the current wait began: at the log's last progress, or at the first write
+	// after it had flushed everything.
+	waiting consensus.Instant
+	// unwatched is set while a flush does not wake the member, so that its duration is unknown.
+	unwatched bool
+	// stalled is set while a reported stall lasts, and since is when that stall began.
+	stalled bool
+	since   consensus.Instant
 }
 
-func (d *diskWatch) submits(seq uint64) {
+func (d *diskWatch) noteSubmit(seq uint64) {
+	// Only the first pending write starts the clock, or steady writes would hide a stalled disk.
 	if d.flushed == d.submitted {
 		d.waiting = d.r.now
 	}
@@ -28,7 +36,7 @@ func (d *diskWatch) submits(seq uint64) {
 
 // takeProgress returns the Seq up to which the log is durable, and whether the disk has made any
 // progress since the last call.
-func (d *diskWatch) takeProgress() (seq uint64, news bool) {
+func (d *diskWatch) takeProgress() (seq uint64, progressed bool) {
 	seq, others := d.r.log.Progress()
 	if seq == d.flushed && others == d.others {
 		return seq, false
@@ -36,7 +44,9 @@ func (d *diskWatch) takeProgress() (seq uint64, news bool) {
 	if seq > d.flushed && !d.unwatched {
 		d.r.admitting.window.NoteFlush(time.Duration(d.r.now - d.waiting))
 	}
-	d.flushed, d.others, d.waiting = seq, others, d.r.now
+	d.flushed = seq
+	d.others = others
+	d.waiting = d.r.now
 	return seq, true
 }
 
@@ -53,30 +63,39 @@ func (d *diskWatch) round() {
 	waits := d.waits(now)
 	switch {
 	case !d.stalled && waits >= d.r.cfg.ElectionTimeoutMin:
-		d.stalled, d.since = true, now.Add(-waits)
+		d.stalled = true
+		d.since = now.Add(-waits)
 		d.r.notice(event.DiskStalled{Waited: waits})
 	case d.stalled && waits < time.Duration(now-d.since):
+		// The current wait is shorter than the stall, so the disk has made progress.
 		d.stalled = false
 		d.r.notice(event.DiskRecovered{Stalled: time.Duration(now - d.since)})
 	}
 }
 
-// silenceWatch detects connected peers and leaders that fall silent. The transport reports peers that are not
-// connected.
+// silenceWatch detects connected peers and leaders that fall silent. The transport reports peers
+// that are not connected.
 type silenceWatch struct {
-	r               *Replica
-	nextCheck       consensus.Instant
-	peers           map[codec.NodeID]bool // peers reported as silent
-	leaderlessSince consensus.Instant     // when a check first found no leader; 0 while one is heard
-	leaderHeard     consensus.Instant     // when the leader was last heard after that, or became known
-	lostLeader      codec.Vote            // leadership that was silent for so long that it no longer counts; zero for none
-	stored          codec.Vote            // leadership in the log at startup, until its leader is heard; else zero
-	warnAt          consensus.Instant     // next warning about a missing leader
-	warned          bool
+	r         *Replica
+	nextCheck consensus.Instant
+	// peers has the peers that were reported as silent.
+	peers map[codec.NodeID]bool
+	// leaderlessSince is when a check first found no leader. It is 0 while a leader is heard.
+	leaderlessSince consensus.Instant
+	// leaderHeard is when a leader was last heard after leaderlessSince, or became known.
+	leaderHeard consensus.Instant
+	// lostLeader is a leadership that has been silent for so long that it no longer counts, or
+	// zero.
+	lostLeader codec.Vote
+	// stored is the vote that the log had at startup. It becomes zero once its leader is heard.
+	stored codec.Vote
+	// warnAt is when a missing leader is reported next, and warned is set once it has been.
+	warnAt consensus.Instant
+	warned bool
 }
 
-// silentTimeouts is how many maximum election timeouts of silence are reported. A cluster that can elect a leader has
-// one by then.
+// silentTimeouts is how many maximum election timeouts of silence are reported. A cluster that can
+// elect a leader has one by then.
 const silentTimeouts = 3
 
 func (s *silenceWatch) round() {
@@ -93,8 +112,8 @@ func (s *silenceWatch) round() {
 	s.checkLeader()
 }
 
-// deadline returns the latest time for the next round. A node that can't be elected has no timer of its own for a
-// silent leader.
+// deadline returns the latest time for the next round. A node that can't be elected has no timer of
+// its own for a silent leader.
 func (s *silenceWatch) deadline() consensus.Instant {
 	if s.r.core.Membership() == nil || s.r.deadline != consensus.Never {
 		return consensus.Never
@@ -127,41 +146,54 @@ func (s *silenceWatch) checkLeader() {
 	r := s.r
 	if r.core.Membership() == nil || r.core.HearsLeader(r.now) {
 		if s.warned {
-			r.notice(event.LeaderHeard{Leader: r.status.Leader, Waited: time.Duration(r.now - s.leaderlessSince)})
+			waited := time.Duration(r.now - s.leaderlessSince)
+			r.notice(event.LeaderHeard{Leader: r.status.Leader, Waited: waited})
 		}
-		s.leaderlessSince, s.warned, s.lostLeader = 0, false, codec.Vote{}
+		s.leaderlessSince = 0
+		s.warned = false
+		s.lostLeader = codec.Vote{}
 		return
 	}
 	if s.leaderlessSince == 0 {
-		s.leaderlessSince, s.warnAt = r.now, r.now.Add(silentTimeouts*r.cfg.ElectionTimeoutMax)
+		s.leaderlessSince = r.now
+		s.warnAt = r.now.Add(silentTimeouts * r.cfg.ElectionTimeoutMax)
 	}
-	if r.status.Leader != 0 && r.now >= max(s.leaderlessSince, s.leaderHeard).Add(r.cfg.ElectionTimeoutMax) {
-		s.lostLeader = r.status.Vote // a quorum would have elected another leader by now; callers would otherwise keep asking the old one
+	// A quorum would have elected another leader by now. Stop naming the old one, or callers would
+	// keep trying it.
+	silentSince := max(s.leaderlessSince, s.leaderHeard)
+	if r.status.Leader != 0 && r.now >= silentSince.Add(r.cfg.ElectionTimeoutMax) {
+		s.lostLeader = r.status.Vote
 	}
 	if r.now < s.warnAt {
 		return
 	}
 	waited := time.Duration(r.now - s.leaderlessSince)
-	s.warned, s.warnAt = true, r.now.Add(waited)
+	s.warned = true
+	s.warnAt = r.now.Add(waited) // the intervals double
 	r.notice(event.Leaderless{Waited: waited})
 }
 
 // noteLeaderMessage notes that the leader from before the restart still leads.
 func (s *silenceWatch) noteLeaderMessage(p *codec.Packet) {
 	m := &p.Message
-	if m.Vote == s.stored && !s.stored.IsZero() && m.Vote.Leader.Node == p.Node && (m.Kind == codec.MessageAppend || m.Kind == codec.MessageHeartbeat) {
+	if s.stored.IsZero() || m.Vote != s.stored {
+		return
+	}
+	if m.Vote.Leader.Node == p.Node && isAppendOrHeartbeat(m) {
 		s.stored = codec.Vote{}
 	}
 }
 
+// noteHeard runs after each step, so that a leader that returns counts again before the next check.
 func (s *silenceWatch) noteHeard() {
 	if s.leaderlessSince != 0 && s.r.core.HearsLeader(s.r.now) {
-		s.leaderHeard, s.lostLeader = s.r.now, codec.Vote{}
+		s.leaderHeard = s.r.now
+		s.lostLeader = codec.Vote{}
 	}
 }
 
-// notePause reports a pause of this member, which others may have taken for dead. It restarts the checks, since the
-// peers' silence meanwhile is unknown.
+// notePause reports a pause of this member, which others may have taken for dead. It restarts the
+// checks, since the peers' silence meanwhile is unknown.
 func (s *silenceWatch) notePause(waited time.Duration) {
 	s.r.notice(event.NodePaused{Late: waited})
 	s.nextCheck = s.r.now.Add(silentTimeouts * s.r.cfg.ElectionTimeoutMax)

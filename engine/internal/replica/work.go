@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Work is what a round leaves for the caller to do, in this order.
+// Work is the output of a round: the caller's tasks, in this order.
 type Work struct {
 	Notices []event.Notice
 	Peers   []codec.Node // peers the transport should connect to from now on; nil for no change
@@ -28,7 +28,9 @@ func (w *Work) Reset() {
 	*w = Work{Notices: w.Notices[:0], Answers: w.Answers[:0], Reads: w.Reads[:0]}
 }
 
+// notice reports an event to the caller.
 func (r *Replica) notice(n event.Notice) {
+	// A peer that has returned needs a recent time in the log to check its clock against.
 	if heard, ok := n.(event.PeerHeard); ok {
 		r.times.noteReturned(heard.Peer)
 	}
@@ -51,7 +53,8 @@ func (r *Replica) answerDone(to Caller, id codec.LogID) {
 
 // answerApplied answers once the state machine has applied everything that it was given so far.
 func (r *Replica) answerApplied(to Caller, id codec.LogID) {
-	r.work.Answers = append(r.work.Answers, Answer{To: to, Result: pipeline.Result{LogID: id}, Applied: true})
+	answer := Answer{To: to, Result: pipeline.Result{LogID: id}, Applied: true}
+	r.work.Answers = append(r.work.Answers, answer)
 }
 
 func (r *Replica) answerFailed(to Caller, err error) { r.answer(to, pipeline.Result{}, err) }
@@ -73,6 +76,7 @@ func (a *Answer) Give(applier *pipeline.Applier) {
 		a.To.Answer(a.Result, a.Err)
 		return
 	}
+	// The callback runs after the next round may have reused a, so it needs copies.
 	to, result := a.To, a.Result
 	applier.Await(func(err error) {
 		if err != nil {
@@ -89,7 +93,7 @@ type ReadAnswer struct {
 	Caller any
 	Step   ReadStep
 	Index  codec.Index       // [ReadConfirmed]: must be applied before the state machine is read
-	At     consensus.Instant // [ReadConfirmed]: when the leader was asked
+	At     consensus.Instant // [ReadConfirmed]: when the ReadIndex request was made
 	Lease  bool              // [ReadConfirmed]: confirmed by the leader's lease
 	Err    error             // [ReadFailed]: the reason
 }

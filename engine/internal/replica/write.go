@@ -11,8 +11,14 @@ import (
 // frame of a proposal, or zero. Errors wrap [codec.ErrCorrupt] if it is damaged.
 func logWriteTo(out *codec.LogWrite, w *consensus.Write, inputFrame codec.Frame) (err error) {
 	*out = codec.LogWrite{
-		Seq: w.Seq, HasVote: w.HasVote, Vote: w.Vote, HasTruncate: w.HasTruncate, Truncate: w.Truncate, Commit: w.Commit,
-		Jump: w.Jump, Purge: w.Purge,
+		Seq:         w.Seq,
+		HasVote:     w.HasVote,
+		Vote:        w.Vote,
+		HasTruncate: w.HasTruncate,
+		Truncate:    w.Truncate,
+		Commit:      w.Commit,
+		Jump:        w.Jump,
+		Purge:       w.Purge,
 	}
 	if w.Frame.IsZero() {
 		return nil
@@ -27,7 +33,7 @@ func logWriteTo(out *codec.LogWrite, w *consensus.Write, inputFrame codec.Frame)
 // start. For an entry that the core created, it builds a no-op or membership frame.
 func frameOf(w *consensus.Write, inputFrame codec.Frame) (codec.Frame, error) {
 	meta := w.Frame
-	if brings(inputFrame, &meta) {
+	if holdsWrite(inputFrame, &meta) {
 		if inputFrame.Meta().First == meta.First {
 			return inputFrame, nil
 		}
@@ -40,20 +46,23 @@ func frameOf(w *consensus.Write, inputFrame codec.Frame) (codec.Frame, error) {
 	case meta.Kind != codec.EntryBlank:
 		panic(fmt.Sprintf("BUG: a write names a frame %+v that its input did not bring", meta))
 	}
-	body := codec.AppendEntry(make([]byte, codec.FrameHeaderSize, codec.FrameHeaderSize+len(data)+8), data)
+	body := make([]byte, codec.FrameHeaderSize, codec.FrameHeaderSize+len(data)+8)
+	body = codec.AppendEntry(body, data)
 	f, err := codec.SealFrame(body, meta, codec.CompressionNone)
+	// The core has already recorded meta as part of its log, so the frame must match it exactly.
 	if err == nil && f.Meta() != meta {
 		panic(fmt.Sprintf("BUG: a write names a frame %+v, and it became %+v", meta, f.Meta()))
 	}
 	return f, err
 }
 
-// brings reports whether inputFrame holds a write's entries. It need not: a leader that refuses a
-// deposed leader's append may append an entry of its own in the same step.
-func brings(inputFrame codec.Frame, meta *codec.FrameMeta) bool {
+// holdsWrite reports whether inputFrame holds a write's entries. It need not: a leader that refuses
+// a deposed leader's append may append an entry of its own in the same step.
+func holdsWrite(inputFrame codec.Frame, meta *codec.FrameMeta) bool {
 	if inputFrame.IsZero() {
 		return false
 	}
 	got := inputFrame.Meta()
-	return got.Leader == meta.Leader && got.Kind == meta.Kind && got.First <= meta.First && got.Last() == meta.Last()
+	return got.Leader == meta.Leader && got.Kind == meta.Kind &&
+		got.First <= meta.First && got.Last() == meta.Last()
 }
