@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// logIDCell publishes a log id to any goroutine, without locks or allocations.
+// logIDCell publishes a log id to any goroutine, without locks or allocations. It is a seqlock:
+// one goroutine stores, and a load is repeated if a store overlapped it.
 type logIDCell struct {
 	changes           atomic.Uint64 // odd while the fields are being changed
 	term, node, index atomic.Uint64
@@ -29,6 +30,7 @@ func (c *logIDCell) load() codec.LogID {
 		if before%2 == 0 && c.changes.Load() == before {
 			return id
 		}
+		// The writer may have been preempted in the middle of a store.
 		runtime.Gosched()
 	}
 }

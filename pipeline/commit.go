@@ -16,7 +16,7 @@ type CommitStage struct {
 	flushed   uint64 // Seq up to which everything is durable. Invariant: flushed <= submitted
 	held      []heldPacket
 	unflushed []sizedWrite // submitted, not yet durable, with a frame
-	bytes     int
+	bytes     int          // of the frames in unflushed
 }
 
 type sizedWrite struct {
@@ -24,6 +24,7 @@ type sizedWrite struct {
 	size int
 }
 
+// heldPacket is a packet that is sent once the write seq is durable.
 type heldPacket struct {
 	seq    uint64
 	lane   codec.Lane
@@ -69,8 +70,8 @@ func (s *CommitStage) Flushed(seq uint64) {
 func (s *CommitStage) UnflushedBytes() int { return s.bytes }
 
 // Release calls send for each held packet whose writes are durable, in order. A later append reply
-// to the same peer on the same stream covers an earlier one, so only the last of a run is sent: one
-// reply for each group commit.
+// to the same peer on the same stream implies an earlier one, so only the last of a series is sent:
+// one reply for each group commit.
 func (s *CommitStage) Release(send func(codec.Lane, codec.Packet)) {
 	n := 0
 	for n < len(s.held) && s.held[n].seq <= s.flushed {
@@ -89,8 +90,8 @@ func (s *CommitStage) Release(send func(codec.Lane, codec.Packet)) {
 	s.held = blocks.Trim(s.held[:rest])
 }
 
-// supersededBy reports whether the next reply to the same peer covers p. Stopping at that one keeps
-// the search linear on a follower, whose replies all go to one leader.
+// supersededBy reports whether the next reply to the same peer implies p. Stopping at that one
+// keeps the search linear on a follower, whose replies all go to one leader.
 func supersededBy(later []heldPacket, p *codec.Packet) bool {
 	if p.Message.Kind != codec.MessageAppendReply || p.Message.Status != codec.StatusOK {
 		return false

@@ -2,73 +2,83 @@
 // and errors that those use, which package engine has under the same names. It implements the
 // stages that a proposal passes through in a node, and the hand-offs between them.
 //
-//	callers                       the group's loop (package engine)                      applier's goroutine
-//	   |  Propose                    |                                                        |
-//	   v                             |                                                        |
-//	[Intake] -- batches ------------>| Step -> log ids                                        |
-//	   each entry is encoded         |    |                                                   |
-//	   once, on its way in           |    +--> [CommitStage] --> Log: append, one sync        |
-//	                                 |    |         holds packets until the disk is synced    |
-//	                                 |    +--> [StreamStage] --> Transport: streams to peers  |
-//	                                 |              waits for frames that are no longer cached|
-//	                                 | commit                                                 |
-//	                                 +-- frames, batches ------------------------------> [Applier]
-//	callers <----------------------- results, one wake-up each ------------------------ StateMachine
+//	callers                the group's loop (package engine)               applier's goroutine
+//	   |  Propose             |                                                    |
+//	   v                      |                                                    |
+//	[Intake] -- batches ----->| Step -> log ids                                    |
+//	   each entry is encoded  |  |                                                 |
+//	   once, on its way in    |  +--> [CommitStage] --> Log: append, one sync      |
+//	                          |  |      holds packets until the disk is synced     |
+//	                          |  +--> [StreamStage] --> Transport: peers' streams  |
+//	                          |         waits for frames that are no longer cached |
+//	                          | commit                                             |
+//	                          +-- frames, batches ---------------------------> [Applier]
+//	callers <---------------- results, one wake-up each --------------------- StateMachine
+//
+// [Intake] is the proposal queue. docs/flow-control.md explains where writes wait, and why.
 //
 // # Promises
 //
-//   - Stages pass batches: a stage that becomes free takes everything that is waiting. Only a leader may let the
-//     Intake collect more before it takes from it ([Intake.Await]).
-//   - [Intake.Propose] copies an entry's bytes once, into the buffer that becomes the frame. After that nothing is
-//     copied, encoded or allocated per entry.
-//   - The writes of a goroutine keep their order, unless [Proposal].Bulk lets later ones overtake them.
-//   - A call that leaves the admission queue is never appended.
-//   - Every accepted proposal is answered exactly once: with a result, with an error that guarantees it had no
-//     effect, or with an [UnknownError].
-//   - A command of a client session is applied once, however often it appears in the log; see package session. The
-//     session table is part of the state: snapshots contain it.
-//   - [Applier.Capture] captures the state as of exactly one entry, with its membership and sessions.
-//   - Every queue is bounded in bytes. A full Intake blocks the caller until its context ends, or returns
-//     [ErrBusy].
+//   - Stages pass batches: a stage that becomes free takes everything that is waiting. Only a
+//     leader may let the proposal queue collect more before it takes from it ([Intake.Await]).
+//   - [Intake.Propose] copies an entry's bytes once, into the buffer that becomes the frame. After
+//     that nothing is copied, encoded or allocated per entry.
+//   - The writes of a goroutine keep their order, unless [Proposal].Bulk lets later ones overtake
+//     them.
+//   - A call that is withdrawn or refused before its admission is never appended.
+//   - Every accepted proposal is answered exactly once: with a result, with an error that
+//     guarantees it had no effect, or with an [UnknownError].
+//   - A command of a client session is applied once, however often it appears in the log; see
+//     package session. The session table is part of the state: snapshots contain it.
+//   - [Applier.Capture] captures the state as of exactly one entry, with its membership and
+//     sessions.
+//   - Every queue is bounded in bytes. A full proposal queue blocks the caller until its context
+//     ends, or returns [ErrBusy].
 //
 // # Hand-offs
 //
 // A write on the leader passes between goroutines nine times. All writes of a batch share these
 // hand-offs except the last, which a proposal with a callback does not need.
 //
-//	leader     caller -1-> loop                                         reader -7-> loop -8-> applier -9-> caller
-//	                         \                                           /
-//	                          2 network                        network 6
-//	                           \                                       /
-//	follower                  reader -3-> loop -4-> log writer -5-> loop
+//	leader   caller -1-> loop                              reader -7-> loop -8-> applier -9-> caller
+//	                      |                                   ^
+//	                      2 network                   network 6
+//	                      v                                   |
+//	follower           reader -3-> loop -4-> log writer -5-> loop
 //
 // The leader's own sync runs meanwhile, and takes up to two more. A loop writes to the socket
 // itself, unless it has much to send or the connection is busy; that adds one.
 //
 // Most hand-offs are cheap, since Go runs a woken goroutine next on the processor that woke it.
 // While all processors compute, these can each wait for a time slice: the two hand-offs through the
-// network, a sync through io_uring or one that lost its processor, and the leader's yield to callers
-// that are about to propose. Waking hundreds of callers takes several slices, because Go resumes a
-// preempted goroutine after at most 61 others.
+// network, a sync through io_uring or one that lost its processor, and the leader's yield to
+// callers that are about to propose. Waking hundreds of callers takes several slices, because Go
+// resumes a preempted goroutine after at most 61 others.
 //
 // # With many cores
 //
-// The intake's lock, the loop, the log's writer and the applier each run on one core at a time, so
-// the slowest of them bounds a group's rate. "Sizing" in docs/deployment.md has a projection.
-// Compression is spread over the cores; see helpers.go.
+// The lock of the proposal queue, the loop, the log's writer and the applier each run on one core
+// at a time, so the slowest of them bounds a group's rate. "Sizing" in docs/deployment.md has a
+// projection. Compression is spread over the cores; see helpers.go.
 //
 // # Ownership
 //
-// All callers and the loop share an [Intake], under a lock that is held while one entry is copied. [CommitStage] and
-// [StreamStage] belong to the loop. The [Applier] has a goroutine, started by [NewApplier] and
-// ended by [Applier.Close]; only that goroutine calls the state machine and the callers' functions.
-// [Batch.Seal] may start short-lived goroutines that compress the batches taken with it. The
-// receiver of a capture writes its source, or waits for its sync, on a goroutine of its own.
+// All callers and the loop share an [Intake], under a lock that is held while one entry is copied.
+// [CommitStage] and [StreamStage] belong to the loop. The [Applier] has a goroutine, started by
+// [NewApplier] and ended by [Applier.Close]; only that goroutine calls the state machine and the
+// callers' functions. [Batch.Seal] may start short-lived goroutines that compress the batches taken
+// with it. The receiver of a capture writes its source, or waits for its sync, on a goroutine of
+// its own.
 //
 // # Reading order
 //
-// interfaces.go, what users implement; errors.go; call.go, batch.go and buffers.go, proposals and batches; admit.go,
-// how writes wait; intake.go with enter.go, queue.go, memory.go and filling.go; helpers.go; stage.go; commit.go; stream.go; applier.go, the queue of committed
-// entries, with unpacked.go; apply.go, applying them; capture.go with sessions.go; sync.go; compare.go; cell.go;
-// progress.go.
+//   - interfaces.go and errors.go: the interfaces that programs implement, and the errors
+//   - call.go, batch.go, buffers.go and filling.go: proposals and batches
+//   - intake.go: the proposal queue; enter.go: how calls enter it; queue.go: its wait lists;
+//     admit.go: how calls are admitted; memory.go: its memory limit; forward.go: forwarded batches
+//   - helpers.go: compression on several cores; stage.go: tracing
+//   - commit.go and stream.go: the stages before the log and the transport
+//   - applier.go with unpacked.go: the queue of committed entries; apply.go and pace.go: applying
+//     them; cell.go and progress.go: publishing the applied index
+//   - capture.go with sessions.go, sync.go and try.go: snapshots; compare.go: comparing states
 package pipeline

@@ -137,7 +137,7 @@ func TestNoCallOvertakesTheQueue(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
 		proposeEach(t, in, "a")
-		in.room.Store(1 << 20)
+		in.freeWindow.Store(1 << 20)
 		propose(in)
 		if got := answerAll(t, in.Take(nil)); got[:2] != "ax" {
 			t.Errorf("appended %q, want the earlier call first", got)

@@ -12,25 +12,27 @@ type pace struct {
 	// off is set if there is no clock to judge calls by. Frames are then never split.
 	off  bool
 	most int // entries for the next call; 0 before the first one
-	// single and before are the durations of the last two single-entry calls; any faster call lowers
-	// single. perEntry is set if two entries took much longer than one, which shows that the cost is
-	// per entry rather than per call, as a sync would be.
+	// single and before are the durations of the last two single-entry calls; any faster call
+	// lowers single. perEntry is set if two entries took much longer than one, which shows that the
+	// cost is per entry rather than per call, as a sync would be.
 	single, before time.Duration
 	perEntry       bool
-	// fixed is for other goroutines; see [Applier.CallTime].
-	fixed atomic.Int64
-	cut   atomic.Bool
-	// total is for other goroutines too; see [Applier.ApplyTime].
-	total atomic.Int64
+
+	// Other goroutines use these fields.
+	fixed atomic.Int64 // see [Applier.CallTime]
+	cut   atomic.Bool  // see [Applier.Cut]
+	total atomic.Int64 // see [Applier.ApplyTime]
 }
 
 const (
 	// callTimeMax is the target duration of one call.
 	callTimeMax = 100 * time.Millisecond
-	// entriesAtFirst is the size of the first call. Fast state machines get full batches a few calls later.
+	// entriesAtFirst is the size of the first call. Fast state machines get full batches a few
+	// calls later.
 	entriesAtFirst = 64
 )
 
+// next returns the most entries that the next call of Apply may get.
 func (p *pace) next() int {
 	if p.off {
 		return applyEntriesMax
@@ -38,6 +40,7 @@ func (p *pace) next() int {
 	return cmp.Or(p.most, entriesAtFirst)
 }
 
+// took records the duration of a call of Apply, and sizes the next call.
 func (p *pace) took(entries int, d time.Duration) {
 	switch {
 	case entries == 1:
@@ -58,6 +61,8 @@ func (p *pace) took(entries int, d time.Duration) {
 	}
 
 	aim := max(callTimeMax, 2*fixed) // smaller calls would not return much sooner
+	// A call that was fast but not full says nothing about larger ones. The size grows at most
+	// fourfold, since the estimate comes from a single call.
 	if d > aim || entries == p.next() {
 		fitting := int64(entries) * int64(aim) / int64(max(d, 1))
 		p.most = int(max(1, min(fitting, 4*int64(entries), applyEntriesMax)))
@@ -85,7 +90,10 @@ func (a *Applier) give(entries []Entry, results []Result) error {
 			n = min(n, a.pace.next())
 		}
 		began := a.clock()
-		err := Guard("Apply", entries[0].ID.Index, entries[n-1].ID.Index, func() error { return a.sm.Apply(entries[:n:n], results[:n:n]) })
+		err := Guard("Apply", entries[0].ID.Index, entries[n-1].ID.Index, func() error {
+			// Limit the capacity, so that an append in Apply can't overwrite later entries.
+			return a.sm.Apply(entries[:n:n], results[:n:n])
+		})
 		if err != nil {
 			return err
 		}

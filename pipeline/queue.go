@@ -8,64 +8,71 @@ import (
 	"time"
 )
 
-// Ticket is a call's place in an admission queue, and the handle by which it is canceled.
+// Ticket is the handle of a call that waits for admission, by which the call can be withdrawn. It
+// is also the call's element in a wait list.
 //
-//	needsMemory --the intake has space--> copying --> ready --the allowance has room--> admitted
-//	     '------------- its caller leaves, or it is refused ------------> gone <-----------'
+//	needsMemory --memory is free--> copying --> ready --the window has space--> admitted
+//	     '--------- its caller gives up, or it is refused ---------> gone <--------'
 //
-// Successive asynchronous proposals that can't be canceled share one ticket, a run, and are encoded
-// into its batches at once. Bulk writes therefore cost no more per entry than without a backlog.
+// Consecutive asynchronous proposals that can't be canceled form a run: they share one Ticket, and
+// are encoded into its batches at once. So they cost no more per entry than without a backlog.
 //
 // Owner: none; the lock of its [Intake] guards it.
 type Ticket struct {
-	queue      *queue // nil once it is admitted or gone
-	prev, next *Ticket
-	state      ticketState
-	entries    entries // of a run, only bytes and arrival are set
-	arrived    time.Time
-	ctx        context.Context // nil for a run
-	deadline   time.Time       // zero for none
-	mayHangUp  bool            // [Patience] applies to the caller
+	list           *waitList // nil once the call is admitted or gone
+	prev, next     *Ticket
+	state          waitState
+	entries        entries // of a run, only the size, the arrival and bulk are used
+	arrived        time.Time
+	ctx            context.Context // nil for a run
+	deadline       time.Time       // zero for none
+	mayCancelEarly bool            // [Patience] applies to the caller
 	// datas are the call's entries. A large call and a run have built batches instead.
 	datas   [][]byte
 	batches filling
-	// counted is the memory charged to the intake for the ticket; 0 while the caller owns the data.
+	// counted is the size with which the call counts toward the memory limit. It is 0 while the
+	// caller owns the data.
 	counted int
-	// granted is closed when the ticket stops needing memory. It is nil if it never did.
+	// granted is closed when the call stops waiting for memory. It is nil if it never waited.
 	granted chan struct{}
-	// passed is how many bytes of asynchronous proposals have passed it while it needed memory.
-	passed int
-	// permitOnly is set if its caller keeps the data; see [Intake.EnqueueTurn].
+	// overtakenBytes is the size of the asynchronous proposals that have overtaken the call while
+	// it waited for memory.
+	overtakenBytes int
+	// permitOnly is set if the caller keeps the data; see [Intake.EnqueueTurn].
 	permitOnly bool
-	// answered is set once a call of [Intake.Enqueue] has its response. committed is the time of the
-	// Committed callback, nil before it.
+	// answered is set once a call of [Intake.Enqueue] has its response. committed is the time of
+	// the Committed callback, nil before it.
 	answered  atomic.Bool
 	committed atomic.Pointer[time.Time]
 }
 
-// leavesAtCommitMax is the time after the commit within which a cancellation is taken to mean that
-// the caller wanted only the commit.
-const leavesAtCommitMax = 100 * time.Millisecond
+// cancelAfterCommitMax is the time after the commit within which a cancellation is taken to mean
+// that the caller wanted only the commit.
+const cancelAfterCommitMax = 100 * time.Millisecond
 
 // wasServed reports whether an admitted call that is canceled now has delivered its result, or the
 // commit that its caller waited for. Such a cancellation is no sign of overload. The lock is held.
 func (in *Intake) wasServed(t *Ticket) bool {
-	now, at := in.cfg.Now(), t.committed.Load()
+	now := in.cfg.Now()
+	committedAt := t.committed.Load()
 	switch {
 	case t.answered.Load():
 		return true
-	case at == nil, now.Sub(*at) > leavesAtCommitMax, !t.deadline.IsZero() && !now.Before(t.deadline):
+	case committedAt == nil || now.Sub(*committedAt) > cancelAfterCommitMax:
+		return false
+	case !t.deadline.IsZero() && !now.Before(t.deadline):
+		// The caller has timed out, which is not its own choice.
 		return false
 	}
 	// While other callers give up in the queue, calls are admitted just before they would give up
 	// too. A cancellation right after the commit is then a coincidence.
-	return now.Sub(in.leftQueueAt) > leavesAtCommitMax
+	return now.Sub(in.gaveUpWaitingAt) > cancelAfterCommitMax
 }
 
-type ticketState uint8
+type waitState uint8
 
 const (
-	needsMemory ticketState = iota
+	needsMemory waitState = iota
 	copying
 	ready
 	admitted
@@ -75,39 +82,52 @@ const (
 func (t *Ticket) isRun() bool   { return t.ctx == nil }
 func (t *Ticket) isReady() bool { return t != nil && t.state == ready }
 
-// ended returns an error if the ticket's caller has canceled or timed out. Its goroutine may not
+// dropData releases the call's entries, since its caller may hold the Ticket for much longer.
+func (t *Ticket) dropData() {
+	t.datas = nil
+	t.batches = filling{}
+}
+
+// ended returns an error if the caller has canceled or timed out. Its goroutine may not
 // have noticed yet.
 func (t *Ticket) ended(now time.Time) error {
 	switch {
 	case t.ctx.Err() != nil:
-		return EndedWaiting(t.ctx, waitsForRoom)
+		return EndedWaiting(t.ctx, waitsForAdmission)
 	case t.deadline.IsZero() || now.Before(t.deadline):
 		return nil
-	case t.ctx.Done() == nil: // its caller waits elsewhere
+	case t.ctx.Done() == nil:
+		// The caller waits elsewhere, so there is no context whose error it could get.
 		return &OverloadError{}
 	}
-	return &ContextError{Err: context.DeadlineExceeded, Cause: context.DeadlineExceeded, What: waitsForRoom}
+	// The deadline has passed, but the context's timer has not fired yet.
+	late := context.DeadlineExceeded
+	return &ContextError{Err: late, Cause: late, What: waitsForAdmission}
 }
 
-const waitsForRoom = "room for a proposal"
+// waitsForAdmission is the [ContextError].What of a call that gave up before its admission.
+const waitsForAdmission = "room for a proposal"
 
-// queue holds calls that wait for admission: a doubly linked list of tickets, oldest first.
-type queue struct {
+// waitList is a doubly linked list of the calls and runs that wait for admission, oldest first.
+type waitList struct {
 	first, last *Ticket
-	// needsMemory is the first ticket in that state.
-	// Invariant: no ticket behind it counts in the intake's bytes.
+	// needsMemory is the first call in that state.
+	// Invariant: no call behind it counts toward the memory limit.
 	needsMemory *Ticket
-	length      atomic.Int32 // changed under the lock, read without
-	calls       int          // tickets that are not runs
-	bytes       int          // of all tickets
-	counted     int          // the part of bytes that counts in the intake's
+	length      atomic.Int32 // calls and runs; changed under the lock, read without
+	calls       int          // length without the runs
+	bytes       int          // of all calls and runs
+	counted     int          // the part of bytes that counts toward the memory limit
 }
 
-func (in *Intake) queues() [3]*queue { return [...]*queue{&in.postponed, &in.queue, &in.bulk} }
+func (in *Intake) waitLists() [3]*waitList {
+	return [...]*waitList{&in.postponed, &in.ordinary, &in.bulk}
+}
 
-// insert puts a ticket before another one, or at the end if that is nil.
-func (l *queue) insert(t, next *Ticket) {
-	t.queue, t.prev, t.next = l, l.before(next), next
+// insert puts t before next, or at the end if next is nil.
+func (l *waitList) insert(t, next *Ticket) {
+	t.list = l
+	t.prev, t.next = l.before(next), next
 	if t.prev == nil {
 		l.first = t
 	} else {
@@ -121,17 +141,17 @@ func (l *queue) insert(t, next *Ticket) {
 	l.tally(t, 1)
 }
 
-// before returns the ticket before another one, or the last if that is nil.
-func (l *queue) before(t *Ticket) *Ticket {
+// before returns the element before t, or the last one if t is nil.
+func (l *waitList) before(t *Ticket) *Ticket {
 	if t == nil {
 		return l.last
 	}
 	return t.prev
 }
 
-func (l *queue) remove(t *Ticket) {
+func (l *waitList) remove(t *Ticket) {
 	if l.needsMemory == t {
-		l.skipToNeedy(t.next)
+		l.advanceNeedsMemory(t.next)
 	}
 	if t.prev == nil {
 		l.first = t.next
@@ -143,17 +163,18 @@ func (l *queue) remove(t *Ticket) {
 	} else {
 		t.next.prev = t.prev
 	}
-	t.queue, t.prev, t.next = nil, nil, nil
+	t.list = nil
+	t.prev, t.next = nil, nil
 	l.tally(t, -1)
 }
 
-func (l *queue) moveTo(other *queue, t *Ticket) {
+func (l *waitList) moveTo(other *waitList, t *Ticket) {
 	l.remove(t)
 	other.insert(t, nil)
 }
 
-// tally adds a ticket to the queue's counts, or with a sign of -1 subtracts it.
-func (l *queue) tally(t *Ticket, sign int) {
+// tally adds t to the list's counts, or with a sign of -1 subtracts it.
+func (l *waitList) tally(t *Ticket, sign int) {
 	l.length.Add(int32(sign))
 	l.bytes += sign * t.entries.bytes
 	l.counted += sign * t.counted
@@ -162,48 +183,54 @@ func (l *queue) tally(t *Ticket, sign int) {
 	}
 }
 
-// resize changes the bytes of a run.
-func (l *queue) resize(run *Ticket, bytes int) {
+// resize adds bytes, which may be negative, to the size of a run.
+func (l *waitList) resize(run *Ticket, bytes int) {
 	run.entries.bytes += bytes
 	run.counted += bytes
 	l.bytes += bytes
 	l.counted += bytes
 }
 
-func (l *queue) skipToNeedy(t *Ticket) {
+// advanceNeedsMemory sets needsMemory to the first call from t on that waits for memory, or to nil.
+func (l *waitList) advanceNeedsMemory(t *Ticket) {
 	for t != nil && t.state != needsMemory {
 		t = t.next
 	}
 	l.needsMemory = t
 }
 
-// Line describes the calls that wait for admission, and those that did. It excludes the
-// asynchronous proposals that can't be canceled.
+// Line has the statistics of the calls that wait for admission, and of those that did. It excludes
+// the asynchronous proposals that can't be canceled.
 type Line struct {
-	Calls    int           // that wait now
+	Calls    int           // number of calls that wait now
 	Oldest   time.Duration // how long the first of them has waited, apart from bulk proposals
-	Admitted uint64        // calls that were admitted after a wait
+	Admitted uint64        // number of calls that were admitted after a wait
 	Waited   time.Duration // the sum of their waits
 }
 
-// Line returns the state of the queue.
+// Line returns how many calls wait for admission, and how long calls have waited.
 func (in *Intake) Line() Line {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	state := Line{Calls: in.postponed.calls + in.queue.calls + in.bulk.calls, Admitted: in.delayed, Waited: in.delay}
+	stats := Line{
+		Calls:    in.postponed.calls + in.ordinary.calls + in.bulk.calls,
+		Admitted: in.delayed,
+		Waited:   in.delay,
+	}
+	// Calls are postponed from the front of the ordinary list, so a postponed one is the oldest.
 	oldest := in.postponed.first
-	for t := in.queue.first; oldest == nil && in.queue.calls > 0; t = t.next {
+	for t := in.ordinary.first; oldest == nil && in.ordinary.calls > 0; t = t.next {
 		if !t.isRun() {
 			oldest = t
 		}
 	}
 	if oldest != nil {
-		state.Oldest = in.cfg.Now().Sub(oldest.arrived)
+		stats.Oldest = in.cfg.Now().Sub(oldest.arrived)
 	}
-	return state
+	return stats
 }
 
-// Withdraw cancels a ticket. If its call still waits for admission, Withdraw dequeues it, fails it
+// Withdraw cancels a call. If the call still waits for admission, Withdraw removes it, fails it
 // with err and returns true. An admitted call goes on, and may be recorded as a [Departure].
 func (in *Intake) Withdraw(t *Ticket, err error) bool {
 	in.mu.Lock()
@@ -215,16 +242,18 @@ func (in *Intake) Withdraw(t *Ticket, err error) bool {
 		if !in.wasServed(t) {
 			in.noteDeparture(t)
 		}
+		// A second Withdraw must not record the call again.
 		t.state = gone
 		return false
 	}
+	// If the call was first, it may have held up a ready one, which the loop can now admit.
 	wasFirst := t.prev == nil
 	in.withdraw(t, err)
-	in.wakes = in.wakes || (wasFirst && in.Room() > 0) // the next one may be ready
+	in.mustWake = in.mustWake || (wasFirst && in.Room() > 0)
 	return true
 }
 
-// withdraw ends a waiting ticket whose caller has given up, or is about to. The lock is held.
+// withdraw ends a waiting call whose caller has given up, or is about to. The lock is held.
 func (in *Intake) withdraw(t *Ticket, err error) {
 	if t.state == needsMemory {
 		in.refused.Full += uint64(t.entries.count)
@@ -241,37 +270,52 @@ func (in *Intake) withdraw(t *Ticket, err error) {
 
 // noteDeparture records for overload detection that a caller has given up. The lock is held.
 func (in *Intake) noteDeparture(t *Ticket) {
-	if !in.allowed || t.entries.bulk { // long waits are normal for bulk writes, and no sign of overload
+	// Without an allowance, nobody takes the records. Long waits are normal for bulk writes, and no
+	// sign of overload.
+	if !in.allowed || t.entries.bulk {
 		return
 	}
 	now := in.cfg.Now()
-	d := Departure{Entries: t.entries.count, Waited: now.Sub(t.arrived), Left: math.MaxInt64, Admitted: t.state == admitted}
-	if !t.mayHangUp {
+	d := Departure{
+		Entries:  t.entries.count,
+		Waited:   now.Sub(t.arrived),
+		Left:     math.MaxInt64,
+		Admitted: t.state == admitted,
+	}
+	if !t.mayCancelEarly {
+		// Report a timeout, so that the call's age does not enter [Patience].
 		d.Left = 0
 	} else if !t.deadline.IsZero() {
 		d.Left = max(0, t.deadline.Sub(now))
 	}
 	if !d.Admitted {
-		in.leftQueueAt = now
+		in.gaveUpWaitingAt = now
 	}
 	in.departures = append(in.departures, d)
 	in.departed.Store(true)
 }
 
-// refuse fails a queued ticket with err. A run may be refused only while it is copying: it then has
+// refuse fails a waiting call with err. A run may be refused only while it is copying: it then has
 // a single proposal, to whose caller [Intake.enterAsync] returns the error. The lock is held.
 func (in *Intake) refuse(t *Ticket, err error) {
 	if t.state == needsMemory && t.granted != nil {
+		// Wake the caller, which is blocked in [Intake.enter].
 		close(t.granted)
 	}
-	t.queue.remove(t)
+	t.list.remove(t)
 	in.count(-t.counted)
-	t.state, t.datas, t.batches = gone, nil, filling{}
-	switch w := t.entries.waiter; {
+	t.state = gone
+	t.dropData()
+	w := t.entries.waiter
+	switch {
 	case t.isRun():
+		// enterAsync returns the error, so no callback may get it too.
 	case w.call != nil:
 		w.call.fail(t.entries.count, err)
-	case w.ordered && in.cfg.Callbacks != nil && t.ctx.Done() != nil: // other callers wait elsewhere
+	case w.ordered && in.cfg.Callbacks != nil && t.ctx.Done() != nil:
+		// This is a call of [Intake.SubmitAsyncContext], whose callback must not run concurrently
+		// with those of other calls.
+		//
 		// The call counts until it is answered. Otherwise refusals could pile up without a bound
 		// behind a state machine that hangs.
 		in.count(EntryOverhead)

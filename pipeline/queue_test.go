@@ -317,7 +317,7 @@ func TestEndLeavesNothingCovered(t *testing.T) {
 		t.Fatal(err)
 	}
 	in.mu.Lock()
-	in.refuse(in.queue.first, ErrStopped)
+	in.refuse(in.ordinary.first, ErrStopped)
 	in.unlock()
 	if covered := in.Cover(1 << 20); covered != EntryOverhead {
 		t.Fatalf("%d bytes of the refused call are covered, want %d", covered, EntryOverhead)

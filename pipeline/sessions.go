@@ -8,9 +8,9 @@ import (
 	"github.com/millrace/millrace/pipeline/session"
 )
 
-// Sessions is the session table as of a capture, not yet encoded; [Captured].Sessions has the encoded form. Any
-// goroutine may write it while entries are applied. Until Release the applier has to copy each session that it
-// changes.
+// Sessions is the session table as of a capture, not yet encoded; [Captured].Sessions has the
+// encoded form. Any goroutine may write it while entries are applied. Until Release the applier has
+// to copy each session that it changes.
 type Sessions struct {
 	head    []byte
 	share   *session.Share
@@ -18,8 +18,8 @@ type Sessions struct {
 	table   *session.Table
 }
 
-// Layout of [Captured].Sessions: version; term, node and index of the last entry that the state machine was given, 8
-// bytes little endian each; the table.
+// Layout of [Captured].Sessions: version; term, node and index of the last entry that the state
+// machine was given, 8 bytes little endian each; the table.
 const (
 	sessionsVersion    = 1
 	sessionsHeaderSize = 25
@@ -27,18 +27,25 @@ const (
 
 func sessionsHeader(given codec.LogID) []byte {
 	head := append(make([]byte, 0, sessionsHeaderSize), sessionsVersion)
-	for _, v := range [...]uint64{uint64(given.Leader.Term), uint64(given.Leader.Node), uint64(given.Index)} {
-		head = binary.LittleEndian.AppendUint64(head, v)
-	}
-	return head
+	head = binary.LittleEndian.AppendUint64(head, uint64(given.Leader.Term))
+	head = binary.LittleEndian.AppendUint64(head, uint64(given.Leader.Node))
+	return binary.LittleEndian.AppendUint64(head, uint64(given.Index))
 }
 
 func (a *Applier) shareSessions() *Sessions {
-	return &Sessions{sessionsHeader(a.state.given), a.state.sessions.Share(), a, a.state.sessions}
+	return &Sessions{
+		head:    sessionsHeader(a.state.given),
+		share:   a.state.sessions.Share(),
+		applier: a,
+		table:   a.state.sessions,
+	}
 }
 
-// NoSessions returns a [Captured].Sessions without any session, for a state that ends with the entry given.
-func NoSessions(given codec.LogID) []byte { return session.NewTable().AppendTo(sessionsHeader(given)) }
+// NoSessions returns a [Captured].Sessions without any session, for a state that ends with the
+// entry given.
+func NoSessions(given codec.LogID) []byte {
+	return session.NewTable().AppendTo(sessionsHeader(given))
+}
 
 // OnlyTime returns the encoded sessions of a new log whose state and time continue those of another
 // one: it keeps only the clock from sessions, the other log's [Captured].Sessions. It is nil if
@@ -69,8 +76,8 @@ func (s *Sessions) WriteTo(w io.Writer) (int64, error) {
 // sweepMax bounds the sessions swept in one callback, so that entries don't wait behind many.
 const sweepMax = 1024
 
-// Release lets the applier free what it kept for the capture. Every capture needs it, on any goroutine; further calls
-// do nothing.
+// Release lets the applier free the sessions that it kept for the capture. Every capture needs it,
+// on any goroutine; further calls do nothing.
 func (s *Sessions) Release() {
 	if s.share.Release() {
 		s.sweep()

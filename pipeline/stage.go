@@ -9,19 +9,31 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Stage is a part of a proposal's way through the node that accepts it. Intake, quorum, apply and answer follow one
-// another without a gap. The others run concurrently within quorum, or end later if the quorum didn't need them.
+// Stage is a part of a proposal's way through the node that accepts it. Intake, quorum, apply and
+// answer follow one another without a gap. The others run concurrently within quorum, or end later
+// if the quorum didn't need them.
 type Stage uint8
 
 const (
-	StageIntake   Stage = iota + 1 // from the call, including the wait for room, until its batch has its place in the log
-	StageWALWrite                  // then until this node's log has written the frame, before its sync
-	StageWALSync                   // then until the group commit is durable
-	StageNetwork                   // from sending the append to one peer until its answer: the frame is durable there
-	StageQuorum                    // from the end of StageIntake until the entry is known to be committed
-	StageApply                     // then until the state machine has applied it
-	StageAnswer                    // then until the caller runs again, or its function is about to be called
-	StageEnd                       // one past the last stage
+	// StageIntake lasts from the call until its batch has its place in the log. It includes the
+	// wait in the proposal queue.
+	StageIntake Stage = iota + 1
+	// StageWALWrite lasts from then until this node's log has written the frame, before its sync.
+	StageWALWrite
+	// StageWALSync lasts from then until the group commit is durable.
+	StageWALSync
+	// StageNetwork lasts from sending the append to one peer until its answer, which says that the
+	// frame is durable there.
+	StageNetwork
+	// StageQuorum lasts from the end of StageIntake until the entry is known to be committed.
+	StageQuorum
+	// StageApply lasts from then until the state machine has applied the entry.
+	StageApply
+	// StageAnswer lasts from then until the caller runs again, or its function is about to be
+	// called.
+	StageAnswer
+	// StageEnd is one past the last stage.
+	StageEnd
 )
 
 var stageNames = [StageEnd]string{
@@ -47,10 +59,11 @@ type StageTime struct {
 
 // Sampling selects calls to trace through the stages. The zero value traces none.
 type Sampling struct {
-	// Observe receives the times of the traced calls, from several goroutines at once. It must not block.
+	// Observe receives the times of the traced calls, from several goroutines at once. It must not
+	// block.
 	Observe func(StageTime)
-	// Interval is the average time between two traced calls, accurate to a factor of two, if there are enough calls.
-	// Each call is equally likely to be chosen. It must be above 0.
+	// Interval is the average time between two traced calls, accurate to a factor of two, if there
+	// are enough calls. Each call is equally likely to be chosen. It must be above 0.
 	Interval time.Duration
 }
 
@@ -76,11 +89,12 @@ func (t *Trace) also(observe func(StageTime)) *Trace {
 	return t
 }
 
-// Traces are those of a batch, mostly nil. The loop owns them until the commit, then the [Applier].
+// Traces are the traces of a batch, usually none. The loop owns them until the commit, then the
+// [Applier].
 type Traces []*Trace
 
-// Pass ends the stage s and begins the one that follows it. It ignores traces in another stage: a call whose leader
-// lost its leadership has missed a stage and is no longer traced.
+// Pass ends the stage s and begins the one that follows it. It ignores traces in another stage: a
+// call whose leader lost its leadership has missed a stage and is no longer traced.
 func (ts Traces) Pass(s Stage, now time.Time) {
 	for _, t := range ts {
 		t.pass(s, now)
@@ -112,17 +126,18 @@ func (t *Trace) pass(s Stage, now time.Time) {
 	}
 }
 
-// sampler picks calls at random, on average one in every. That number follows the rate of calls slowly. Otherwise it
-// would pick more of the few calls during a stall, and exaggerate the latency.
+// sampler picks calls at random, on average one in [sampler].every. That number follows the rate of
+// calls slowly. Otherwise it would pick more of the few calls during a stall, and exaggerate the
+// latency.
 //
 // Owner: none; the lock of its [Intake] guards it.
 type sampler struct {
-	left   int // calls up to the next one that is traced, including it; MaxInt if none is
-	every  int // one call in this many is traced, on average
-	tally  int // traced since then
-	since  time.Time
-	period time.Duration
-	expect int // traced calls expected in a period
+	left   int           // calls up to the next one that is traced, including it; MaxInt if none is
+	every  int           // one call in this many is traced, on average
+	tally  int           // calls traced in the current period
+	since  time.Time     // start of the current period
+	period time.Duration // how often every is reconsidered
+	expect int           // traced calls expected in a period
 	Sampling
 }
 
@@ -138,28 +153,42 @@ func newSampler(s Sampling) sampler {
 		return sampler{left: math.MaxInt}
 	}
 	period := max(ratePeriod, expectMin*s.Interval)
-	return sampler{Sampling: s, every: 1, left: 1, since: time.Now(), period: period, expect: int(period / s.Interval)}
+	return sampler{
+		Sampling: s,
+		every:    1,
+		left:     1,
+		since:    time.Now(),
+		period:   period,
+		expect:   int(period / s.Interval),
+	}
 }
 
+// call counts a call, and returns its trace, or nil if the call is not picked.
 func (s *sampler) call() *Trace {
-	if s.left--; s.left > 0 {
+	s.left--
+	if s.left > 0 {
 		return nil
 	}
 	return s.follow()
 }
 
+// follow starts a trace, and picks the next call to trace.
 func (s *sampler) follow() *Trace {
 	now := time.Now()
 	s.tally++
 	if took := now.Sub(s.since); took >= s.period || s.tally > 2*s.expect {
 		s.adapt(took)
-		s.tally, s.since = 0, now
+		s.tally = 0
+		s.since = now
 	}
+	// The gap is random, with a mean of every. A fixed gap could fall in step with a pattern in the
+	// calls.
 	s.left = 1 + rand.IntN(2*s.every-1)
 	return &Trace{observe: s.Observe, next: StageIntake, at: now}
 }
 
-// adapt recomputes every if the calls were traced more than twice as often as configured, or less than half as often.
+// adapt recomputes every if the calls were traced more than twice as often as configured, or less
+// than half as often.
 func (s *sampler) adapt(took time.Duration) {
 	want := float64(s.every) * float64(s.tally) * float64(s.Interval) / float64(max(took, 1))
 	if ratio := want / float64(s.every); ratio < 0.5 || ratio > 2 {

@@ -10,7 +10,7 @@ import (
 // ColdFrame is the result of reading a frame from the log for a [StreamStage].
 type ColdFrame struct {
 	Peer   codec.NodeID
-	Ticket uint64
+	Ticket uint64 // identifies the read
 	Frame  codec.Frame
 	Err    error
 	// Last is the last entry of the frame, also if it could not be read.
@@ -32,8 +32,9 @@ type StreamStage struct {
 	waiting   map[codec.NodeID]*coldStream
 	lost      []codec.NodeID
 	newest    codec.Frame // newest frame given to the log since the last Flush, or zero
-	tickets   uint64      // number of frames requested from the log
+	reads     uint64      // number of frames requested from the log
 
+	// truncations counts the calls of Truncated. A read may fail only if it has changed meanwhile.
 	truncations uint64
 }
 
@@ -48,12 +49,13 @@ func (s *StreamStage) Connected(id codec.NodeID) bool {
 
 // coldStream queues a peer's append messages while the frame of the first is read from disk.
 type coldStream struct {
-	ticket  uint64
-	packets []streamPacket // the first waits for the read that ticket identifies
+	readID  uint64
+	packets []streamPacket // the first waits for the read that readID identifies
 	data    int            // bytes of their [codec.Data], without frames
 }
 
-// streamPacket is a waiting packet, with the number of truncations when the log still held its frame.
+// streamPacket is a waiting packet, with the number of truncations when the log still held its
+// frame.
 type streamPacket struct {
 	packet      codec.Packet
 	meta        codec.FrameMeta
@@ -93,7 +95,8 @@ func (s *StreamStage) Send(lane codec.Lane, p codec.Packet, meta codec.FrameMeta
 // sendAppend queues the packet with its frame. It returns false if the packets behind it can't
 // follow, because the frame must be read first or no longer exists.
 func (s *StreamStage) sendAppend(sp streamPacket) bool {
-	switch p, meta := &sp.packet, &sp.meta; {
+	p, meta := &sp.packet, &sp.meta
+	switch {
 	case meta.IsZero():
 	case meta.HeaderOnly:
 		p.Frame = codec.HeaderFrame(*meta)
@@ -123,22 +126,27 @@ func describes(meta *codec.FrameMeta, f codec.Frame) bool {
 	return m.Leader == meta.Leader && m.First == meta.First && m.Count == meta.Count
 }
 
+// awaitCold starts to read a packet's frame from the log, and holds the peer's stream until
+// [StreamStage.Loaded].
 func (s *StreamStage) awaitCold(sp streamPacket) {
-	s.tickets++
+	s.reads++
 	c := s.waiting[sp.packet.Node]
 	if c == nil {
 		c = &coldStream{packets: []streamPacket{sp}}
 		s.waiting[sp.packet.Node] = c
 	}
-	c.ticket = s.tickets
-	cold := ColdFrame{Peer: sp.packet.Node, Ticket: s.tickets, Last: sp.meta.Last(), truncations: sp.truncations}
+	c.readID = s.reads
+	cold := ColdFrame{
+		Peer: sp.packet.Node, Ticket: s.reads, Last: sp.meta.Last(), truncations: sp.truncations,
+	}
 	s.log.ReadFrame(sp.meta.First, func(f codec.Frame, err error) {
 		cold.Frame, cold.Err = f, err
 		s.loaded(cold)
 	})
 }
 
-// HeldData returns the bytes of [codec.Data] that wait for a peer behind a frame that is being read.
+// HeldData returns the bytes of [codec.Data] that wait for a peer behind a frame that is being
+// read.
 func (s *StreamStage) HeldData(peer codec.NodeID) int {
 	if c := s.waiting[peer]; c != nil {
 		return c.data
@@ -146,7 +154,8 @@ func (s *StreamStage) HeldData(peer codec.NodeID) int {
 	return 0
 }
 
-// Truncated notes that the log was truncated at either end, so frames that are being read may be gone.
+// Truncated notes that the log was truncated at either end, so frames that are being read may be
+// gone.
 func (s *StreamStage) Truncated() { s.truncations++ }
 
 // Truncations returns how often the log was truncated.
@@ -155,11 +164,14 @@ func (s *StreamStage) Truncations() uint64 { return s.truncations }
 // Loaded continues the stream that waited for the frame, if it still does. It returns the error of
 // a read that should have succeeded: the log lost a frame.
 func (s *StreamStage) Loaded(cold ColdFrame) error {
+	// Only a truncation excuses a failed read. Check that first, so that damage is reported even if
+	// no stream waits for the frame any more.
 	if cold.Err != nil && cold.truncations == s.truncations {
 		return cold.Err
 	}
 	c := s.waiting[cold.Peer]
-	if c == nil || c.ticket != cold.Ticket {
+	// The stream may have been reset during the read, and may wait for another frame by now.
+	if c == nil || c.readID != cold.Ticket {
 		return nil
 	}
 	first := c.packets[0]
@@ -173,6 +185,7 @@ func (s *StreamStage) Loaded(cold ColdFrame) error {
 	for len(c.packets) > 0 {
 		next := c.packets[0]
 		if !s.sendAppend(next) {
+			// The stream has ended, or next stays first and waits for its own frame.
 			return nil
 		}
 		c.data -= len(next.packet.Data.Bytes())
@@ -201,7 +214,7 @@ func (s *StreamStage) Lost(dst []codec.NodeID) []codec.NodeID {
 }
 
 // ColdReads returns how many frames were read back from the log.
-func (s *StreamStage) ColdReads() uint64 { return s.tickets }
+func (s *StreamStage) ColdReads() uint64 { return s.reads }
 
 // Flush passes everything queued to the transport.
 func (s *StreamStage) Flush() {

@@ -6,26 +6,28 @@ import (
 	"io"
 )
 
-// StateChecker is a [Snapshotter] that can check whether it could read a state, without changing its own. Usually
-// that takes one line: create a new state machine and call its Restore.
+// StateChecker is a [Snapshotter] that can check whether it could read a state, without changing
+// its own. Usually that takes one line: create a new state machine and call its Restore.
 type StateChecker interface {
 	Snapshotter
-	// CheckState reads r as Restore or Adopt would, and returns the error that they would return. It must not change
-	// the state. It is called on a goroutine of its own, concurrently with all other methods.
+	// CheckState reads r as Restore or Adopt would, and returns the error that they would return.
+	// It must not change the state. It is called on a goroutine of its own, concurrently with all
+	// other methods.
 	CheckState(r io.Reader) error
 }
 
-// Try checks, behind everything pushed before, whether the state machine can read the state from open, and calls done
-// with the result. open is called on the applier's goroutine.
+// Try checks, after everything pushed before, whether the state machine can read the state from
+// open, and calls done with the result. open is called on the applier's goroutine.
 //
-// A [StateChecker] does this on a goroutine from run. Any other state machine in memory really loads the state: keep
-// first saves the current one and returns a function that opens it, from which it is restored afterwards. Nothing is
-// applied meanwhile. The node stops if the old state can't be restored, or after a panic, because the state machine
-// may still hold a lock.
+// A [StateChecker] does this on a goroutine from run. Any other state machine in memory really
+// loads the state: keep first saves the current one and returns a function that opens it, from
+// which it is restored afterwards. Nothing is applied meanwhile. The node stops if the old state
+// can't be restored, or after a panic, because the state machine may still hold a lock.
 //
-// A state machine on disk isn't tested: after a crash it could hold a state that doesn't match the log.
+// A state machine on disk isn't tested: after a crash it could hold a state that doesn't match the
+// log.
 func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep func(SnapshotSource) (func() (io.ReadCloser, error), error), done func(error)) {
-	a.put(applyItem{callback: func(failure error) error {
+	a.addItem(applyItem{callback: func(failure error) error {
 		if failure != nil {
 			done(failure)
 			return nil
@@ -52,8 +54,8 @@ func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep
 	}})
 }
 
-// try returns why the state machine refuses a state, and, separately, why its own state could not be restored
-// afterwards.
+// try returns why the state machine refuses a state, and, separately, why its own state could not
+// be restored afterwards.
 func (a *Applier) try(open func() (io.ReadCloser, error), keep func(SnapshotSource) (func() (io.ReadCloser, error), error)) (refusal, failure error) {
 	c, err := a.capture()
 	if err != nil {
@@ -65,16 +67,20 @@ func (a *Applier) try(open func() (io.ReadCloser, error), keep func(SnapshotSour
 		return fmt.Errorf("saving the current state before the trial: %w", err), nil
 	}
 	id := a.state.base.ID
-	refusal = restoreState(a.sm, id, false, open)
+	refusal = restoreState(a.sm, id, thisLog, open)
 	var failed *StateMachineError
+	// After a panic the state machine may still hold a lock, so another Restore could hang.
 	if errors.As(refusal, &failed) && failed.Stack != "" {
 		return nil, refusal
 	}
-	if err := restoreState(a.sm, id, false, own); err != nil {
+	// Restore the old state after a refusal too, since the failed Restore may have changed a part
+	// of it.
+	if err := restoreState(a.sm, id, thisLog, own); err != nil {
 		failure = fmt.Errorf("restoring the state from before the trial: %w", err)
 	}
 	return refusal, failure
 }
 
-// Trying reports whether the state machine is loading a state for [Applier.Try]. Nothing is applied meanwhile.
+// Trying reports whether the state machine is loading a state for [Applier.Try]. Nothing is applied
+// meanwhile.
 func (a *Applier) Trying() bool { return a.trying.Load() }

@@ -7,21 +7,21 @@ import (
 )
 
 // UnpackedBytesMax bounds the uncompressed copies that a leader keeps of its compressed frames, so
-// that it need not decompress them. The copies only save CPU time. They count toward no other limit,
-// since they would take the room of writes.
+// that it need not decompress them. The copies only save CPU time. They count toward no other
+// limit, since they would take capacity from writes.
 const UnpackedBytesMax = 8 << 20
 
-// ownFrame has both forms of a batch's compressed frame, from [Batch.Seal] until the batch is queued
-// in the [Applier]. It is zero without compression, and once the copy has been dropped.
+// ownFrame has both forms of a batch's compressed frame, from [Batch.Seal] until the batch is
+// queued in the [Applier]. It is zero without compression, and once the copy has been dropped.
 type ownFrame struct {
 	packed, unpacked codec.Frame
 	// counted is the size of unpacked once it counts toward UnpackedBytesMax, and 0 before.
 	counted int
 }
 
-// Expect announces a sealed batch that will be passed to [Applier.Push] or [Applier.Lose]. The batch
-// drops its uncompressed copy unless that fits in [UnpackedBytesMax]. Without this call, it keeps the
-// copy until it is passed.
+// Expect announces a sealed batch that will be passed to [Applier.Push] or [Applier.Lose]. The
+// batch drops its uncompressed copy unless that fits in [UnpackedBytesMax]. Without this call, it
+// keeps the copy until it is passed.
 func (a *Applier) Expect(b *Batch) {
 	o := &b.own
 	if o.unpacked.IsZero() || o.counted > 0 {
@@ -36,10 +36,11 @@ func (a *Applier) Expect(b *Batch) {
 	a.unpacked.Add(size)
 }
 
-// take returns f, without compression if it is the batch's own frame, and the bytes that were counted.
-// The batch keeps no frame afterwards.
+// take returns f, without compression if it is the batch's own frame, and the bytes that were
+// counted. The batch keeps no frame afterwards.
 func (o *ownFrame) take(f codec.Frame) (codec.Frame, int) {
-	if bytes.Equal(f.Bytes(), o.packed.Bytes()) { // which is immediate for the same memory
+	// The comparison is immediate if both are the same memory, as they usually are.
+	if bytes.Equal(f.Bytes(), o.packed.Bytes()) {
 		f = o.unpacked
 	}
 	counted := o.counted

@@ -24,9 +24,9 @@ var alwaysFree = map[string]string{
 	"event.Hub":             "live streams",
 
 	// Writes and requests.
-	"pipeline.Intake":    "bytes covered copies answers",
+	"pipeline.Intake":    "bytes charged copies answers",
 	"pipeline.filling":   "bytes open closed",
-	"pipeline.queue":     "first last needsMemory length calls bytes counted",
+	"pipeline.waitList":  "first last needsMemory length calls bytes counted",
 	"replica.admitting":  "charged",
 	"replica.proposals":  "bytes open watched",
 	"replica.operations": "open writes",
