@@ -11,13 +11,14 @@ func TestFlowControlNamesRealTests(t *testing.T) {
 	t.Parallel()
 	const page = "docs/flow-control.md"
 	names := repositoryNames(t)
-	matches := regexp.MustCompile("`(\\w+\\.Test\\w+)`").FindAllStringSubmatch(readText(t, page), -1)
+	testName := regexp.MustCompile("`(\\w+\\.Test\\w+)`")
+	matches := testName.FindAllStringSubmatch(readText(t, page), -1)
 	if len(matches) < 20 {
 		t.Errorf("found only %d tests; the pattern no longer matches them", len(matches))
 	}
 	for _, m := range matches {
 		if !names.tests[m[1]] {
-			t.Errorf("%s: there is no %s; name another test that fails without the mechanism", page, m[1])
+			t.Errorf("%s: there is no %s; name another test of its mechanism", page, m[1])
 		}
 	}
 }

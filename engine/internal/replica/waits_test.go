@@ -116,7 +116,8 @@ func TestReadShowsAFollowerItsBaselineLatency(t *testing.T) {
 	w := newForwarder(t)
 	w.inbox.Reads = append(w.inbox.Reads, Read{Caller: &reader{}})
 	w.g.until("the read is confirmed", func() bool { return w.countReads(ReadConfirmed) > 0 })
-	if baseline := w.WritesLateAfter() - PoolQueueTime; baseline <= 0 || baseline > forwarderPath/2 {
+	baseline := w.WritesLateAfter() - PoolQueueTime
+	if baseline <= 0 || baseline > forwarderPath/2 {
 		t.Errorf("the baseline latency is %v, want that of the read, far below the write's %v",
 			baseline, forwarderPath)
 	}
