@@ -1,11 +1,13 @@
-// Package identity binds node IDs to data directories, and stores what a node must remember about itself and its peers. It is the
-// half of package peers that has a lock and a disk; see there for the rules and their numbers.
+// Package identity binds node IDs to data directories, and stores what a node must remember about
+// itself and its peers. It is the half of package peers that has a lock and a disk; see there for
+// the rules and their numbers.
 //
 //	transport --Verify--> Registry --RememberPeer--> log      one for each process: its groups share their connections
 //	                         |
 //	   peers.Table -----> Metadata                            one for each group: its members, epochs, fingerprint and floor
 //
-// Any goroutine may use both. A write is durable before anything that is submitted to the log later.
+// Any goroutine may use both. A write is durable before anything that is submitted to the log
+// later.
 //
 // # Reading order
 //

@@ -7,25 +7,26 @@ import (
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
-// Epoch returns the newest known epoch of a node, which may be this one, on its current data directory. Since is not stored.
-func (b *Metadata) Epoch(id codec.NodeID) control.Epoch {
-	b.registry.mu.Lock()
-	defer b.registry.mu.Unlock()
-	return b.epoch(id)
+// Epoch returns the newest known epoch of a node, which may be this one, on its current data
+// directory. Since is not stored.
+func (m *Metadata) Epoch(id codec.NodeID) control.Epoch {
+	m.registry.mu.Lock()
+	defer m.registry.mu.Unlock()
+	return m.epoch(id)
 }
 
 // epoch is Epoch for callers that hold mu.
-func (b *Metadata) epoch(id codec.NodeID) control.Epoch {
+func (m *Metadata) epoch(id codec.NodeID) control.Epoch {
 	var stored epochRecord
-	disk := b.registry.disk(id)
-	if !b.read(id, &stored) || disk.IsZero() {
+	disk := m.registry.disk(id)
+	if !m.read(id, &stored) || disk.IsZero() {
 		return control.Epoch{}
 	}
 	if otherDisk := stored.diskMark != 0 && stored.diskMark != diskMark(disk); otherDisk {
 		return control.Epoch{}
 	}
 	var progress progressRecord
-	b.read(id, &progress)
+	m.read(id, &progress)
 	return control.Epoch{
 		Number: uint32(stored.number), Nonce: uint16(stored.nonce), Previous: stored.previous,
 		Term: codec.Term(progress.term), Index: codec.Index(progress.index),
@@ -35,38 +36,39 @@ func (b *Metadata) epoch(id codec.NodeID) control.Epoch {
 func diskMark(disk codec.Incarnation) uint64 { return uint64(binary.LittleEndian.Uint16(disk[:])) }
 
 // SaveEpoch stores the newest epoch of a node, which may be this one.
-func (b *Metadata) SaveEpoch(id codec.NodeID, e control.Epoch) {
-	r := b.registry
+func (m *Metadata) SaveEpoch(id codec.NodeID, e control.Epoch) {
+	r := m.registry
 	r.mu.Lock()
-	old, disk := b.epoch(id), r.disk(id)
+	old, disk := m.epoch(id), r.disk(id)
 	r.mu.Unlock()
 	e.Since = 0
 	if e == old || disk.IsZero() {
 		return
 	}
-	b.write(id, &progressRecord{term: uint64(e.Term), index: uint64(e.Index)}, ignored)
+	m.write(id, &progressRecord{term: uint64(e.Term), index: uint64(e.Index)}, ignored)
 	stored := epochRecord{number: uint64(e.Number), nonce: uint64(e.Nonce), diskMark: diskMark(disk), previous: e.Previous}
-	b.write(id, &stored, func(err error) {
+	m.write(id, &stored, func(err error) {
 		if err == nil && id == r.self {
-			b.durableEpoch.Store(e.Number)
+			m.durableEpoch.Store(e.Number)
 		}
 	})
 }
 
-// DurableEpoch returns the number of the last epoch of this node that has become durable since the metadata was opened, 0 for none.
-// Only that one may be told to peers, since two epochs must not share a number.
-func (b *Metadata) DurableEpoch() uint32 { return b.durableEpoch.Load() }
+// DurableEpoch returns the number of the last epoch of this node that has become durable since the
+// metadata was opened, 0 for none. Only that one may be told to peers, since two epochs must not
+// share a number.
+func (m *Metadata) DurableEpoch() uint32 { return m.durableEpoch.Load() }
 
 // Fingerprint returns the stored fingerprint of this group's cluster, 0 for none.
-func (b *Metadata) Fingerprint() uint64 {
-	b.registry.mu.Lock()
-	defer b.registry.mu.Unlock()
+func (m *Metadata) Fingerprint() uint64 {
+	m.registry.mu.Lock()
+	defer m.registry.mu.Unlock()
 	var stored fingerprintRecord
-	b.read(0, &stored)
+	m.read(0, &stored)
 	return stored.fingerprint
 }
 
 // SaveFingerprint stores the fingerprint.
-func (b *Metadata) SaveFingerprint(fingerprint uint64) {
-	b.write(0, &fingerprintRecord{fingerprint}, ignored)
+func (m *Metadata) SaveFingerprint(fingerprint uint64) {
+	m.write(0, &fingerprintRecord{fingerprint}, ignored)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// IncarnationError rejects a peer because another data directory already uses its node ID. The rejected node does not
-// learn that incarnation: its Seen is zero.
+// IncarnationError rejects a peer because another data directory already uses its node ID. The
+// rejected node does not learn that incarnation: its Seen is zero.
 type IncarnationError struct {
 	Node      codec.NodeID
 	Seen, Got codec.Incarnation

@@ -7,42 +7,46 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// Floor describes the entries that this node lost before it started (rule 8). A floor is stored until the log has reached it,
-// whichever way the entries were lost, because a restart must not give the node its vote back.
+// Floor describes the entries that this node lost before it started (rule 8). A floor is stored
+// until the log has reached it, whichever way the entries were lost, because a restart must not
+// give the node its vote back.
 type Floor struct {
-	// Removed is the last entry that the node may have had before the group was removed from its host, zero for none.
+	// Removed is the last entry that the node may have had before the group was removed from its
+	// host, zero for none.
 	Removed codec.LogID
 	// Since is the number of the first epoch after that removal, 0 if the group never was removed.
 	Since uint32
-	// RolledBack is [consensus.MoreThanAny] if the node knows that its disk was restored from an older copy. Otherwise it is an
-	// entry that a peer has reported as committed and that the log lacks, or zero.
+	// RolledBack is [consensus.MoreThanAny] if the node knows that its disk was restored from an
+	// older copy. Otherwise it is an entry that a peer has reported as committed and that the log
+	// lacks, or zero.
 	RolledBack codec.LogID
 }
 
 // Floor returns the stored floor of a member whose log has this state.
-func (b *Metadata) Floor(state *codec.LogState) Floor {
-	removed, since := b.former(state)
-	return Floor{Removed: removed, Since: since, RolledBack: b.savedFloor()}
+func (m *Metadata) Floor(state *codec.LogState) Floor {
+	removed, since := m.former(state)
+	return Floor{Removed: removed, Since: since, RolledBack: m.savedFloor()}
 }
 
 // floorTermMax is the term of [consensus.MoreThanAny] as a [floorRecord] holds it.
 const floorTermMax = 1<<48 - 1
 
-// SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a crash comes between them,
-// the floor keeps the node ID of the previous one, and so does not fall below that. Versions up to 0.9 notice it by the checksum.
-func (b *Metadata) SaveFloor(floor codec.LogID) {
-	self := b.registry.self
-	b.write(self, &floorRecord{term: uint64(floor.Leader.Term), index: uint64(floor.Index)}, ignored)
-	b.write(self, &floorLeaderRecord{node: uint64(floor.Leader.Node), checksum: floorChecksum(floor)}, ignored)
+// SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a
+// crash comes between them, the floor keeps the node ID of the previous one, and so does not fall
+// below that. Versions up to 0.9 notice it by the checksum.
+func (m *Metadata) SaveFloor(floor codec.LogID) {
+	self := m.registry.self
+	m.write(self, &floorRecord{term: uint64(floor.Leader.Term), index: uint64(floor.Index)}, ignored)
+	m.write(self, &floorLeaderRecord{node: uint64(floor.Leader.Node), checksum: floorChecksum(floor)}, ignored)
 }
 
-func (b *Metadata) savedFloor() codec.LogID {
+func (m *Metadata) savedFloor() codec.LogID {
 	var entry floorRecord
 	var leader floorLeaderRecord
-	r := b.registry
+	r := m.registry
 	r.mu.Lock()
-	hasEntry := b.read(r.self, &entry)
-	b.read(r.self, &leader)
+	hasEntry := m.read(r.self, &entry)
+	m.read(r.self, &leader)
 	r.mu.Unlock()
 	floor := codec.LogID{
 		Leader: codec.LeaderID{Term: codec.Term(entry.term), Node: codec.NodeID(leader.node)},
@@ -64,37 +68,38 @@ func floorChecksum(floor codec.LogID) uint64 {
 	return uint64(codec.Checksum(b))
 }
 
-// Leave stores what a group's next member on this host must know, given the state of the group's log. The end of that log still
-// counts in elections (rule 8). Peers remember how much the member had, so they need the number of its next epoch, or they would take
-// its empty log for a restored disk.
+// Leave stores what a group's next member on this host must know, given the state of the group's
+// log. The end of that log still counts in elections (rule 8). Peers remember how much the member
+// had, so they need the number of its next epoch, or they would take its empty log for a restored
+// disk.
 //
 // Submit [codec.LogWrite].Remove after done was called, or at once if the log keeps the order.
 func (r *Registry) Leave(group codec.GroupID, state *codec.LogState, done func(error)) {
-	b := &Metadata{registry: r, group: group}
+	m := &Metadata{registry: r, group: group}
 	last, removals := lastOf(state), uint32(1)
 	if state.Removed != nil {
 		removals += state.Removed.Lives
 		// The group may be removed again before it has caught up. The floor of the earlier removal
 		// is then beyond this log, and must not be lowered.
-		if former, _ := b.former(state); former.Compare(last) > 0 {
+		if former, _ := m.former(state); former.Compare(last) > 0 {
 			last = former
 		}
 	}
-	b.write(r.self, &removalRecord{
+	m.write(r.self, &removalRecord{
 		removals:  uint64(uint16(removals)),
-		nextEpoch: uint64(b.Epoch(r.self).Number + 1),
+		nextEpoch: uint64(m.Epoch(r.self).Number + 1),
 		logEnd:    endOf(last, state.Vote.Leader),
 	}, done)
 }
 
-// former returns the last entry that this node may have had before the group was removed from this host, and the number of the
-// first epoch since. Both are zero if the group never was removed.
-func (b *Metadata) former(state *codec.LogState) (last codec.LogID, since uint32) {
-	r := b.registry
+// former returns the last entry that this node may have had before the group was removed from this
+// host, and the number of the first epoch since. Both are zero if the group never was removed.
+func (m *Metadata) former(state *codec.LogState) (last codec.LogID, since uint32) {
+	r := m.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var stored removalRecord
-	if state.Removed == nil || !b.read(r.self, &stored) {
+	if state.Removed == nil || !m.read(r.self, &stored) {
 		return codec.LogID{}, 0
 	}
 	last = lastEntry(stored.logEnd, state.Removed.Vote.Leader)
@@ -113,7 +118,8 @@ func lastOf(state *codec.LogState) codec.LogID {
 	return last
 }
 
-// The end of a removed group's log is saved relative to the node's vote, since there is little room for it:
+// The end of a removed group's log is saved relative to the node's vote, since there is little room
+// for it:
 const (
 	endEmpty       = 0         // there are no entries
 	endOlder       = 1         // + the index of the last entry, if that is of the leader of the vote; else it is of an earlier one

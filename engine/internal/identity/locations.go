@@ -9,18 +9,19 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Members move: a restarted container has another IP address. Each node saves where it reached its peers, since it may
-// be the next to move, and would then look for them at outdated addresses. The transport tries such an address after those
-// that it knows itself.
+// Members move: a restarted container has another IP address. Each node saves where it reached its
+// peers, since it may be the next to move, and would then look for them at outdated addresses. The
+// transport tries such an address after those that it knows itself.
 //
-// A member has left its address in the membership if it once named that address as its own, now names another one, and
-// is reached there. An address that it never named was chosen by an operator: a proxy, a DNS name, or the place that
-// the member will move to. Such an address stays.
+// A member has left its address in the membership if it once named that address as its own, now
+// names another one, and is reached there. An address that it never named was chosen by an
+// operator: a proxy, a DNS name, or the place that the member will move to. Such an address stays.
 
 type location struct {
 	address string // "" for the one in the membership
-	// homes are checksums of the newest addresses in a membership that the member named as its own, the newest first, which is saved. The
-	// memberships of other groups may still have an earlier one.
+	// homes are checksums of the newest addresses in a membership that the member named as its own,
+	// the newest first, which is saved. The memberships of other groups may still have an earlier
+	// one.
 	homes [4]uint32
 }
 
@@ -30,11 +31,12 @@ type place struct {
 	hint     string // where another member reaches it; "" once this node has reached it anywhere
 }
 
-// left reports whether the member has left its address in the membership, given that it is reached at another one that
-// it names. An unspecified address such as 0.0.0.0 leads every machine to itself, so it always counts as left.
-func (p *location) left(address string) bool {
+// left reports whether the member has left its address in the membership, given that it is reached
+// at another one that it names. An unspecified address such as 0.0.0.0 leads every machine to
+// itself, so it always counts as left.
+func (l *location) left(address string) bool {
 	sum := codec.Checksum([]byte(address))
-	return (address != "" && slices.Contains(p.homes[:], sum)) || hostIP(address).IsUnspecified()
+	return (address != "" && slices.Contains(l.homes[:], sum)) || hostIP(address).IsUnspecified()
 }
 
 // hostIP returns the IP address in host:port, the zero Addr for a name.
@@ -44,16 +46,16 @@ func hostIP(address string) netip.Addr {
 	return ip
 }
 
-// Locator returns the address at which this node is connected to a member, and the address that the member names as its
-// own, "" if unknown. For this node, both are the address at which others can reach it. last is where the member was
-// last reached, "" for its address in the membership.
+// Locator returns the address at which this node is connected to a member, and the address that the
+// member names as its own, "" if unknown. For this node, both are the address at which others can
+// reach it. last is where the member was last reached, "" for its address in the membership.
 type Locator func(n codec.Node, last string) (reached, named string)
 
 // SetLocator must be called before the registry is used.
 func (r *Registry) SetLocator(where Locator) { r.locate = where }
 
-// Locate updates where a member is. It returns the address at which this node reaches it if that differs from the
-// membership, else "", and whether a leader should correct the membership.
+// Locate updates where a member is. It returns the address at which this node reaches it if that
+// differs from the membership, else "", and whether a leader should correct the membership.
 func (r *Registry) Locate(n codec.Node) (elsewhere string, moved bool) {
 	if r.locate == nil {
 		return "", false
@@ -96,12 +98,12 @@ func (r *Registry) Locate(n codec.Node) (elsewhere string, moved bool) {
 	return elsewhere, moved
 }
 
-// Hint records where another member reaches a member of any group. This node tries that address too, but trusts only what
-// it finds there.
+// Hint records where another member reaches a member of any group. This node tries that address
+// too, but trusts only what it finds there.
 func (r *Registry) Hint(id codec.NodeID, address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	member := slices.ContainsFunc(r.groupMetadata, func(b *Metadata) bool { _, is := b.members[id]; return is })
+	member := slices.ContainsFunc(r.groupMetadata, func(m *Metadata) bool { _, is := m.members[id]; return is })
 	if member && address != "" && len(address) <= codec.AddressBytesMax {
 		r.locations[id] = place{r.locations[id].location, address}
 	}

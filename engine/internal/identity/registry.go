@@ -13,27 +13,29 @@ import (
 )
 
 const (
-	// savedMax bounds the nodes that are saved while a group has no membership. Members are always saved.
+	// savedMax bounds the nodes that are saved while a group has no membership. Members are always
+	// saved.
 	savedMax = codec.MembershipNodesMax + 64
-	// UnknownPeersMax bounds the other nodes that are remembered, in memory only, since anyone who reaches a node's
-	// port can invent IDs. All members of a cluster may be new to a node that lags behind, and as many may have left
-	// before them.
+	// UnknownPeersMax bounds the other nodes that are remembered, in memory only, since anyone who
+	// reaches a node's port can invent IDs. All members of a cluster may be new to a node that lags
+	// behind, and as many may have left before them.
 	UnknownPeersMax = 2 * codec.MembershipNodesMax
 )
 
-// Registry binds node IDs to data directories (rule 1) for all groups of a process, since they share its connections. Each
-// group has its own [Metadata].
+// Registry binds node IDs to data directories (rule 1) for all groups of a process, since they
+// share its connections. Each group has its own [Metadata].
 type Registry struct {
 	self   codec.NodeID
 	log    Log
 	locate Locator // nil if unknown
 
-	// rollbacks counts the processes that were told that this disk was rolled back. Every round reads it.
+	// rollbacks counts the processes that were told that this disk was rolled back. Every round
+	// reads it.
 	rollbacks atomic.Uint64
 	countOnce sync.Once
 
-	// mu guards the fields below, and those of each Metadata. There is no single owner because transports ask from their own
-	// goroutines and need the answer at once.
+	// mu guards the fields below, and those of each Metadata. There is no single owner because
+	// transports ask from their own goroutines and need the answer at once.
 	mu            sync.Mutex
 	groupMetadata []*Metadata                        // of the open groups, by group
 	nodes         map[codec.NodeID]*node             // including this one
@@ -73,8 +75,8 @@ func NewRegistry(self codec.NodeID, log Log) *Registry {
 	return r
 }
 
-// Verify reports whether a connection from a node with this incarnation is acceptable. It is if one group accepts it;
-// the others then ignore the node's packets.
+// Verify reports whether a connection from a node with this incarnation is acceptable. It is if one
+// group accepts it; the others then ignore the node's packets.
 func (r *Registry) Verify(id codec.NodeID, disk codec.Incarnation) error {
 	if id == r.self {
 		return fmt.Errorf("peer claims to be node %d, which is this node", id)
@@ -96,8 +98,9 @@ func (r *Registry) Verify(id codec.NodeID, disk codec.Incarnation) error {
 
 // connect checks a node's data directory, and reports whether that is new here. mu must be held.
 //
-// All groups use the same connections, so the process accepts only one data directory of a node. That is the one that a membership
-// names, unless another group already counts the messages of a different one.
+// All groups use the same connections, so the process accepts only one data directory of a node.
+// That is the one that a membership names, unless another group already counts the messages of a
+// different one.
 func (r *Registry) connect(id codec.NodeID, disk codec.Incarnation) (news bool, err error) {
 	known, use := r.nodes[id], r.useOf(id, disk)
 	if use.member {
@@ -131,19 +134,21 @@ func (r *Registry) connect(id codec.NodeID, disk codec.Incarnation) (news bool, 
 type use struct {
 	// member says that the node is in a membership, and founding that a group has none yet.
 	member, founding bool
-	// counted says that a group counts the messages of the data directory that is known for the node.
+	// counted says that a group counts the messages of the data directory that is known for the
+	// node.
 	counted bool
 	// named is the incarnation that a membership has for the node, zero for none.
 	named codec.Incarnation
 }
 
-// useOf asks all groups about a node that connects from a disk. If their memberships differ, it prefers that disk. mu must be held.
+// useOf asks all groups about a node that connects from a disk. If their memberships differ, it
+// prefers that disk. mu must be held.
 func (r *Registry) useOf(id codec.NodeID, disk codec.Incarnation) (u use) {
 	known := r.nodes[id]
-	for _, b := range r.groupMetadata {
-		named, member := b.members[id]
+	for _, m := range r.groupMetadata {
+		named, member := m.members[id]
 		u.member = u.member || member
-		u.founding = u.founding || b.members == nil
+		u.founding = u.founding || m.members == nil
 		if known != nil && member && (named.IsZero() || named == known.disk) {
 			u.counted = true
 		}
@@ -185,8 +190,8 @@ func (r *Registry) notify(id codec.NodeID) {
 	r.mu.Lock()
 	groupMetadata := slices.Clone(r.groupMetadata)
 	r.mu.Unlock()
-	for _, b := range groupMetadata {
-		b.changed(id)
+	for _, m := range groupMetadata {
+		m.changed(id)
 	}
 }
 
@@ -195,7 +200,7 @@ func (r *Registry) Knows(id codec.NodeID, disk codec.Incarnation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.nodes[id]
-	return (n != nil && n.saved && n.disk == disk) || slices.ContainsFunc(r.groupMetadata, func(b *Metadata) bool { return b.members[id] == disk })
+	return (n != nil && n.saved && n.disk == disk) || slices.ContainsFunc(r.groupMetadata, func(m *Metadata) bool { return m.members[id] == disk })
 }
 
 // disk returns the saved incarnation of a node, which may be this one. mu must be held.
@@ -208,5 +213,5 @@ func (r *Registry) disk(id codec.NodeID) codec.Incarnation {
 
 // find returns the position of a group's metadata, or where it would be. mu must be held.
 func (r *Registry) find(group codec.GroupID) (int, bool) {
-	return slices.BinarySearchFunc(r.groupMetadata, group, func(b *Metadata, group codec.GroupID) int { return cmp.Compare(b.group, group) })
+	return slices.BinarySearchFunc(r.groupMetadata, group, func(m *Metadata, group codec.GroupID) int { return cmp.Compare(m.group, group) })
 }

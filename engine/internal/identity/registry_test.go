@@ -21,16 +21,16 @@ type slowPeers struct {
 	done  []func(error)
 }
 
-func (l *slowPeers) Incarnation() codec.Incarnation { return codec.Incarnation{9} }
+func (p *slowPeers) Incarnation() codec.Incarnation { return codec.Incarnation{9} }
 
-func (l *slowPeers) Peers() map[codec.NodeID]codec.Incarnation { return l.known }
+func (p *slowPeers) Peers() map[codec.NodeID]codec.Incarnation { return p.known }
 
-func (l *slowPeers) RememberPeer(_ codec.NodeID, _ codec.Incarnation, done func(error)) {
-	l.done = append(l.done, done)
+func (p *slowPeers) RememberPeer(_ codec.NodeID, _ codec.Incarnation, done func(error)) {
+	p.done = append(p.done, done)
 }
 
-func (l *slowPeers) flush() {
-	for _, done := range l.done {
+func (p *slowPeers) flush() {
+	for _, done := range p.done {
 		done(nil)
 	}
 }
@@ -288,10 +288,10 @@ type recorded map[codec.NodeID]codec.Incarnation
 
 func (recorded) Incarnation() codec.Incarnation { return codec.Incarnation{9, 8, 7} }
 
-func (l recorded) Peers() map[codec.NodeID]codec.Incarnation { return maps.Clone(l) }
+func (r recorded) Peers() map[codec.NodeID]codec.Incarnation { return maps.Clone(r) }
 
-func (l recorded) RememberPeer(id codec.NodeID, record codec.Incarnation, done func(error)) {
-	l[id] = record
+func (r recorded) RememberPeer(id codec.NodeID, record codec.Incarnation, done func(error)) {
+	r[id] = record
 	done(nil)
 }
 

@@ -10,16 +10,16 @@ import "github.com/millrace/millrace/codec"
 func (r *Registry) ownMetadata() *Metadata { return &Metadata{registry: r, group: noGroup} }
 
 // savedRollbacks returns the count in this metadata. mu must be held.
-func (b *Metadata) savedRollbacks() uint64 {
+func (m *Metadata) savedRollbacks() uint64 {
 	var stored rollbacksRecord
-	b.read(b.registry.self, &stored)
+	m.read(m.registry.self, &stored)
 	return stored.count
 }
 
 // CountRollback stores that this disk is an older copy, and wakes all groups. Only the first call
 // in a process counts, since a disk can't go back while it is in use.
-func (b *Metadata) CountRollback() {
-	r := b.registry
+func (m *Metadata) CountRollback() {
+	r := m.registry
 	r.countOnce.Do(func() {
 		// The record is submitted before any group sees the count. If a crash left a group's count
 		// ahead of the disk's, that group would miss the next rollback.
@@ -32,16 +32,16 @@ func (b *Metadata) CountRollback() {
 
 // Rollbacks returns the count of this disk's rollbacks, and whether this group has yet to handle
 // the last one.
-func (b *Metadata) Rollbacks() (count uint64, pending bool) {
-	count = b.registry.rollbacks.Load()
-	return count, count != b.handled.Load()
+func (m *Metadata) Rollbacks() (count uint64, pending bool) {
+	count = m.registry.rollbacks.Load()
+	return count, count != m.handled.Load()
 }
 
 // SaveHandled stores count, the number of rollbacks that this group has handled. Save its floor
 // first.
-func (b *Metadata) SaveHandled(count uint64) {
-	b.handled.Store(count)
-	b.write(b.registry.self, &rollbacksRecord{count}, ignored)
+func (m *Metadata) SaveHandled(count uint64) {
+	m.handled.Store(count)
+	m.write(m.registry.self, &rollbacksRecord{count}, ignored)
 }
 
 // SetGroups tells the registry of a host all groups in its log, including removed ones. Without
@@ -56,52 +56,54 @@ func (r *Registry) SetGroups(groups []codec.GroupID) {
 }
 
 // HighestGroup returns the highest ID of any group that this disk may have had, if that is known.
-func (b *Metadata) HighestGroup() (highest codec.GroupID, known bool) {
-	r := b.registry
+func (m *Metadata) HighestGroup() (highest codec.GroupID, known bool) {
+	r := m.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.highestGroup, r.knowsGroups
 }
 
-// highestGroupOf returns the group that a peer has reported since the last rollback. mu must be held.
+// highestGroupOf returns the group that a peer has reported since the last rollback. mu must be
+// held.
 func (r *Registry) highestGroupOf(id codec.NodeID) (highest codec.GroupID, known bool) {
 	var stored highestGroupRecord
 	found := r.ownMetadata().read(id, &stored)
 	return codec.GroupID(stored.group), found && stored.rollbacks == r.rollbacks.Load()
 }
 
-// NeedsHighestGroup reports whether this host was rolled back, and a peer has not reported its highest
-// group since. That includes members that have never connected, but no unknown peers.
-func (b *Metadata) NeedsHighestGroup(id codec.NodeID) bool {
-	r := b.registry
+// NeedsHighestGroup reports whether this host was rolled back, and a peer has not reported its
+// highest group since. That includes members that have never connected, but no unknown peers.
+func (m *Metadata) NeedsHighestGroup(id codec.NodeID) bool {
+	r := m.registry
 	if r.rollbacks.Load() == 0 {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, known := r.highestGroupOf(id)
-	_, member := b.members[id]
+	_, member := m.members[id]
 	return r.knowsGroups && !known && id != r.self && (member || !r.disk(id).IsZero())
 }
 
 // SaveHighestGroup stores the highest group that a peer has reported to this process, and wakes all
 // groups. It keeps an earlier report, which proves more groups to be new.
-func (b *Metadata) SaveHighestGroup(id codec.NodeID, highest codec.GroupID) {
-	// The record belongs to the peer's disk. Unknown peers get none, so that they can't fill the log.
-	if r := b.registry; b.NeedsHighestGroup(id) && !b.Disk(id).IsZero() {
+func (m *Metadata) SaveHighestGroup(id codec.NodeID, highest codec.GroupID) {
+	// The record belongs to the peer's disk. Unknown peers get none, so that they can't fill the
+	// log.
+	if r := m.registry; m.NeedsHighestGroup(id) && !m.Disk(id).IsZero() {
 		r.ownMetadata().write(id, &highestGroupRecord{rollbacks: r.rollbacks.Load(), group: uint64(highest)}, ignored)
 		r.notify(id)
 	}
 }
 
 // IsNewTo reports whether a peer is known not to have had this group before the last rollback.
-func (b *Metadata) IsNewTo(id codec.NodeID) bool {
-	r := b.registry
+func (m *Metadata) IsNewTo(id codec.NodeID) bool {
+	r := m.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if named := b.members[id]; !named.IsZero() && named != r.disk(id) {
+	if named := m.members[id]; !named.IsZero() && named != r.disk(id) {
 		return false // the report came from another disk than the member's
 	}
 	highest, known := r.highestGroupOf(id)
-	return known && b.group > highest
+	return known && m.group > highest
 }
