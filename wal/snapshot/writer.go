@@ -232,10 +232,12 @@ func (w *Writer) Commit() (Info, error) {
 	}
 	w.draft.end(info, err)
 	w.store.names.Unlock()
-	if w.err = fmt.Errorf("snapshot: commit of %v: %w", w.header.base.ID, ErrClosed); err != nil {
+	if err != nil {
 		w.err = fmt.Errorf("snapshot: commit of %v: %w", w.header.base.ID, err)
 		return Info{}, w.err
 	}
+	// The file is closed, so later calls must fail.
+	w.err = fmt.Errorf("snapshot: commit of %v: %w", w.header.base.ID, ErrClosed)
 	return info, nil
 }
 
