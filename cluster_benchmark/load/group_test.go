@@ -9,49 +9,60 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 )
 
-// shelves are libraries of which each has its own group.
-type shelves []*library
+// groupServers is a [GroupSource] with one readable server for each group.
+type groupServers []*library
 
-// Proposer is not asked.
-func (s shelves) Proposer() (Proposer, error) { panic("a client asks for no group") }
+// Proposer panics, since each client must use the source of its own group.
+func (g groupServers) Proposer() (Proposer, error) { panic("a client did not choose a group") }
 
 // GroupSources implements [GroupSource].
-func (s shelves) GroupSources() []Source {
+func (g groupServers) GroupSources() []Source {
 	var all []Source
-	for _, l := range s {
-		all = append(all, l)
+	for _, server := range g {
+		all = append(all, server)
 	}
 	return all
 }
 
-// TestClientsKeepToTheirGroups: client i writes to and reads from group i modulo the number of groups. A group with few writes is not
-// stale because another has more.
+// Client i writes to and reads from group i modulo the number of groups. A read from a group with
+// few writes must not count as stale because another group has more.
 func TestClientsKeepToTheirGroups(t *testing.T) {
-	for _, reads := range []float64{0, 0.5} {
+	for _, readRatio := range []float64{0, 0.5} {
 		synctest.Test(t, func(t *testing.T) {
-			const clients, groups = 5, 3
-			var source shelves
+			const clients, groups, payload = 5, 3, 16
+			var source groupServers
 			var replicas []*safety.Machine
 			for i := range groups {
-				l := &library{server: newServer(clients, 16, always(time.Duration(i+1)*10*time.Millisecond))}
-				l.machine = safety.NewGroupMachine(clients, 16, i, groups)
-				source, replicas = append(source, l), append(replicas, l.machine)
+				// The groups differ in speed, and so in their number of writes.
+				latency := time.Duration(i+1) * 10 * time.Millisecond
+				server := &library{server: newServer(clients, payload, always(latency))}
+				server.machine = safety.NewGroupMachine(clients, payload, i, groups)
+				source = append(source, server)
+				replicas = append(replicas, server.machine)
 			}
-			r := Start(Config{Clients: clients, Inflight: 1, Batch: 1, Payload: 16, ReadRatio: reads, Duration: 3 * time.Second}, source)
-			<-r.Over()
-			if !r.Drain(context.Background()) {
-				t.Fatal("clients still wait")
+			run := Start(Config{
+				Clients: clients, Inflight: 1, Batch: 1, Payload: payload,
+				ReadRatio: readRatio, Duration: 3 * time.Second,
+			}, source)
+			<-run.Over()
+			if !run.Drain(context.Background()) {
+				t.Fatalf("read ratio %v: clients still wait for answers after the run", readRatio)
 			}
-			m := r.Measurement()
-			if v := safety.Check(m.Books, replicas, nil); !v.OK || m.Ops == 0 {
-				t.Errorf("%+v", v)
+			measured := run.Measurement()
+			if verdict := safety.Check(measured.Books, replicas, nil); !verdict.OK {
+				t.Errorf("read ratio %v: the safety check failed: violations %q, unproven %q",
+					readRatio, verdict.Reasons, verdict.Unproven)
 			}
-			if reads > 0 && (m.Reads.Ops == 0 || m.Reads.Stale > 0) {
-				t.Errorf("%+v", m.Reads)
+			if measured.Ops == 0 {
+				t.Errorf("read ratio %v: no operation was measured, want some", readRatio)
 			}
-			for i, l := range source {
-				if l.puts == 0 {
-					t.Errorf("nobody writes to group %d", i+1)
+			if readRatio > 0 && (measured.Reads.Ops == 0 || measured.Reads.Stale > 0) {
+				t.Errorf("read ratio %v: %d reads, of which %d were stale; want some, and none stale",
+					readRatio, measured.Reads.Ops, measured.Reads.Stale)
+			}
+			for i, server := range source {
+				if server.puts == 0 {
+					t.Errorf("read ratio %v: group %d got no writes, want some", readRatio, i+1)
 				}
 			}
 		})
