@@ -146,7 +146,8 @@ func (s *StreamStage) awaitCold(sp streamPacket) {
 }
 
 // HeldData returns the bytes of [codec.Data] that wait for a peer behind a frame that is being
-// read.
+// read. Answers to forwarded writes share the append stream, and the caller uses this to bound
+// them.
 func (s *StreamStage) HeldData(peer codec.NodeID) int {
 	if c := s.waiting[peer]; c != nil {
 		return c.data
@@ -162,7 +163,8 @@ func (s *StreamStage) Truncated() { s.truncations++ }
 func (s *StreamStage) Truncations() uint64 { return s.truncations }
 
 // Loaded continues the stream that waited for the frame, if it still does. It returns the error of
-// a read that should have succeeded: the log lost a frame.
+// a read that should have succeeded: the log lost a frame. The stream then stays blocked until the
+// caller calls [StreamStage.Reset].
 func (s *StreamStage) Loaded(cold ColdFrame) error {
 	// Only a truncation excuses a failed read. Check that first, so that damage is reported even if
 	// no stream waits for the frame any more.
@@ -206,7 +208,9 @@ func (s *StreamStage) lose(peer codec.NodeID) {
 // Reset drops the packets that wait for a peer whose connection broke; the sender probes again.
 func (s *StreamStage) Reset(peer codec.NodeID) { delete(s.waiting, peer) }
 
-// Lost appends the peers whose streams ended since the last call because a frame was missing.
+// Lost appends the peers whose streams ended since the last call because a frame was missing. The
+// caller must treat each like a broken connection, since the protocol counts the dropped appends as
+// in flight.
 func (s *StreamStage) Lost(dst []codec.NodeID) []codec.NodeID {
 	dst = append(dst, s.lost...)
 	s.lost = s.lost[:0]

@@ -6,7 +6,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// barrier is a [Barrier] in progress.
+// barrier is a [Barrier] in progress. It appends a blank entry behind all earlier proposals, and
+// answers once that is applied.
 type barrier struct {
 	Barrier
 	after  pipeline.Mark // the proposals before this mark are appended first
@@ -25,7 +26,8 @@ func (b *barrier) advance(r *Replica) (done, stepped bool) {
 	case b.id.IsZero():
 		return b.appendEntry(r)
 	case r.committed(b.id) && !r.stranded(b.leader):
-		// The answer waits only for entries that the applier already has in its queue.
+		// answerApplied waits only for entries that the applier already has in its queue, which
+		// ends at apply.to. Called earlier, it would answer before the entry is applied.
 		if r.apply.to < b.id.Index {
 			return false, false
 		}

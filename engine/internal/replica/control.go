@@ -12,7 +12,9 @@ func (r *Replica) SendControl(to codec.NodeID, m control.Message) {
 	r.streams.Send(stream, p, codec.FrameMeta{})
 }
 
-// receiveControl dispatches a control message. Those of newer versions are ignored.
+// receiveControl dispatches a control message. Those of newer versions, and malformed ones, decode
+// as nil and are ignored. Removal queries and their answers don't pass here: they travel as
+// forwarded proposals and replies; see [removal].
 func (r *Replica) receiveControl(p *codec.Packet) {
 	switch m := control.Decode(p).(type) {
 	case nil:

@@ -11,12 +11,13 @@ import (
 // members tracks the membership, and which peers this member connects to.
 type members struct {
 	r *Replica
-	// incomplete is set while the membership may lack incarnations that this node knows.
+	// incomplete is set while the membership may lack incarnations that this node knows. An
+	// incarnation identifies a node's data directory.
 	incomplete bool
 	// witnessErr is set if this member was opened as a witness but is none, or the reverse.
 	witnessErr error
-	// ownChange is the newest membership that this leader wrote by itself. The changes of callers
-	// wait for it instead of failing.
+	// ownChange is the newest membership that this leader wrote by itself, or to add learners as
+	// the first step of a caller's change. Other changes wait for it instead of failing.
 	ownChange codec.LogID
 	// uncommitted is set until the current membership is known to be committed.
 	uncommitted bool
@@ -161,10 +162,9 @@ func (m *members) mayChange(why autoReason) bool {
 	return why == forLevel || !r.levels.imminent()
 }
 
-// changeAutomatically makes every change of the membership that no caller has requested, and
-// reports whether it did. If a change is allowed now, edit gets a copy of the membership, and
-// reports whether that is to be appended. The open changes of callers wait for it, and their
-// conditions don't fail because of it.
+// changeAutomatically changes the membership for an [autoReason], and reports whether it did. If a
+// change is allowed now, edit gets a copy of the membership, and reports whether that is to be
+// appended. The open changes of callers wait for it, and their conditions don't fail because of it.
 func (m *members) changeAutomatically(why autoReason, edit func(next *codec.Membership) bool) bool {
 	r := m.r
 	if !m.mayChange(why) {
@@ -174,8 +174,9 @@ func (m *members) changeAutomatically(why autoReason, edit func(next *codec.Memb
 	if !edit(&next) {
 		return false
 	}
-	// Without incarnations these entries would be the same in every cluster that began alike; see
-	// [peers.SharedEntries].
+	// Complete adds the known incarnations to next, and fails only on a conflict. Without them
+	// these entries would be the same in every cluster that began alike, and only the first
+	// [peers.SharedEntries] may be.
 	if (why == forLevel || why == forData) && r.metadata.Complete(&next) != nil {
 		return false
 	}
@@ -195,9 +196,10 @@ func (m *members) changeAutomatically(why autoReason, edit func(next *codec.Memb
 // noteOwnChange makes other changes wait for the membership that was just appended, and not fail.
 func (m *members) noteOwnChange() { m.ownChange = m.r.status.MemberAt }
 
-// HoldChanges lets the membership changes of callers wait for an election timeout. A peer that gets
-// a log without a state acknowledges entries before it reports that it lacks the state, and a
-// change in between could remove all who have it.
+// HoldChanges makes the membership changes of callers wait for an election timeout. It is called
+// when commits have stalled and a peer needs a snapshot's base, without the state, to unblock them.
+// That peer acknowledges entries before it reports that it lacks the state, and a change in between
+// could remove all members that have it.
 func (r *Replica) HoldChanges() { r.members.hold() }
 
 func (m *members) hold() { m.heldUntil = m.r.now.Add(m.r.cfg.ElectionTimeoutMax) }

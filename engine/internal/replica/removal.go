@@ -13,9 +13,10 @@ import (
 // have missed the entry.
 //
 // Without a leader, or when its leader refuses it, the member sends a [control.RemovalQuery] to the
-// members that it knows. A node replies if its newest committed membership is later and does not
-// contain the member. A node that was added again hears from its leader. A leader knows by itself
-// that it has committed its own removal.
+// members that it knows. A node confirms the removal if its current membership is committed and
+// does not contain the member, which then checks that this membership is not outdated. A node that
+// was added again hears from its leader. A leader that has committed its own removal calls
+// [removal.learn] without asking.
 //
 // If every peer that this member knows was removed from the group, none can confirm its removal.
 // Their hosts answer [control.GroupGone]. Once the rest can't elect a leader, the member concludes
@@ -53,7 +54,8 @@ func (rm *removal) round() {
 		return
 	}
 	rm.next = timerAt(r.now.Add(r.cfg.ElectionTimeoutMin))
-	// The answer looks like the reply to a forwarded proposal, so the two must not share a number.
+	// The query travels as a forwarded proposal that no leader can append, so that older versions
+	// refuse it. Its answer looks like the reply to one, so the two must not share a number.
 	rm.number = r.upstream.takeNumbers(1)
 	rm.gone = nil
 	committed, _ := r.core.LogIDAt(r.status.Commit)
@@ -82,6 +84,8 @@ func (rm *removal) round() {
 // hearsLeader reports whether a leader sends to this member, and has done so since it last refused
 // it.
 func (rm *removal) hearsLeader() bool {
+	// The core tells whether it heard a leader later than ElectionTimeoutMin before the given time.
+	// Asking about that long after the refusal excludes all messages up to the refusal.
 	return rm.r.core.HearsLeader(max(rm.r.now, rm.refused.Add(rm.r.cfg.ElectionTimeoutMin)))
 }
 
@@ -91,7 +95,9 @@ func (rm *removal) leaderRefused() {
 	rm.next = timerAt(rm.r.now)
 }
 
-// learn records that the membership entry at has removed this member, as a peer has told it.
+// learn records that the membership entry at has removed this member. from is the peer that said
+// so, or this node if it committed the entry as the leader. at is zero if the removal was concluded
+// from [control.GroupGone] answers.
 func (rm *removal) learn(at codec.LogID, from codec.NodeID) {
 	rm.removed = &RemovedError{Node: rm.r.cfg.Node, LogID: at, Group: rm.r.cfg.GroupInErrors}
 	rm.r.notice(event.NodeRemoved{Membership: at, ToldBy: from})

@@ -14,8 +14,9 @@ type TracedContext interface {
 	Span() (parent TraceParent, state string)
 }
 
-// sendTrace tells the leader that a write in the next message belongs to a trace. An old node
-// ignores a message with a tracestate, so it is sent the parent alone first.
+// sendTrace tells the leader that a write in the next message belongs to a trace. A leader below
+// level 5 may ignore a message with a tracestate, so it is sent the parent alone first. If it
+// understands both, the second replaces the first. A tracestate that is too long is left out.
 func (u *upstream) sendTrace(number uint64, parent TraceParent, state string) {
 	if parent == (TraceParent{}) {
 		return
