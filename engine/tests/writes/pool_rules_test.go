@@ -192,13 +192,21 @@ func startHookedPool(t *testing.T, adjust func(*engine.Config), beforeApply func
 // the follower is isolated and knows no leader.
 func (p pooled) beginWithoutLeader(data string, want engine.Fate) <-chan error {
 	p.isolateFollower()
-	<-time.After(poolRoundTrip) // until the messages on their way have arrived
-	// Otherwise the follower would still send the write to its last leader.
-	if err := p.follower.ForgetLeader(); err != nil {
-		p.t.Fatal(err)
+	// A plain write waits for a leader until ForwardTimeout, as an attempt of the pool does.
+	attemptIsNotSent := func() bool {
+		_, err := p.follower.Submit(p.t.Context(), engine.Proposal{Forward: true})
+		return engine.FateOf(err) == engine.FateNotDone
 	}
+	// The follower would still send to its last leader. A message that is on its way undoes
+	// ForgetLeader, so it may take several calls.
+	testbed.Until(p.t, "the follower to forget its leader", func() bool {
+		return p.follower.ForgetLeader() == nil && attemptIsNotSent()
+	})
 	done := p.begin(data, want)
-	<-time.After(1500 * time.Millisecond) // beyond ForwardTimeout
+	if !attemptIsNotSent() {
+		p.t.Fatal("the follower sent a write although it knows no leader")
+	}
+	synctest.Wait()
 	return done
 }
 
