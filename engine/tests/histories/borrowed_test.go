@@ -42,7 +42,7 @@ var alwaysFree = map[string]string{
 // of them also counts toward a total of the host, alwaysFree covers that.
 var freeWhenIdle = map[string]string{
 	"engine.readGate":      "open",
-	"node.Mailbox":         "forwardBytes inbox.bytes",
+	"node.Mailbox":         "forwardBytes mail.bytes",
 	"node.Stages":          "open",
 	"pipeline.Applier":     "bytes queue restores",
 	"pipeline.CommitStage": "bytes held unflushed",
