@@ -23,12 +23,12 @@ const (
 type overload struct {
 	// since is when shedding began, and until is when it ends without more evidence.
 	since, until consensus.Instant
-	// countsAll voids [Frame].UntilCommit as soon as work is waste. It outlasts the shedding until
+	// countsAll voids [Frame].UntilCommit as soon as work is wasted. It outlasts the shedding until
 	// no call waits, or each trial would let the whole queue into the log.
 	countsAll bool
 	// wastedAt is when enough work was last wasted, with or without congestion.
 	wastedAt consensus.Instant
-	// cancelAge is the range of the times after which callers cancel early, before any deadline.
+	// cancelAge is the range of the times after which callers cancel well before their deadline.
 	cancelAge pipeline.Patience
 	// waste collects the next evidence.
 	waste wastedWork
@@ -47,8 +47,8 @@ type wastedWork struct {
 	since consensus.Instant
 	// applied counts all entries that were applied meanwhile.
 	applied int
-	// gaveUp has all those calls, and canceledEarly the ones that were canceled before any
-	// deadline.
+	// gaveUp has all those calls, and canceledEarly the ones that were canceled well before
+	// their deadline.
 	gaveUp, canceledEarly abandonedCalls
 }
 
