@@ -57,7 +57,7 @@ func TestFaultIsInBothLogsEvenIfItFails(t *testing.T) {
 		d.meter.log = hdrhistogram.NewHistogramLogWriter(&logs[0])
 		d.paced.log = hdrhistogram.NewHistogramLogWriter(&logs[1])
 		d.rest, d.end = time.Second, time.Now().Add(time.Minute)
-		d.meter.answeredAt = d.end // in place of clients
+		d.meter.answeredAt = d.end                                     // in place of clients
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // the model has no leader to find
 		defer cancel()
 		wantError(t, d.injectFaults(ctx), killTheLeader)
