@@ -120,7 +120,7 @@ func (c *cluster) checkAllFree(when string) {
 }
 
 func (c *cluster) findLeaks() []string {
-	a := audit{types: map[string]bool{}}
+	a := audit{types: map[string]bool{}, incomplete: map[string]int64{}}
 	w := newWalker(a.inspect)
 	// Running members come first, since a closed one also points to the host that it has left.
 	var closed []*member
@@ -132,6 +132,7 @@ func (c *cluster) findLeaks() []string {
 		a.subject = subject{fmt.Sprint("node ", m.NodeID()), c.openGroups(m), m.isPoolClosed}
 		w.walk(m.Raft, m.pool, m.state)
 	}
+	a.checkResumable()
 	for _, m := range closed {
 		if w.hasVisited(m.Raft) {
 			a.leaks = append(a.leaks, fmt.Sprintf("host %d still points to a closed member", m.NodeID()))
@@ -162,6 +163,42 @@ type audit struct {
 	subject
 	types map[string]bool
 	leaks []string
+	// incomplete counts each running node's incomplete snapshots, and forResuming is what may be held
+	// for them.
+	incomplete  map[string]int64
+	forResuming []holding
+}
+
+// holding is an amount in a field of a running node.
+type holding struct {
+	owner, field string
+	amount       int64
+}
+
+// keptForResuming reports whether a field holds one element for each incomplete snapshot. A receiver
+// keeps that until the next one comes, even if its member has caught up from the log meanwhile; see
+// "Disks" in docs/deployment.md.
+func keptForResuming(o object, field string) bool {
+	switch o.name + "." + field {
+	case "snapshot.Store.unfinished", "snapshots.receiving.ticket":
+		return true
+	case "slots.Slots.tickets":
+		return o.holder == "snapshots.Limits.Receive"
+	}
+	return false
+}
+
+// checkResumable reports what a node holds beyond the needs of its incomplete snapshots.
+func (a *audit) checkResumable() {
+	totals := map[holding]int64{}
+	for _, h := range a.forResuming {
+		totals[holding{owner: h.owner, field: h.field}] += h.amount
+	}
+	for h, total := range totals {
+		if most := a.incomplete[h.owner]; total > most {
+			a.leaks = append(a.leaks, fmt.Sprintf("%s: %s has %d, for %d incomplete snapshots", h.owner, h.field, total, most))
+		}
+	}
 }
 
 // subject is the member that an audit is searching.
@@ -186,6 +223,8 @@ func (a *audit) inspect(o object) {
 		} else {
 			a.want(o, "users", 1)
 		}
+	case "shipment.Receiver":
+		a.incomplete[a.owner] += o.amount("in")
 	case "replica.uncommitted":
 		a.want(o, "frames", o.amount("head"))
 	case "host.Network":
@@ -221,6 +260,11 @@ func (a *audit) inspectCache(log object) {
 // wantAtMost also reports a negative amount, which means that something was given back twice.
 func (a *audit) wantAtMost(o object, fields string, most int64) {
 	for field := range strings.FieldsSeq(fields) {
+		if a.openGroups > 0 && keptForResuming(o, field) {
+			a.types[o.name] = true
+			a.forResuming = append(a.forResuming, holding{a.owner, o.name + "." + field, o.amount(field)})
+			continue
+		}
 		a.want(o, field, min(max(0, o.amount(field)), most))
 	}
 }

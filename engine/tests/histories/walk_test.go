@@ -29,7 +29,7 @@ type object struct {
 	value        reflect.Value
 }
 
-// field returns the field at a path such as "inbox.bytes".
+// field returns the field at a path such as "mail.bytes".
 func (o object) field(path string) reflect.Value {
 	v := o.value
 	for name := range strings.SplitSeq(path, ".") {
