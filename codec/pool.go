@@ -19,6 +19,7 @@ func getShared[T any](pool *sync.Pool) *T {
 
 // putShared adds an item that every processor can get.
 func putShared[T any](pool *sync.Pool, item *T) {
+	//lint:ignore SA6002 An empty struct needs no allocation.
 	pool.Put(placeholder{})
 	pool.Put(item)
 }
