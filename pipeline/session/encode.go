@@ -9,18 +9,19 @@ import (
 // TableVersion is the first byte of an encoded table.
 const TableVersion = 1
 
-// ReadTable decodes src, which must be exactly one table; the result shares no memory with it. Errors wrap
-// [codec.ErrVersion] or [codec.ErrCorrupt].
+// ReadTable decodes src, which must be exactly one table. The result shares no memory with it.
+// Errors wrap [codec.ErrVersion] or [codec.ErrCorrupt].
 func ReadTable(src []byte) (*Table, error) {
 	if len(src) > 0 && src[0] != TableVersion {
-		return nil, fmt.Errorf("session table of version %d, want %d: %w", src[0], TableVersion, codec.ErrVersion)
+		return nil, fmt.Errorf("session table of version %d, want %d: %w",
+			src[0], TableVersion, codec.ErrVersion)
 	}
 	r := reader{src: src}
-	r.byte()
+	r.byte() // the version
 	t := NewTable()
 	for n := r.uvarint(); n > 0 && !r.failed; n-- {
 		s := readSession(&r)
-		r.failed = r.failed || t.sessions[s.id] != nil
+		r.require(t.sessions[s.id] == nil)
 		if !r.failed {
 			t.add(s)
 		}
@@ -32,22 +33,24 @@ func ReadTable(src []byte) (*Table, error) {
 	return t, nil
 }
 
+// readSession rejects a session that breaks an invariant, since the table relies on them.
 func readSession(r *reader) *session {
 	s := &session{id: ID(r.uvarint()), bytesMax: r.uvarint(), answered: r.uvarint()}
 	count := r.uvarint()
-	r.failed = r.failed || s.id == 0 || count > WindowMax
+	r.require(s.id != 0 && count <= WindowMax)
 	last := s.answered
 	for ; count > 0 && !r.failed; count-- {
 		c := record{serial: r.uvarint()}
 		c.at.Leader = codec.LeaderID{Term: codec.Term(r.uvarint()), Node: codec.NodeID(r.uvarint())}
 		c.at.Index = codec.Index(r.uvarint())
-		c.answer = answer(r.byte())
-		if c.answer == kept {
+		c.state = answerState(r.byte())
+		if c.state == answerKept {
 			c.data = append(c.data, r.bytes(r.uvarint())...)
 			s.bytes += uint64(len(c.data))
 		}
-		r.failed = r.failed || c.serial <= last || c.serial-s.answered > WindowMax ||
-			c.answer == pending || c.answer >= answerEnd || s.bytes > s.bytesMax
+		r.require(c.serial > last && c.serial-s.answered <= WindowMax)
+		r.require(c.state == answerLost || c.state == answerKept)
+		r.require(s.bytes <= s.bytesMax)
 		last = c.serial
 		s.records = append(s.records, c)
 	}

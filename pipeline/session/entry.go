@@ -15,12 +15,12 @@ const EntryVersion = 2
 // HeaderBytesMax is the most that a command's entry adds to its data.
 const HeaderBytesMax = 2 + 3*binary.MaxVarintLen64
 
-// ID names a session. It is random, not the index of the registration: clusters made from an exported or recovered
-// state use indexes again, and a late command of an old session would get the answer of another client. 0 names no
-// session.
+// ID names a session, and 0 names none. It is random, not the index of the registration: clusters
+// made from an exported or recovered state use indexes again, and a late command of an old session
+// would get the answer of another client.
 type ID uint64
 
-// NewID returns a new id of 63 random bits, so that it fits any 64-bit integer type.
+// NewID returns a new ID of 63 random bits, so that it fits any 64-bit integer type.
 func NewID() ID {
 	var b [8]byte
 	rand.Read(b[:])
@@ -50,23 +50,26 @@ func (o Op) String() string {
 	return fmt.Sprintf("Op(%d)", uint8(o))
 }
 
-// Entry is the content of a log entry of kind [codec.EntrySession]. Layout: version, operation, then the fields of
-// the operation in the order below, as uvarints in their shortest form; the rest is the data.
+// Entry is the content of a log entry of kind [codec.EntrySession]. It is encoded as the version,
+// the operation, and that operation's fields in the order below, as uvarints in their shortest
+// form. The rest is the data.
 type Entry struct {
 	Op Op
 
 	Session ID
 
-	// For a registration: how many sessions the table may hold, including this one, and how many bytes of answers it
-	// keeps for it. They are in the entry so that all nodes use the proposer's configuration.
+	// Capacity and BytesMax belong to a registration. They limit the table's sessions, including
+	// this one, and the bytes of this session's answers. They are in the entry because nodes with
+	// different settings would otherwise evict different sessions.
 	Capacity, BytesMax uint64
 
-	// For a command: its serial, starting at 1, and the serial up to which the client no longer needs answers.
+	// Serial and Answered belong to a command. Serials start at 1, and the client no longer needs
+	// the answers up to Answered.
 	Serial, Answered uint64
 	Data             []byte // aliases the source
 }
 
-// AppendEntry appends the encoded entry to dst. It panics for an entry that [ReadEntry] would reject.
+// AppendEntry appends the encoded entry to dst. It panics if [ReadEntry] would reject the entry.
 func AppendEntry(dst []byte, e *Entry) []byte {
 	dst = append(dst, EntryVersion, byte(e.Op))
 	switch e.Op {
@@ -88,23 +91,30 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 	panic(fmt.Sprintf("BUG: session entry with operation %d", e.Op))
 }
 
-// ReadEntry decodes src, which must be exactly one entry. Errors wrap [codec.ErrVersion] or [codec.ErrCorrupt].
+// ReadEntry decodes src, which must be exactly one entry. Errors wrap [codec.ErrVersion] or
+// [codec.ErrCorrupt].
 func ReadEntry(src []byte) (e Entry, err error) {
 	if len(src) > 0 && src[0] != EntryVersion {
-		return Entry{}, fmt.Errorf("session entry of version %d, want %d: %w", src[0], EntryVersion, codec.ErrVersion)
+		return Entry{}, fmt.Errorf("session entry of version %d, want %d: %w",
+			src[0], EntryVersion, codec.ErrVersion)
 	}
 	var r reader
 	if len(src) >= 2 {
-		e.Op, r.src = Op(src[1]), src[2:]
+		e.Op = Op(src[1])
+		r.src = src[2:]
 	}
 	switch e.Op {
 	case OpRegister:
-		e.Session, e.Capacity, e.BytesMax = ID(r.uvarint()), r.uvarint(), r.uvarint()
-		r.failed = r.failed || e.Session == 0 || e.Capacity == 0
+		e.Session = ID(r.uvarint())
+		e.Capacity = r.uvarint()
+		e.BytesMax = r.uvarint()
+		r.require(e.Session != 0 && e.Capacity != 0)
 	case OpClose:
 		e.Session = ID(r.uvarint())
 	case OpCommand:
-		e.Session, e.Serial, e.Answered = ID(r.uvarint()), r.uvarint(), r.uvarint()
+		e.Session = ID(r.uvarint())
+		e.Serial = r.uvarint()
+		e.Answered = r.uvarint()
 		e.Data, r.src = r.src, nil
 	default:
 		r.failed = true
@@ -116,10 +126,17 @@ func ReadEntry(src []byte) (e Entry, err error) {
 	return e, nil
 }
 
-// reader takes values from a buffer. After the first malformed one it sets failed and returns zeros.
+// reader takes values from a buffer. From the first malformed one on, it returns zeros.
 type reader struct {
 	src    []byte
 	failed bool
+}
+
+// require marks the input as malformed unless it is valid.
+func (r *reader) require(valid bool) {
+	if !valid {
+		r.failed = true
+	}
 }
 
 func (r *reader) bytes(n uint64) []byte {
@@ -151,15 +168,19 @@ func (r *reader) uvarint() uint64 {
 		// The first byte without its high bit is the number's last.
 		word := binary.LittleEndian.Uint64(r.src)
 		if ends := ^word & 0x8080808080808080; ends != 0 {
-			v, n = joinLowBits(word&(ends^(ends-1))), bits.TrailingZeros64(ends)/8+1
+			upToLast := ends ^ (ends - 1)
+			v = joinLowBits(word & upToLast)
+			n = bits.TrailingZeros64(ends)/8 + 1
 		} else if r.src[8] < 0x80 {
-			v, n = joinLowBits(word)|uint64(r.src[8])<<56, 9
+			v = joinLowBits(word) | uint64(r.src[8])<<56
+			n = 9
 		}
 	}
 	if n == 0 {
 		v, n = binary.Uvarint(r.src)
 	}
-	if n <= 0 || n > 1 && r.src[n-1] == 0 {
+	// A last byte of 0 is padding, which would give one value several encodings.
+	if n <= 0 || (n > 1 && r.src[n-1] == 0) {
 		r.failed = true
 		return 0
 	}

@@ -7,13 +7,15 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// ErrTaken is the answer to a registration with an id that the table already holds. It has no effect; the client
-// registers with another id. Nodes recognize this error by its text, which must not change.
+// ErrTaken is the answer to a registration with an ID that the table already holds. It has no
+// effect, and the client registers with another ID. Nodes recognize this error by its text, which
+// must not change.
 var ErrTaken = errors.New("another session has this id; register with a new one")
 
-// ExpiredError is the answer to a command or close of a session that the table doesn't hold: it was closed, evicted,
-// or never opened. The entry has no effect, but an earlier one with the same serial may have had.
-// No command of the session can take effect any more, so a linearizable read shows which did.
+// ExpiredError is the answer to a command or close of a session that the table doesn't hold: it was
+// closed, evicted, or never opened. The entry has no effect, but an earlier one with the same
+// serial may have had. No command of the session can take effect any more, so a linearizable read
+// shows which did.
 type ExpiredError struct {
 	Session ID
 	// NoEffect is set by a client that knows that none of its attempts took effect. The table can't
@@ -26,9 +28,9 @@ func (e *ExpiredError) Error() string {
 	return fmt.Sprintf("session %d is unknown: it was closed, or evicted for newer ones; open a new one", e.Session)
 }
 
-// AppliedError is the answer to a command that took effect, but whose answer is no longer available: the answers of the
-// session's open commands exceeded its limit, or a node that keeps its state on disk lost it. The client must not repeat the command with another
-// serial.
+// AppliedError is the answer to a command that took effect, but whose answer is no longer
+// available: the answers of the session's open commands exceeded its limit, or a node that keeps
+// its state on disk lost it. The client must not repeat the command with another serial.
 type AppliedError struct {
 	Session ID // 0 for a command outside of sessions
 	Serial  uint64
@@ -43,8 +45,8 @@ func (e *AppliedError) Error() string {
 	return fmt.Sprintf("command %d of session %d was applied as %v, but its answer is no longer stored: it exceeded SessionBytesMax, or the node keeps its state on disk and crashed since; don't repeat it", e.Serial, e.Session, e.LogID)
 }
 
-// AnsweredError is the answer to a command whose serial the client has already acknowledged. It is a delayed
-// duplicate, or a mistake of the client. The entry has no effect.
+// AnsweredError is the answer to a command whose serial the client has already acknowledged. It is
+// a delayed duplicate, or a mistake of the client. The entry has no effect.
 type AnsweredError struct {
 	Session          ID
 	Serial, Answered uint64 // Serial <= Answered
@@ -57,7 +59,8 @@ func (e *AnsweredError) Error() string {
 	return fmt.Sprintf("command %d of session %d: the client has already acknowledged the answers up to %d", e.Serial, e.Session, e.Answered)
 }
 
-// WindowError is the answer to a command whose serial is too far above the acknowledged one. It has no effect.
+// WindowError is the answer to a command whose serial is too far above the acknowledged one. It has
+// no effect.
 type WindowError struct {
 	Session          ID
 	Serial, Answered uint64

@@ -8,9 +8,10 @@ import (
 	"sync/atomic"
 )
 
-// Share is a table as of one moment, so that a snapshot can be written while entries are applied. It references the
-// table's sessions instead of copying hundreds of megabytes; the table copies a session before changing it. Any
-// goroutine may read a Share, concurrently with the table's owner.
+// Share is a copy-on-write view of a table, so that a snapshot can be written while entries are
+// applied. It references the table's sessions instead of copying hundreds of megabytes, and the
+// table copies a session before changing it. Any goroutine may read a Share, concurrently with the
+// table's owner.
 type Share struct {
 	table       *Table
 	epoch       uint64
@@ -20,19 +21,21 @@ type Share struct {
 	released    atomic.Bool
 }
 
-// Share returns the current table. No answer may be pending. The caller must call [Share.Release], or the table never
-// frees old sessions.
+// Share returns a view of the current table. No answer may be pending. The caller must call
+// [Share.Release], or the table never frees old sessions.
 func (t *Table) Share() *Share {
 	if t.pending > 0 {
 		panic(fmt.Sprintf("BUG: Share of a session table with %d pending answers", t.pending))
 	}
 	t.epoch++
 	t.shares.Add(1)
-	return &Share{table: t, epoch: t.epoch, first: t.root.next, last: t.root.prev, sessions: len(t.sessions)}
+	return &Share{
+		table: t, epoch: t.epoch, first: t.root.next, last: t.root.prev, sessions: len(t.sessions),
+	}
 }
 
-// Release ends the use of the share. It returns false if it was called before. [Table.Sweep] then frees what the
-// table kept for it.
+// Release ends the use of the share, so that [Table.Sweep] can free the sessions that the table
+// kept for it. It returns false if it was called before.
 func (s *Share) Release() bool {
 	if !s.released.CompareAndSwap(false, true) {
 		return false
@@ -47,9 +50,13 @@ func (s *Share) each(fn func(*session) bool) {
 		return
 	}
 	for x := s.first; ; x = x.next {
-		if left := x.left.Load(); (left == 0 || left >= s.epoch) && !fn(x) {
+		// The ring also has the sessions that were retired earlier, and are kept for older shares.
+		retiredIn := x.retiredIn.Load()
+		visible := retiredIn == 0 || retiredIn >= s.epoch
+		if visible && !fn(x) {
 			return
 		}
+		// Stop before reading last.next, which the table's owner may be changing.
 		if x == s.last {
 			return
 		}
@@ -74,9 +81,10 @@ func (s *Share) Size() int64 {
 	return s.size
 }
 
-// WriteTo writes the table's encoding; see [Table.AppendTo]. It buffers at most one answer and 64 KiB.
+// WriteTo writes the table's encoding; see [Table.AppendTo]. It buffers at most one answer and
+// 64 KiB.
 func (s *Share) WriteTo(w io.Writer) (written int64, err error) {
-	const portion = 64 << 10
+	const flushBytes = 64 << 10
 	buf := s.appendHead(nil)
 	flush := func() bool {
 		var n int
@@ -89,7 +97,7 @@ func (s *Share) WriteTo(w io.Writer) (written int64, err error) {
 		buf = x.appendHead(buf)
 		for i := range x.records {
 			buf = append(x.records[i].appendHead(buf), x.records[i].data...)
-			if len(buf) >= portion && !flush() {
+			if len(buf) >= flushBytes && !flush() {
 				return false
 			}
 		}
@@ -101,11 +109,17 @@ func (s *Share) WriteTo(w io.Writer) (written int64, err error) {
 	return written, err
 }
 
-// AppendTo appends the table's encoding to dst. No answer may be pending. The layout is: version; number of sessions;
-// for each session, least recently used first: id, limit for answers in bytes, acknowledged serial, number of
-// commands; for each command: serial, term, node and index of its entry, state of its answer (1 lost; 2 stored,
-// followed by its length and data). The version and the answer's state are single bytes. All other numbers are
-// uvarints in their shortest form, so equal tables have equal encodings.
+// AppendTo appends the table's encoding to dst. No answer may be pending. The layout is:
+//
+//	version, number of sessions
+//	for each session, least recently used first:
+//		ID, limit for answers in bytes, acknowledged serial, number of commands
+//		for each command:
+//			serial; term, node and index of its entry
+//			state of its answer: 1 lost, or 2 stored and followed by its length and data
+//
+// The version and the answer's state are single bytes. All other numbers are uvarints in their
+// shortest form, so equal tables have equal encodings.
 func (t *Table) AppendTo(dst []byte) []byte {
 	s := t.Share()
 	defer s.Release()
@@ -119,18 +133,20 @@ func (s *Share) appendHead(dst []byte) []byte {
 }
 
 func (s *session) appendHead(dst []byte) []byte {
-	for _, v := range [...]uint64{uint64(s.id), s.bytesMax, s.answered, uint64(len(s.records))} {
-		dst = binary.AppendUvarint(dst, v)
-	}
-	return dst
+	dst = binary.AppendUvarint(dst, uint64(s.id))
+	dst = binary.AppendUvarint(dst, s.bytesMax)
+	dst = binary.AppendUvarint(dst, s.answered)
+	return binary.AppendUvarint(dst, uint64(len(s.records)))
 }
 
 // appendHead appends a command's record without the data of its answer.
 func (r *record) appendHead(dst []byte) []byte {
-	for _, v := range [...]uint64{r.serial, uint64(r.at.Leader.Term), uint64(r.at.Leader.Node), uint64(r.at.Index)} {
-		dst = binary.AppendUvarint(dst, v)
-	}
-	if dst = append(dst, byte(r.answer)); r.answer == kept {
+	dst = binary.AppendUvarint(dst, r.serial)
+	dst = binary.AppendUvarint(dst, uint64(r.at.Leader.Term))
+	dst = binary.AppendUvarint(dst, uint64(r.at.Leader.Node))
+	dst = binary.AppendUvarint(dst, uint64(r.at.Index))
+	dst = append(dst, byte(r.state))
+	if r.state == answerKept {
 		dst = binary.AppendUvarint(dst, uint64(len(r.data)))
 	}
 	return dst

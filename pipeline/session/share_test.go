@@ -62,7 +62,7 @@ func TestShareIsOfItsMoment(t *testing.T) {
 		for s := table.root.next; s != &table.root; s = s.next {
 			ring++
 		}
-		if ring != table.Len() || len(table.left) != 0 {
+		if ring != table.Len() || len(table.retired) != 0 {
 			t.Fatalf("seed %d: the ring has %d sessions, the table %d", seed, ring, table.Len())
 		}
 		if !bytes.Equal(table.AppendTo(nil), plain.AppendTo(nil)) {
@@ -87,8 +87,8 @@ func TestShareCostsTheSameForAnyTable(t *testing.T) {
 	before := &table.sessions[7].records[0].data[0]
 	table.Begin(codec.LogID{Index: 2}, &Entry{Op: OpCommand, Session: 7, Serial: 2})
 	table.Finish(7, 2, nil)
-	if len(table.left) != 1 || &table.sessions[7].records[0].data[0] != before {
-		t.Errorf("%d sessions were copied for a command of one, or its answers were", len(table.left))
+	if len(table.retired) != 1 || &table.sessions[7].records[0].data[0] != before {
+		t.Errorf("%d sessions were copied for a command of one, or its answers were", len(table.retired))
 	}
 	share.Release()
 }

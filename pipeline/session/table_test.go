@@ -117,7 +117,7 @@ func (m *model) check(t *testing.T, table *Table) {
 		}
 		for _, r := range s.records {
 			w := want.done[r.serial]
-			if r.at != w.at || (r.answer == lost) != w.lost || r.answer == pending || !bytes.Equal(r.data, w.data) {
+			if r.at != w.at || (r.state == answerLost) != w.lost || r.state == answerPending || !bytes.Equal(r.data, w.data) {
 				t.Fatalf("session %d, command %d: %+v, want %+v", id, r.serial, r, w)
 			}
 		}
