@@ -10,8 +10,8 @@ import (
 
 // Share is a copy-on-write view of a table, so that a snapshot can be written while entries are
 // applied. It references the table's sessions instead of copying hundreds of megabytes, and the
-// table copies a session before changing it. Any goroutine may read a Share, concurrently with the
-// table's owner.
+// table copies a session before changing it. One goroutine at a time may read a Share, concurrently
+// with the table's owner.
 type Share struct {
 	table       *Table
 	epoch       uint64

@@ -2,8 +2,10 @@ package histories
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
@@ -56,6 +58,54 @@ func TestEndedSessionStaysEnded(t *testing.T) {
 		must(errOf(follower.Submit(ctx, engine.Proposal{Data: []byte("last"), Forward: true})))
 		if c.Machines[leader.NodeID()].Holds("late") {
 			t.Error("a command took effect after its session was closed")
+		}
+	})
+}
+
+// TestUnansweredOpensEvictNobody: the leader applies a follower's attempts to open a session, but
+// its answers come too late. Those attempts must not fill the table, neither during one outage nor
+// over many.
+func TestUnansweredOpensEvictNobody(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		must := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		const forwardTimeout, attempts = 50 * time.Millisecond, 4
+		ctx := t.Context()
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
+			testbed.LongTimeouts(cfg)
+			cfg.ForwardTimeout = forwardTimeout
+			cfg.HeartbeatInterval = forwardTimeout // the pause between attempts
+			cfg.SessionsMax = 2
+		}})
+		c.AwaitApplied()
+		leader, follower := c.Follower()
+		bystander, err := leader.OpenSession(ctx)
+		must(err)
+
+		for outage := range 3 {
+			c.AwaitApplied()
+			before, err := leader.Barrier(ctx)
+			must(err)
+			c.Cables.Mu.Lock()
+			c.Cables.Cut[[2]engine.NodeID{leader.NodeID(), follower.NodeID()}] = true
+			c.Cables.Mu.Unlock()
+			time.AfterFunc(attempts*2*forwardTimeout, c.Cables.Heal)
+			s, err := follower.OpenSession(ctx, engine.Forwarding())
+			must(err)
+
+			result, err := bystander.Do(ctx, []byte(fmt.Sprint("after outage ", outage)))
+			if err != nil {
+				t.Fatalf("after outage %d, another client's session returned %v", outage, err)
+			}
+			if got := result.LogID.Index - before.Index - 1; got < attempts {
+				t.Fatalf("the leader applied %d attempts, want at least %d", got, attempts)
+			}
+			must(errOf(s.Do(ctx, []byte(fmt.Sprint("opened in outage ", outage)))))
+			must(s.Close(ctx))
 		}
 	})
 }
