@@ -147,7 +147,9 @@ var inVirtualTime = []string{"engine/storagetest", "engine/tests/histories", "en
 
 func raceCommand(folder string) string {
 	if slices.Contains(inVirtualTime, folder) {
-		return "race " + folder + " -timeout 1h"
+		// In Go 1.26 the timers of a synctest bubble share one state of the race detector, which can
+		// crash if two processors run them at once (golang/go#78156). It finds races on one, too.
+		return "race " + folder + " -timeout 1h -cpu 1"
 	}
 	return "race " + folder
 }
