@@ -41,6 +41,13 @@ func (c *Cables) Part(one, other []codec.NodeID) {
 	}
 }
 
+// CutOneWay cuts the direction from one node to another.
+func (c *Cables) CutOneWay(from, to codec.NodeID) {
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	c.Cut[[2]codec.NodeID{from, to}] = true
+}
+
 // Heal repairs all connections.
 func (c *Cables) Heal() {
 	c.Mu.Lock()

@@ -11,16 +11,17 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // TestEndedSessionStaysEnded: a read is final once a session has ended. So an attempt of OpenSession
 // that arrives late must not bring the session back, and admit the commands behind it.
 func TestEndedSessionStaysEnded(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
-		must := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
 		ctx := t.Context()
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
 		c.AwaitApplied()
@@ -38,24 +39,24 @@ func TestEndedSessionStaysEnded(t *testing.T) {
 			opened <- err
 		}()
 		synctest.Wait()
-		must(leader.TransferLeadership(ctx, other.NodeID()))
-		must(<-opened)
+		must(t, leader.TransferLeadership(ctx, other.NodeID()))
+		must(t, <-opened)
 
 		// The first leader returns, so the command follows the first attempt on the same stream.
-		must(other.TransferLeadership(ctx, leader.NodeID()))
-		must(errOf(follower.Wait(ctx, engine.LeaderIs(leader.NodeID()))))
+		must(t, other.TransferLeadership(ctx, leader.NodeID()))
+		must(t, errOf(follower.Wait(ctx, engine.LeaderIs(leader.NodeID()))))
 		soon, cancel := context.WithTimeout(ctx, electionTimeout)
 		defer cancel()
 		if _, err := s.Propose(soon, []byte("late")); engine.FateOf(err) != engine.FateUnknown {
 			t.Fatalf("the delayed command returned %v, want an unknown outcome", err)
 		}
 		resumed, err := engine.ResumeSession(leader, s.State())
-		must(err)
-		must(resumed.Close(ctx))
+		must(t, err)
+		must(t, resumed.Close(ctx))
 
 		// This write is on the same stream too, so the leader handles the late packets before it.
 		deliver()
-		must(errOf(follower.Submit(ctx, engine.Proposal{Data: []byte("last"), Forward: true})))
+		must(t, errOf(follower.Submit(ctx, engine.Proposal{Data: []byte("last"), Forward: true})))
 		if c.Machines[leader.NodeID()].Holds("late") {
 			t.Error("a command took effect after its session was closed")
 		}
@@ -63,16 +64,9 @@ func TestEndedSessionStaysEnded(t *testing.T) {
 }
 
 // TestUnansweredOpensEvictNobody: the leader applies a follower's attempts to open a session, but
-// its answers come too late. Those attempts must not fill the table, neither during one outage nor
-// over many.
+// its answers get lost. Those attempts must not fill the table, in one outage or over many.
 func TestUnansweredOpensEvictNobody(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
-		must := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
 		const forwardTimeout, attempts = 50 * time.Millisecond, 4
 		ctx := t.Context()
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
@@ -84,18 +78,16 @@ func TestUnansweredOpensEvictNobody(t *testing.T) {
 		c.AwaitApplied()
 		leader, follower := c.Follower()
 		bystander, err := leader.OpenSession(ctx)
-		must(err)
+		must(t, err)
 
 		for outage := range 3 {
 			c.AwaitApplied()
 			before, err := leader.Barrier(ctx)
-			must(err)
-			c.Cables.Mu.Lock()
-			c.Cables.Cut[[2]engine.NodeID{leader.NodeID(), follower.NodeID()}] = true
-			c.Cables.Mu.Unlock()
+			must(t, err)
+			c.Cables.CutOneWay(leader.NodeID(), follower.NodeID())
 			time.AfterFunc(attempts*2*forwardTimeout, c.Cables.Heal)
 			s, err := follower.OpenSession(ctx, engine.Forwarding())
-			must(err)
+			must(t, err)
 
 			result, err := bystander.Do(ctx, []byte(fmt.Sprint("after outage ", outage)))
 			if err != nil {
@@ -104,8 +96,8 @@ func TestUnansweredOpensEvictNobody(t *testing.T) {
 			if got := result.LogID.Index - before.Index - 1; got < attempts {
 				t.Fatalf("the leader applied %d attempts, want at least %d", got, attempts)
 			}
-			must(errOf(s.Do(ctx, []byte(fmt.Sprint("opened in outage ", outage)))))
-			must(s.Close(ctx))
+			must(t, errOf(s.Do(ctx, []byte(fmt.Sprint("opened in outage ", outage)))))
+			must(t, s.Close(ctx))
 		}
 	})
 }

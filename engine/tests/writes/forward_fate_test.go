@@ -174,7 +174,7 @@ func TestDeposedLeaderDoesNotForwardWhatItAppended(t *testing.T) {
 		c.Cables.Silent.Store(true)
 		others := c.Others(leader.NodeID())
 		for _, id := range others {
-			oneWay(c.Cables, id, leader.NodeID())
+			c.Cables.CutOneWay(id, leader.NodeID())
 		}
 		fate := fateOf(t.Context(), leader, "a")
 		next := c.LeaderAmong(others)
@@ -224,8 +224,8 @@ func testEveryForwardedCallEnds(t *testing.T) {
 		others := c.Others(leader.NodeID())
 		switch round {
 		case 0:
-			oneWay(c.Cables, leader.NodeID(), others[0])
-			oneWay(c.Cables, others[1], leader.NodeID())
+			c.Cables.CutOneWay(leader.NodeID(), others[0])
+			c.Cables.CutOneWay(others[1], leader.NodeID())
 		case 1:
 			c.Cables.Part([]codec.NodeID{leader.NodeID()}, others)
 			c.LeaderAmong(others)

@@ -18,13 +18,6 @@ import (
 	"github.com/millrace/millrace/pipeline/session"
 )
 
-// oneWay cuts the direction from one node to another.
-func oneWay(c *testbed.Cables, from, to codec.NodeID) {
-	c.Mu.Lock()
-	defer c.Mu.Unlock()
-	c.Cut[[2]codec.NodeID{from, to}] = true
-}
-
 func TestFollowerForwardsOnRequest(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -95,7 +88,7 @@ func TestLostAnswerIsUnknown(t *testing.T) {
 			}})
 			c.AwaitConnections()
 			leader, follower := c.Follower()
-			oneWay(c.Cables, leader.NodeID(), follower.NodeID())
+			c.Cables.CutOneWay(leader.NodeID(), follower.NodeID())
 			unanswered := func(err error) {
 				t.Helper()
 				if !errors.As(err, new(*engine.UnknownError)) || !strings.Contains(err.Error(), "the leader did not answer in time") {
@@ -130,12 +123,12 @@ func testForwarderNoticesThatItsLeaderIsGone(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
 	leader, follower := c.Follower()
 	c.Cables.Part([]codec.NodeID{leader.NodeID()}, c.Others(leader.NodeID(), follower.NodeID()))
-	oneWay(c.Cables, leader.NodeID(), follower.NodeID())
+	c.Cables.CutOneWay(leader.NodeID(), follower.NodeID())
 	mustBeUnknown(t, <-fateOf(t.Context(), follower, "a"), replica.ErrLeaderChanged)
 	c.Cables.Heal()
 	c.ProposeOnce("b")
 	leader, follower = c.Follower()
-	oneWay(c.Cables, follower.NodeID(), leader.NodeID())
+	c.Cables.CutOneWay(follower.NodeID(), leader.NodeID())
 	err := <-fateOf(t.Context(), follower, "c")
 	if !errors.Is(err, replica.ErrLaneBroke) && !errors.Is(err, replica.ErrLeaderChanged) {
 		t.Fatalf("over a broken lane: %v", err)
@@ -147,7 +140,7 @@ func TestForwarderThatCloses(t *testing.T) { testbed.Watched(t, testForwarderTha
 func testForwarderThatCloses(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})
 	leader, follower := c.Follower()
-	oneWay(c.Cables, leader.NodeID(), follower.NodeID())
+	c.Cables.CutOneWay(leader.NodeID(), follower.NodeID())
 	fate := fateOf(t.Context(), follower, "a")
 	c.Machines[leader.NodeID()].Await(t, 1)
 	c.Close(follower.NodeID())
