@@ -1,4 +1,4 @@
-// Package scenes checks that programs of 0.6 and of 0.9 to 0.16 behave as well with the present
+// Package scenes checks that programs of 0.6 and of 0.9 to 0.17 behave as well with the present
 // code. The API check only shows that they compile.
 //
 //	go test ./internal/scenes -scenes.base released -v

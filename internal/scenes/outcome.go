@@ -20,11 +20,12 @@ const (
 	v014 version = "cce348cb"
 	v015 version = "9139bc97"
 	v016 version = "bde986e4"
+	v017 version = "c5936584"
 )
 
 // bases are the releases that the checkout is compared with. With only the newest, each regression
 // that was released would become the baseline.
-var bases = []version{v06, v09, v010, v011, v012, v013, v014, v015, v016}
+var bases = []version{v06, v09, v010, v011, v012, v013, v014, v015, v016, v017}
 
 // kind says how an outcome is compared. For every kind but exact, less is better.
 type kind string

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	baseFlag    = flag.String("scenes.base", "", `the commit to compare with, or "released" for 0.6 and 0.9 to 0.16`)
+	baseFlag    = flag.String("scenes.base", "", `the commit to compare with, or "released" for 0.6 and 0.9 to 0.17`)
 	subjectFlag = flag.String("scenes.subject", "", "the commit to judge instead of the checkout")
 	playFlag    = flag.String("scenes.play", "", "the scene that this process plays for TestScenes, in its working directory")
 )
