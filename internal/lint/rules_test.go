@@ -44,7 +44,7 @@ var mayImport = map[string][]string{
 		"engine/internal/identity", "internal/blocks", "internal/origin"},
 	"engine/internal/admission/...": {"codec", "engine/consensus", "pipeline"},
 	"engine/internal/replica/...": {"codec", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
-		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/futile", "internal/origin", "internal/share", "pipeline/...", "wal"},
+		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/cause", "internal/futile", "internal/origin", "internal/share", "pipeline/...", "wal"},
 	"engine/internal/snapshots/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment",
 		"internal/datadir", "internal/origin", "internal/progress", "pipeline/...", "wal/..."},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/cause"
 )
 
 // ErrTaken is the answer to a registration with an ID that the table already holds. It has no
@@ -28,6 +29,9 @@ func (e *ExpiredError) Error() string {
 	return fmt.Sprintf("session %d is unknown: it was closed, or evicted for newer ones; open a new one", e.Session)
 }
 
+// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *ExpiredError) Is(target error) bool { return target == cause.ErrUnknown }
+
 // AppliedError is the answer to a command that took effect, but whose answer is no longer
 // available: the answers of the session's open commands exceeded its limit, or a node that keeps
 // its state on disk lost it. The client must not repeat the command with another serial.
@@ -45,6 +49,9 @@ func (e *AppliedError) Error() string {
 	return fmt.Sprintf("command %d of session %d was applied as %v, but its answer is no longer stored: it exceeded SessionBytesMax, or the node keeps its state on disk and crashed since; don't repeat it", e.Serial, e.Session, e.LogID)
 }
 
+// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *AppliedError) Is(target error) bool { return target == cause.ErrDone }
+
 // AnsweredError is the answer to a command whose serial the client has already acknowledged. It is
 // a delayed duplicate, or a mistake of the client. The entry has no effect.
 type AnsweredError struct {
@@ -58,6 +65,9 @@ type AnsweredError struct {
 func (e *AnsweredError) Error() string {
 	return fmt.Sprintf("command %d of session %d: the client has already acknowledged the answers up to %d", e.Serial, e.Session, e.Answered)
 }
+
+// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *AnsweredError) Is(target error) bool { return target == cause.ErrUnknown }
 
 // WindowError is the answer to a command whose serial is too far above the acknowledged one. It has
 // no effect.

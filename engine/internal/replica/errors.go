@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/internal/cause"
 )
 
 // Package engine exports these errors and documents them for callers.
@@ -90,6 +91,9 @@ func (e *DiskStallError) Error() string {
 	return fmt.Sprintf("the disk of node %d has flushed nothing for %v", e.Node, e.Waits)
 }
 
+// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *DiskStallError) Is(target error) bool { return target == cause.ErrUnknown }
+
 // ApplyStallError says that a leader transferred its leadership because its state machine applied
 // nothing for too long.
 type ApplyStallError struct {
@@ -102,6 +106,9 @@ func (e *ApplyStallError) Error() string {
 	return fmt.Sprintf("committed entries have been waiting %v for the state machine of node %d",
 		e.Waits, e.Node)
 }
+
+// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *ApplyStallError) Is(target error) bool { return target == cause.ErrUnknown }
 
 // StagedError ends a membership change that has added the new voters as learners but not yet made
 // them voters.
@@ -145,6 +152,9 @@ func (e *TransferError) Error() string {
 	}
 	return fmt.Sprintf("leadership was not transferred to %s: %s: %v", target, leader, e.Cause)
 }
+
+// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *TransferError) Is(target error) bool { return target == cause.ErrUnknown }
 
 // Unwrap returns the cause.
 func (e *TransferError) Unwrap() error { return e.Cause }

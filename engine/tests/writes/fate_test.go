@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/internal/cause"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
@@ -149,9 +150,11 @@ func TestFateOf(t *testing.T) {
 		{&engine.UnknownError{LogID: codec.LogID{Index: 7}, Cause: &engine.NotLeaderError{}}, engine.FateUnknown},
 		{&engine.UnknownError{Cause: &engine.ForwardError{Node: 2, Text: "busy"}}, engine.FateUnknown},
 		{fmt.Errorf("%w: %w", &engine.BehindError{}, context.DeadlineExceeded), engine.FateNotDone},
-		{fmt.Errorf("node 1 %w: %w", engine.ErrStopped, &engine.UnknownError{Cause: syscall.EIO}), engine.FateNotDone},
-		{fmt.Errorf("%w behind byte 0: %w", engine.ErrRestoreGivenUp, &engine.OpenCommandError{Cause: syscall.EIO}), engine.FateNotDone},
+		{cause.Errorf("node 1 %w: %w", engine.ErrStopped, &engine.UnknownError{Cause: syscall.EIO}), engine.FateNotDone},
+		{cause.Errorf("%w after byte 0: %w", engine.ErrRestoreGivenUp, &engine.OpenCommandError{Cause: syscall.EIO}), engine.FateNotDone},
 		{&engine.StagedError{Cause: &engine.AppliedError{}}, engine.FateNotDone},
+		// In a program's own list, no error is the cause of another.
+		{fmt.Errorf("%w: %w", engine.ErrStopped, &engine.UnknownError{Cause: syscall.EIO}), engine.FateUnknown},
 	} {
 		if got := engine.FateOf(c.err); got != c.want {
 			t.Errorf("%v: %v, want %v", c.err, got, c.want)
