@@ -153,6 +153,17 @@ module() {
     go test -vet=off -short -timeout 10m ./...
 }
 
+# with_newest_go runs the README's tests, and those of the nested modules, with the newest Go.
+with_newest_go() {
+    local file
+    newest_go_ready tests || return 0
+    export GOTOOLCHAIN=$newest_go
+    MILLRACE_FULL="" go test -timeout 30m ./...
+    for file in $(git ls-files '*/go.mod'); do
+        go test -C "$(dirname "$file")" -short -timeout 10m ./...
+    done
+}
+
 upgrades() {
     local from=sample
     [ -z "$everything" ] || from=released

@@ -125,8 +125,8 @@ func isForWindows(file string) bool {
 	return strings.HasSuffix(file, "_windows.go") || strings.HasSuffix(file, "_windows_test.go")
 }
 
-// platformChecks returns the checks for other systems and processors. Most of them install an
-// emulator or build the standard library again, so few files start them.
+// platformChecks returns the checks for other systems, processors and toolchains. Most of them
+// install an emulator or build the standard library again, so few files start them.
 func platformChecks() []check {
 	return []check{
 		{name: "GitHub workflows", command: "workflows", watched: below(".github/")},
@@ -135,6 +135,7 @@ func platformChecks() []check {
 		{name: "programs under Wine", command: "wine_programs"},
 		{name: "tests as arm64", command: "as_arm64"},
 		{name: "Linux 6.12", command: "older_kernel"},
+		{name: "tests with the newest Go", command: "with_newest_go"},
 	}
 }
 

@@ -11,12 +11,14 @@ permissions:
 
 jobs:
   commands:
-    name: ${{ matrix.os }}
+    name: ${{ matrix.os }}, Go ${{ matrix.go }}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 50
     strategy:
       fail-fast: false
       matrix:
+        os: [ubuntu-latest, macos-latest, windows-latest]
+        go: ["1.26.x", stable] # go.mod names the oldest release that works
         include:
           - os: ubuntu-latest
             benchmark: ./bench.sh run million
@@ -34,7 +36,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26.x" # go.mod names the oldest release that works
+          go-version: ${{ matrix.go }}
           check-latest: true
       - run: ${{ matrix.benchmark }}
       - run: ${{ matrix.test }}
