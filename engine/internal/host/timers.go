@@ -123,13 +123,18 @@ func (ts *Timers) take() (due []*Timer) {
 	ts.next = never
 	for now := int64(ts.now()); len(ts.heap) > 0 && ts.heap[0].place.Load() <= now; {
 		t := ts.heap[0]
-		if t.replace() > now {
+		switch place := t.replace(); {
+		case place == int64(never):
+			// The member has no deadline any more. With this place, [Timers.put] and [Timer.Stop]
+			// assume that the timer is not in the heap.
+			heap.Pop(&ts.heap)
+		case place > now:
 			heap.Fix(&ts.heap, 0)
-			continue
+		default:
+			heap.Pop(&ts.heap)
+			t.place.Store(int64(never))
+			due = append(due, t)
 		}
-		heap.Pop(&ts.heap)
-		t.place.Store(int64(never))
-		due = append(due, t)
 	}
 	ts.arm()
 	return due
