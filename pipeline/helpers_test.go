@@ -108,6 +108,50 @@ func TestChangedBatchIsCompressedAgain(t *testing.T) {
 	sealAsAlone(t, again, codec.CompressionS2)
 }
 
+// A driver may fill in a field of its entries, such as their index, just before it seals them.
+func TestFrameHasTheChangesToEncodedEntries(t *testing.T) {
+	const c = codec.CompressionS2
+	for name, lend := range map[string]func(*testing.T, *Intake, []*Batch) []byte{
+		"before a helper came": func(_ *testing.T, _ *Intake, batches []*Batch) []byte {
+			defer helpNow(batches[0].job.run, c)
+			return batches[6].Encoded()
+		},
+		"after a helper was done": func(_ *testing.T, _ *Intake, batches []*Batch) []byte {
+			helpNow(batches[0].job.run, c)
+			return batches[6].Encoded()
+		},
+		"while a helper reads them": func(t *testing.T, _ *Intake, batches []*Batch) []byte {
+			j := batches[6].job
+			j.state.Store(jobRunning)
+			encoded := batches[6].Encoded()
+			if &encoded[0] == &j.buf[codec.FrameHeaderSize] {
+				t.Error("the driver may change the buffer of a running helper")
+			}
+			return encoded
+		},
+		"before the batch was put back": func(_ *testing.T, in *Intake, batches []*Batch) []byte {
+			encoded := batches[6].Encoded()
+			in.PutBack(batches)
+			helpNow(in.Take(nil)[0].job.run, c)
+			return encoded
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			in, batches := takeLarge(t, 1, 8)
+			encoded := lend(t, in, batches)
+			copy(encoded[len(encoded)-5:], "stamp")
+			f, err := batches[6].Seal(1, codec.LeaderID{}, 1, c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			entries, err := f.AppendEntries(nil)
+			if err != nil || !bytes.HasSuffix(entries[len(entries)-1].Data, []byte("stamp")) {
+				t.Errorf("the frame lacks the change; error %v", err)
+			}
+		})
+	}
+}
+
 func TestLittleWorkGetsNoHelper(t *testing.T) {
 	for n := range loopBatches + 2 {
 		_, batches := takeLarge(t, 1, n)
