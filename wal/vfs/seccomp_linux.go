@@ -3,6 +3,7 @@ package vfs
 import (
 	"bytes"
 	"os"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -10,8 +11,33 @@ import (
 // filtered reports whether the process may have a seccomp filter. That can end it for a call that it does not list,
 // and most filters don't list io_uring. It only reads a file, which every filter for this program allows.
 func filtered() bool {
+	if filterFound.Load() {
+		return true
+	}
 	status, err := os.ReadFile("/proc/self/status")
-	return err != nil || (bytes.Contains(status, []byte("\nSeccomp:")) && !bytes.Contains(status, []byte("\nSeccomp:\t0\n")))
+	if err != nil {
+		return true // not remembered, since a lack of descriptors passes
+	}
+	_, mode, known := bytes.Cut(status, []byte("\nSeccomp:"))
+	if known && !bytes.HasPrefix(mode, []byte("\t0\n")) {
+		filterFound.Store(true)
+	}
+	return filterFound.Load()
+}
+
+// filterFound is set once [filtered] has found a filter, which a process can never lose.
+var filterFound atomic.Bool
+
+// ringsOpen counts the rings of the process. Each calls [filteredNow] before every request.
+var ringsOpen atomic.Int32
+
+// filteredCheaply is like filtered, but calls prctl instead of reading a file if a ring does so
+// anyway. A program that avoids io_uring may install a filter that ends it for prctl.
+func filteredCheaply() bool {
+	if ringsOpen.Load() > 0 && !filterFound.Load() && !filteredNow() {
+		return false
+	}
+	return filtered()
 }
 
 // filteredNow is like filtered, but fast enough for each request. It is for a process that had no filter before. One

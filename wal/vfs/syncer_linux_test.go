@@ -149,6 +149,53 @@ func TestSyncerUnderSeccomp(t *testing.T) {
 	}
 }
 
+// A program without rings may install a filter that ends it for prctl, too. With a ring, it must
+// allow that call.
+func TestHintsMakeNoCallThatALaterFilterForbids(t *testing.T) {
+	const variable = "MILLRACE_TEST_RING"
+	state := os.Getenv(variable)
+	if state == "" {
+		for _, state := range []string{"unused", "closed", "open"} {
+			cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+			cmd.Env = append(os.Environ(), variable+"="+state)
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("with a ring that is %s: %v: %s", state, err, out)
+			}
+		}
+		return
+	}
+	f := openFile(t, filepath.Join(t.TempDir(), "file")).(osFile)
+	s := Syncer{NoRing: state == "unused"}
+	err := s.Sync(f)
+	if state == "closed" {
+		err = errors.Join(err, s.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Evict(); (err != nil) != filtered() {
+		t.Errorf("before the filter, Evict returns %v", err)
+	}
+	const firstArgument = 16 // offset of its low half in the filter's input, if little-endian
+	prctlAction := uint32(unix.SECCOMP_RET_KILL_PROCESS)
+	if s.ring != nil {
+		prctlAction = unix.SECCOMP_RET_ALLOW
+	}
+	installFilter(t, []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_PRCTL, Jf: 3},
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: firstArgument},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.PR_GET_SECCOMP, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: prctlAction},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	})
+	for _, err := range []error{f.Prefetch(0, 1), f.Evict()} {
+		if !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("under the filter, a hint returns %v", err)
+		}
+	}
+}
+
 // TestSyncerOverwrites: the bytes arrive, and errors are those of a write.
 func TestSyncerOverwrites(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "file")
@@ -179,13 +226,17 @@ func TestRingsDoNotShareOneWorker(t *testing.T) {
 
 // forbidRings makes the kernel kill this process if it calls io_uring_setup or io_uring_enter.
 func forbidRings(t *testing.T) {
-	filter := []unix.SockFilter{
+	installFilter(t, []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_IO_URING_ENTER, Jt: 1},
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_IO_URING_SETUP, Jf: 1},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_KILL_PROCESS},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
-	}
+	})
+}
+
+// installFilter gives all threads of this process a seccomp filter.
+func installFilter(t *testing.T, filter []unix.SockFilter) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
