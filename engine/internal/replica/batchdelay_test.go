@@ -44,6 +44,9 @@ func (g *group) leadAt(t *testing.T, trip, sync time.Duration) delayed {
 	d := delayed{leader, t, g}
 	leader.syncing = true
 	leader.admitting.window = admission.Window{}
+	if leader.cfg.AdmitAll {
+		leader.admitting.window = admission.New(admission.Unlimited)
+	}
 	leader.admitting.window.NoteTrip(trip)
 	leader.admitting.answered = consensus.Never // heartbeats of this group take no time
 	d.propose(1)

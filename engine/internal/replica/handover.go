@@ -70,7 +70,13 @@ func (w *lastWrites) wait(r *Replica) bool {
 	stalled := r.status.Apply == consensus.ApplyStalled ||
 		r.now >= w.movedAt.Add(2*r.cfg.ElectionTimeoutMax)
 	switch {
-	case stalled || r.now >= w.end:
+	case stalled:
+		return false
+	case r.proposals.uncompressed:
+		// These writes are admitted, and only wait to be compressed. A leader that doesn't compress
+		// would have appended them all, however little time the caller has.
+		return !r.intake.Passed(w.mark)
+	case r.now >= w.end:
 		return false
 	case r.now < w.graceEnd:
 		return !r.intake.Passed(w.mark)
