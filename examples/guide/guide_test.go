@@ -58,6 +58,10 @@ func TestRetry(t *testing.T) {
 		"overloaded":   {[]error{engine.ErrBusy, nil}, http.StatusServiceUnavailable},
 		"never leader": {[]error{&engine.NotLeaderError{}}, http.StatusServiceUnavailable},
 		"unknown":      {[]error{&engine.UnknownError{Cause: errors.New("lost")}, nil}, http.StatusGatewayTimeout},
+		"unknown in a list": {
+			[]error{errors.Join(&engine.NotLeaderError{}, &engine.UnknownError{Cause: errors.New("lost")}), nil},
+			http.StatusGatewayTimeout,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			calls := 0
