@@ -228,6 +228,13 @@ func TestStatusOf(t *testing.T) {
 		wantCode(t, want, statusOf(err))
 	}
 	wantRefusal(t, statusOf(fmt.Errorf("wrapped: %w", engine.ErrBusy)))
+
+	// A list of attempts gets a code that means "no effect" only if none of them may have paid.
+	unknown := &engine.UnknownError{Cause: context.DeadlineExceeded}
+	for _, refusal := range []error{engine.ErrBusy, engine.ErrTooLarge, &engine.SessionExpiredError{NoEffect: true}} {
+		wantCode(t, codes.Unknown, statusOf(errors.Join(refusal, unknown)))
+		wantCode(t, codes.Unknown, statusOf(errors.Join(unknown, refusal)))
+	}
 }
 
 func TestFullServerServesProbesAndStreams(t *testing.T) {

@@ -15,10 +15,14 @@ import (
 // ErrUnknown is wrapped by the error of transfers that may have been paid, or may still be. Don't
 // send them again. If the error is a [PendingError], wait for the outcome.
 //
+// [errors.Is] also finds it in a list of errors, such as that of a retry library. Ask that first:
+// a status code, [ErrFull] or a PendingError in a list speaks for only one of its calls. A wrapper
+// that has neither Unwrap nor Is hides the outcome, and so does the verb %v.
+//
 // A read of the balances can show that a transfer was paid, but a delayed request may still pay
 // after the read. The balances are final only if the read began after one of these:
 //
-//   - The transfer's error had the code FailedPrecondition, so its session had ended.
+//   - The transfer's own error had the code FailedPrecondition, so its session had ended.
 //   - [Client.Close] or [Session.Close] returned nil.
 //   - A later [Session.Post] of the same Session returned nil.
 var ErrUnknown = errors.New("the outcome is unknown")
@@ -49,7 +53,8 @@ func (e *PendingError) Unwrap() []error { return []error{ErrUnknown, e.cause} }
 // It keeps the request going, and may be called more than once. Any other error is the last word of
 // the client, even if it wraps [ErrUnknown].
 //
-// In an errgroup, call it in the goroutine of the transfer: the group's error may be another's.
+// Call it on the error that Transfer returned, which is never wrapped. One that [errors.As] finds
+// in a list, or in the error of an errgroup, may be another transfer's.
 func (e *PendingError) Wait(ctx context.Context) (pb.Result, error) {
 	leave := e.client.rejoin(e.batch)
 	defer leave()
@@ -64,7 +69,14 @@ var errAbandoned = errors.New("no caller has waited for the request for a minute
 // errNotSent marks an attempt that never left this process.
 var errNotSent = errors.New("no node responds")
 
-var errConnClosed = fmt.Errorf("%w: %w", errNotSent, status.Error(codes.Canceled, "the connection is closed"))
+// notSentError is [errNotSent] with a status that says why. As a plain list of the two, it would
+// pass for two attempts.
+type notSentError struct{ why error }
+
+func (e *notSentError) Error() string   { return fmt.Sprintf("%v: %v", errNotSent, e.why) }
+func (e *notSentError) Unwrap() []error { return []error{errNotSent, e.why} }
+
+var errConnClosed error = &notSentError{status.Error(codes.Canceled, "the connection is closed")}
 
 // outageError is the answer of a [Conn] to a call with [noWait] while no node responds.
 type outageError struct{ conn *Conn }
@@ -76,7 +88,8 @@ func (e *outageError) Unwrap() error { return errNotSent }
 // status and outcome must not pass for those of this call.
 func causeOf(ctx context.Context) error {
 	cause := context.Cause(ctx)
-	if _, hasStatus := status.FromError(cause); hasStatus || errors.Is(cause, ErrUnknown) {
+	_, hasStatus := status.FromError(cause)
+	if hasStatus || errors.Is(cause, ErrUnknown) || errors.As(cause, new(*PendingError)) {
 		return &otherCallError{cause}
 	}
 	return cause
