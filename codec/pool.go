@@ -3,7 +3,7 @@ package codec
 import "sync"
 
 // A sync.Pool keeps the first item that a processor puts for that processor alone. With 64 of them,
-// a single goroutine that moves among them would build 64 encoders of 8.6 MiB. These functions give
+// a single goroutine that moves among them would build 64 encoders of zstd. These functions give
 // that place to a placeholder, so the number of items follows the number of concurrent users.
 
 type placeholder struct{}
