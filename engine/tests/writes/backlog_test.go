@@ -52,8 +52,8 @@ func startBacklog(t *testing.T, leader *engine.Raft, bulk bool) *backlog {
 
 func TestEveryCallFollowsEarlierAsynchronousWrites(t *testing.T) {
 	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
-		c, _ := startCostly(t, testbed.Options{})
+	eachCompression(t, func(t *testing.T, m mode) {
+		c, _ := startCostly(t, m.options())
 		leader, ctx := c.Leader(), t.Context()
 		session, written := testbed.OpenSession(t, leader), 0
 		for name, call := range map[string]func() (engine.Result, error){
@@ -120,9 +120,12 @@ func (fail failsLater) Apply([]engine.Entry, []engine.Result) error {
 
 func TestFailureAnswersEveryWaitingCall(t *testing.T) {
 	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
+	eachCompression(t, func(t *testing.T, m mode) {
 		fail := make(failsLater)
-		r := testbed.OpenAlone(t, fail, func(cfg *engine.Config) { cfg.IntakeBytesMax, cfg.UnappliedBytesMax = 1<<20, 1<<20 })
+		r := testbed.OpenAlone(t, fail, func(cfg *engine.Config) {
+			m.adjust(cfg)
+			cfg.IntakeBytesMax, cfg.UnappliedBytesMax = 1<<20, 1<<20
+		})
 		var calls sync.WaitGroup
 		answer := func(_ engine.Result, err error) {
 			if err == nil {

@@ -20,12 +20,15 @@ func (s sluggish) Apply(entries []engine.Entry, _ []engine.Result) error {
 // TestCloseLeavesToTheNextStartWhatIsNotApplied: Close must not take much longer than CloseTimeout, or the process manager
 // kills the node.
 func TestCloseLeavesToTheNextStartWhatIsNotApplied(t *testing.T) {
-	testbed.Watched(t, testCloseLeavesToTheNextStartWhatIsNotApplied)
+	eachCompression(t, testCloseLeavesToTheNextStartWhatIsNotApplied)
 }
 
-func testCloseLeavesToTheNextStartWhatIsNotApplied(t *testing.T) {
+func testCloseLeavesToTheNextStartWhatIsNotApplied(t *testing.T, m mode) {
 	const timeout = 2 * time.Second
-	r := testbed.OpenAlone(t, sluggish{5 * time.Millisecond}, func(cfg *engine.Config) { cfg.CloseTimeout, cfg.FrameBytesMax = timeout, 256 })
+	r := testbed.OpenAlone(t, sluggish{5 * time.Millisecond}, func(cfg *engine.Config) {
+		m.adjust(cfg)
+		cfg.CloseTimeout, cfg.FrameBytesMax = timeout, 256
+	})
 	answers := make(chan error, 10_000)
 	for range cap(answers) {
 		if err := r.ProposeAsync([]byte("x"), func(_ engine.Result, err error) { answers <- err }); err != nil {

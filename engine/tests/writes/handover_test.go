@@ -11,8 +11,11 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// eachHandOver runs a test for each way in which node 1 gives up its leadership.
-func eachHandOver(t *testing.T, names []string, test func(t *testing.T, handOver func(context.Context, *testbed.Cluster))) {
+// handOverFunc makes node 1 give up its leadership, and waits for the next leader.
+type handOverFunc func(context.Context, *testbed.Cluster)
+
+// eachHandOver runs a test for each way in which node 1 gives up its leadership, in each [mode].
+func eachHandOver(t *testing.T, names []string, test func(t *testing.T, m mode, handOver handOverFunc)) {
 	change := func(c engine.Change) func(context.Context, *engine.Raft) error {
 		return func(ctx context.Context, r *engine.Raft) error { return testbed.Err(r.ChangeMembership(ctx, c)) }
 	}
@@ -26,8 +29,8 @@ func eachHandOver(t *testing.T, names []string, test func(t *testing.T, handOver
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			testbed.Watched(t, func(t *testing.T) {
-				test(t, func(ctx context.Context, c *testbed.Cluster) {
+			eachCompression(t, func(t *testing.T, m mode) {
+				test(t, m, func(ctx context.Context, c *testbed.Cluster) {
 					if err := ways[name](ctx, c.Nodes[1]); err != nil {
 						t.Fatal(err)
 					}
@@ -83,8 +86,8 @@ func (r *rows) checkNextLeader(t *testing.T, c *testbed.Cluster) {
 
 func TestAcceptedWritesPrecedeTheEndOfALeadership(t *testing.T) {
 	t.Parallel()
-	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
-		c, machines := startCostly(t, testbed.Options{})
+	eachHandOver(t, allHandOvers, func(t *testing.T, m mode, handOver handOverFunc) {
+		c, machines := startCostly(t, m.options())
 		machines[2].Cost(0)
 		machines[3].Cost(0)
 		b := startBacklog(t, c.Nodes[1], false)
@@ -97,8 +100,8 @@ func TestAcceptedWritesPrecedeTheEndOfALeadership(t *testing.T) {
 
 func TestHandOverDoesNotWaitForBulk(t *testing.T) {
 	t.Parallel()
-	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
-		c, _ := startCostly(t, testbed.Options{})
+	eachHandOver(t, allHandOvers, func(t *testing.T, m mode, handOver handOverFunc) {
+		c, _ := startCostly(t, m.options())
 		r := writeRows(t, c.Nodes[1], 20*capacity, true)
 		handOver(t.Context(), c)
 		if r.checkNextLeader(t, c); r.done > 3*capacity {
@@ -109,8 +112,8 @@ func TestHandOverDoesNotWaitForBulk(t *testing.T) {
 
 func TestHandOverServesABacklogWithinItsCallersTime(t *testing.T) {
 	t.Parallel()
-	eachHandOver(t, []string{"transfer", "removal", "demotion"}, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
-		c, _ := startCostly(t, testbed.Options{})
+	eachHandOver(t, []string{"transfer", "removal", "demotion"}, func(t *testing.T, m mode, handOver handOverFunc) {
+		c, _ := startCostly(t, m.options())
 		r := writeRows(t, c.Nodes[1], 20*capacity, false)
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 		defer cancel()
@@ -124,8 +127,11 @@ func TestHandOverServesABacklogWithinItsCallersTime(t *testing.T) {
 // TestTransferLeavesAStateMachineThatHangs: its backlog would never end, and nothing else limits the wait.
 func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
 	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
-		c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) { cfg.DiskStallTimeout = -1 }})
+	eachCompression(t, func(t *testing.T, m mode) {
+		c, machines := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) {
+			m.adjust(cfg)
+			cfg.DiskStallTimeout = -1
+		}})
 		machines[1].Pause(time.Minute)
 		r := writeRows(t, c.Nodes[1], 2*capacity, false)
 		began := time.Now()
@@ -138,8 +144,8 @@ func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
 
 func TestFailedTransferLeavesBulkWritesAlone(t *testing.T) {
 	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
-		c, _ := startCostly(t, testbed.Options{})
+	eachCompression(t, func(t *testing.T, m mode) {
+		c, _ := startCostly(t, m.options())
 		c.Close(2)
 		leader := c.Nodes[1]
 		r := writeRows(t, leader, 10*capacity, true)
@@ -159,9 +165,9 @@ func TestFailedTransferLeavesBulkWritesAlone(t *testing.T) {
 // TestLoneNodeAppendsBulkWritesBeforeItCloses: no other leader would wait behind it.
 func TestLoneNodeAppendsBulkWritesBeforeItCloses(t *testing.T) {
 	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
+	eachCompression(t, func(t *testing.T, m mode) {
 		machine := testbed.NewCostly()
-		node := testbed.OpenAlone(t, machine, func(*engine.Config) {})
+		node := testbed.OpenAlone(t, machine, m.adjust)
 		machine.Cost(time.Second / capacity)
 		for range 10 * capacity {
 			err := node.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 1000), Bulk: true}, func(_ engine.Result, err error) {
@@ -244,8 +250,8 @@ func TestCancelledTransferDoesNotHappenMuchLater(t *testing.T) {
 
 func TestHandOverFinishesFewBulkWrites(t *testing.T) {
 	t.Parallel()
-	eachHandOver(t, allHandOvers, func(t *testing.T, handOver func(context.Context, *testbed.Cluster)) {
-		c, _ := startCostly(t, testbed.Options{})
+	eachHandOver(t, allHandOvers, func(t *testing.T, m mode, handOver handOverFunc) {
+		c, _ := startCostly(t, m.options())
 		time.Sleep(3 * time.Second) // a new leader ignores priorities
 		r := writeRows(t, c.Nodes[1], capacity/2, true)
 		handOver(t.Context(), c)
@@ -279,8 +285,8 @@ func TestTransferGoesAtThePaceOfAFasterTarget(t *testing.T) {
 // TestSecondTransferKeepsAcceptedWrites: the first target has let the leader fall far behind.
 func TestSecondTransferKeepsAcceptedWrites(t *testing.T) {
 	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
-		c, machines := startCostly(t, testbed.Options{})
+	eachCompression(t, func(t *testing.T, m mode) {
+		c, machines := startCostly(t, m.options())
 		machines[2].Cost(time.Second / capacity / 10)
 		r := writeRows(t, c.Nodes[1], 20*capacity, false)
 		first := make(chan error)

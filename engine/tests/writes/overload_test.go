@@ -565,8 +565,8 @@ func TestCancelledForwardIsNotAppended(t *testing.T) {
 // TestCloseAnswersCallsInTheQueue: they were accepted, so Close waits for them as for those in the log.
 func TestCloseAnswersCallsInTheQueue(t *testing.T) {
 	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
-		c, _ := startCostly(t, testbed.Options{})
+	eachCompression(t, func(t *testing.T, m mode) {
+		c, _ := startCostly(t, m.options())
 		leader := c.Leader()
 		var calls sync.WaitGroup
 		for range capacity / 2 {

@@ -1,0 +1,31 @@
+package writes
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
+)
+
+// mode is one of the two ways through a leader's write path: without compression, or with it.
+type mode struct{ compression engine.Compression }
+
+func (m mode) adjust(cfg *engine.Config) {
+	cfg.Compression = m.compression
+	if m.compression != engine.CompressionNone {
+		// Helper goroutines compress only if the leader takes more than two batches at once, and
+		// these tests write too little for that in frames of the default size.
+		cfg.FrameBytesMax = 8 << 10
+	}
+}
+
+func (m mode) options() testbed.Options { return testbed.Options{Adjust: m.adjust} }
+
+// eachCompression runs a test in each mode, in virtual time. The write path is the same for both
+// algorithms. With the faster S2, the leader would often be done before a helper has started.
+func eachCompression(t *testing.T, test func(*testing.T, mode)) {
+	t.Helper()
+	for _, c := range []engine.Compression{engine.CompressionNone, engine.CompressionZstd} {
+		testbed.RunVirtually(t, c.String(), func(t *testing.T) { test(t, mode{c}) })
+	}
+}
