@@ -259,6 +259,9 @@ func (a *audit) inspectCache(log object) {
 
 // wantAtMost also reports a negative amount, which means that something was given back twice.
 func (a *audit) wantAtMost(o object, fields string, most int64) {
+	if fields == "" {
+		return // most types have none, and the loop would cost even then
+	}
 	for field := range strings.FieldsSeq(fields) {
 		if a.openGroups > 0 && keptForResuming(o, field) {
 			a.types[o.name] = true

@@ -30,9 +30,11 @@ func (h *history) check() {
 		h.checkResults(c)
 		h.checkCommitted(c)
 		h.checkLogged(c)
+		h.checkWitness(c)
 	}
 	for _, w := range h.writes {
 		h.checkFate(w)
+		h.checkSessionEnd(w)
 	}
 	h.noteWaitingReads()
 	h.checkSequence()
@@ -57,7 +59,7 @@ func (h *history) checkError(c *call) {
 	case engine.ClassUnknown:
 		isAllowed = is[*engine.UnknownError](c.err) || is[*engine.OpenCommandError](c.err)
 		if ended, noEffect := sessionEnd(c.err); ended {
-			isAllowed = h.endsSessions
+			isAllowed = h.endsSessions || (c.writes[0].session != 0 && is[*engine.SessionExpiredError](c.err))
 			h.sawIf(noEffect, fmt.Sprintf("%s: %T without effect", c.name, c.err))
 			h.sawIf(c.writes[0].position > 0, fmt.Sprintf("%s: %T after an effect", c.name, c.err))
 		}
@@ -92,6 +94,10 @@ func (h *history) checkLostResult(c *call) bool {
 	}
 	if c.lagged && w.resultSize <= sessionBytesMax {
 		h.saw("pool on a lagging node lost a result")
+		return true
+	}
+	if h.mayHaveLostResult(c) {
+		h.saw("state on disk lost a result")
 		return true
 	}
 	h.saw("result too large for its session")

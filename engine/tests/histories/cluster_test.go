@@ -46,6 +46,12 @@ type cluster struct {
 	isFlooded atomic.Bool
 	// readsSlowly delays the entries that any log reads from its disk.
 	readsSlowly atomic.Bool
+	// holds can keep back the data of one stream.
+	holds holds
+	// isOnDisk is set if the state machines keep their state on disk.
+	isOnDisk bool
+	// witness is the machine that is a witness in all groups, or 0.
+	witness engine.NodeID
 	// audited has the members that run, or were closed since the last [cluster.checkAllFree].
 	audited []*member
 }
@@ -63,8 +69,11 @@ type member struct {
 	*engine.Raft
 	pool                           *engine.SessionPool
 	state                          *state
-	hasLeases                      bool
+	hasLeases, isWitness           bool
 	isClosing, isClosed, lostPower atomic.Bool
+	// disk is the state machine around state if that is kept on disk. A witness has neither, and
+	// its state stays empty.
+	disk *stateOnDisk
 	// book is the state machine instead of state if the workload makes payments.
 	book *book
 	// effects counts the writes that were made here, and that any member has applied.
@@ -93,6 +102,7 @@ func newCluster(r *trial, seed uint64) *cluster {
 	c.site.Adjust = func(cfg *engine.Config) {
 		configure(cfg, seed)
 		cfg.SessionsMax = r.sessionsMax
+		cfg.Witness = cfg.NodeID == c.witness
 		cfg.Observers = append(cfg.Observers, r.observer)
 	}
 	r.t.Cleanup(func() {
@@ -108,8 +118,13 @@ func newCluster(r *trial, seed uint64) *cluster {
 		c.hosts, groups = map[engine.NodeID]*engine.Host{}, 2
 	}
 	r.t.Logf("%d nodes, %d groups, %+v", nodes, groups, c.spec)
+	founders := nodes
+	if r.variesMembers {
+		c.chooseMembers(nodes)
+		founders--
+	}
 	for i := range groups {
-		h := &history{trial: r, batches: map[uint64]bool{}}
+		h := &history{trial: r, batches: map[uint64]bool{}, endings: map[engine.SessionID]sessionEnding{}}
 		c.groups = append(c.groups, &group{history: h, id: i + 1, members: make([]atomic.Pointer[member], nodes)})
 	}
 	for i := range nodes {
@@ -119,7 +134,7 @@ func newCluster(r *trial, seed uint64) *cluster {
 	}
 	for _, g := range c.groups {
 		var rafts []*engine.Raft
-		for i := range g.members {
+		for i := range founders {
 			rafts = append(rafts, g.members[i].Load().Raft)
 		}
 		c.site.Form(rafts...)
@@ -167,6 +182,7 @@ func (c *cluster) config(m *site.Machine) engine.Config {
 		cfg.CallsMax = oneOf(c.random, c.callsMax...)
 	}
 	cfg.Log = slowLog{cfg.Log.(site.FileLog), &c.readsSlowly}
+	cfg.Listener = holdingListener{cfg.Listener, &c.holds}
 	return c.withTaps(cfg)
 }
 
@@ -211,10 +227,18 @@ func (c *cluster) open(m *site.Machine) {
 
 func (c *cluster) openMember(g *group, m *site.Machine) {
 	opened := &member{state: &state{history: g.history, machine: m}, hasLeases: m.Config().LeaseReads}
-	var machine engine.StateMachine = opened.state
-	if c.makesPayments {
+	var machine engine.StateMachine
+	switch {
+	case m.ID == c.witness:
+		opened.isWitness = true
+	case c.makesPayments:
 		opened.book = &book{machine: m}
 		machine = opened.book
+	case c.isOnDisk:
+		opened.disk = openOnDisk(opened.state, g.on(m))
+		machine = opened.disk
+	default:
+		machine = opened.state
 	}
 	var err error
 	if c.hosts == nil {
@@ -242,11 +266,17 @@ func (c *cluster) end(m *site.Machine, stop func() error, groups ...*group) {
 	for _, g := range groups {
 		g.on(m).isClosing.Store(true)
 	}
+	began := time.Now()
 	if err := stop(); err != nil {
 		c.failf("closing node %d: %v", m.ID, err)
 	}
+	isOverdue := time.Since(began) >= m.Config().CloseTimeout
 	for _, g := range groups {
-		g.on(m).isClosed.Store(true)
+		ended := g.on(m)
+		ended.isClosed.Store(true)
+		if ended.disk != nil && (isOverdue || ended.lostPower.Load()) {
+			g.noteUnsavedSessions()
+		}
 	}
 }
 
@@ -259,6 +289,11 @@ func (c *cluster) cutPower(m *site.Machine) {
 	}
 	c.end(m, func() error {
 		m.CutPower(oneOf(c.random, vfs.LoseAll(), vfs.RandomCrash(c.random.Uint64())))
+		for _, g := range c.groups {
+			if disk := g.on(m).disk; disk != nil {
+				disk.cutPower(c.random)
+			}
+		}
 		// This only ends the goroutines. Their syncs fail, and they must not take leave of their peers.
 		m.Link.Cut()
 		_ = c.running[m.ID].Close()
@@ -310,7 +345,7 @@ func (g *group) awaitRecovery() (s *engine.Session) {
 		if s, err = m.OpenSession(ctx, engine.Forwarding()); err != nil {
 			g.failf("node %d of group %d can't write after the faults: %v", m.NodeID(), g.id, err)
 		}
-		if !g.eventually(func() bool { return m.state.count() == g.appliedCount() }) {
+		if !m.isWitness && !g.eventually(func() bool { return m.state.count() == g.appliedCount() }) {
 			g.failf("node %d of group %d stays at write %d of %d", m.NodeID(), g.id, m.state.count(), g.appliedCount())
 		}
 	}

@@ -171,6 +171,7 @@ func (c *cluster) meet(kind crowd, f fault) {
 	}
 	h.isFaultOver.Store(true)
 	c.awaitAnswers(&h.running)
+	c.sendLateCommands()
 	// A later fault may restart the node, which would hide a leak.
 	c.checkAllFree(fmt.Sprintf("after a crowd (%s, %s)", kind.name, f.name))
 }

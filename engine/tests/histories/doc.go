@@ -30,17 +30,29 @@
 // TestWrongAdviceIsCaught plants advice that is known to be unsafe, and the audit must object. When
 // a row of the page changes, TestAdviceIsThatOfThePage fails until rows_test.go follows it.
 //
-// The membership never changes, and the state machine is in memory.
+// One fault holds a single stream while the leadership leaves a node and returns, so that old
+// messages reach a later leadership. After the faults, each session that has ended gets a late
+// command, which must find it gone. TestHeldWrites aims that fault at a crowd that opens,
+// resumes and closes sessions.
+//
+// TestChangingMembers adds a node, and removes, demotes and swaps voters during the faults. Most of
+// its seeds have a witness, or state on disk, or both. In the other tests the membership never
+// changes, and the state machine is in memory.
+//
+// Some bugs in engine/simulation/testdata/planted name a test here, which must find them:
+//
+//	go test ./engine/simulation -run PlantedFailTheirTests -planted open_session_reuses_id
 //
 // # Reading order
 //
 // histories_test.go runs the seeds. cluster_test.go has the nodes, state_test.go their state
-// machine, and faults_test.go the faults. client_test.go makes the calls of writes_test.go,
-// sessions_test.go, effects_test.go, pool_test.go and reads_test.go, and crowds_test.go makes many at once.
-// history_test.go records them, messages_test.go sees how they are forwarded, and check_test.go has
-// the checks at the end of a run. borrowed_test.go has the audit, which reads the nodes through
-// walk_test.go. calls_test.go adds Config.CallsMax. close_test.go and late_test.go test faults that
-// these tests found.
+// machine, and faults_test.go and held_test.go the faults. client_test.go makes the calls of
+// writes_test.go, sessions_test.go, ended_test.go, effects_test.go, pool_test.go and reads_test.go,
+// and crowds_test.go makes many at once. history_test.go records them, messages_test.go sees how
+// they are forwarded, and check_test.go has the checks at the end of a run. borrowed_test.go has
+// the audit, which reads the nodes through walk_test.go. calls_test.go adds Config.CallsMax,
+// members_test.go membership changes and witnesses, and disk_test.go state on disk. close_test.go
+// and late_test.go have a fixed scenario for each of some earlier bugs.
 //
 // advice_test.go runs and audits the payments. book_test.go has their state machine, and
 // payments_test.go the ways to send them. rows_test.go has the advice, and planted_test.go the wrong

@@ -25,6 +25,7 @@ var faults = []fault{
 	{"partition", (*cluster).partition},
 	{"silence", (*cluster).silence},
 	{"broken connections", (*cluster).breakConnections},
+	{"held stream", (*cluster).holdStream},
 	{"stalled disk", (*cluster).stallDisk},
 	{"transfer", (*cluster).transfer},
 	{"restart", (*cluster).restart},
@@ -58,6 +59,7 @@ func (c *cluster) meetFaults() {
 		c.inject(faults[i])
 	}
 	stopClients()
+	c.sendLateCommands()
 	c.checkAllFree("after the faults")
 }
 

@@ -46,6 +46,9 @@ type workload struct {
 	endsSessions bool
 	// makesPayments gives each member a [book] as its state machine.
 	makesPayments bool
+	// variesMembers lets seeds have a witness, and state on disk. The last machine is not a member
+	// until [cluster.meetChanges] adds it.
+	variesMembers bool
 	// callsMax has the values of Config.CallsMax, from which each node draws one at every start.
 	callsMax []int
 	// events must all happen, or a pass would prove too little.
@@ -194,6 +197,7 @@ func allEvents() []string {
 		// Sessions.
 		"session full", "result too large for its session", "more calls than the pool has sessions",
 		"answer cut off", "write succeeded after a long fault", "write succeeded after several faults",
+		"late command: *session.ExpiredError without effect", "held stream reached a later leadership",
 	}
 	for _, a := range actions {
 		events = append(events, a.name+" on a leader")

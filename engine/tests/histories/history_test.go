@@ -28,6 +28,12 @@ type history struct {
 	batches map[uint64]bool
 	// faults counts the faults that have begun.
 	faults atomic.Int64
+	// endings has the sessions that are known to have ended, and unprobed those of them that have
+	// had no late command yet.
+	endings  map[engine.SessionID]sessionEnding
+	unprobed []engine.SessionID
+	// unsavedAt has the times of [history.noteUnsavedSessions].
+	unsavedAt []time.Time
 }
 
 // moment is the time of an event. Its step is 0 until the event has happened.
@@ -44,6 +50,8 @@ type write struct {
 	// sessionBytes adds up the results with which this one may share a session's cache, including
 	// itself. It is nil for a write outside of a session.
 	sessionBytes *atomic.Int64
+	// session is set only for a command of a session that the test closes, or knows to have ended.
+	session engine.SessionID
 
 	// position is 0 until a member applies the write. The first one sets the fields below it.
 	position  int
@@ -87,6 +95,8 @@ type outcome struct {
 	barrier engine.Index
 	// lagged is set if a pool had no chance to take a lost result from its own node.
 	lagged bool
+	// closed is the session that the call has closed.
+	closed engine.SessionID
 	// logged has the numbers of the plain writes that ReadLog returned.
 	logged map[engine.LogID]uint64
 }
@@ -147,6 +157,7 @@ func (h *history) end(c *call, o outcome) {
 	}
 	c.ended, c.outcome = h.now(), o
 	c.countAtEnd = c.member.state.count()
+	h.noteEndedSession(c)
 	if c.err == nil && len(c.writes) > 0 {
 		h.sawIf(h.faults.Load() >= c.faultsBefore+2, "write succeeded after several faults")
 		h.sawIf(c.took() > 2*forwardTimeout, "write succeeded after a long fault")

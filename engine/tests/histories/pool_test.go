@@ -30,7 +30,7 @@ var poolWrite = action{"SessionPool.Do", anywhere, func(c *client) {
 }}
 
 // poolDo also notes whether the node lagged as [engine.SessionPool.Do] describes: it skipped entries
-// with a snapshot, or was still behind when the call could wait no longer.
+// with a snapshot, or was still behind when the call could wait no longer. A witness always lags.
 func (c *client) poolDo(ctx context.Context, w *write) outcome {
 	state := c.member.state
 	restores := state.restores.Load()
@@ -40,6 +40,7 @@ func (c *client) poolDo(ctx context.Context, w *write) outcome {
 
 	isOutOfTime := ctx.Err() != nil || c.member.isClosing.Load()
 	o.lagged = state.restores.Load() > restores || (isOutOfTime && state.count() < c.appliedCount())
+	o.lagged = o.lagged || c.member.isWitness
 	return o
 }
 

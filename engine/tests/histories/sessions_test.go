@@ -24,7 +24,7 @@ func inSession(propose func(*client, *engine.Session) []*call) func(*client) {
 			if !isOpen {
 				continue
 			}
-			c.action, c.member = "Session.Retry", c.anyMember(c.random)
+			c.action, c.member = retryName, c.anyMember(c.random)
 			s = c.resume(s.State())
 			c.write(c.command(made.writes[0]), func(ctx context.Context, data []byte) (engine.Result, error) {
 				return s.Retry(ctx, open.Serial, data)

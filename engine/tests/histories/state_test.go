@@ -3,7 +3,7 @@ package histories
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
+	"encoding/json"
 	"io"
 	"math/rand/v2"
 	"sync/atomic"
@@ -18,6 +18,8 @@ type state struct {
 	history *history
 	machine *site.Machine
 	writes  atomic.Int64
+	// last is the newest entry that the count includes. Only the node's applier uses it.
+	last engine.LogID
 	// restores counts the calls of Restore.
 	restores atomic.Int64
 	// sources counts the results of Snapshot that are not closed yet.
@@ -26,12 +28,19 @@ type state struct {
 
 func (s *state) count() int { return int(s.writes.Load()) }
 
+func (s *state) get() stored { return stored{s.count(), s.last} }
+
+func (s *state) set(to stored) {
+	s.writes.Store(int64(to.Count))
+	s.last = to.Last
+}
+
 func (s *state) Apply(entries []engine.Entry, results []engine.Result) error {
 	s.machine.Cost.SpendApply(len(entries))
 	for i, e := range entries {
 		position := s.count() + 1
 		size := s.history.apply(s.machine.ID, position, e)
-		s.writes.Add(1)
+		s.set(stored{position, e.ID})
 		results[i].Data = bytes.Clone(resultAt(position, size))
 	}
 	return nil
@@ -49,24 +58,30 @@ func (c savedCount) Close() error {
 
 func (s *state) Snapshot() (engine.SnapshotSource, error) {
 	s.sources.Add(1)
-	count := s.count()
+	saved := s.get()
 	return savedCount{func(w io.Writer) error {
-		_, err := fmt.Fprint(w, count)
-		return err
+		return json.NewEncoder(w).Encode(saved)
 	}, s}, nil
 }
 
 func (s *state) Restore(r io.Reader) error {
 	s.machine.Cost.SpendApply(10)
-	var count int64
-	_, err := fmt.Fscan(r, &count)
+	data, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	var saved stored
+	if err := json.Unmarshal(data, &saved); err != nil {
+		return err
+	}
 	s.restores.Add(1)
-	if s.writes.Swap(count) == 0 {
+	if s.count() == 0 {
 		s.history.saw("start from a snapshot")
 	} else {
 		s.history.saw("snapshot installed")
 	}
-	return err
+	s.set(saved)
+	return nil
 }
 
 const wordBytes = 8

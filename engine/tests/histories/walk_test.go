@@ -71,8 +71,10 @@ func amountOf(v reflect.Value) (n int64) {
 type walker struct {
 	inspect func(object)
 	visited map[pointer]bool
-	shapes  map[reflect.Type]shape
 }
+
+// shapes caches [shapeOf] for all walkers, since a run has hundreds of them.
+var shapes sync.Map
 
 // pointer includes the type, since a struct has the same address as its first field.
 type pointer struct {
@@ -87,7 +89,7 @@ type shape struct {
 }
 
 func newWalker(inspect func(object)) *walker {
-	return &walker{inspect: inspect, visited: map[pointer]bool{}, shapes: map[reflect.Type]shape{}}
+	return &walker{inspect: inspect, visited: map[pointer]bool{}}
 }
 
 func (w *walker) walk(roots ...any) {
@@ -122,11 +124,11 @@ func (w *walker) visit(v reflect.Value, holder string) {
 }
 
 func (w *walker) visitStruct(v reflect.Value, holder string) {
-	s, ok := w.shapes[v.Type()]
+	cached, ok := shapes.Load(v.Type())
 	if !ok {
-		s = shapeOf(v.Type())
-		w.shapes[v.Type()] = s
+		cached, _ = shapes.LoadOrStore(v.Type(), shapeOf(v.Type()))
 	}
+	s := cached.(shape)
 	if s.name == "atomic.Pointer" {
 		target := v.Type().Field(0).Type.Elem().Elem() // the first field is a [0]*T
 		w.visit(reflect.NewAt(target, v.FieldByName("v").UnsafePointer()), holder)

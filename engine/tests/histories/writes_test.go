@@ -1,6 +1,7 @@
 package histories
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"time"
@@ -28,6 +29,7 @@ var plainWrites = []action{
 
 var writeActions = append([]action{
 	poolWrite,
+	briefSession,
 	{"Session.Propose", anywhere, inSession((*client).sessionPropose)},
 	{"Session.Do", anywhere, inSession((*client).sessionDo)},
 	{"Submit in a session", anywhere, inSession((*client).sessionSubmit)},
@@ -61,7 +63,9 @@ func (c *client) resultSize() int {
 // condition returns a leadership that may be out of date.
 func (c *client) condition() engine.LeaderID {
 	if c.leadership.IsZero() || c.oneIn(2) {
-		c.leadership = c.member.Metrics().Vote.Leader
+		// A node that has yet to join knows no leadership. The first node is always a founder.
+		founder := c.members[0].Load()
+		c.leadership = cmp.Or(c.member.Metrics().Vote.Leader, founder.Metrics().Vote.Leader)
 	}
 	return c.leadership
 }
