@@ -33,8 +33,11 @@ func checkHints(t *testing.T) {
 	if mode != 0 {
 		want = errors.ErrUnsupported
 	}
-	if taken := prefetch(f, 0, pageBytes); taken != (want == nil) {
-		t.Errorf("seccomp mode %d: prefetch returns %v", mode, taken)
+	r := reader{log: &Log{}}
+	for _, hint := range []string{"first", "second"} {
+		if taken := r.prefetch(f, 0, pageBytes); taken != (want == nil) {
+			t.Errorf("seccomp mode %d: the %s prefetch returns %v", mode, hint, taken)
+		}
 	}
 	if err := retryfs.Unwrap(f).(interface{ Evict() error }).Evict(); !errors.Is(err, want) {
 		t.Errorf("seccomp mode %d: Evict returns %v, want %v", mode, err, want)

@@ -91,6 +91,7 @@ type coldDisk struct {
 	requests, copied int64
 	largest          int64 // size of the largest request
 	badSector        int64 // offset at which reads fail, unless it is 0
+	quickHints       int   // calls of PrefetchAgain
 }
 
 type coldFile struct {
@@ -136,6 +137,32 @@ func (f hintedFile) Prefetch(offset int64, bytes int) error {
 	f.disk.request(bytes)
 	f.cachedFrom, f.cachedTo = offset, offset+int64(bytes)
 	return nil
+}
+
+func (f hintedFile) PrefetchAgain(offset int64, bytes int) error {
+	f.disk.quickHints++
+	return f.Prefetch(offset, bytes)
+}
+
+// A seccomp filter can end the process for the quick hint. The first hint finds a filter that is
+// already there, and a program that installs one later turns io_uring off.
+func TestQuickHintsNeedAnEarlierOneAndIOUring(t *testing.T) {
+	t.Parallel()
+	const frames = 300
+	for _, c := range []struct {
+		writes WriteMode
+		hints  hints
+		quick  bool
+	}{{WritesAuto, hintsTaken, true}, {WritesAuto, hintsRefused, false}, {WritesNoIOUring, hintsTaken, false}} {
+		disk := &coldDisk{FS: vfs.NewMem(), hints: c.hints}
+		l, all := interleaved(t, disk, 8, frames)
+		l.cfg.Writes = c.writes
+		mustReadFrames(t, l, all[0], 1, frames)
+		if (disk.quickHints > 0) != c.quick {
+			t.Errorf("writes %s, hints %s: %d quick hints", c.writes, c.hints, disk.quickHints)
+		}
+		mustClose(t, l)
+	}
 }
 
 func TestReadCostDoesNotGrowWithGroups(t *testing.T) {

@@ -28,18 +28,6 @@ func filtered() bool {
 // filterFound is set once [filtered] has found a filter, which a process can never lose.
 var filterFound atomic.Bool
 
-// ringsOpen counts the rings of the process. Each calls [filteredNow] before every request.
-var ringsOpen atomic.Int32
-
-// filteredCheaply is like filtered, but calls prctl instead of reading a file if a ring does so
-// anyway. A program that avoids io_uring may install a filter that ends it for prctl.
-func filteredCheaply() bool {
-	if ringsOpen.Load() > 0 && !filterFound.Load() && !filteredNow() {
-		return false
-	}
-	return filtered()
-}
-
 // filteredNow is like filtered, but fast enough for each request. It is for a process that had no filter before. One
 // that is installed later must allow prctl, which Go's runtime calls too.
 func filteredNow() bool {

@@ -149,36 +149,28 @@ func TestSyncerUnderSeccomp(t *testing.T) {
 	}
 }
 
-// A program without rings may install a filter that ends it for prctl, too. With a ring, it must
-// allow that call.
+// A program without rings may install a filter that ends it for prctl, too. Only PrefetchAgain
+// needs that call.
 func TestHintsMakeNoCallThatALaterFilterForbids(t *testing.T) {
-	const variable = "MILLRACE_TEST_RING"
-	state := os.Getenv(variable)
-	if state == "" {
-		for _, state := range []string{"unused", "closed", "open"} {
+	const variable = "MILLRACE_TEST_PRCTL"
+	prctl := os.Getenv(variable)
+	if prctl == "" {
+		for _, prctl := range []string{"allowed", "forbidden"} {
 			cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-			cmd.Env = append(os.Environ(), variable+"="+state)
+			cmd.Env = append(os.Environ(), variable+"="+prctl)
 			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("with a ring that is %s: %v: %s", state, err, out)
+				t.Errorf("with prctl %s: %v: %s", prctl, err, out)
 			}
 		}
 		return
 	}
 	f := openFile(t, filepath.Join(t.TempDir(), "file")).(osFile)
-	s := Syncer{NoRing: state == "unused"}
-	err := s.Sync(f)
-	if state == "closed" {
-		err = errors.Join(err, s.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 	if err := f.Evict(); (err != nil) != filtered() {
 		t.Errorf("before the filter, Evict returns %v", err)
 	}
 	const firstArgument = 16 // offset of its low half in the filter's input, if little-endian
 	prctlAction := uint32(unix.SECCOMP_RET_KILL_PROCESS)
-	if s.ring != nil {
+	if prctl == "allowed" {
 		prctlAction = unix.SECCOMP_RET_ALLOW
 	}
 	installFilter(t, []unix.SockFilter{
@@ -189,7 +181,11 @@ func TestHintsMakeNoCallThatALaterFilterForbids(t *testing.T) {
 		{Code: unix.BPF_RET | unix.BPF_K, K: prctlAction},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	})
-	for _, err := range []error{f.Prefetch(0, 1), f.Evict()} {
+	errs := []error{f.Prefetch(0, 1), f.Evict()}
+	if prctl == "allowed" {
+		errs = append(errs, f.PrefetchAgain(0, 1))
+	}
+	for _, err := range errs {
 		if !errors.Is(err, errors.ErrUnsupported) {
 			t.Errorf("under the filter, a hint returns %v", err)
 		}
