@@ -76,7 +76,7 @@ func repeat(ctx context.Context, s *engine.Session, serial uint64, data []byte) 
 			// Only this attempt had no effect, for example because another call is sending the command.
 			err = &engine.OpenCommandError{Session: s.ID(), Serial: serial, Cause: err}
 		}
-		if openSerial(err) == 0 || errors.Is(err, engine.ErrStopped) {
+		if openSerial(err) == 0 || errors.Is(err, engine.ErrStopped) || errors.Is(err, engine.ErrTooLarge) {
 			return result, err
 		}
 		select {

@@ -25,7 +25,8 @@ func storeAndSend(ctx context.Context, s *engine.Session, data []byte, store fun
 		return engine.Result{}, err
 	}
 	if err := store(command{State: s.State(), Serial: serial, Data: data}); err != nil {
-		return engine.Result{}, errors.Join(err, s.GiveUp(serial))
+		// If it was stored all the same, a restart sends it. So it stays open: store it again.
+		return engine.Result{}, &engine.OpenCommandError{Session: s.ID(), Serial: serial, Cause: err}
 	}
 	return repeat(ctx, s, serial, data)
 }
@@ -47,10 +48,17 @@ func TestGuideResumesAtAFollower(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			errFull := errors.New("the disk is full")
-			_, err = storeAndSend(t.Context(), s, order("unstored", 1), func(command) error { return errFull })
-			if open := s.State().Open; !errors.Is(err, errFull) || len(open) > 0 {
-				t.Errorf("a command that was not stored ended with %v, and left %v open", err, open)
+			// A store that timed out may have the command, and a command that is too large must not loop.
+			for cause, data := range map[error][]byte{context.DeadlineExceeded: order("unstored", 1), engine.ErrTooLarge: make([]byte, 17<<20)} {
+				_, err = storeAndSend(t.Context(), s, data, func(command) error {
+					if cause == engine.ErrTooLarge {
+						return nil
+					}
+					return cause
+				})
+				if !errors.Is(err, cause) || engine.FateOf(err) != engine.FateUnknown || s.GiveUp(openSerial(err)) != nil {
+					t.Errorf("got %v, want an open command because of %v", err, cause)
+				}
 			}
 
 			totalBefore := 0
