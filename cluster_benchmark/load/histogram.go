@@ -53,10 +53,28 @@ type latencies struct {
 	total  *hdrhistogram.Histogram // without what open ones hold
 	points []result.Interval       // by interval; only open ones miss their percentiles
 	open   map[int]*hdrhistogram.Histogram
+	spare  []*hdrhistogram.Histogram // empty, for the next intervals
 }
 
 func newLatencies(keep bool) *latencies {
 	return &latencies{keep: keep, total: NewHistogram(), open: map[int]*hdrhistogram.Histogram{}}
+}
+
+// prepare allocates the histograms for a number of intervals. During the run their megabytes would
+// cause garbage collections, which would count against a target in the same process.
+func (l *latencies) prepare(intervals int) {
+	for range min(intervals, openMax) {
+		l.spare = append(l.spare, NewHistogram())
+	}
+}
+
+func (l *latencies) takeSpare() *hdrhistogram.Histogram {
+	if len(l.spare) == 0 {
+		return NewHistogram()
+	}
+	h := l.spare[len(l.spare)-1]
+	l.spare = l.spare[:len(l.spare)-1]
+	return h
 }
 
 // add takes samples of one interval. A client delivers those of an interval when it is answered in a later one, which may be late.
@@ -70,7 +88,7 @@ func (l *latencies) add(interval int, samples []sample) {
 	if interval != beyond {
 		for len(l.points) <= interval {
 			l.close(len(l.points) - openMax)
-			l.open[len(l.points)] = NewHistogram()
+			l.open[len(l.points)] = l.takeSpare()
 			l.points = append(l.points, result.Interval{})
 		}
 		p = &l.points[interval]
@@ -91,7 +109,11 @@ func (l *latencies) add(interval int, samples []sample) {
 func (l *latencies) close(interval int) {
 	h := l.open[interval]
 	delete(l.open, interval)
-	if h == nil || h.TotalCount() == 0 {
+	if h == nil {
+		return
+	}
+	l.spare = append(l.spare, h)
+	if h.TotalCount() == 0 {
 		return
 	}
 	l.total.Merge(h)
@@ -100,6 +122,7 @@ func (l *latencies) close(interval int) {
 	if l.keep {
 		p.Histogram = result.Encode(h)
 	}
+	h.Reset()
 }
 
 // finish returns the histogram of all samples, and the intervals of a measured time, the last of which may be shorter.

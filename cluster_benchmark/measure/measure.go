@@ -40,7 +40,7 @@ type reading struct {
 	machine  *result.MachineTime
 	counters target.Counters
 	nodes    []target.NodeTime                  // nil without a process per node
-	stages   map[string]*hdrhistogram.Histogram // since the reading before
+	stages   map[string]*hdrhistogram.Histogram // of the measured time, only at its end
 	answers  *own.Answers                       // since the reading before
 	busy     map[codec.NodeID]target.BusyTime
 	err      error
@@ -49,9 +49,6 @@ type reading struct {
 func (j *Job) read(t target.Target) reading {
 	usage, err := result.ReadUsage()
 	now := reading{at: time.Now(), usage: usage, machine: result.ReadMachineTime(j.AwakeProcess), counters: t.Counters(), err: err}
-	if staged, ok := t.(target.Staged); ok {
-		now.stages = staged.TakeStages()
-	}
 	if timed, ok := t.(target.Timed); ok {
 		now.nodes = timed.NodeTimes()
 	}
@@ -230,6 +227,10 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 		begun.Stop()
 		return err
 	}
+	staged, hasStages := t.(target.Staged)
+	if hasStages {
+		staged.ResetStages()
+	}
 	before := j.read(t)
 	applied := countApplied(t, j.Scenario)
 	endEvent := j.play(t)
@@ -238,6 +239,9 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 		one.Overload = &result.Overload{Applied: applied()}
 	}
 	after := j.read(t)
+	if hasStages {
+		after.stages = staged.TakeStages()
+	}
 	one.Interrupted = ctx.Err() != nil
 	profiled := stopProfiles(one)
 	endEvent(one)

@@ -126,11 +126,21 @@ func TestGOMAXPROCS(t *testing.T) {
 	}
 }
 
-// stagedTarget tells, at each reading, of a put that took as many seconds as have passed.
-type stagedTarget struct{ *fakeTarget }
+// stagedTarget has a write from the warm-up until it is reset, and one that took as long as the run.
+type stagedTarget struct {
+	*fakeTarget
+	resetAt time.Duration
+	takes   int
+}
 
-func (s stagedTarget) TakeStages() map[string]*hdrhistogram.Histogram {
+func (s *stagedTarget) ResetStages() { s.resetAt = time.Since(s.started) }
+
+func (s *stagedTarget) TakeStages() map[string]*hdrhistogram.Histogram {
+	s.takes++
 	h := hdrhistogram.New(1, int64(time.Hour), 3)
+	if s.resetAt == 0 {
+		_ = h.RecordValue(1)
+	}
 	_ = h.RecordValue(int64(time.Since(s.started)))
 	return map[string]*hdrhistogram.Histogram{"intake": h}
 }
@@ -139,11 +149,15 @@ func (s stagedTarget) TakeStages() map[string]*hdrhistogram.Histogram {
 func TestStagesAreOfTheMeasuredTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeTarget(10 * time.Millisecond)
-		j := job(f)
+		j, staged := job(f), &stagedTarget{fakeTarget: f}
 		j.Open = func(context.Context, setting.Scenario, target.Site) (target.Target, error) {
-			return stagedTarget{f}, nil
+			return staged, nil
 		}
 		one, err := j.Run(t.Context())
+		// Taking the stages of the warm-up would leave garbage for the measured time.
+		if staged.resetAt != result.Seconds(j.Warmup) || staged.takes != 1 {
+			t.Errorf("reset after %v and taken %d times, want after the warm-up, and once", staged.resetAt, staged.takes)
+		}
 		if err != nil || len(one.Stages) != 1 || one.Stages["intake"].Max < 2e6 || one.Stages["intake"].Max > 2.002e6 ||
 			result.Decode(one.StageHistograms["intake"]).TotalCount() != 1 {
 			t.Errorf("%v, stages %+v, want the one of the end, of 2 s", err, one.Stages)

@@ -48,6 +48,8 @@ type question struct {
 	To      codec.NodeID  `json:"to,omitempty"`
 	Stop    bool          `json:"stop,omitempty"` // for askProfile; false means start
 	Load    *load.Config  `json:"load,omitempty"`
+	// ResetStages makes askCounters discard the stages instead of sending them.
+	ResetStages bool `json:"reset_stages,omitempty"`
 }
 
 // About describes a node.

@@ -46,6 +46,8 @@ type remote struct {
 	times   []target.NodeTime   // as of the last call of Counters
 	past    target.Counters     // totals of processes that have exited and been restarted
 	stages  []map[string]string // histograms received since the last TakeStages
+	// resetStages is set from a call of ResetStages until Counters has passed it on.
+	resetStages bool
 	answers *own.Answers        // largest sample received since the last TakeAnswers
 
 	routes  []*route        // routes[0] is for group 1
@@ -203,7 +205,7 @@ func (r *remote) Counters() target.Counters {
 	errs := member.AtOnce(r.all(), r.count)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.times = nil
+	r.times, r.resetStages = nil, false
 	if errors.Join(errs...) == nil {
 		for i := range errs {
 			leads := r.leadsAll(codec.NodeID(i + 1))
@@ -259,6 +261,13 @@ func (r *remote) TakeStages() map[string]*hdrhistogram.Histogram {
 	return all
 }
 
+// ResetStages implements [target.Staged].
+func (r *remote) ResetStages() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stages, r.resetStages = nil, true
+}
+
 // BusyTimes implements [target.Watched].
 func (r *remote) BusyTimes() map[codec.NodeID]target.BusyTime {
 	r.mu.Lock()
@@ -285,7 +294,10 @@ func (r *remote) TakeAnswers() *own.Answers {
 func (r *remote) count(i int, p *peer) error {
 	ctx, cancel := context.WithTimeout(r.ctx, lookTimeout)
 	defer cancel()
-	c, err := askFor[counted](ctx, p, question{Ask: askCounters})
+	r.mu.Lock()
+	q := question{Ask: askCounters, ResetStages: r.resetStages}
+	r.mu.Unlock()
+	c, err := askFor[counted](ctx, p, q)
 	if err != nil {
 		return err
 	}
@@ -296,7 +308,10 @@ func (r *remote) count(i int, p *peer) error {
 		before.PeakRSS = 0
 		r.past.Add(before.Counters)
 	}
-	r.counted[i], r.stages = c, append(r.stages, c.Stages)
+	r.counted[i] = c
+	if !q.ResetStages { // an older node sends them anyway
+		r.stages = append(r.stages, c.Stages)
+	}
 	// All replicas give the same answers, so one node's sample is enough.
 	if c.Answers != nil && (r.answers == nil || c.Answers.Sampled > r.answers.Sampled) {
 		r.answers = c.Answers

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
+	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
 	"github.com/millrace/millrace/internal/testenv"
 )
@@ -142,5 +144,22 @@ func TestAddresses(t *testing.T) {
 	next := connectTo(t, s, one)
 	if err := errors.Join(next.Settle(t.Context()), next.Close()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestResetStagesAreNotSent(t *testing.T) {
+	t.Parallel()
+	nodes, addresses := startNodes(t, 1, setting.StoreMemory)
+	remote := connectTo(t, scenario(1, 1, 32, setting.StoreMemory), addresses)
+	defer remote.Close()
+	staged := remote.(target.Staged)
+	// A lone node never reports this stage itself.
+	nodes[0].stages.Observe(engine.StageTime{Stage: engine.StageNetwork, Duration: time.Hour})
+	staged.ResetStages()
+	remote.Counters()
+	nodes[0].stages.Observe(engine.StageTime{Stage: engine.StageNetwork, Duration: time.Millisecond})
+	remote.Counters()
+	if h := staged.TakeStages()["network"]; h == nil || h.TotalCount() != 1 || h.Max() > int64(time.Second) {
+		t.Errorf("got %v, want only the time after the reset", h)
 	}
 }

@@ -73,7 +73,7 @@ func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte,
 	case q.Ask == askTransfer:
 		err = asked.Transfer(ctx, q.To)
 	case q.Ask == askCounters:
-		value, err = n.counted()
+		value, err = n.counted(q.ResetStages)
 	case q.Ask == askAct && n.cfg.Event != "" && q.Act != nil:
 		value, err = n.actor.Act(ctx, *q.Act)
 	case q.Ask == askProfile && n.cfg.Profiles != (profile.Files{}):
@@ -153,7 +153,7 @@ func (g *group) begin(ctx context.Context, q *question) error {
 }
 
 // counted returns the node's counters.
-func (n *Node) counted() (counted, error) {
+func (n *Node) counted(resetStages bool) (counted, error) {
 	usage, err := result.ReadUsage()
 	if err != nil {
 		return counted{}, err
@@ -167,6 +167,10 @@ func (n *Node) counted() (counted, error) {
 	c.CPU, c.Alloc = usage.CPU, usage.Alloc
 	if c.PeakRSS, err = result.Peak(); err != nil {
 		return c, err
+	}
+	if resetStages {
+		n.stages.Reset()
+		return c, nil
 	}
 	for name, h := range n.stages.Take() {
 		text, err := h.Encode(hdrhistogram.V2CompressedEncodingCookieBase)

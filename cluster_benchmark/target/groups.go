@@ -193,3 +193,6 @@ func (h *hosts) TakeAnswers() *own.Answers { return h.nodes.TakeAnswers() }
 
 // TakeStages implements [Staged].
 func (h *hosts) TakeStages() map[string]*hdrhistogram.Histogram { return h.nodes.TakeStages() }
+
+// ResetStages implements [Staged].
+func (h *hosts) ResetStages() { h.nodes.ResetStages() }

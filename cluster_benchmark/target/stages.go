@@ -16,6 +16,10 @@ type Staged interface {
 	// TakeStages returns the time that writes spent in each stage since the last call, in nanoseconds by stage. Stages without a
 	// measurement are left out.
 	TakeStages() map[string]*hdrhistogram.Histogram
+	// ResetStages discards those times, by the next call of Counters at the latest. Unlike TakeStages
+	// it allocates no histograms. Their megabytes would start a garbage collection in the leader's
+	// process just as the measured time begins, which lengthens the tail of a short round.
+	ResetStages()
 }
 
 // Stages has the histograms of the engine's stages for all nodes of a cluster; the leader fills them.
@@ -42,6 +46,17 @@ func (s *Stages) Observe(st engine.StageTime) {
 	load.Record(*h, int64(st.Duration), 1)
 }
 
+// Reset discards the recorded times, and keeps their histograms for the next ones.
+func (s *Stages) Reset() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, h := range s.histograms {
+		if h != nil {
+			h.Reset()
+		}
+	}
+}
+
 // Take returns the histograms since the last call, by stage.
 func (s *Stages) Take() map[string]*hdrhistogram.Histogram {
 	s.mu.Lock()
@@ -50,7 +65,7 @@ func (s *Stages) Take() map[string]*hdrhistogram.Histogram {
 	s.mu.Unlock()
 	all := map[string]*hdrhistogram.Histogram{}
 	for stage, h := range taken {
-		if h != nil {
+		if h != nil && h.TotalCount() > 0 {
 			all[engine.Stage(stage).String()] = h
 		}
 	}
