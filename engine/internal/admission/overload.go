@@ -73,6 +73,10 @@ func (w *Window) NoteDeparture(d pipeline.Departure) {
 		// The call never reached the log, so it has wasted no work.
 		return
 	}
+	if w.role == Unlimited {
+		// Calls still wait for the limits in bytes, and their waste would start the shedding.
+		return
+	}
 	waste := &w.overload.waste
 	if waste.gaveUp.calls == 0 {
 		w.overload.waste = wastedWork{since: w.now}

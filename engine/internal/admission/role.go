@@ -15,7 +15,7 @@ const (
 	Forwarding
 	// Relay limits the batches that a follower has sent to its leader.
 	Relay
-	// Unlimited holds back and refuses nothing. Tests compare the other roles with it.
+	// Unlimited holds back and refuses nothing. It replaces the other roles if admission is off.
 	Unlimited
 )
 
@@ -50,7 +50,7 @@ var roles = [...]parameters{
 	// leader can't refuse late batches, which would crowd out the writes that still have a caller.
 	Relay: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true, heedsCancelAge: true},
 
-	// No call waits for a window that is never full, so none leaves evidence of overload either.
+	// This window is never full. It still measures the times that the batch delay and pools need.
 	Unlimited: {sizeMin: bytesMax, startSize: bytesMax, forgetAfter: forgetAfter, targets: 1},
 }
 

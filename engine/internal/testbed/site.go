@@ -76,7 +76,7 @@ func onDisk(disk *site.Disk, cfg engine.Config) engine.Config {
 }
 
 // AdmitAll lifts a node's admission windows.
-func AdmitAll(cfg *engine.Config) { setHidden(cfg, "admitAll", true) }
+func AdmitAll(cfg *engine.Config) { cfg.NoAdaptiveAdmission = true }
 
 // KeepOnlyForMembers keeps entries for members as if Keep were unset, and no others. With the default,
 // a test would have to write hundreds of megabytes to see a difference.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -181,6 +182,7 @@ func (c *cluster) config(m *site.Machine) engine.Config {
 	if c.callsMax != nil {
 		cfg.CallsMax = oneOf(c.random, c.callsMax...)
 	}
+	cfg.NoAdaptiveAdmission = slices.Index(c.site.Machines(), m) < c.withoutAdmission
 	cfg.Log = slowLog{cfg.Log.(site.FileLog), &c.readsSlowly}
 	cfg.Listener = holdingListener{cfg.Listener, &c.holds}
 	return c.withTaps(cfg)

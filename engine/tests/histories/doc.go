@@ -39,6 +39,8 @@
 // its seeds have a witness, or state on disk, or both. In the other tests the membership never
 // changes, and the state machine is in memory.
 //
+// TestWithoutAdmission repeats TestHistories with Config.NoAdaptiveAdmission, on one node and on all.
+//
 // Some bugs in engine/simulation/testdata/planted name a test here, which must find them:
 //
 //	go test ./engine/simulation -run PlantedFailTheirTests -planted open_session_reuses_id

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -51,6 +52,8 @@ type workload struct {
 	variesMembers bool
 	// callsMax has the values of Config.CallsMax, from which each node draws one at every start.
 	callsMax []int
+	// withoutAdmission is the number of machines, from the first on, with Config.NoAdaptiveAdmission.
+	withoutAdmission int
 	// events must all happen, or a pass would prove too little.
 	events []string
 }
@@ -58,6 +61,16 @@ type workload struct {
 func TestHistories(t *testing.T) {
 	parts := []func(*cluster){(*cluster).meetFaults, (*cluster).meetCrowds}
 	runSeeds(t, usualSeeds(), workload{parts: parts, actions: actions, events: allEvents()})
+}
+
+func TestWithoutAdmission(t *testing.T) {
+	parts := []func(*cluster){(*cluster).meetFaults, (*cluster).meetCrowds}
+	for name, machines := range map[string]int{"on one node": 1, "on all nodes": math.MaxInt} {
+		t.Run(name, func(t *testing.T) {
+			events := []string{"leader changed", "batch of dozens", "*pipeline.BusyError", "unknown write applied"}
+			runSeeds(t, 1, workload{parts: parts, actions: actions, withoutAdmission: machines, events: events})
+		})
+	}
 }
 
 func runSeeds(t *testing.T, usual uint64, w workload) {

@@ -211,6 +211,48 @@ func TestOverloadIsRefusedAndTheRestAnswered(t *testing.T) {
 	})
 }
 
+// Without adaptive admission a node sheds no load, even if writes wait for a limit in bytes and
+// their callers give up. That limit still holds, and a leader with admission still sheds load.
+func TestNoAdaptiveAdmission(t *testing.T) {
+	t.Parallel()
+	const bytesMax = 256 << 10
+	for _, c := range []struct {
+		name             string
+		forwards, leader bool // whether a follower takes the writes, and the leader has admission
+	}{{"at the leader", false, false}, {"at a follower", true, false}, {"only on followers", true, true}} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			testbed.Watched(t, func(t *testing.T) {
+				cluster, _ := startCostly(t, testbed.Options{Adjust: func(cfg *engine.Config) {
+					cfg.NoAdaptiveAdmission = !c.leader || cfg.NodeID != 1
+					cfg.UnappliedBytesMax, cfg.ForwardBytesMax = bytesMax, 2*bytesMax
+				}})
+				leader, follower := cluster.Follower()
+				if leader.NodeID() != 1 {
+					t.Fatalf("node %d leads, want node 1", leader.NodeID())
+				}
+				write := submitTo(leader)
+				if c.forwards {
+					write = submitTo(follower)
+				}
+				result := make(chan *offered)
+				go func() { result <- offer(t, write, 4*capacity, 1, 4*time.Second) }()
+				time.Sleep(3 * time.Second)
+				m := leader.Metrics()
+				o := <-result
+				// Each entry counts its 100 bytes and 192 more. One round's writes may exceed the limit.
+				if unapplied := int(m.Lags.UnappliedEntries) * 292; unapplied > bytesMax*5/4 {
+					t.Errorf("%d bytes are unapplied, want about %d at most", unapplied, bytesMax)
+				}
+				if (o.refusedAtOnce > 0) != c.leader || m.Admission.Overloaded != c.leader || o.failed == 0 {
+					t.Errorf("%d of %d failed writes were shed; the leader has %+v", o.refusedAtOnce, o.failed, m.Admission)
+				}
+				o.checkNotDone(t, cluster)
+			})
+		})
+	}
+}
+
 func TestWritesRecoverFromAStall(t *testing.T) {
 	t.Parallel()
 	onPaths(t, sampledPaths(), func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
