@@ -139,3 +139,22 @@ func TestTextThatCantBeWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestBenchstatCanTellSidesApart(t *testing.T) {
+	for want, change := range map[string]func(*Result){
+		"/side=.._after-":       func(r *Result) { r.Side, r.WorkloadVersion = "../after", "22" },
+		"/commit=def":           func(r *Result) { r.Commit = "def" },
+		"/commit=abc-":          func(r *Result) { r.Dirty = new(false) },
+		"/workload_version=22-": func(r *Result) { r.WorkloadVersion = "22" },
+		"/library=raft_v2-":     func(r *Result) { r.Library = "raft v2" },
+		"/gogc=7-":              func(r *Result) { r.GOGC = 7 },
+	} {
+		other := sample()
+		change(&other)
+		lines, _ := readBench(t, written(t, sample(), other, sample(), other))
+		name := func(i int) string { return lines[i].Name.String() }
+		if name(0) != name(2) || name(1) != name(3) || strings.Contains(name(0), want) || !strings.Contains(name(1), want) {
+			t.Errorf("%s and %s, want a name for the rounds of each, and %s in the second", name(0), name(1), want)
+		}
+	}
+}
