@@ -259,8 +259,22 @@ func (p *page) answerChange(pairs []pair) (string, []*run) {
 		lead, name, base = "", name+aside(c.run.Settings), base+aside(c.base.Settings)
 	}
 	sentence := fmt.Sprintf("%s%s has %s throughput of %s%s and %s p99%s",
-		lead, name, multiple(&c.throughput, "the"), base, aside(c.throughput.Word), multiple(&c.p99, "its"), aside(c.p99.Word))
+		lead, name, multiple(&c.throughput, "the"), base, c.remark("put/s", &c.throughput),
+		multiple(&c.p99, "its"), c.remark("p99", &c.p99))
 	return sentence + tally(changes, &c) + ".", featured
+}
+
+// remark returns the verdict on a figure in parentheses. A ratio is taken within each round, while
+// bars and tables show medians, so it also gives these if they point the other way.
+func (c *pair) remark(figure string, v *Verdict) string {
+	f := figuresNamed(figure)[0]
+	median := func(r *run) float64 { return side(f.values(r.group.Rounds)).Median }
+	own, base := median(c.run), median(c.base)
+	if !v.Compared || ratioDigits(v.Ratio) == "1.00" || cmp.Compare(v.Ratio, 1) == cmp.Compare(own, base) {
+		return aside(v.Word)
+	}
+	medians := fmt.Sprintf("round by round, although its median is %s against %s", f.rounded(own), f.rounded(base))
+	return aside(strings.TrimPrefix(v.Word+"; "+medians, "; "))
 }
 
 // multiple returns a phrase such as "1.50 times the", or "no ratio to the" if there is no ratio.
@@ -349,6 +363,8 @@ func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 	switch v.Word {
 	case wordNoise:
 		sentence += ", but its lead is within noise"
+	case "worse": // the medians rank the runs, and the verdict compares them within each round
+		sentence += ", but round by round it is behind"
 	case "":
 		sentence += ", but there is no verdict on its lead"
 	}

@@ -101,3 +101,21 @@ func TestDisturbedRoundsInRatios(t *testing.T) {
 		t.Errorf("the first row is %q, and below the table stands %q", name, table.About)
 	}
 }
+
+func TestHeadlineExplainsARatioThatOpposesTheBars(t *testing.T) {
+	old := Source{"old", rounds("millrace", 1, 1000, 2000, 3000)}
+	new := Source{"new", rounds("millrace", 1, 1100, 1900, 3300)}
+	const want = "B has 1.10 times the throughput of A (round by round, although its median is 1,900 against 2,000)"
+	if got := newPage([]Source{old, new}).Answer; !strings.HasPrefix(got, want) {
+		t.Errorf("%q, want %q", got, want)
+	}
+
+	// The second target wins all rounds but the middle one, which decides the medians.
+	var first, second []float64
+	for i := range 11 {
+		first, second = append(first, float64(1000+200*i)), append(second, float64(1050+200*i))
+	}
+	second[5] = 1900
+	both := Source{"both", slices.Concat(rounds("millrace", 1, first...), rounds("etcd", 1, second...))}
+	inOrder(t, newPage([]Source{both}).Answer, "millrace answers the most", "but round by round it is behind")
+}
