@@ -109,6 +109,11 @@ func reportOn(out *output, files []string, reading histogramFlags, name string) 
 		if err := writePage(sources, name); err != nil {
 			return err
 		}
+		for _, s := range sources {
+			for _, text := range s.Results[0].Ignored {
+				fmt.Fprintf(out.stderr, "%s: %s: %s.\n", report.IgnoredWarning, s.Name, text)
+			}
+		}
 		fmt.Fprintf(out.told(), "Report: %s\n", brief.Line(name))
 	}
 	err = out.writeAll(measured)

@@ -179,3 +179,17 @@ func TestReportDrawsHistograms(t *testing.T) {
 		}
 	}
 }
+
+func TestReportWarnsOfAnIgnoredComment(t *testing.T) {
+	files := t.TempDir()
+	t.Chdir(files)
+	writeHistograms(t)
+	log := filepath.Join(files, "tags.hlog")
+	text, _ := os.ReadFile(log)
+	if err := os.WriteFile(log, append(text, "# fault: at 9999 s for 1 s: late\n"...), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, said, err := reported(t, log); err != nil || !strings.Contains(said, `the fault "late" is at 9999 s`) {
+		t.Errorf("%q, %v, want a warning", said, err)
+	}
+}

@@ -120,7 +120,10 @@ func roundOf(run string, r *result.Result) string { return fmt.Sprintf("%s, roun
 func roundWarnings(results []result.Result) (all []roundWarning) {
 	eachRound(results, func(r *result.Result, run string) {
 		if r.Imported() {
-			return // see [noteStatedFailures]
+			for _, text := range r.Ignored {
+				all = append(all, roundWarning{text: IgnoredWarning, detail: text})
+			}
+			return // see also [noteStatedFailures]
 		}
 		round := roundOf(run, r)
 		say := func(text, label, detail string, size float64) {
@@ -275,6 +278,9 @@ func noteStatedFailures(results []result.Result, say func(text, of string)) {
 		say("Failures that histogram files state", text)
 	}
 }
+
+// IgnoredWarning introduces a comment of a histogram file that could not be read or placed.
+const IgnoredWarning = "Warning: a comment is ignored"
 
 // describeEvent describes an event, with the throughput before, during and after it.
 func describeEvent(r *result.Result, e *result.Event) string {

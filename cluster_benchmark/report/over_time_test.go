@@ -117,3 +117,26 @@ func TestChartsCountRequestsAndNotTheirItems(t *testing.T) {
 		t.Errorf("50 batches have the medians %v and the mark %q, want a p50 but no p99", medians, label)
 	}
 }
+
+func TestIgnoredCommentIsAWarning(t *testing.T) {
+	own := measured("millrace", 1, 1, 1000, 10)
+	var table strings.Builder
+	if err := result.WriteHGRM(&table, &own); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(t.TempDir(), "a.hgrm")
+	if err := os.WriteFile(file, []byte("# fault: soon\n"+table.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	histograms, err := result.ReadHistograms(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := histograms[0].Result(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := Source{"a", []result.Result{r}}
+	inOrder(t, written(t, s), "a comment is ignored", "# fault: soon")
+	inOrder(t, comparisonText(t, Source{"b", []result.Result{own}}, s), "a comment is ignored", "# fault: soon")
+}

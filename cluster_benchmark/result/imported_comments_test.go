@@ -35,6 +35,33 @@ func TestFaultsOfALog(t *testing.T) {
 	if want := "0 to 0.25: began before it; 1 to 2: outlasts the log, total errors: 3; "; got != want || r.Errors != 0 {
 		t.Errorf("%q with %d errors, want %q and none", got, r.Errors, want)
 	}
+	if len(r.Ignored) != 2 {
+		t.Errorf("%q are ignored, want the last two", r.Ignored)
+	}
+}
+
+func TestIgnoredCommentIsNoted(t *testing.T) {
+	const fault = "# fault: at 1 s for 1 s: kill\n"
+	own := firstImported(t, plainLog)
+	var table bytes.Buffer
+	if err := WriteHGRM(&table, &own); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ text, want string }{
+		{fault + "# fault injection, run 3\n# default: none\n" + plainLog, ""},
+		{"# fault: at 1s for 1s: kill\n" + plainLog, `line 1 is "# fault: at 1s for 1s: kill", want a line such as "# fault: at 10 s`},
+		{"# Fault at 1 s for 1 s: kill\n" + plainLog, "line 1 is"},
+		{"12:00:01 " + fault + plainLog, "line 1 is"},
+		{"# values per request: many\n" + plainLog, `such as "# values per request: 64"`},
+		{plainLog + "# fault: at 3 s for 1 s: kill\n", `"kill" is at 3 s, but the intervals reach from 0.250 s to 2.250 s`},
+		{plainLog + fault + plainLog, "no intervals that follow one another"},
+		{fault + table.String(), "no intervals that follow one another"},
+	} {
+		got := strings.Join(firstImported(t, c.text).Ignored, "\n")
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%q, want %q, of\n%s", got, c.want, c.text)
+		}
+	}
 }
 
 func TestValuesPerRequest(t *testing.T) {
