@@ -115,6 +115,9 @@ func readLog(file string) (result.Result, error) {
 	if err == nil && len(log.Series) == 0 {
 		err = fmt.Errorf("the intervals of %s overlap", file)
 	}
+	if err == nil && len(log.Ignored) > 0 {
+		err = fmt.Errorf("%s: %s", file, log.Ignored[0])
+	}
 	return log, err
 }
 
@@ -231,6 +234,7 @@ func drawFaults(run map[string]series) string {
 	waiting := run[bySecond].intervals()
 	picture := report.OverTime{
 		Title: "The ledger under faults", RateTitle: "Transfers per second", Rate: waiting,
+		// The second line is blue, as the same caller is in [drawWaits].
 		Latencies: []report.NamedSeries{
 			{Name: "waiting clients", Series: waiting},
 			{Name: "caller at a fixed rate", Series: run[fixedRateBySecond].intervals()},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -55,6 +56,14 @@ between the faults: 1000 transfers/s; the mean is 0.90 of that
 			t.Errorf("no %q in:\n%s", want, text)
 		}
 	}
+	for picture, blue := range map[string]string{
+		drawFaults(run): `(?s)\.line1\{stroke:#0b62c4\}.*class="line1"[^>]*>\n<text[^>]*>caller at a fixed rate<`,
+		drawWaits(d):    `(?s)\.own\{fill:#0b62c4\}.*>waiting clients<.*>fixed rate<.*class="other".*class="own"`,
+	} {
+		if !regexp.MustCompile(blue).MatchString(picture) {
+			t.Errorf("want the caller at a fixed rate in blue:\n%s", picture)
+		}
+	}
 	if bins := d.histogram(ledgerFaults, fixedRate); bins.P99() < 600e3 || bins.P99() > 760e3 {
 		t.Errorf("the histogram at a fixed rate has a p99 of %v µs, want about 660 ms", bins.P99())
 	}
@@ -62,6 +71,7 @@ between the faults: 1000 transfers/s; the mean is 0.90 of that
 		"rates":                 {"audit failed", log, rateLog},
 		"the fixed rate's line": {strings.ReplaceAll(output, fixedRateLine, ""), log, rateLog},
 		"the fixed rate's log":  {output, log, file("")},
+		"a fault's time":        {output, file(interval(0, 5, 1) + "# fault: kill the leader\n"), rateLog},
 	} {
 		if _, err := readFaults(run[0], run[1], run[2]); err == nil {
 			t.Errorf("a run without %s was accepted", name)
