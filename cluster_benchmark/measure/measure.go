@@ -251,6 +251,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	used, counted := after.usage.Sub(before.usage), after.counters.Sub(before.counters)
 	one.Counted = after.at.Sub(before.at).Seconds()
 	one.CPU = used.CPU + counted.CPU
+	one.ThreadWaits = used.Waits.Add(counted.Waits)
 	recordNodes(one, before.nodes, after.nodes)
 	one.Disturbance = after.machine.Since(before.machine, one.CPU, runtime.NumCPU())
 	if one.Disturbance != nil && one.Connect {

@@ -220,6 +220,7 @@ func (r *remote) Counters() target.Counters {
 		if r.local != nil && i == 0 {
 			// Node 1 runs in this process, whose resource usage the measurement already counts.
 			c.CPU, c.Alloc, c.PeakRSS = 0, 0, 0
+			c.Waits = result.ThreadWaits{}
 		}
 		sum.Add(c.Counters)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/engine"
@@ -46,6 +47,9 @@ func TestRuns(t *testing.T) {
 				}
 				if done.Frames == 0 || (done.WALSyncs > 0) != (store == setting.StoreWAL) || done.CPU <= 0 || done.PeakRSS == 0 {
 					t.Errorf("counted %+v", done)
+				}
+				if own, _ := result.ReadUsage(); own.Waits.Count > 0 && done.Waits.Count == 0 {
+					t.Errorf("counted %+v, want the waits of the nodes' threads", done)
 				}
 				if stages["quorum"].TotalCount() == 0 {
 					t.Errorf("stages are %v", stages)

@@ -165,6 +165,7 @@ func (n *Node) counted(resetStages bool) (counted, error) {
 	c.Busy = n.busy.Read(c.Counters, func(group int) bool { return n.groups[group].Leads() })
 	c.Answers = n.states.Answers.Take()
 	c.CPU, c.Alloc = usage.CPU, usage.Alloc
+	c.Waits = usage.Waits
 	if c.PeakRSS, err = result.Peak(); err != nil {
 		return c, err
 	}

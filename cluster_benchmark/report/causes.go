@@ -18,7 +18,7 @@ func causes(sources ...Source) []Note {
 // PrintCauses prints what limited the rates of results, and what a user's Apply answered.
 func PrintCauses(w io.Writer, results []result.Result) {
 	source, limits := Source{Results: results}, limitsOf(results)
-	if len(limits) <= advisedMax {
+	if len(limits) <= explainedMax {
 		printBriefly(w, causes(source))
 		return
 	}

@@ -15,7 +15,7 @@ func TestLimitAndAnswersStandBelowTheTable(t *testing.T) {
 	r.NodeLoads = []result.NodeLoad{{Node: 1, Answers: true, Apply: 0.93}}
 	r.Answers = &own.Answers{Sampled: 10, Commonest: []own.Answer{{Text: "<bad>", Count: 10}}}
 	s := Source{Name: "new", Results: []result.Result{r}}
-	inOrder(t, printedText(s.Results), "1.50 s\nLimit: Apply, busy 93 %", "\nAnswers of Apply: \"<bad>\" 100 %\n")
+	inOrder(t, printedText(s.Results), "1.50 s\nLimit: Apply (busy: Apply 93 %", "\nAnswers of Apply: \"<bad>\" 100 %\n")
 	inOrder(t, comparisonText(t, old, s), "\nrounds ", " 1\nLimit: B: Apply", "\nAnswers of Apply: B: ", "No verdict")
-	inOrder(t, written(t, s), `id="summary"`, "Limit:</b> Apply, busy 93 %", "&lt;bad&gt;", `id="sweep"`)
+	inOrder(t, written(t, s), `id="summary"`, "Limit:</b> Apply (busy: Apply 93 %", "&lt;bad&gt;", `id="sweep"`)
 }

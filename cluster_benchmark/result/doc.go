@@ -46,7 +46,7 @@
 //
 // result.go, the line, with the fields of [setting.Scenario]; histogram.go; event.go; overload.go; file.go; group.go, rounds and medians; ratio.go, ratios within
 // a round; disturbance.go; pauses.go; field.go, with CSV, benchfmt.go and hgrm.go, files for other tools; build.go and machine.go.
-// bottleneck.go says what limits a rate, from the figures of each node in load.go.
+// bottleneck.go says where writes wait, from the figures of load.go and threads_linux.go.
 // sustained.go finds the highest rate that met a latency goal.
 // imported.go reads histogram files, by imported_table.go and imported_log.go;
 // imported_rate.go finds their rates.

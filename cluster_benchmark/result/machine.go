@@ -102,6 +102,29 @@ func below(path, mount string) bool {
 type Usage struct {
 	CPU   float64 // seconds, user and system
 	Alloc uint64  // bytes of heap, including freed ones
+	Waits ThreadWaits
+}
+
+// ThreadWaits says how long threads were ready to run, but had no processor. Only Linux counts
+// that, and it forgets a thread that has ended. The zero value means unknown.
+type ThreadWaits struct {
+	// Seconds is the sum over all threads.
+	Seconds float64 `json:"total_s"`
+	// Count is how often a thread got a processor, even without delay.
+	Count int64 `json:"count"`
+}
+
+// Add returns the sum with the waits of other threads.
+func (w ThreadWaits) Add(other ThreadWaits) ThreadWaits {
+	return ThreadWaits{w.Seconds + other.Seconds, w.Count + other.Count}
+}
+
+// Sub returns the waits since an earlier reading, or none if too many threads have ended to tell.
+func (w ThreadWaits) Sub(before ThreadWaits) ThreadWaits {
+	if w.Seconds < before.Seconds || w.Count <= before.Count {
+		return ThreadWaits{}
+	}
+	return ThreadWaits{w.Seconds - before.Seconds, w.Count - before.Count}
 }
 
 // ReadUsage returns the usage so far.
@@ -112,7 +135,7 @@ func ReadUsage() (Usage, error) {
 	}
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)
-	return Usage{used, sample[0].Value.Uint64()}, nil
+	return Usage{used, sample[0].Value.Uint64(), readThreadWaits()}, nil
 }
 
 // cpuOf returns the processor time of a process since its start, in seconds.
@@ -130,7 +153,7 @@ func cpuOf(pid int) (float64, error) {
 
 // Sub returns the usage since an earlier reading.
 func (u Usage) Sub(before Usage) Usage {
-	return Usage{CPU: u.CPU - before.CPU, Alloc: u.Alloc - before.Alloc}
+	return Usage{CPU: u.CPU - before.CPU, Alloc: u.Alloc - before.Alloc, Waits: u.Waits.Sub(before.Waits)}
 }
 
 // ResetPeak resets the peak of resident memory on Linux (proc(5), clear_refs). An older kernel or a sandbox may refuse this; the peak is then

@@ -42,6 +42,8 @@ type Counters struct {
 	// peak resident memory since the start, in bytes. All are 0 if the nodes run in this process.
 	CPU            float64
 	Alloc, PeakRSS uint64
+	// Waits is also that of nodes in other processes.
+	Waits result.ThreadWaits `json:",omitzero"`
 }
 
 // Placed is a [Target] whose nodes run in other processes.
@@ -96,6 +98,7 @@ func (c *Counters) Add(other Counters) {
 	c.CPU += other.CPU
 	c.Alloc += other.Alloc
 	c.PeakRSS += other.PeakRSS
+	c.Waits = c.Waits.Add(other.Waits)
 }
 
 // WithLogOf returns the counters with the counts of another's log and network, which the groups of a node share.
@@ -114,6 +117,7 @@ func (c Counters) Sub(before Counters) Counters {
 		WireBytes: c.WireBytes - before.WireBytes,
 		Rounds:    c.Rounds - before.Rounds, Wakes: c.Wakes - before.Wakes,
 		CPU: c.CPU - before.CPU, Alloc: c.Alloc - before.Alloc, PeakRSS: c.PeakRSS,
+		Waits: c.Waits.Sub(before.Waits),
 	}
 }
 

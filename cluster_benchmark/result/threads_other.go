@@ -1,0 +1,5 @@
+//go:build !linux
+
+package result
+
+func readThreadWaits() ThreadWaits { return ThreadWaits{} }
