@@ -30,7 +30,7 @@ var commentForms = []struct {
 	{regexp.MustCompile(`(?i)#\s*values per request\s*:`), batchComment, "# values per request: 64"},
 }
 
-// readComments returns the faults that a file states, and describes the comments that it can't read.
+// readComments returns the faults that a file states, and describes its unreadable comments.
 func readComments(lines []string) (faults []Event, unread []string) {
 	for at, line := range lines {
 		if fault, ok := parseFault(line); ok {
