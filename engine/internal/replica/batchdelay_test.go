@@ -343,3 +343,39 @@ func TestNoDelayWithAHalfFullIntake(t *testing.T) {
 		t.Errorf("%d frames, want one each time", n)
 	}
 }
+
+// After each commit comes one write, and a second during its sync. Whether that one waits depends
+// on how soon the first has come.
+func TestIndependentWritesDoNotWait(t *testing.T) {
+	const trip, sync = 500 * time.Microsecond, 2 * time.Millisecond
+	d := ledAt(t, trip, sync)
+	secondWaits := func(pause time.Duration, writes int) bool {
+		d.pass(pause)
+		d.propose(writes)
+		d.sleepUntilTaken(1)
+		d.propose(1)
+		waited := d.sleepUntilTaken(1)
+		d.pass(trip + sync - min(waited, sync))
+		d.commit()
+		return waited > 0
+	}
+	for _, c := range []struct {
+		name   string
+		pause  time.Duration
+		writes int
+		waits  bool
+	}{
+		// The second write is always an independent one. Two callers that return outweigh it.
+		{"callers that return", 0, 2, true},
+		{"few independent writes", sync, 2, false},
+		{"many independent writes", sync, independentEntriesMax, true},
+		{"callers that return again", 0, 2, true},
+	} {
+		for range 4 * arrivalsKept {
+			secondWaits(c.pause, c.writes)
+		}
+		if got := secondWaits(c.pause, c.writes); got != c.waits {
+			t.Errorf("%s: the write waits: %t, want %t", c.name, got, c.waits)
+		}
+	}
+}
