@@ -25,6 +25,8 @@ func losses(d *data) string {
 	row("64 KiB writes, 64 clients", "large-writes", 64)
 	row("in memory, 1 client", "memory", false, 1)
 	row("simulated zones, 2,000 write/s", "fixed-rates", 2000)
-	row("simulated 1 ms syncs", "slow-syncs", time.Millisecond)
+	row("simulated cloud disks, 256 clients", "slow-syncs", time.Millisecond)
+	row("simulated cloud disks, 2,000 write/s", independent, 2000)
+	row("simulated cloud disks, 20,000 write/s", independent, 20_000)
 	return t.String()
 }

@@ -12,8 +12,8 @@ import (
 
 const pictureFile = "docs/latency.svg"
 
-// pictured has the columns of the README's table that have all libraries. Each gets a panel in the picture.
-var pictured = []column{deep, cloudDisks.titled("simulated cloud disks"), zones.titled("simulated zones")}
+// pictured has the columns of the README's table that get a panel in the picture.
+var pictured = []column{deep, cloudDisks.titled("cloud disks, 256 waiting clients"), fewWrites.titled("cloud disks, 2,000 write/s")}
 
 func (c column) titled(title string) column {
 	c.title = title

@@ -51,10 +51,10 @@ func TestPictureIsCheckedLikeThePages(t *testing.T) {
 		write(page, "")
 	}
 	d := newData()
-	if text := d.render("histograms"); !strings.Contains(text, "Not measured yet: `go run ./.ci/figures in-flight slow-syncs fixed-rates`") {
+	if text := d.render("histograms"); !strings.Contains(text, "Not measured yet: `go run ./.ci/figures in-flight slow-syncs independent-writes`") {
 		t.Errorf("without histograms: %s", text)
 	}
-	d.Sets = map[string]map[string]series{"in-flight": {}, "slow-syncs": {}, "fixed-rates": {}}
+	d.Sets = map[string]map[string]series{"in-flight": {}, "slow-syncs": {}, independent: {}}
 	for _, load := range pictured {
 		for _, target := range targets {
 			s := series{rate: {1}, p99: {900}} // the mark follows the bins instead

@@ -35,7 +35,8 @@ func readmeSpeed(d *data) string {
 	row("256 clients, each one write at a time", "libraries", label(millrace, 256), "1 s")
 	row("64 clients, batches of 256", "million", "durable, batches of 128-byte writes", "2 s")
 	row("batches of 16-byte writes", "million", "durable, batches of 16-byte writes", "2 s")
-	row("the same into a map of 100,000 keys, with the default `GOGC`", "million", "durable, batches of 16-byte writes, map of 100,000 keys", "2 s")
+	row("the same with tidwall/wal and gnet", "million", "durable, batches of 16-byte writes, tidwall/wal and gnet", "2 s")
+	row("batches of 16-byte writes into a map of 100,000 keys, with the default `GOGC`", "million", "durable, batches of 16-byte writes, map of 100,000 keys", "2 s")
 	row("**batches of 16-byte writes, with default settings and `GOGC`**", sustained, millrace, "**10 min**")
 	t.row("**transfers of the [gRPC ledger](examples/ledger/README.md)** in requests of 1,024, with the same defaults, "+
 		"[while nodes are killed, frozen and overloaded](docs/performance.md#ten-minutes-of-faults)",

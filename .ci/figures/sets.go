@@ -33,23 +33,26 @@ const (
 	briefAndFull = " --duration 1s --warmup 1s"
 	// briefAndLight is for a few clients, who would need minutes, and write too little for it to matter.
 	briefAndLight = " --duration 1s --warmup 300ms"
+	// atFixedRate is for latencies at a fixed rate. In a shorter round, one pause decides the p99.
+	atFixedRate = " --duration 3s --warmup 1s"
 )
 
 const (
-	inGo        = "etcd,hashicorp,dragonboat-tan"
-	libraries   = " --target millrace --peer " + inGo + ",raft-rs"
-	andRust     = " --target millrace --peer raft-rs"
-	onPebble    = " --target millrace --peer " + pebble + "," + dragonboatState + "," + hashicorpState
-	apart       = " --processes --connections 0"
-	inTmpfs     = " --out /dev/shm/millrace"
-	independent = "peers three-zones --clients 1024" + libraries + inTmpfs
-	many        = "run durable" + briefAndFull
-	forwarding  = "peers service --peer etcd,dragonboat-tan" + brief
+	inGo       = "etcd,hashicorp,dragonboat-tan"
+	libraries  = " --target millrace --peer " + inGo + ",raft-rs"
+	andRust    = " --target millrace --peer raft-rs"
+	onPebble   = " --target millrace --peer " + pebble + "," + dragonboatState + "," + hashicorpState
+	apart      = " --processes --connections 0"
+	inTmpfs    = " --out /dev/shm/millrace"
+	bothRates  = " --clients 1024 --rate 2000,20000" + libraries
+	many       = "run durable" + briefAndFull
+	forwarding = "peers service --peer etcd,dragonboat-tan" + brief
 )
 
 const (
 	busyService = "busy-service"
 	eventLoops  = "event-loops"
+	independent = "independent-writes"
 )
 
 // The set of overloaded processors offers fixed rates. They must be above the throughput of waiting
@@ -95,6 +98,8 @@ func byTarget(r *result.Result) string { return r.Target }
 
 func byClients(r *result.Result) string { return label(r.Target, r.Clients) }
 
+func byRate(r *result.Result) string { return label(r.Target, r.Rate) }
+
 // withLoops stands for the target in the label of a series with event loops.
 const withLoops = millrace + " with loops"
 
@@ -133,7 +138,7 @@ var sets = []set{
 		"run one-in-flight --clients 256 --net tcp,gnet,tls,gnet-tls"+apart+inTmpfs+briefAndFull,
 		"run service --sessions --net tls,gnet-tls"+inTmpfs+briefAndFull,
 		"run durable --net tcp,gnet"+apart+inTmpfs+briefAndFull,
-		"run three-zones --clients 1024 --rate 20000 --net tcp,gnet"+inTmpfs+briefAndFull,
+		"run three-zones --clients 1024 --rate 20000 --net tcp,gnet"+inTmpfs+atFixedRate,
 	), func(r *result.Result) string { return label(r.Profile, r.Net) }},
 	{"fast-disk", 8, each("peers one-in-flight --clients 1" + andRust + inTmpfs + briefAndLight), byClients},
 	{"large-writes", 8, each("peers one-in-flight --clients 64 --payload 64KiB" + andRust + briefAndFull), byClients},
@@ -157,11 +162,8 @@ var sets = []set{
 	{"reads", 6, each("run read-mix --read linearizable,lease" + brief), func(r *result.Result) string { return r.Read }},
 	{"connections", 6, each("run one-in-flight --processes --clients 256,1024,4096 --connections 4096 --front-end goroutines,gnet" + brief),
 		func(r *result.Result) string { return label(r.FrontEnd != "", r.Clients) }},
-	// At the lower rate, 2 s leave 40 writes above the p99 of a round.
-	{"fixed-rates", 8, each(
-		independent+" --rate 2000 --duration 2s --warmup 300ms",
-		independent+" --rate 20000 --duration 1s --warmup 1s",
-	), func(r *result.Result) string { return label(r.Target, r.Rate) }},
+	{"fixed-rates", 6, each("peers three-zones" + bothRates + inTmpfs + atFixedRate), byRate},
+	{independent, 8, each("peers cloud-disk" + bothRates + atFixedRate), byRate},
 	// The disk limits these loads, so they don't wait until the heap and the files are reused.
 	{"slow-syncs", 8, each(
 		"peers cloud-disk --clients 256"+libraries+" --duration 1s --warmup 1s",
@@ -182,7 +184,7 @@ var sets = []set{
 
 // bundles name several sets at once.
 var bundles = map[string][]string{
-	"readme": {"million", "in-flight", busyService, "slow-syncs", "fixed-rates", "libraries", sustained, ledgerFaults},
+	"readme": {"million", "in-flight", busyService, "slow-syncs", independent, "libraries", sustained, ledgerFaults},
 }
 
 // setNamed returns nil for an unknown name.

@@ -14,7 +14,8 @@ import (
 // tables has the function that makes each block of the pages.
 var tables = map[string]func(*data) string{
 	"million": million, "headline": headline, "histograms": histograms, "components": components,
-	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": fixedRates,
+	"legend": legend, "service": service, "libraries": librariesTable, "in-flight": inFlight, "memory": memory, "fixed-rates": zonesTable,
+	independent:  independentTable,
 	"slow-syncs": slowSyncs, "on-disk": onDisk, "compression": compression, compressionAlone: aloneCompression,
 	"overload": overload, overloadedCores: coresOverload, "group-peers": groupPeers,
 	"idle-groups": idle, largeState: largeStateTable, "settings": settings, "losses": losses,
@@ -92,12 +93,18 @@ var (
 	asService  = column{"as a service, 2,048 clients", busyService, func(target string) string { return label(target, false) }}
 	deep       = pipelined("4,096 writes in flight", 128)
 	cloudDisks = column{"256 waiting clients, simulated cloud disks", "slow-syncs", func(target string) string { return label(target, time.Millisecond) }}
-	zones      = column{"20,000 write/s, simulated zones", "fixed-rates", func(target string) string { return label(target, 20_000) }}
+	fewWrites  = atRate(2000)
+	manyWrites = atRate(20_000)
 )
+
+func atRate(writesPerS int) column {
+	title := setting.Count(writesPerS) + " independent write/s"
+	return column{title, independent, func(target string) string { return label(target, writesPerS) }}
+}
 
 // headline has no ratios, since those within rounds would differ from the quotients of its figures.
 func headline(d *data) string {
-	t := newTable("durable writes per second", deep.title, asService.title, cloudDisks.title, "p99 at "+zones.title)
+	t := newTable("durable writes per second", deep.title, asService.title, cloudDisks.title, "p99 at "+fewWrites.title, "p99 at 20,000")
 	for _, target := range targets {
 		count := func(load column) string { return d.count(load.set, load.series(target)) }
 		served := notMeasured
@@ -107,7 +114,8 @@ func headline(d *data) string {
 		if target == millrace {
 			served += "<br>with sessions and TLS: " + d.count(busyService, label(millrace, true))
 		}
-		t.row(titles[target], count(deep), served, count(cloudDisks), d.time(zones.set, zones.series(target), p99))
+		tail := func(load column) string { return d.time(load.set, load.series(target), p99) }
+		t.row(titles[target], count(deep), served, count(cloudDisks), tail(fewWrites), tail(manyWrites))
 	}
 	return t.String()
 }
@@ -248,8 +256,12 @@ func compression(d *data) string {
 	return t.String()
 }
 
-func fixedRates(d *data) string {
-	const set = "fixed-rates"
+func zonesTable(d *data) string { return fixedRates(d, "fixed-rates") }
+
+func independentTable(d *data) string { return fixedRates(d, independent) }
+
+// fixedRates compares the latencies of all libraries at two rates.
+func fixedRates(d *data, set string) string {
 	t := newTable("library", "2,000 write/s, p50", "p99", "20,000 write/s, p50", "p99")
 	row := func(title string, cell func(due int, figure string) string) {
 		t.row(title, cell(2000, p50), cell(2000, p99), cell(20_000, p50), cell(20_000, p99))
@@ -257,9 +269,13 @@ func fixedRates(d *data) string {
 	for _, target := range targets {
 		row(titles[target], func(due int, figure string) string { return d.time(set, label(target, due), figure) })
 	}
-	row("Millrace relative to etcd/raft", func(due int, figure string) string {
-		return d.spread(set, label(millrace, due), label("etcd", due), figure)
-	})
+	relativeTo := func(title, other string) {
+		row(title, func(due int, figure string) string {
+			return d.spread(set, label(millrace, due), label(other, due), figure)
+		})
+	}
+	relativeTo("Millrace relative to etcd/raft", "etcd")
+	relativeTo(relativeToRust, rust)
 	return t.String()
 }
 

@@ -27,6 +27,8 @@
 //   - raft-rs and etcd/raft are only the protocol. The suite supplies their loops and transports, which have no
 //     checksums on the wire. They drop old entries without writing snapshots. Millrace verifies the checksum of
 //     each frame, and writes a snapshot after every 32 MiB of log.
+//   - raft-rs runs with skip_bcast_commit, so its followers learn of a commit only with the next append or heartbeat.
+//     Millrace tells them at once after an isolated write, which costs messages and lets them apply it sooner.
 //   - The nodes of raft-rs can't restart, and don't limit the writes that wait. Its clients are tasks on the node's thread.
 //   - hashicorp/raft and dragonboat use their own transports, and take snapshots after 131,072 entries or more.
 //   - openraft is measured only in memory and in one process.
