@@ -344,38 +344,43 @@ func TestNoDelayWithAHalfFullIntake(t *testing.T) {
 	}
 }
 
-// After each commit comes one write, and a second during its sync. Whether that one waits depends
-// on how soon the first has come.
+// The leader sees a series of loads. Then a write comes during a sync, and waits or not.
 func TestIndependentWritesDoNotWait(t *testing.T) {
 	const trip, sync = 500 * time.Microsecond, 2 * time.Millisecond
-	d := ledAt(t, trip, sync)
-	secondWaits := func(pause time.Duration, writes int) bool {
-		d.pass(pause)
-		d.propose(writes)
+	// batch is proposed after a pause that begins with the commit before it.
+	type batch struct {
+		pause         time.Duration
+		writes, bytes int
+	}
+	returning, independent := batch{0, 4, 1}, batch{sync, 2, 1}
+	for name, c := range map[string]struct {
+		loads [][]batch
+		waits bool
+	}{
+		"callers that return":       {[][]batch{{returning}}, true},
+		"few independent writes":    {[][]batch{{independent}}, false},
+		"many independent writes":   {[][]batch{{{sync, 2 * fewEntries, 1}}}, true},
+		"few after many":            {[][]batch{{{sync, 64, 1}}, {independent}}, false},
+		"callers that return again": {[][]batch{{independent}, {returning}}, true},
+		"mostly callers":            {[][]batch{{returning, {sync, 1, 1}, {sync, 1, 1}}}, true},
+		"a rare large write":        {[][]batch{{returning, returning, returning, returning, {sync, 1, 8 << 10}}}, true},
+	} {
+		d := ledAt(t, trip, sync)
+		for _, load := range c.loads {
+			for _, b := range slices.Repeat(load, 4*arrivalsKept/len(load)) {
+				d.pass(b.pause)
+				propose(t, d.member, slices.Repeat([]string{strings.Repeat("x", b.bytes)}, b.writes)...)
+				d.sleepUntilTaken(1)
+				d.pass(trip + sync)
+				d.commit()
+			}
+		}
+		d.pass(sync)
+		d.propose(2)
 		d.sleepUntilTaken(1)
 		d.propose(1)
-		waited := d.sleepUntilTaken(1)
-		d.pass(trip + sync - min(waited, sync))
-		d.commit()
-		return waited > 0
-	}
-	for _, c := range []struct {
-		name   string
-		pause  time.Duration
-		writes int
-		waits  bool
-	}{
-		// The second write is always an independent one. Two callers that return outweigh it.
-		{"callers that return", 0, 2, true},
-		{"few independent writes", sync, 2, false},
-		{"many independent writes", sync, independentEntriesMax, true},
-		{"callers that return again", 0, 2, true},
-	} {
-		for range 4 * arrivalsKept {
-			secondWaits(c.pause, c.writes)
-		}
-		if got := secondWaits(c.pause, c.writes); got != c.waits {
-			t.Errorf("%s: the write waits: %t, want %t", c.name, got, c.waits)
+		if waits := d.intake.Bytes() > 0; waits != c.waits {
+			t.Errorf("%s: the write waits: %t, want %t", name, waits, c.waits)
 		}
 	}
 }

@@ -75,6 +75,19 @@ func (l load) check(t *testing.T, spec site.Spec) (got latency) {
 	return got
 }
 
+// A few callers that return only after a slow Apply must still share their syncs. The least time
+// counts one entry's Apply, and a shared batch has six.
+func TestFewCallersOfASlowStateMachineShareSyncs(t *testing.T) {
+	t.Parallel()
+	const callers = 6
+	spec := specOf(500*us, ms)
+	spec.ApplyTime = 120 * us
+	shared := func(s site.Spec) float64 {
+		return 1.05 * float64(s.Latency()+(callers-1)*s.ApplyTime) / float64(s.Latency())
+	}
+	load{"a slow state machine", waiting(callers, turnaround, atLeader), shared}.check(t, spec)
+}
+
 // TestLatency sweeps round trips and sync times. The sample has each load on about one site.
 func TestLatency(t *testing.T) {
 	t.Parallel()
