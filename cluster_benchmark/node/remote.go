@@ -48,7 +48,7 @@ type remote struct {
 	stages  []map[string]string // histograms received since the last TakeStages
 	// resetStages is set from a call of ResetStages until Counters has passed it on.
 	resetStages bool
-	answers *own.Answers        // largest sample received since the last TakeAnswers
+	answers     *own.Answers // largest sample received since the last TakeAnswers
 
 	routes  []*route        // routes[0] is for group 1
 	pause   time.Duration   // lookPause, except in tests
