@@ -214,6 +214,12 @@ func (h *host) attempt(cfg storage.Config) (err error) {
 	switch {
 	case h.disk.cut != nil:
 		return errDown
+	case diskFault(err) && h.closing == sealed:
+		// The storage may free space and make another attempt at once. This one may have left a
+		// part of its open record behind the seal, as in [host.logRefused].
+		h.s.tracef("node %d fails an attempt to open its log: %v", h.id, err)
+		h.closing = between
+		return err
 	case err != nil:
 		return err
 	case h.disk.damaged && !h.disk.mendable:
