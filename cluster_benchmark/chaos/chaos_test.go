@@ -104,8 +104,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// TestPlantedFaultsAreFound: nodes that acknowledge what is on no disk lose it when all are killed. Whether they have just done so when that
-// comes is a matter of luck, and a slow machine has time for few tries in one run.
+// TestPlantedFaultsAreFound: nodes that acknowledge what is on no disk lose it when all are killed.
 func TestPlantedFaultsAreFound(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
