@@ -130,7 +130,7 @@ func TestChooseKeepsTheOrderAndBoundsTheRounds(t *testing.T) {
 	for _, s := range chosen {
 		got = append(got, fmt.Sprint(s.name, " ", s.rounds))
 	}
-	if want := []string{"settings 6", "on-disk 7", "million 6", "in-flight 7", "busy-service 7", "slow-syncs 7", "independent-writes 7", "libraries 7", "sustained 1", "ledger-faults 1"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"settings 6", "on-disk 7", "million 6", "in-flight 7", "busy-service 7", "slow-syncs 7", "independent-writes 6", "libraries 7", "sustained 1", "ledger-faults 1"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v, want %q", got, err, want)
 	}
 	if _, err := choose([]string{"service", "nothing"}, 0); err == nil || !strings.Contains(err.Error(), `"nothing"`) {

@@ -163,7 +163,7 @@ var sets = []set{
 	{"connections", 6, each("run one-in-flight --processes --clients 256,1024,4096 --connections 4096 --front-end goroutines,gnet" + brief),
 		func(r *result.Result) string { return label(r.FrontEnd != "", r.Clients) }},
 	{"fixed-rates", 6, each("peers three-zones" + bothRates + inTmpfs + atFixedRate), byRate},
-	{independent, 8, each("peers cloud-disk" + bothRates + atFixedRate), byRate},
+	{independent, 6, each("peers cloud-disk" + bothRates + atFixedRate), byRate},
 	// The disk limits these loads, so they don't wait until the heap and the files are reused.
 	{"slow-syncs", 8, each(
 		"peers cloud-disk --clients 256"+libraries+" --duration 1s --warmup 1s",
