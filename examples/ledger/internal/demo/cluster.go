@@ -131,12 +131,14 @@ func (c Cluster) Leader(ctx context.Context) (*Node, error) {
 	return nil, fmt.Errorf("no node leads: %w", ctx.Err())
 }
 
+func (n *Node) logFile() string { return n.dir + ".log" }
+
 func (n *Node) start() error {
 	program, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	log, err := os.OpenFile(n.dir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	log, err := os.OpenFile(n.logFile(), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
 		return err
 	}
@@ -176,7 +178,7 @@ func (n *Node) awaitReady(ctx context.Context) error {
 		default:
 		}
 	}
-	log, _ := os.ReadFile(n.dir + ".log")
+	log, _ := os.ReadFile(n.logFile())
 	return fmt.Errorf("node %s did not become ready; its log:\n%s", n.Address, log)
 }
 

@@ -22,6 +22,7 @@ type demo struct {
 	hgrm, hlog              string
 	rate                    int
 	rateHlog                string
+	parent                  string
 
 	cluster Cluster
 	ledger  pb.LedgerClient
@@ -52,7 +53,7 @@ func Run(ctx context.Context, args []string) error {
 	flags.DurationVar(&d.rest, "rest", 10*time.Second, "time between two faults; each lasts half as long")
 	flags.IntVar(&d.rate, "rate", 0, "transfers per second of a further caller, which doesn't wait for answers; none by default")
 	flags.StringVar(&d.rateHlog, "rate-hlog", "ledger-rate.hlog", "`file` for the interval log of the caller at -rate")
-	parent := flags.String("dir", ".", "`directory` in which the nodes get a temporary one")
+	flags.StringVar(&d.parent, "dir", ".", "`directory` in which the nodes get a temporary one, and the logs of a long pause are kept")
 	flags.Parse(args)
 	switch {
 	case flags.NArg() > 0:
@@ -91,7 +92,7 @@ func Run(ctx context.Context, args []string) error {
 	if err := os.WriteFile(d.hgrm, nil, 0o644); err != nil {
 		return fmt.Errorf("-hgrm: %w", err)
 	}
-	dir, err := os.MkdirTemp(*parent, "ledger-data-")
+	dir, err := os.MkdirTemp(d.parent, "ledger-data-")
 	if err != nil {
 		return fmt.Errorf("-dir: %w", err)
 	}

@@ -82,6 +82,7 @@ func (d *demo) injectFaults(ctx context.Context) error {
 		lap := d.meter.lap()
 		fmt.Printf("%4.0f s  %-20s answers paused for %.2f s; %7.0f transfers/s until all served, after %.1f s\n",
 			at.Sub(d.meter.begin).Seconds(), f.name+":", lap.pause.Seconds(), lap.rate(), lap.length.Seconds())
+		d.keepLogsOfLongPause(at, lap.pause)
 	}
 	return ctx.Err()
 }
@@ -147,7 +148,7 @@ func freeze(ctx context.Context, hold time.Duration, n *Node) error {
 func (c Cluster) restartInTurn(ctx context.Context) error {
 	for _, n := range c {
 		if state := n.Stop(syscall.SIGTERM); !state.Success() {
-			log, _ := os.ReadFile(n.dir + ".log")
+			log, _ := os.ReadFile(n.logFile())
 			return fmt.Errorf("node %s ended with %v; its log:\n%s", n.Address, state, log)
 		}
 		if err := n.Restart(ctx); err != nil {
