@@ -61,15 +61,26 @@ func TestSheddingNeedsWasteAndLastingCongestion(t *testing.T) {
 func TestRoomForJitterReturnsAfterATrial(t *testing.T) {
 	t.Parallel()
 	var w Window
+	// reserve shrinks the window as a misled rule might, and returns how many bytes the next update
+	// restores beyond those that fill the pipeline.
+	reserve := func() int {
+		w.size = 1
+		w.Update(w.now, 0, 0, false) // no frame completes, so no measurement sets the size
+		return w.size - w.baselineBytes()
+	}
 	phase{lasts: time.Second, full: true, cancelAge: time.Second}.run(&w)
-	if (phase{lasts: shedTimeMin + time.Second}).run(&w); w.jitterBytes() > 0 {
-		t.Errorf("room for %d bytes during the trial, want none", w.jitterBytes())
+	phase{lasts: shedTimeMin + time.Second}.run(&w)
+	if got := reserve(); got != 0 {
+		t.Errorf("room for %d bytes during the trial, want none", got)
 	}
-	if (phase{lasts: shedTimeMin}).run(&w); w.jitterBytes() == 0 {
-		t.Error("no room after the trial")
+	phase{lasts: shedTimeMin}.run(&w)
+	// Three commits are twice the 1.5 that fill the pipeline.
+	if got, want := reserve(), w.baselineBytes(); got < want*9/10 {
+		t.Errorf("room for %d bytes after the trial, want about %d", got, want)
 	}
-	if w.NoteOthers(w.jitterBytes(), false); w.jitterBytes() > 0 {
-		t.Errorf("room for %d bytes that other groups have taken, want none", w.jitterBytes())
+	w.NoteOthers(w.size, false)
+	if got := reserve(); got != 0 {
+		t.Errorf("room for %d bytes that other groups have taken, want none", got)
 	}
 }
 
