@@ -349,7 +349,8 @@ func TestWorkersWithEnoughTimeRecoverFromAPause(t *testing.T) {
 	})
 }
 
-func TestBulkWritesDoNotHoldUpOthers(t *testing.T) {
+// Later writes pass the bulk writes in the proposal queue. A barrier waits for all of them.
+func TestWritesPassQueuedBulkWritesButABarrierWaits(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
 		c, _ := startCostly(t, testbed.Options{})
