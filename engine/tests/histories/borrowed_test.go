@@ -2,6 +2,7 @@ package histories
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing/synctest"
@@ -84,17 +85,24 @@ var onePerGroup = map[string]string{
 	"storage.Storage":   "members",
 }
 
+// auditedTypes has the types that a walker passes to [audit.inspect]: those of the tables, and
+// those that only have a case there.
+var auditedTypes = slices.Concat(
+	slices.Collect(maps.Keys(alwaysFree)),
+	slices.Collect(maps.Keys(freeWhenIdle)),
+	slices.Collect(maps.Keys(onePerGroup)),
+	[]string{"wal.Log", "replica.uncommitted"},
+)
+
 // auditEvents makes sure that a type can't escape the audit because it was renamed or hidden.
 func auditEvents() (events []string) {
 	if detectsRaces() {
 		return nil
 	}
-	for _, table := range []map[string]string{alwaysFree, freeWhenIdle, onePerGroup} {
-		for name := range table {
-			events = append(events, "audit of "+name)
-		}
+	for _, name := range auditedTypes {
+		events = append(events, "audit of "+name)
 	}
-	return append(events, "audit of wal.Log", "audit of replica.uncommitted")
+	return events
 }
 
 // checkAllFree fails unless all nodes, running or closed, soon give back everything that they have
@@ -179,11 +187,13 @@ type holding struct {
 // keeps that until the next one comes, even if its member has caught up from the log meanwhile; see
 // "Disks" in docs/deployment.md.
 func keptForResuming(o object, field string) bool {
-	switch o.name + "." + field {
-	case "snapshot.Store.unfinished", "snapshots.receiving.ticket":
-		return true
-	case "slots.Slots.tickets":
-		return o.holder == "snapshots.Limits.Receive"
+	switch o.name {
+	case "snapshot.Store":
+		return field == "unfinished"
+	case "snapshots.receiving":
+		return field == "ticket"
+	case "slots.Slots":
+		return field == "tickets" && o.holder == "snapshots.Limits.Receive"
 	}
 	return false
 }
@@ -215,6 +225,7 @@ func (a *audit) inspect(o object) {
 	if a.openGroups > 0 {
 		a.wantAtMost(o, freeWhenIdle[o.name], 0)
 	}
+	// A type that is in none of the tables must be added to auditedTypes, or it never gets here.
 	switch o.name {
 	case "engine.SessionPool":
 		a.want(o, "idle", o.amount("slots"))
@@ -260,7 +271,7 @@ func (a *audit) inspectCache(log object) {
 // wantAtMost also reports a negative amount, which means that something was given back twice.
 func (a *audit) wantAtMost(o object, fields string, most int64) {
 	if fields == "" {
-		return // most types have none, and the loop would cost even then
+		return // most types are in only one table, and the loop would cost even then
 	}
 	for field := range strings.FieldsSeq(fields) {
 		if a.openGroups > 0 && keptForResuming(o, field) {
@@ -268,13 +279,18 @@ func (a *audit) wantAtMost(o object, fields string, most int64) {
 			a.forResuming = append(a.forResuming, holding{a.owner, o.name + "." + field, o.amount(field)})
 			continue
 		}
-		a.want(o, field, min(max(0, o.amount(field)), most))
+		got := o.amount(field)
+		a.compare(o, field, got, min(max(0, got), most))
 	}
 }
 
 func (a *audit) want(o object, field string, want int64) {
+	a.compare(o, field, o.amount(field), want)
+}
+
+func (a *audit) compare(o object, field string, got, want int64) {
 	a.types[o.name] = true
-	if got := o.amount(field); got != want {
+	if got != want {
 		a.leaks = append(a.leaks, fmt.Sprintf("%s: %s.%s (in %s) has %d, want %d", a.owner, o.name, field, o.holder, got, want))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/millrace/millrace/engine"
 )
 
 // The audit reads unexported fields of a dozen packages. Reflection spares them an accessor each,
@@ -33,9 +35,12 @@ type object struct {
 func (o object) field(path string) reflect.Value {
 	v := o.value
 	for name := range strings.SplitSeq(path, ".") {
-		if v = reflect.Indirect(v).FieldByName(name); !v.IsValid() {
+		v = reflect.Indirect(v)
+		index, exists := shapeOf(v.Type()).indexes[name]
+		if !exists {
 			panic(fmt.Sprintf("BUG: %s has no field %s; update borrowed_test.go", o.name, path))
 		}
+		v = v.FieldByIndex(index)
 	}
 	return v
 }
@@ -67,7 +72,8 @@ func amountOf(v reflect.Value) (n int64) {
 	return n
 }
 
-// walker calls inspect for the structs that can be reached from its roots. It follows each pointer once.
+// walker calls inspect for the audited structs that can be reached from its roots. It follows each
+// pointer once.
 type walker struct {
 	inspect func(object)
 	visited map[pointer]bool
@@ -82,10 +88,21 @@ type pointer struct {
 	address uintptr
 }
 
-// shape has the name of a struct type, and those of its fields. A field to skip has an empty name.
+// shape describes a struct type. A seed visits structs by the hundred thousand, so everything that
+// follows from the type is computed only once.
 type shape struct {
-	name   string
-	fields []string
+	name      string
+	isAudited bool
+	// followed has the fields that may lead to an audited struct.
+	followed []followedField
+	// indexes replaces [reflect.Value.FieldByName], which searches all fields.
+	indexes map[string][]int
+}
+
+type followedField struct {
+	index int
+	// holder is the name of the field, after that of its struct.
+	holder string
 }
 
 func newWalker(inspect func(object)) *walker {
@@ -105,18 +122,28 @@ func pointerOf(v reflect.Value) pointer { return pointer{v.Type().Elem(), v.Poin
 func (w *walker) visit(v reflect.Value, holder string) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		if p := pointerOf(v); !v.IsNil() && !w.visited[p] {
+		if v.IsNil() {
+			return
+		}
+		if p := pointerOf(v); !w.visited[p] {
 			w.visited[p] = true
 			w.visit(v.Elem(), holder)
 		}
 	case reflect.Interface:
 		w.visit(v.Elem(), holder)
-	case reflect.Slice, reflect.Array, reflect.Map:
-		if isPlainData(v.Type()) {
+	case reflect.Slice, reflect.Array:
+		if v.Len() == 0 || isPlainData(v.Type()) {
 			return
 		}
-		for _, element := range v.Seq2() {
-			w.visit(element, holder)
+		for i := range v.Len() {
+			w.visit(v.Index(i), holder)
+		}
+	case reflect.Map:
+		if v.Len() == 0 || isPlainData(v.Type()) {
+			return
+		}
+		for entries := v.MapRange(); entries.Next(); {
+			w.visit(entries.Value(), holder)
 		}
 	case reflect.Struct:
 		w.visitStruct(v, holder)
@@ -124,40 +151,79 @@ func (w *walker) visit(v reflect.Value, holder string) {
 }
 
 func (w *walker) visitStruct(v reflect.Value, holder string) {
-	cached, ok := shapes.Load(v.Type())
-	if !ok {
-		cached, _ = shapes.LoadOrStore(v.Type(), shapeOf(v.Type()))
-	}
-	s := cached.(shape)
-	if s.name == "atomic.Pointer" {
+	s := shapeOf(v.Type())
+	if s.name == atomicPointer {
 		target := v.Type().Field(0).Type.Elem().Elem() // the first field is a [0]*T
-		w.visit(reflect.NewAt(target, v.FieldByName("v").UnsafePointer()), holder)
+		w.visit(reflect.NewAt(target, v.FieldByIndex(s.indexes["v"]).UnsafePointer()), holder)
 		return
 	}
-	w.inspect(object{s.name, holder, v})
-	for i, name := range s.fields {
-		if name != "" {
-			w.visit(v.Field(i), name)
-		}
+	if s.isAudited {
+		w.inspect(object{s.name, holder, v})
+	}
+	for _, f := range s.followed {
+		w.visit(v.Field(f.index), f.holder)
 	}
 }
 
-func shapeOf(t reflect.Type) (s shape) {
-	s.name, _, _ = strings.Cut(t.String(), "[")
+const atomicPointer = "atomic.Pointer"
+
+func nameOf(t reflect.Type) string {
+	name, _, _ := strings.Cut(t.String(), "[")
+	return name
+}
+
+func shapeOf(t reflect.Type) *shape {
+	if cached, ok := shapes.Load(t); ok {
+		return cached.(*shape)
+	}
+	s := &shape{name: nameOf(t), indexes: map[string][]int{}}
+	s.isAudited = slices.Contains(auditedTypes, s.name)
+	for _, f := range reflect.VisibleFields(t) {
+		s.indexes[f.Name] = f.Index
+	}
+	for _, f := range openFields(t) {
+		if mayLeadToAudit(f.Type, map[reflect.Type]bool{}) {
+			s.followed = append(s.followed, followedField{f.Index[0], s.name + "." + f.Name})
+		}
+	}
+	shapes.Store(t, s)
+	return s
+}
+
+// openFields returns the fields of a struct that a walker is allowed to follow.
+func openFields(t reflect.Type) (fields []reflect.StructField) {
 	folder, isOurs := strings.CutPrefix(t.PkgPath(), "github.com/millrace/millrace/")
 	if !isOurs {
-		return s
+		return nil
 	}
 	// The test's own types lead to other nodes, so follow only the parts that they wrap.
 	isOfTest := slices.Contains([]string{"engine/tests/histories", "internal/site", "wal/vfs"}, folder)
 	for f := range t.Fields() {
-		name := s.name + "." + f.Name
-		if (isOfTest && !f.Anonymous) || isPlainData(f.Type) || slices.Contains(unvisited, name) {
-			name = ""
+		if (!isOfTest || f.Anonymous) && !slices.Contains(unvisited, nameOf(t)+"."+f.Name) {
+			fields = append(fields, f)
 		}
-		s.fields = append(s.fields, name)
 	}
-	return s
+	return fields
+}
+
+// mayLeadToAudit reports whether a walker could get from a value of a type to an audited struct, or
+// to a closed member. It skips the types that were tried already.
+func mayLeadToAudit(t reflect.Type, tried map[reflect.Type]bool) bool {
+	if tried[t] || isPlainData(t) {
+		return false
+	}
+	tried[t] = true
+	switch {
+	case t.Kind() == reflect.Interface, t == reflect.TypeFor[engine.Raft]():
+		return true
+	case t.Kind() != reflect.Struct:
+		return mayLeadToAudit(t.Elem(), tried)
+	case nameOf(t) == atomicPointer, slices.Contains(auditedTypes, nameOf(t)):
+		return true
+	}
+	return slices.ContainsFunc(openFields(t), func(f reflect.StructField) bool {
+		return mayLeadToAudit(f.Type, tried)
+	})
 }
 
 // isPlainData reports whether a type has only numbers, strings and the values of package codec.
