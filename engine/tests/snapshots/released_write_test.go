@@ -152,10 +152,11 @@ func (w *writer) end(torn ...codec.NodeID) {
 		return all
 	}
 	for same := false; !same; { // unless the batch began a file, or was noted as durable beside the log
+		w.flushed()
 		before = w.files(torn)
 		_, err := w.leader().Propose(w.ctx, []byte(lastLine))
 		w.must(err)
-		w.applied()
+		w.flushed()
 		after = w.files(torn)
 		same = slices.Equal(slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after))) && bytes.Equal(durable(before), durable(after))
 	}
@@ -169,6 +170,17 @@ func (w *writer) end(torn ...codec.NodeID) {
 	for name, data := range after {
 		w.must(os.MkdirAll(filepath.Dir(name), 0o755))
 		w.must(os.WriteFile(name, tear(before[name], data), 0o600))
+	}
+}
+
+// flushed waits until every node has the leader's entries in its files. It is not enough that a
+// node has applied them: it applies what a quorum has stored, even before its own write.
+func (w *writer) flushed() {
+	w.applied()
+	last := w.leader().Metrics().Last.Index
+	for _, r := range w.rafts {
+		_, err := r.Wait(w.ctx, engine.FlushedAtLeast(last))
+		w.must(err)
 	}
 }
 
