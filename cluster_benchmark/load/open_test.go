@@ -104,6 +104,7 @@ func TestStallInAnOpenLoop(t *testing.T) {
 // TestRefusalsInAnOpenLoop: a put that is refused is put again, and its clock goes on from when it was due: a second without
 // a leader shows as a stall of a second. One whose fate is unknown is not put again, and has failed.
 func TestRefusalsInAnOpenLoop(t *testing.T) {
+	t.Parallel()
 	if raceEnabled {
 		t.Skip("the race detector does not stand so many timers")
 	}
@@ -220,6 +221,7 @@ func TestOverload(t *testing.T) {
 // TestQueueOfPoissonArrivals: one client with a constant service time is the queue M/D/1. At half its capacity puts wait
 // for half a service time on average (Pollaczek and Khinchine), where constant arrivals never wait.
 func TestQueueOfPoissonArrivals(t *testing.T) {
+	t.Parallel()
 	seconds, part := 1000, 30
 	if testing.Short() {
 		seconds, part = 50, 8
@@ -421,6 +423,7 @@ func TestBooksOfAnOpenLoop(t *testing.T) {
 
 // TestOpenLoopOnTheRealClock: all together on a real clock.
 func TestOpenLoopOnTheRealClock(t *testing.T) {
+	t.Parallel()
 	s := newServer(50, 16, always(ms))
 	r := Start(Config{Clients: 50, Inflight: 1, Batch: 1, Payload: 16, Rate: 2000, Arrivals: setting.ArrivalsPoisson, Warmup: 100 * ms, Duration: 400 * ms}, s)
 	m := s.check(t, r)

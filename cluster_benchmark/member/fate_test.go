@@ -44,6 +44,7 @@ func TestSessions(t *testing.T) {
 	t.Parallel()
 	for fault, want := range map[Fault][]uint64{"": {5, 6}, FaultForgetSession: {5, 5, 6}} {
 		t.Run(string(fault), func(t *testing.T) {
+			t.Parallel()
 			c := startCluster(t, func(cfg *Config) { cfg.Fault = fault })
 			leader, follower := c.leader()
 			session, err := leader.OpenSession(longContext(t))
@@ -91,22 +92,25 @@ func TestReadWithoutQuorum(t *testing.T) {
 func TestAcknowledgeEarly(t *testing.T) {
 	t.Parallel()
 	for _, fault := range []Fault{"", FaultAcknowledgeEarly} {
-		c := startCluster(t, func(cfg *Config) { cfg.Fault = fault })
-		leader, _ := c.leader()
-		_, err := leader.Append(longContext(t), WriteOnLeader, 1)
-		if engine.FateOf(err) != engine.FateDone {
-			t.Fatal(err)
-		}
-		for _, n := range c.nodes[1:] {
-			if n != leader {
-				n.stop()
+		t.Run(string(fault), func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, func(cfg *Config) { cfg.Fault = fault })
+			leader, _ := c.leader()
+			_, err := leader.Append(longContext(t), WriteOnLeader, 1)
+			if engine.FateOf(err) != engine.FateDone {
+				t.Fatal(err)
 			}
-		}
-		_, err = leader.Append(longContext(t), WriteOnLeader, 2)
-		done := engine.FateOf(err) == engine.FateDone
-		if late := engine.ClassOf(err) == engine.ClassLeader; !late && done != (fault != "") {
-			t.Errorf("fault %q: %v", fault, err)
-		}
+			for _, n := range c.nodes[1:] {
+				if n != leader {
+					n.stop()
+				}
+			}
+			_, err = leader.Append(longContext(t), WriteOnLeader, 2)
+			done := engine.FateOf(err) == engine.FateDone
+			if late := engine.ClassOf(err) == engine.ClassLeader; !late && done != (fault != "") {
+				t.Errorf("fault %q: %v", fault, err)
+			}
+		})
 	}
 }
 

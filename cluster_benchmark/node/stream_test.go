@@ -64,6 +64,7 @@ func proposerOf(t *testing.T, s *stream) load.Proposer {
 // TestSilentNode: a node that owes answers and sends nothing is given up, with an unknown fate for what it owes; one that owes
 // nothing may be silent for as long as it likes.
 func TestSilentNode(t *testing.T) {
+	t.Parallel()
 	const pause = time.Millisecond
 	s, _ := mute(t, pause, false)
 	opened := time.Now()

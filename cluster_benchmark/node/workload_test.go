@@ -31,6 +31,7 @@ func init() {
 }
 
 func TestWorkloadResultsReachRemoteClients(t *testing.T) {
+	t.Parallel()
 	peers, err := loopback.Free()
 	if err != nil {
 		t.Fatal(err)

@@ -35,6 +35,7 @@ func stallOf(target string, round int, recoveryMillis float64) result.Result {
 }
 
 func TestOverloadIsShown(t *testing.T) {
+	t.Parallel()
 	results := []result.Result{
 		overloadOf("millrace", 1000, 1000), overloadOf("millrace", 4000, 2000), overloadOf("millrace", 20_000, 1900), overloadOf("etcd", 20_000, 0),
 		stallOf("millrace", 1, 400), stallOf("etcd", 1, 0),
@@ -69,6 +70,7 @@ func TestOverloadIsShown(t *testing.T) {
 
 // TestNeverIsTheWorstRecovery: it is no missing figure in comparisons and limits, and neither are zero answers.
 func TestNeverIsTheWorstRecovery(t *testing.T) {
+	t.Parallel()
 	var never, soon []result.Result
 	for round := 1; round <= RoundsMin; round++ {
 		never, soon = append(never, stallOf("millrace", round, 0)), append(soon, stallOf("millrace", round, 400))

@@ -26,6 +26,7 @@ func search() []result.Result {
 }
 
 func TestHighestRate(t *testing.T) {
+	t.Parallel()
 	unsafe := search()
 	unsafe[3].Safety = &result.Safety{Reasons: []string{"a write is lost"}}
 	for name, c := range map[string]struct {

@@ -2,9 +2,11 @@ package report
 
 import (
 	"bytes"
+	"maps"
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,27 +15,43 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// measured is a round with so many clients, whose puts took from 1 to 1000 times the given microseconds.
-func measured(target string, clients, round int, putPerS, us float64) result.Result {
+// latenciesByUs caches the results of [latenciesFrom], which are expensive and often the same.
+var latenciesByUs sync.Map
+
+// latenciesFrom returns a result that has only latencies, from 1 to 1000 times the given
+// microseconds. Callers must not change it.
+func latenciesFrom(us float64) *result.Result {
+	if known, ok := latenciesByUs.Load(us); ok {
+		return known.(*result.Result)
+	}
 	h := hdrhistogram.New(1, int64(time.Hour), 3)
 	for i := range 100_000 {
 		_ = h.RecordValue(int64(us * 1e3 * math.Pow(1000, float64(i)/100_000)))
 	}
-	r := result.Result{
-		Schema: result.Schema, Profile: "a <profile>", Build: result.Build{Version: "v1", Commit: "abc", Go: "go1"},
-		Machine: result.Machine{CPU: "a cpu", Cores: 2}, Started: time.Unix(1e9, 0), Round: round,
-		Key:     result.Key{Target: target, Nodes: 3, Clients: clients, Inflight: 1, Batch: 1, Payload: 128, Store: "wal", Net: "tcp"},
-		PutPerS: putPerS, Ops: 100_000, Duration: 10, Latency: result.NewLatency(h), Histogram: result.Encode(h),
-		Safety: &result.Safety{OK: true, Acknowledged: 100_000},
-	}
-	for i := range 10 {
-		r.Series = append(r.Series, result.Interval{End: float64(i + 1), Ops: uint64(putPerS) + uint64(i), P50: us, P99: us * 900, Max: us * 1000})
-	}
+	r := &result.Result{Latency: result.NewLatency(h), Histogram: result.Encode(h)}
 	stages := map[string]*hdrhistogram.Histogram{}
 	for _, name := range []string{"intake", "quorum", "apply", "answer", "wal_sync"} {
 		stages[name] = h
 	}
 	r.SetStages(stages)
+	latenciesByUs.Store(us, r)
+	return r
+}
+
+// measured is a round with so many clients, whose puts took from 1 to 1000 times the given microseconds.
+func measured(target string, clients, round int, putPerS, us float64) result.Result {
+	latencies := latenciesFrom(us)
+	r := result.Result{
+		Schema: result.Schema, Profile: "a <profile>", Build: result.Build{Version: "v1", Commit: "abc", Go: "go1"},
+		Machine: result.Machine{CPU: "a cpu", Cores: 2}, Started: time.Unix(1e9, 0), Round: round,
+		Key:     result.Key{Target: target, Nodes: 3, Clients: clients, Inflight: 1, Batch: 1, Payload: 128, Store: "wal", Net: "tcp"},
+		PutPerS: putPerS, Ops: 100_000, Duration: 10, Latency: latencies.Latency, Histogram: latencies.Histogram,
+		Safety: &result.Safety{OK: true, Acknowledged: 100_000},
+	}
+	for i := range 10 {
+		r.Series = append(r.Series, result.Interval{End: float64(i + 1), Ops: uint64(putPerS) + uint64(i), P50: us, P99: us * 900, Max: us * 1000})
+	}
+	r.Stages, r.StageHistograms = maps.Clone(latencies.Stages), maps.Clone(latencies.StageHistograms)
 	return r
 }
 
@@ -354,6 +372,7 @@ func TestOddResults(t *testing.T) {
 
 // TestOneRanking: some rounds of a disturbed machine don't change how tables rank runs.
 func TestOneRanking(t *testing.T) {
+	t.Parallel()
 	file := func(run string, quiet, disturbed float64) (results []result.Result) {
 		for round := 1; round <= 8; round++ {
 			r := measured("millrace", 64, round, quiet, 10)

@@ -29,11 +29,13 @@ func eightRows() (all []result.Result) {
 }
 
 func TestOutputFitsAndLosesNothing(t *testing.T) {
+	t.Parallel()
 	rows := eightRows()
+	parts := Parts(rows)
 	printed := func(columns int) string {
 		out := &terminal{columns: columns}
 		Print(out, rows, true)
-		if err := Compare(out, Parts(rows)); err != nil {
+		if err := Compare(out, parts); err != nil {
 			t.Fatal(err)
 		}
 		return out.String()
@@ -67,6 +69,7 @@ func TestWrapKeepsUnitsAndPaths(t *testing.T) {
 }
 
 func TestAnswerComesFirst(t *testing.T) {
+	t.Parallel()
 	rows := eightRows()
 	for _, text := range []string{printedText(rows), comparisonText(t, Parts(rows)...)} {
 		if first, _, _ := strings.Cut(text, "\n"); !strings.Contains(first, "820,000 writes a second") || strings.Contains(text, "differs in") {

@@ -18,6 +18,7 @@ func sweepOfClients(n int) (s Source) {
 }
 
 func TestShortSweepIsDrawnLikeRows(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{2, featuredMax} {
 		p := newPage([]Source{sweepOfClients(n)})
 		for i, r := range p.Data.Runs {

@@ -72,17 +72,21 @@ func TestOneGroupIsACluster(t *testing.T) {
 	t.Parallel()
 	s := setting.Scenario{Nodes: 1, Clients: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc}
 	for count, want := range map[int]string{0: "*target.cluster", 1: "*target.cluster", 2: "*target.hosts"} {
-		s.Groups = count
-		target, err := Open(t.Context(), setting.Millrace, s, Site{Dir: t.TempDir()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := fmt.Sprintf("%T", target); got != want {
-			t.Errorf("%d groups: %s, want %s", count, got, want)
-		}
-		if err := target.Close(); err != nil {
-			t.Error(err)
-		}
+		t.Run(fmt.Sprint(count), func(t *testing.T) {
+			t.Parallel()
+			s := s
+			s.Groups = count
+			target, err := Open(t.Context(), setting.Millrace, s, Site{Dir: t.TempDir()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := fmt.Sprintf("%T", target); got != want {
+				t.Errorf("%d groups: %s, want %s", count, got, want)
+			}
+			if err := target.Close(); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }
 
