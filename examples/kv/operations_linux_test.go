@@ -106,7 +106,7 @@ func TestOperationsPage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // most of the time, they wait
-			script, want := prelude+"ln -s "+millrace+" millrace\n", []string{"green\n"}
+			script, want := prelude+"ln -s '"+millrace+"' millrace\n", []string{"green\n"}
 			for _, step := range steps {
 				if command, between := strings.CutPrefix(step, "$"); between {
 					script += command + "\n"
