@@ -23,6 +23,7 @@ func TestLimitedCalls(t *testing.T) {
 		actions:  actions,
 		callsMax: []int{0, 1, 2, 4},
 		events:   events,
+		sample:   []uint64{5, 6},
 	})
 }
 

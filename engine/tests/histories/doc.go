@@ -21,6 +21,10 @@
 // another path, let a crowd cross it, and add the event to allEvents. With -v, a test prints how
 // often each event happened.
 //
+// The default form runs only a sample of the seeds of some tests. It adds further seeds while an
+// event is missing, so a change to the workload can make a sample slow. With -v, a test prints the
+// events for which it goes on; choose a sample that reaches them.
+//
 // Whenever the clients have finished, and again after Close, an audit checks that all nodes and hosts
 // have given back what they borrowed. When the engine gets a counter, a queue or a permit, add it to
 // the tables in borrowed_test.go. The audit does not run under the race detector.

@@ -56,47 +56,74 @@ type workload struct {
 	withoutAdmission int
 	// events must all happen, or a pass would prove too little.
 	events []string
+	// sample has the seeds of the default form. If it is nil, that form runs all the usual seeds.
+	sample []uint64
 }
 
 func TestHistories(t *testing.T) {
 	parts := []func(*cluster){(*cluster).meetFaults, (*cluster).meetCrowds}
-	runSeeds(t, usualSeeds(), workload{parts: parts, actions: actions, events: allEvents()})
+	// The sample has each layout, and nearly always reaches all events without further seeds.
+	sample := []uint64{1, 4, 6, 7}
+	runSeeds(t, usualSeeds(), workload{parts: parts, actions: actions, events: allEvents(), sample: sample})
 }
 
 func TestWithoutAdmission(t *testing.T) {
 	parts := []func(*cluster){(*cluster).meetFaults, (*cluster).meetCrowds}
-	for name, machines := range map[string]int{"on one node": 1, "on all nodes": math.MaxInt} {
-		t.Run(name, func(t *testing.T) {
-			events := []string{"leader changed", "batch of dozens", "*pipeline.BusyError", "unknown write applied"}
-			runSeeds(t, 1, workload{parts: parts, actions: actions, withoutAdmission: machines, events: events})
-		})
+	events := []string{"leader changed", "batch of dozens", "*pipeline.BusyError", "unknown write applied"}
+	// These seeds have what the sample of TestHistories lacks: five nodes, reads without leases, and
+	// other faults for the crowds.
+	for name, w := range map[string]workload{
+		"on one node":  {withoutAdmission: 1, sample: []uint64{2}},
+		"on all nodes": {withoutAdmission: math.MaxInt, sample: []uint64{5}},
+	} {
+		w.parts, w.actions, w.events = parts, actions, events
+		t.Run(name, func(t *testing.T) { runSeeds(t, 1, w) })
 	}
 }
 
-func runSeeds(t *testing.T, usual uint64, w workload) {
-	seen := &tally{counts: map[string]int{}}
+// chooseSeeds returns the seeds that the flags and the form of the tests ask for.
+func chooseSeeds(usual uint64, sample []uint64) []uint64 {
+	if sample != nil && !testenv.Full() && *first == 0 && *seeds == 0 {
+		return sample
+	}
 	full := 3 * usual
 	if detectsRaces() {
 		full = usual // each seed takes about ten times as long
 	}
-	count := cmp.Or(*seeds, testenv.Pick(testenv.Sample(usual, full), 30*usual))
-	var ran uint64
+	var chosen []uint64
+	for i := range cmp.Or(*seeds, testenv.Pick(testenv.Sample(usual, full), 30*usual)) {
+		chosen = append(chosen, *first+i)
+	}
+	return chosen
+}
+
+func runSeeds(t *testing.T, usual uint64, w workload) {
+	seen := &tally{counts: map[string]int{}}
+	ran := 0
 	try := func(seed uint64) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			ran++
 			testbed.Watched(t, func(t *testing.T) { run(&trial{t: t, tally: seen, workload: w, pause: time.Sleep}, seed) })
 		})
 	}
-	for i := range count {
-		try(*first + i)
+	chosen := chooseSeeds(usual, w.sample)
+	for _, seed := range chosen {
+		try(seed)
 	}
-	if ran < layouts || t.Failed() {
+	// Two seeds can have lone nodes and hosts, and default and small limits. So such a sample must
+	// reach all events, like the seeds that it stands for.
+	isWholeSample := ran >= 2 && ran == len(w.sample) && slices.Equal(chosen, w.sample)
+	if (ran < layouts && !isWholeSample) || t.Failed() {
 		return
 	}
 
 	// The scheduler has a say in what a seed shows, so a rare event may need more of them.
-	for i := uint64(0); i < extraSeedsMax && !t.Failed() && len(seen.missing(w.events)) > 0; i++ {
-		try(*first + count + i)
+	end := *first + max(usual, uint64(len(chosen))) + extraSeedsMax
+	for seed := *first; seed < end && !t.Failed() && len(seen.missing(w.events)) > 0; seed++ {
+		if !slices.Contains(chosen, seed) {
+			t.Logf("still missing: %q", seen.missing(w.events))
+			try(seed)
+		}
 	}
 	for _, event := range slices.Sorted(maps.Keys(seen.counts)) {
 		t.Logf("%7d %s", seen.counts[event], event)

@@ -59,6 +59,7 @@ func TestPoolsUnderEvictions(t *testing.T) {
 		actions:     append(slices.Repeat([]action{poolWrite}, 6), evict),
 		sessionsMax: sessionsMax,
 		events:      []string{"SessionPool.Do on a leader", "SessionPool.Do on a follower", "eviction during a retry", "leader changed"},
+		sample:      []uint64{1, 2},
 	})
 }
 
