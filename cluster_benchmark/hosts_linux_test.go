@@ -51,7 +51,8 @@ func resultsOnHosts(t *testing.T, binary string, args ...string) (string, []resu
 }
 
 func TestHostsAreMeasured(t *testing.T) {
-	s, binary := newSSHHosts(t), theProgram(t)
+	t.Parallel()
+	s, binary := newHostsAndProgram(t)
 	s.on(t, 1, "ip", "addr", "add", s.addresses[1]+"0/24", "dev", "eth0")
 	where := []string{"--hosts", "a,b=" + s.addresses[1] + "0:9000,behind", "--data-dir", s.disk + `/-n "it's"/$(touch x) *`}
 	for _, c := range []struct {
@@ -81,7 +82,7 @@ func TestHostsAreMeasured(t *testing.T) {
 }
 
 func TestNarrowLinkOfHostIsNamed(t *testing.T) {
-	s, binary := newSSHHosts(t), theProgram(t)
+	s, binary := newHostsAndProgram(t)
 	if _, err := exec.LookPath("tc"); err != nil {
 		t.Skip("needs the program tc")
 	}
@@ -102,7 +103,8 @@ func TestNarrowLinkOfHostIsNamed(t *testing.T) {
 }
 
 func TestHostsNeedConsentForEachRow(t *testing.T) {
-	s, binary := newSSHHosts(t), theProgram(t)
+	t.Parallel()
+	s, binary := newHostsAndProgram(t)
 	profile := filepath.Join(t.TempDir(), "mixed.yaml")
 	if err := os.WriteFile(profile, []byte("net: tls\nrows: {secure: {}, open: {net: tcp}}\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -114,7 +116,8 @@ func TestHostsNeedConsentForEachRow(t *testing.T) {
 }
 
 func TestHostsOutlastAnOutage(t *testing.T) {
-	s, binary := newSSHHosts(t), theProgram(t)
+	t.Parallel()
+	s, binary := newHostsAndProgram(t)
 	run := start(t, t.TempDir(), binary, "run", "latency", "--hosts", "a,b,c", "--insecure", "--data-dir", s.disk, "--rate", "100", "--duration", "1h")
 	s.awaitNodes(t, run)
 	t.Run("cut off", func(t *testing.T) {
@@ -137,7 +140,7 @@ func TestHostsRunAllLibraries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stdout, results := resultsOnHosts(t, script, "latency", "--hosts", "a,b,c", "--insecure", "--data-dir", s.disk, "--connections", "0,1")
+	stdout, results := resultsOnHosts(t, s.reachedBy(t, script), "latency", "--hosts", "a,b,c", "--insecure", "--data-dir", s.disk, "--connections", "0,1")
 	t.Log(stdout)
 	if want := 2 * (1 + len(latencyPeers)); len(results) != want {
 		t.Errorf("%d results, want %d", len(results), want)
@@ -146,7 +149,8 @@ func TestHostsRunAllLibraries(t *testing.T) {
 }
 
 func TestHostsThatCannotBeUsedAreNamed(t *testing.T) {
-	s, binary := newSSHHosts(t), theProgram(t)
+	t.Parallel()
+	s, binary := newHostsAndProgram(t)
 	for _, c := range []struct {
 		name, args string
 		prepare    func(*testing.T)
@@ -180,24 +184,27 @@ func TestHostsThatCannotBeUsedAreNamed(t *testing.T) {
 }
 
 func TestHostsAreCleanAfterAnyEnd(t *testing.T) {
-	s, binary := newSSHHosts(t), theProgram(t)
+	t.Parallel()
 	const foreign = "data-1" // is named like a run's directory
-	for host := range s.servers {
-		s.on(t, host, "mkdir", filepath.Join(s.disk, foreign))
-	}
 	for _, c := range []struct {
 		name string
-		end  func(*testing.T, *started)
+		end  func(*testing.T, *sshHosts, *started)
 		code int
 		says string
 	}{
-		{"ctrl-C", func(_ *testing.T, run *started) { run.end(os.Interrupt) }, exitInterrupted, "Interrupted"},
-		{"kill -9", func(_ *testing.T, run *started) { run.end(syscall.SIGKILL) }, -1, ""},
-		{"first host cut off", func(t *testing.T, _ *started) { s.block(t, 0, 22) }, exitFailed, "host a: "},
-		{"other host cut off", func(t *testing.T, _ *started) { s.block(t, 2, 22) }, exitFailed, "host c: "},
-		{"full disk", func(t *testing.T, _ *started) { s.fill(t, 1) }, exitFailed, "host b: the disk is full"},
+		{"ctrl-C", func(_ *testing.T, _ *sshHosts, run *started) { run.end(os.Interrupt) }, exitInterrupted, "Interrupted"},
+		{"kill -9", func(_ *testing.T, _ *sshHosts, run *started) { run.end(syscall.SIGKILL) }, -1, ""},
+		{"first host cut off", func(t *testing.T, s *sshHosts, _ *started) { s.block(t, 0, 22) }, exitFailed, "host a: "},
+		{"other host cut off", func(t *testing.T, s *sshHosts, _ *started) { s.block(t, 2, 22) }, exitFailed, "host c: "},
+		{"full disk", func(t *testing.T, s *sshHosts, _ *started) { s.fill(t, 1) }, exitFailed, "host b: the disk is full"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			// Each case has hosts of its own, since a run waits a minute for one that is cut off.
+			t.Parallel()
+			s, binary := newHostsAndProgram(t)
+			for host := range s.servers {
+				s.on(t, host, "mkdir", filepath.Join(s.disk, foreign))
+			}
 			run := start(t, t.TempDir(), binary, "latency", "--hosts", "a,b,c", "--insecure", "--data-dir", s.disk, "--rate", "100", "--duration", "1h")
 			s.awaitNodes(t, run)
 			s.awaitEach(t, func(host int) error {
@@ -207,7 +214,7 @@ func TestHostsAreCleanAfterAnyEnd(t *testing.T) {
 				}
 				return nil
 			})
-			c.end(t, run)
+			c.end(t, s, run)
 			select {
 			case <-run.ended:
 			case <-time.After(patience):

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
@@ -20,6 +21,9 @@ func ip(args ...string) error {
 	}
 	return nil
 }
+
+// networksMade counts the calls of [namespaces].
+var networksMade atomic.Int64
 
 // namespaces creates a network namespace with its own address for each node, and a bridge that connects them to each other and
 // to this namespace. It returns their names and addresses. Everything is removed at the end of the test.
@@ -34,8 +38,11 @@ func namespaces(t *testing.T, n int) (names, addresses []string) {
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skip("needs the program ip, to make network namespaces")
 	}
-	tag := fmt.Sprintf("mb%d", os.Getpid()%100_000)
-	subnet := fmt.Sprintf("10.%d.%d", 128+os.Getpid()/256%100, os.Getpid()%256)
+	// Tests that run at once, in this process or another, need names and subnets of their own.
+	const perProcess, subnets = 32, 100 * 256
+	number := (os.Getpid()*perProcess + int(networksMade.Add(1)%perProcess)) % subnets
+	tag := fmt.Sprint("mb", number)
+	subnet := fmt.Sprintf("10.%d.%d", 128+number/256, number%256)
 	if err := ip("netns", "add", tag+"n0"); err != nil {
 		t.Skip("can't make a network namespace: ", err)
 	}

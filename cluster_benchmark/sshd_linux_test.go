@@ -25,11 +25,13 @@ type sshHosts struct {
 	servers               []*started
 	// disk is the path at which each host has its disk.
 	disk string
+	// dir has the ssh that knows these hosts.
+	dir string
 }
 
-// newSSHHosts starts the hosts, and gives ssh a configuration for them. It also has these names:
-// behind is c through the jump host a; keyless is b without a key; behind-keyless is c through
-// keyless; and gone is an address that nothing answers.
+// newSSHHosts starts the hosts, and configures an ssh for them; see [sshHosts.reachedBy]. That also
+// has these names: behind is c through the jump host a; keyless is b without a key; behind-keyless
+// is c through keyless; and gone is an address that nothing answers.
 func newSSHHosts(t *testing.T) *sshHosts {
 	for _, program := range []string{sshd, "ssh", nft} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -38,22 +40,22 @@ func newSSHHosts(t *testing.T) *sshHosts {
 	}
 	// Only the hosts see a tmpfs at this path, so results show whose mounts were read.
 	s, dir := &sshHosts{disk: testenv.DiskDir(t)}, t.TempDir()
+	s.dir = dir
 	s.namespaces, s.addresses = namespaces(t, 3)
 	key := filepath.Join(dir, "key")
 	mustRun(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key)
 	ssh, _ := exec.LookPath("ssh")
 	for name, text := range map[string]string{
-		"ssh":        fmt.Sprintf("#!/bin/sh\nexec %s -F %s/ssh_config \"$@\"\n", ssh, dir),
+		"ssh":        fmt.Sprintf("#!/bin/sh\nexec '%s' -F '%s/ssh_config' \"$@\"\n", ssh, dir),
 		"ssh_config": fmt.Sprintf(sshConfig, s.addresses[0], s.addresses[1], s.addresses[2], key),
 		// Instead of the login scripts of this machine, a greeting precedes each command.
 		"sshd_config": fmt.Sprintf("HostKey %s\nAuthorizedKeysFile %[1]s.pub\nStrictModes no\nPidFile none\nUsePAM yes\nSetEnv HOME=%[2]s\n"+
 			"ForceCommand printf welcome; eval \"$SSH_ORIGINAL_COMMAND\"\n", key, dir),
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
+		if err := writeProgram(filepath.Join(dir, name), []byte(text)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	const boot = `mount -t tmpfs -o size=2g disk "$1" && mount -t tmpfs run /run && mkdir /run/sshd && exec ` + sshd + ` -D -e -f "$2/sshd_config"`
 	for _, name := range s.namespaces {
 		server := start(t, dir, "ip", "netns", "exec", name, "sh", "-c", boot, "sh", s.disk, dir)
@@ -65,6 +67,25 @@ func newSSHHosts(t *testing.T) *sshHosts {
 		})
 	}
 	return s
+}
+
+// reachedBy returns a script that becomes a program, with the hosts' ssh first in its PATH. A test
+// that changed its own PATH could not run in parallel.
+func (s *sshHosts) reachedBy(t *testing.T, program string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), filepath.Base(program))
+	script := fmt.Appendf(nil, "#!/bin/sh\nexport PATH='%s':\"$PATH\"\nexec '%s' \"$@\"\n", s.dir, program)
+	if err := writeProgram(path, script); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// newHostsAndProgram returns new hosts, and the path of a suite that reaches them.
+func newHostsAndProgram(t *testing.T) (*sshHosts, string) {
+	t.Helper()
+	s := newSSHHosts(t)
+	return s, s.reachedBy(t, theProgram(t))
 }
 
 const sshConfig = `Host a

@@ -25,7 +25,7 @@ func TestHostsRunAllLibrariesOrAWorkload(t *testing.T) {
 		return path
 	}
 	s := newSSHHosts(t)
-	stdout, results := resultsOnHosts(t, absolute("../bench.sh"), "run", "durable", "--with", absolute(*workloadOnHosts),
+	stdout, results := resultsOnHosts(t, s.reachedBy(t, absolute("../bench.sh")), "run", "durable", "--with", absolute(*workloadOnHosts),
 		"--hosts", "a,b,c", "--insecure", "--data-dir", s.disk, "--connections", "0,1")
 	t.Log(stdout)
 	if len(results) != 2 || !strings.Contains(stdout, "workload "+results[0].Workload+" (mean") {
