@@ -3,11 +3,15 @@ package netio
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
+	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +23,11 @@ import (
 // echo answers a request with itself, and names the node that asked.
 func echo(_ context.Context, from codec.Handshake, request []byte) []byte {
 	return fmt.Appendf(nil, "%d %v %s", from.From, from.Incarnation, request)
+}
+
+func neverAnswer(ctx context.Context, _ codec.Handshake, _ []byte) []byte {
+	<-ctx.Done()
+	return nil
 }
 
 // answering starts a node that takes requests.
@@ -57,22 +66,16 @@ func TestAsk(t *testing.T) {
 // TestAskRefused: the error says why there is no answer, at once.
 func TestAskRefused(t *testing.T) {
 	t.Parallel()
-	cfg := testConfig(1)
-	cfg.HandshakeTimeout = time.Second
-	a := start(t, cfg, newSink())
-	silent := answering(t, testConfig(4), func(ctx context.Context, _ codec.Handshake, _ []byte) []byte {
-		<-ctx.Done()
-		return nil
-	})
+	a := start(t, testConfig(1), newSink())
+	silent := answering(t, testConfig(4), neverAnswer)
 	other := start(t, testConfig(3), newSink(), func(tr *TCP) { tr.cfg.ClusterID = "prod" })
-	earlier := fakePeer(t, func(codec.Handshake) *codec.Handshake { return nil }, readAll)
+	earlier := fakePeer(t, func(codec.Handshake) *codec.Handshake { return nil }, func(net.Conn) {})
 	for name, c := range map[string]struct {
 		address, says string
 		is            error
 	}{
 		"takes none":          {start(t, testConfig(2), newSink()).Addr(), "node 2 there does not answer join requests", ErrRefused},
 		"nobody there":        {loopback.Address(t), "refused", nil},
-		"too slow":            {silent.Addr(), "timeout", nil},
 		"panics":              {answering(t, testConfig(5), func(context.Context, codec.Handshake, []byte) []byte { panic("oops") }).Addr(), "EOF", nil},
 		"an earlier version":  {earlier, "too old", nil},
 		"another cluster":     {other.Addr(), `belongs to cluster "prod", want "test"`, ErrRefused},
@@ -91,6 +94,34 @@ func TestAskRefused(t *testing.T) {
 	if _, _, err := a.Ask(ctx, silent.Addr(), nil); !errors.Is(err, context.Canceled) {
 		t.Errorf("with an ended context: %v", err)
 	}
+}
+
+// TestAskTimesOut: the asker's HandshakeTimeout ends the wait for a handshake, and for an answer.
+func TestAskTimesOut(t *testing.T) {
+	onPipes(t, func(t *testing.T) {
+		slow, mute := newPipeListener(), newPipeListener()
+		answering(t, pipeConfig(2, slow, noRoute), neverAnswer)
+		// Goroutine: ends when the asker closes its connection.
+		go func() {
+			c := <-mute.conns
+			if secured {
+				c = tls.Server(c, tlsAs(2))
+			}
+			readAll(c)
+		}()
+		for l, says := range map[*pipeListener]string{slow: "timeout", mute: "too old"} {
+			cfg := pipeConfig(1, newPipeListener(), dialPipe(l, new(atomic.Bool)))
+			cfg.HandshakeTimeout = time.Second
+			a, began := start(t, cfg, newSink()), time.Now()
+			_, _, err := a.Ask(t.Context(), l.Addr().String(), nil)
+			if !errors.Is(err, os.ErrDeadlineExceeded) || !strings.Contains(err.Error(), says) {
+				t.Errorf("%v, want a timeout with %q in it", err, says)
+			}
+			if took := time.Since(began); took != cfg.HandshakeTimeout {
+				t.Errorf("%v after %v, want it after %v", err, took, cfg.HandshakeTimeout)
+			}
+		}
+	})
 }
 
 // anyNode returns a certificate that names only the cluster.

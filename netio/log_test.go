@@ -12,6 +12,10 @@ import (
 )
 
 func TestReportsAreNotRepeated(t *testing.T) {
+	if secured || eventLoops > 0 {
+		return // it has no transport, so the other modes would repeat it
+	}
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := newLogSink()
 		r := newReporter(log.logger())

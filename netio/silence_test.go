@@ -45,6 +45,14 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 	}
 }
 
+// dial opens a connection that is closed at the end of the test.
+func (l *pipeListener) dial(t *testing.T) net.Conn {
+	near, far := net.Pipe()
+	t.Cleanup(func() { _ = near.Close() })
+	l.conns <- far
+	return near
+}
+
 // proxied is a connection through a proxy. A dead one takes bytes and passes on nothing, not even
 // its end. A slow one passes 1 KiB for each tick.
 type proxied struct {
@@ -82,6 +90,26 @@ func pipeConfig(id codec.NodeID, l net.Listener, dial DialFunc) Config {
 	return cfg
 }
 
+// onPipes runs a test whose transports all have a [pipeConfig] beside others, in virtual time.
+func onPipes(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	parallelOnPipes(t)
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(testsBegan))
+		test(t)
+	})
+}
+
+// parallelOnPipes begins a test whose transports all have a [pipeConfig]. That turns event loops
+// off, so the modes with them would repeat the others exactly.
+func parallelOnPipes(t *testing.T) {
+	t.Helper()
+	if eventLoops > 0 {
+		t.Skip("repeats the test in a mode that pipes lack")
+	}
+	t.Parallel()
+}
+
 func noRoute(context.Context, string) (net.Conn, error) { return nil, errors.New("no route") }
 
 // throughProxy connects node 1 to node 2, and not the other way.
@@ -111,6 +139,7 @@ func outConnOf(a *TCP, id codec.Lane) *outConn {
 }
 
 func TestSilentConnectionIsReplaced(t *testing.T) {
+	parallelOnPipes(t)
 	for name, busy := range map[string]bool{"idle": false, "busy": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -143,6 +172,7 @@ func TestSilentConnectionIsReplaced(t *testing.T) {
 }
 
 func TestConnectionThatDiesBeforeItsFirstReceiptIsReplaced(t *testing.T) {
+	parallelOnPipes(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(testsBegan))
 		a, _ := throughProxy(t, newSink(), newLogSink())
@@ -158,6 +188,7 @@ func TestConnectionThatDiesBeforeItsFirstReceiptIsReplaced(t *testing.T) {
 }
 
 func TestSlowConnectionIsKept(t *testing.T) {
+	parallelOnPipes(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(testsBegan))
 		received := newSink()
@@ -174,6 +205,7 @@ func TestSlowConnectionIsKept(t *testing.T) {
 }
 
 func TestAbandonedConnectionIsClosed(t *testing.T) {
+	parallelOnPipes(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(testsBegan))
 		a, b := throughProxy(t, newSink(), newLogSink())
@@ -202,6 +234,7 @@ func TestOnlyProbingPeersGetReceipts(t *testing.T) {
 }
 
 func TestOlderPeerIsWatchedByItsHeartbeatReplies(t *testing.T) {
+	parallelOnPipes(t)
 	if secured {
 		t.Skip("the older peer of this test has no TLS")
 	}
@@ -259,6 +292,7 @@ type stubborn struct {
 func (l stubborn) Close() error { <-l.release; return nil }
 
 func TestCloseDoesNotWaitForTheProgramsListener(t *testing.T) {
+	parallelOnPipes(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(testsBegan))
 		l := stubborn{newPipeListener(), make(chan struct{})}
@@ -275,6 +309,7 @@ func TestCloseDoesNotWaitForTheProgramsListener(t *testing.T) {
 }
 
 func TestUselessListenerIsNotAlive(t *testing.T) {
+	parallelOnPipes(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(testsBegan))
 		l, own := newPipeListener(), errors.New("mux: server closed")

@@ -9,6 +9,13 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
+// rarelyDialing is for a node that is refused for a second, and would make hundreds of handshakes.
+func rarelyDialing(id codec.NodeID) Config {
+	cfg := testConfig(id)
+	cfg.BackoffMin, cfg.BackoffMax = 100*time.Millisecond, 100*time.Millisecond
+	return cfg
+}
+
 // TestCopyOfANodeIsRefused: a second process with the id of a connected node is refused, and both sides log the two
 // addresses.
 func TestCopyOfANodeIsRefused(t *testing.T) {
@@ -21,7 +28,7 @@ func TestCopyOfANodeIsRefused(t *testing.T) {
 	connect(t, b, 1, a.Addr())
 	connect(t, a, 2, b.Addr())
 
-	second := testConfig(2)
+	second := rarelyDialing(2)
 	second.Logger, second.HandshakeTimeout = copyLog.logger(), waitTimeout
 	copied := start(t, second, newSink())
 	copied.SetPeers([]codec.Node{{ID: 1, Address: a.Addr()}})
@@ -57,7 +64,7 @@ func TestHalfOpenConnectionLocksNobodyOut(t *testing.T) {
 			t.Fatal(status)
 		}
 	}
-	b := start(t, testConfig(2), newSink())
+	b := start(t, rarelyDialing(2), newSink())
 	began := time.Now()
 	connect(t, b, 1, a.Addr())
 	if waited := time.Since(began); waited < cfg.PeerTimeout {
@@ -110,6 +117,7 @@ func TestNodeFoundAtHomeComesBeforeItsCopy(t *testing.T) {
 
 // TestSilentConnectionsAreNoCopy: a path swallows one connection after another, with their ends.
 func TestSilentConnectionsAreNoCopy(t *testing.T) {
+	parallelOnPipes(t)
 	for _, timeout := range []time.Duration{time.Second, 2 * time.Second, peerTimeoutDefault} {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(time.Until(testsBegan))
@@ -133,6 +141,7 @@ func TestSilentConnectionsAreNoCopy(t *testing.T) {
 
 // TestIdleCopyAtTheSameAddressIsReported, also if the two wait long before they redial.
 func TestIdleCopyAtTheSameAddressIsReported(t *testing.T) {
+	parallelOnPipes(t)
 	for _, backoff := range []time.Duration{0, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(time.Until(testsBegan))

@@ -29,6 +29,7 @@ func dialPipe(l *pipeListener, blocked *atomic.Bool) DialFunc {
 }
 
 func TestStalledGroupIsWithheld(t *testing.T) {
+	parallelOnPipes(t)
 	const stalled, committing, idle, pausing = 1, 2, 3, 4
 	for _, missing := range []string{"outgoing", "incoming"} {
 		synctest.Test(t, func(t *testing.T) {

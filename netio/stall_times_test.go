@@ -84,6 +84,7 @@ func TestPeerThatIsDownIsNotStalled(t *testing.T) {
 }
 
 func TestOnlyAnAppendConnectionEndsAStall(t *testing.T) {
+	parallelOnPipes(t)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(testsBegan))
 		var blocked atomic.Bool
