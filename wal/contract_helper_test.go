@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -173,8 +174,11 @@ func makeFrame(t testing.TB, id codec.GroupID, leader codec.LeaderID, first code
 // payload returns data that identifies the entry, so that a test notices wrong entries.
 func payload(id codec.GroupID, leader codec.LeaderID, i codec.Index, size int) []byte {
 	b := fmt.Appendf(nil, "group %d leader %v index %d ", id, leader, i)
+	const letters = "abcdefghijklmnopqrstuvwxyz"
+	b = slices.Grow(b, max(0, size-len(b)))
 	for len(b) < size {
-		b = append(b, byte('a'+len(b)%26))
+		rest := letters[len(b)%len(letters):]
+		b = append(b, rest[:min(len(rest), size-len(b))]...)
 	}
 	return b
 }

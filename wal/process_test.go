@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -147,11 +148,11 @@ func TestSecondOpeningWithoutTheLockFileIsRefused(t *testing.T) {
 		if runtime.GOOS == "windows" && p.fs == (vfs.OS{}) {
 			t.Skip("SKIPPED: only Unix can delete a locked file")
 		}
-		t.Parallel() // each refusal waits two seconds for the lock
+		t.Parallel()
 		l := p.mustOpen(t)
 		for range 2 { // in a new directory, and in an existing one
 			remove(t, p, filepath.Join(p.cfg.Dir, lockName))
-			if _, err := p.open(); !errors.Is(err, vfs.ErrLocked) || !strings.Contains(err.Error(), p.cfg.Dir) {
+			if err := p.openLocked(t); !errors.Is(err, vfs.ErrLocked) || !strings.Contains(err.Error(), p.cfg.Dir) {
 				t.Fatalf("opened twice: %v", err)
 			}
 			mustClose(t, l)
@@ -161,12 +162,23 @@ func TestSecondOpeningWithoutTheLockFileIsRefused(t *testing.T) {
 	})
 }
 
+// openLocked tries to open a log that is in use. Its wait for the lock passes in virtual time.
+func (p place) openLocked(t *testing.T) (err error) {
+	synctest.Test(t, func(t *testing.T) {
+		var l *Log
+		if l, err = p.open(); err == nil {
+			mustClose(t, l)
+		}
+	})
+	return err
+}
+
 // Only one log can be open in a directory, in the same or another process.
 func TestSecondProcessIsRefused(t *testing.T) {
 	t.Parallel()
 	p := places(t)[0]
 	l := p.mustOpen(t)
-	if _, err := p.open(); !errors.Is(err, vfs.ErrLocked) || !strings.Contains(err.Error(), p.cfg.Dir) {
+	if err := p.openLocked(t); !errors.Is(err, vfs.ErrLocked) || !strings.Contains(err.Error(), p.cfg.Dir) {
 		t.Fatalf("opened twice in one process: %v", err)
 	}
 	before := p.image(t)
