@@ -125,49 +125,51 @@ func testRemoveStoppedGroupAlone(t *testing.T) {
 
 // TestRemoveClosedGroup, whatever its state machine kept beside the log.
 func TestRemoveClosedGroup(t *testing.T) {
-	t.Parallel()
-	h, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "hosts", Dir: t.TempDir(), Listen: "127.0.0.1:0"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer h.Close()
-	for group, sm := range map[engine.GroupID]engine.StateMachine{
-		1: testbed.NewRegister(), 2: &testbed.KeptRegister{Register: testbed.Register{Changed: make(chan struct{})}}, 3: testbed.NewDiskRegister(&testbed.RegisterDisk{}),
-	} {
-		r, err := h.Open(group, engine.GroupConfig{}, sm)
+	testbed.Virtually(t, func(t *testing.T) {
+		cfg := engine.Config{NodeID: 1, ClusterID: "hosts", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
+		h, err := engine.OpenHost(engine.HostConfig{Config: testbed.PlaceAlone(t, cfg)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: h.Addr()})); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := r.WaitLeader(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		for range 3 {
-			if _, err := r.Propose(t.Context(), []byte("x")); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if _, can := sm.(engine.Snapshotter); can {
-			at, err := r.Trigger().Snapshot(t.Context())
+		defer h.Close()
+		for group, sm := range map[engine.GroupID]engine.StateMachine{
+			1: testbed.NewRegister(), 2: &testbed.KeptRegister{Register: testbed.Register{Changed: make(chan struct{})}}, 3: testbed.NewDiskRegister(&testbed.RegisterDisk{}),
+		} {
+			r, err := h.Open(group, engine.GroupConfig{}, sm)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := r.Trigger().Purge(t.Context(), at.Index); err != nil {
+			if err := r.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: h.Addr()})); err != nil {
 				t.Fatal(err)
 			}
+			if _, err := r.WaitLeader(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for range 3 {
+				if _, err := r.Propose(t.Context(), []byte("x")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if _, can := sm.(engine.Snapshotter); can {
+				at, err := r.Trigger().Snapshot(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := r.Trigger().Purge(t.Context(), at.Index); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := r.Close(); err != nil {
+				t.Fatal(err)
+			}
+			if err := h.Remove(t.Context(), group); err != nil {
+				t.Errorf("remove group %d with a %T: %v", group, sm, err)
+			}
 		}
-		if err := r.Close(); err != nil {
-			t.Fatal(err)
+		if got, want := h.Groups(), []engine.GroupStatus{{Group: 1, Removed: true}, {Group: 2, Removed: true}, {Group: 3, Removed: true}}; !slices.Equal(got, want) {
+			t.Errorf("groups %+v, want %+v", got, want)
 		}
-		if err := h.Remove(t.Context(), group); err != nil {
-			t.Errorf("remove group %d with a %T: %v", group, sm, err)
-		}
-	}
-	if got, want := h.Groups(), []engine.GroupStatus{{Group: 1, Removed: true}, {Group: 2, Removed: true}, {Group: 3, Removed: true}}; !slices.Equal(got, want) {
-		t.Errorf("groups %+v, want %+v", got, want)
-	}
+	})
 }
 
 // TestRemoveClosedWitness: GroupConfig made it one, which the host does not remember.

@@ -19,65 +19,66 @@ import (
 // group 3, which opens after a restart, and in group 4, which its copy lacks. Group 5 is new, and
 // forms while a host is down.
 func TestRestoredHost(t *testing.T) {
-	t.Parallel()
-	h := testbed.StartHostsWith(t, func(c *engine.Config) {
-		c.ElectionTimeoutMin, c.ElectionTimeoutMax = 300*time.Millisecond, 600*time.Millisecond
-	}, 1, 2, 3)
-	must := func(errs ...error) {
-		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
+	testbed.Virtually(t, func(t *testing.T) {
+		h := testbed.StartHostsWith(t, func(c *engine.Config) {
+			c.ElectionTimeoutMin, c.ElectionTimeoutMax = 300*time.Millisecond, 600*time.Millisecond
+		}, 1, 2, 3)
+		must := func(errs ...error) {
+			t.Helper()
+			if err := errors.Join(errs...); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	awaitReady := func(groups ...engine.GroupID) {
-		t.Helper()
-		for _, group := range groups {
-			testbed.Until(t, fmt.Sprint("group ", group, " to be ready"), func() bool { return h.Rafts[1][group].Ready(h.Context()) == nil })
+		awaitReady := func(groups ...engine.GroupID) {
+			t.Helper()
+			for _, group := range groups {
+				testbed.Until(t, fmt.Sprint("group ", group, " to be ready"), func() bool { return h.Rafts[1][group].Ready(h.Context()) == nil })
+			}
 		}
-	}
-	awaitFloor := func(groups ...engine.GroupID) {
-		t.Helper()
-		for _, group := range groups {
-			testbed.Until(t, fmt.Sprint("a floor in group ", group), func() bool {
-				floor, below := h.Rafts[1][group].Floor()
-				return below && floor.Entry.IsZero()
-			})
+		awaitFloor := func(groups ...engine.GroupID) {
+			t.Helper()
+			for _, group := range groups {
+				testbed.Until(t, fmt.Sprint("a floor in group ", group), func() bool {
+					floor, below := h.Rafts[1][group].Floor()
+					return below && floor.Entry.IsZero()
+				})
+			}
 		}
-	}
-	h.Initialize(1, 2, 3)
-	awaitReady(1, 2, 3)
-	dir, older := filepath.Join(h.Dir, "2"), filepath.Join(h.Dir, "older")
-	must(h.Hosts[2].Close(), h.Hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
-	h.Open(1, 1, 2, 3, 4)
-	h.OpenGroup(0, 4)
-	h.Initialize(4)
-	awaitReady(1, 2, 3, 4)
-	must(h.Hosts[1].Close(), h.Hosts[0].Close(), os.RemoveAll(dir), os.Rename(older, dir))
+		h.Initialize(1, 2, 3)
+		awaitReady(1, 2, 3)
+		dir, older := filepath.Join(h.Dir, "2"), filepath.Join(h.Dir, "older")
+		must(h.Hosts[2].Close(), h.Hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
+		h.Open(1, 1, 2, 3, 4)
+		h.OpenGroup(0, 4)
+		h.Initialize(4)
+		awaitReady(1, 2, 3, 4)
+		must(h.Hosts[1].Close(), h.Hosts[0].Close(), os.RemoveAll(dir), os.Rename(older, dir))
 
-	h.Open(0, 1)
-	h.Open(1, 2, 1)
-	awaitFloor(1, 2)
-	h.Open(2, 1)
-	awaitReady(1)
-	// This group has no membership, so its floor goes once both peers have named their groups.
-	h.OpenGroup(1, 6)
-	testbed.Until(t, "the peers' highest groups", func() bool {
-		err := h.Rafts[1][6].Ready(h.Context())
-		_, below := h.Rafts[1][6].Floor()
-		return errors.Is(err, engine.ErrNotMember) && !below
+		h.Open(0, 1)
+		h.Open(1, 2, 1)
+		awaitFloor(1, 2)
+		h.Open(2, 1)
+		awaitReady(1)
+		// This group has no membership, so its floor goes once both peers have named their groups.
+		h.OpenGroup(1, 6)
+		testbed.Until(t, "the peers' highest groups", func() bool {
+			err := h.Rafts[1][6].Ready(h.Context())
+			_, below := h.Rafts[1][6].Floor()
+			return errors.Is(err, engine.ErrNotMember) && !below
+		})
+
+		must(h.Hosts[0].Close(), h.Hosts[1].Close())
+		h.Open(1, 2, 3, 4, 5)
+		for group := engine.GroupID(2); group <= 5; group++ {
+			h.OpenGroup(2, group)
+		}
+		must(h.Rafts[1][4].Initialize(h.Context(), h.Members), h.Rafts[2][5].Initialize(h.Context(), h.Members))
+		awaitReady(5)
+		awaitFloor(2, 3, 4)
+
+		h.Open(0, 2, 3, 4)
+		awaitReady(2, 3, 4)
 	})
-
-	must(h.Hosts[0].Close(), h.Hosts[1].Close())
-	h.Open(1, 2, 3, 4, 5)
-	for group := engine.GroupID(2); group <= 5; group++ {
-		h.OpenGroup(2, group)
-	}
-	must(h.Rafts[1][4].Initialize(h.Context(), h.Members), h.Rafts[2][5].Initialize(h.Context(), h.Members))
-	awaitReady(5)
-	awaitFloor(2, 3, 4)
-
-	h.Open(0, 2, 3, 4)
-	awaitReady(2, 3, 4)
 }
 
 // TestNewGroupAfterRestoreAndReplacement creates groups while a voter is down. Host 2 was restored, and the

@@ -157,90 +157,93 @@ func TestLogAsksForSnapshots(t *testing.T) {
 
 // A group has no files of its own before its first snapshot, and none after its removal.
 func TestFilesOfGroups(t *testing.T) {
-	t.Parallel()
-	dir, elsewhere := t.TempDir(), t.TempDir()
-	h, open := soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir, SnapshotDir: elsewhere}})
-	files := func(want int) {
-		t.Helper()
-		if names, err := os.ReadDir(elsewhere); err != nil || len(names) != 2+want {
-			t.Errorf("%v, %v; want %d besides LOCK and the claim of the log", names, err, want)
+	testbed.Virtually(t, func(t *testing.T) {
+		dir, elsewhere := t.TempDir(), t.TempDir()
+		h, open := soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir, SnapshotDir: elsewhere}})
+		files := func(want int) {
+			t.Helper()
+			if names, err := os.ReadDir(elsewhere); err != nil || len(names) != 2+want {
+				t.Errorf("%v, %v; want %d besides LOCK and the claim of the log", names, err, want)
+			}
 		}
-	}
-	r := open(7, &testbed.Blob{})
-	open(8, &testbed.Blob{})
-	files(0)
-	if _, err := r.Trigger().Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	files(2) // a directory, and the log digests of its snapshots
-	if err := h.Remove(t.Context(), 7); err != nil {
-		t.Fatal(err)
-	}
-	files(0)
-	if _, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 2, ClusterID: "test", Dir: t.TempDir(), SnapshotDir: elsewhere, Listen: "127.0.0.1:0"}}); !errors.Is(err, vfs.ErrLocked) {
-		t.Errorf("two hosts with one directory for snapshots: %v, want ErrLocked", err)
-	}
+		r := open(7, &testbed.Blob{})
+		open(8, &testbed.Blob{})
+		files(0)
+		if _, err := r.Trigger().Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		files(2) // a directory, and the log digests of its snapshots
+		if err := h.Remove(t.Context(), 7); err != nil {
+			t.Fatal(err)
+		}
+		files(0)
+		if _, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 2, ClusterID: "test", Dir: t.TempDir(), SnapshotDir: elsewhere, Listen: "127.0.0.1:0"}}); !errors.Is(err, vfs.ErrLocked) {
+			t.Errorf("two hosts with one directory for snapshots: %v, want ErrLocked", err)
+		}
+	})
 }
 
 // TestInterruptedRemoval: a crash left the snapshots of a group that was removed from the log. The group never returns.
 func TestInterruptedRemoval(t *testing.T) {
-	t.Parallel()
-	dir, snapshots, copied := t.TempDir(), t.TempDir(), t.TempDir()
-	h, open := soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir, SnapshotDir: snapshots}})
-	if _, err := open(7, &testbed.Blob{}).Trigger().Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	group := filepath.Join(snapshots, "7")
-	if err := os.CopyFS(copied, os.DirFS(group)); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(h.Remove(t.Context(), 7), h.Close(), os.CopyFS(group, os.DirFS(copied))); err != nil {
-		t.Fatal(err)
-	}
-	soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir, SnapshotDir: snapshots}})
-	if _, err := os.Stat(group); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the snapshots are still there: %v", err)
-	}
+	testbed.Virtually(t, func(t *testing.T) {
+		dir, snapshots, copied := t.TempDir(), t.TempDir(), t.TempDir()
+		h, open := soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir, SnapshotDir: snapshots}})
+		if _, err := open(7, &testbed.Blob{}).Trigger().Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		group := filepath.Join(snapshots, "7")
+		if err := os.CopyFS(copied, os.DirFS(group)); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(h.Remove(t.Context(), 7), h.Close(), os.CopyFS(group, os.DirFS(copied))); err != nil {
+			t.Fatal(err)
+		}
+		soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir, SnapshotDir: snapshots}})
+		if _, err := os.Stat(group); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the snapshots are still there: %v", err)
+		}
+	})
 }
 
 // Groups restore their snapshots in turns too. One that waits for its turn can be closed, and its neighbours work.
 func TestRestoresTakeTurns(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	h, open := soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir}})
-	const slots, groups = 4, 6
-	for group := range engine.GroupID(groups) {
-		if _, err := open(group+1, &testbed.Blob{}).Trigger().Snapshot(t.Context()); err != nil {
+	testbed.Virtually(t, func(t *testing.T) {
+		dir := t.TempDir()
+		h, open := soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir}})
+		const slots, groups = 4, 6
+		for group := range engine.GroupID(groups) {
+			if _, err := open(group+1, &testbed.Blob{}).Trigger().Snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := h.Close(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := h.Close(); err != nil {
-		t.Fatal(err)
-	}
-	_, open = soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir}})
-	var reading atomic.Int32
-	release := make(chan struct{})
-	var rafts []*engine.Raft
-	for group := range engine.GroupID(groups) {
-		var once sync.Once
-		rafts = append(rafts, open(group+1, &testbed.Blob{Reading: func() {
-			once.Do(func() { reading.Add(1) })
-			<-release
-		}}))
-	}
-	testbed.Until(t, "all slots to be taken", func() bool { return reading.Load() == slots })
-	open(100, &testbed.Blob{})
-	for _, r := range rafts {
-		if r.Metrics().Snapshots.RestoredBytes > 0 {
-			continue
+		_, open = soleHost(t, engine.HostConfig{Config: engine.Config{Dir: dir}})
+		var reading atomic.Int32
+		release := make(chan struct{})
+		var rafts []*engine.Raft
+		for group := range engine.GroupID(groups) {
+			var once sync.Once
+			rafts = append(rafts, open(group+1, &testbed.Blob{Reading: func() {
+				once.Do(func() { reading.Add(1) })
+				<-release
+			}}))
 		}
-		if err := r.Close(); err != nil || reading.Load() != slots {
-			t.Errorf("closing a group that waits: %v, with %d that restore", err, reading.Load())
+		testbed.Until(t, "all slots to be taken", func() bool { return reading.Load() == slots })
+		open(100, &testbed.Blob{})
+		for _, r := range rafts {
+			if r.Metrics().Snapshots.RestoredBytes > 0 {
+				continue
+			}
+			if err := r.Close(); err != nil || reading.Load() != slots {
+				t.Errorf("closing a group that waits: %v, with %d that restore", err, reading.Load())
+			}
+			break
 		}
-		break
-	}
-	close(release)
-	testbed.Until(t, "the others to restore their states", func() bool { return reading.Load() == groups-1 })
+		close(release)
+		testbed.Until(t, "the others to restore their states", func() bool { return reading.Load() == groups-1 })
+	})
 }
 
 // A host that was away gets the snapshots of many groups from several others, which send more at a time than it receives.

@@ -106,88 +106,90 @@ func (f fullFile) WriteAt(p []byte, at int64) (int, error) {
 
 // After a restart, the useless files of a group give way before the program has opened that group.
 func TestClosedGroupGivesWay(t *testing.T) {
-	t.Parallel()
-	cfg, disk := loneConfig(t), &fullUntilGone{}
-	cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
-	h := openLone(t, cfg)
-	closed := h.lead(2, nil)
-	h.snapshot(closed)
-	h.snapshot(closed)
-	h.check(testbed.Err(closed.Propose(t.Context(), []byte("follows the purge"))))
-	h.check(h.Close())
-	taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
-	if len(taken) != 2 {
-		t.Fatalf("snapshots %v, want two", taken)
-	}
-	order := []string{filepath.Join(cfg.SnapshotDir, "2", "own.TEMP"), taken[0], taken[0] + ".1.broken"}
-	h.check(errors.Join(os.WriteFile(order[0], nil, 0o600), os.WriteFile(order[2], nil, 0o600)))
-
-	h = openLone(t, cfg)
-	open := h.lead(1, nil)
-	for i, path := range order {
-		if absent(path) {
-			t.Fatalf("%s was deleted before step %d", path, i)
+	testbed.Virtually(t, func(t *testing.T) {
+		cfg, disk := loneConfig(t), &fullUntilGone{}
+		cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
+		h := openLone(t, cfg)
+		closed := h.lead(2, nil)
+		h.snapshot(closed)
+		h.snapshot(closed)
+		h.check(testbed.Err(closed.Propose(t.Context(), []byte("follows the purge"))))
+		h.check(h.Close())
+		taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
+		if len(taken) != 2 {
+			t.Fatalf("snapshots %v, want two", taken)
 		}
-		disk.path.Store(&path)
-		h.snapshot(open)
-	}
-	disk.path.Store(&taken[1])
-	h.check(testbed.Err(open.Propose(t.Context(), []byte("x"))))
-	if _, err := open.Trigger().Snapshot(t.Context()); !errors.Is(err, syscall.ENOSPC) {
-		t.Fatalf("with only the newest snapshot of the closed group left: %v", err)
-	}
-	disk.path.Store(nil)
-	h.snapshot(h.lead(2, nil))
+		order := []string{filepath.Join(cfg.SnapshotDir, "2", "own.TEMP"), taken[0], taken[0] + ".1.broken"}
+		h.check(errors.Join(os.WriteFile(order[0], nil, 0o600), os.WriteFile(order[2], nil, 0o600)))
+
+		h = openLone(t, cfg)
+		open := h.lead(1, nil)
+		for i, path := range order {
+			if absent(path) {
+				t.Fatalf("%s was deleted before step %d", path, i)
+			}
+			disk.path.Store(&path)
+			h.snapshot(open)
+		}
+		disk.path.Store(&taken[1])
+		h.check(testbed.Err(open.Propose(t.Context(), []byte("x"))))
+		if _, err := open.Trigger().Snapshot(t.Context()); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("with only the newest snapshot of the closed group left: %v", err)
+		}
+		disk.path.Store(nil)
+		h.snapshot(h.lead(2, nil))
+	})
 }
 
 // A damaged entry that its group can't purge holds up the whole log, so the host asks for help.
 func TestDamageThatNoGroupPurges(t *testing.T) {
-	t.Parallel()
-	for _, advice := range []string{"is not open: open it", "takes no snapshots: remove it"} {
-		cfg := loneConfig(t)
-		h, isClosed := openLone(t, cfg), strings.Contains(advice, "not open")
-		var sm engine.StateMachine
-		if !isClosed {
-			sm = testbed.NewRegister()
-		}
-		busy, rotten := h.lead(1, nil), h.lead(2, sm)
-		h.check(testbed.Err(rotten.Propose(t.Context(), []byte("this entry rots"))))
-		if isClosed { // it keeps its log behind a snapshot
-			h.check(rotten.Close())
-			sm, _ = testbed.KeptMachine(0)
-			keeping, err := h.Open(2, engine.GroupConfig{Keep: engine.LogKeep{Entries: 100}}, sm)
+	testbed.Virtually(t, func(t *testing.T) {
+		for _, advice := range []string{"is not open: open it", "takes no snapshots: remove it"} {
+			cfg := loneConfig(t)
+			h, isClosed := openLone(t, cfg), strings.Contains(advice, "not open")
+			var sm engine.StateMachine
+			if !isClosed {
+				sm = testbed.NewRegister()
+			}
+			busy, rotten := h.lead(1, nil), h.lead(2, sm)
+			h.check(testbed.Err(rotten.Propose(t.Context(), []byte("this entry rots"))))
+			if isClosed { // it keeps its log behind a snapshot
+				h.check(rotten.Close())
+				sm, _ = testbed.KeptMachine(0)
+				keeping, err := h.Open(2, engine.GroupConfig{Keep: engine.LogKeep{Entries: 100}}, sm)
+				h.check(err)
+				h.check(testbed.Err(keeping.WaitLeader(t.Context())))
+				h.check(testbed.Err(keeping.Propose(t.Context(), []byte("x"))))
+				h.check(testbed.Err(keeping.Trigger().Snapshot(t.Context())))
+				h.check(keeping.Close())
+			}
+			segment := filepath.Join(cfg.Dir, "wal", "00000000000000000001")
+			content, err := os.ReadFile(segment)
 			h.check(err)
-			h.check(testbed.Err(keeping.WaitLeader(t.Context())))
-			h.check(testbed.Err(keeping.Propose(t.Context(), []byte("x"))))
-			h.check(testbed.Err(keeping.Trigger().Snapshot(t.Context())))
-			h.check(keeping.Close())
-		}
-		segment := filepath.Join(cfg.Dir, "wal", "00000000000000000001")
-		content, err := os.ReadFile(segment)
-		h.check(err)
-		f, err := os.OpenFile(segment, os.O_WRONLY, 0)
-		h.check(err)
-		_, err = f.WriteAt([]byte("?"), int64(bytes.Index(content, []byte("rots"))))
-		h.check(errors.Join(err, f.Close()))
+			f, err := os.OpenFile(segment, os.O_WRONLY, 0)
+			h.check(err)
+			_, err = f.WriteAt([]byte("?"), int64(bytes.Index(content, []byte("rots"))))
+			h.check(errors.Join(err, f.Close()))
 
-		h.snapshot(busy)
-		h.snapshot(busy)
-		testbed.Until(t, "the host to report the damage", func() bool {
-			err = h.Ready(t.Context())
-			return errors.Is(err, codec.ErrCorrupt)
-		})
-		if !strings.Contains(err.Error(), advice) {
-			t.Errorf("%v, want the advice %q", err, advice)
+			h.snapshot(busy)
+			h.snapshot(busy)
+			testbed.Until(t, "the host to report the damage", func() bool {
+				err = h.Ready(t.Context())
+				return errors.Is(err, codec.ErrCorrupt)
+			})
+			if !strings.Contains(err.Error(), advice) {
+				t.Errorf("%v, want the advice %q", err, advice)
+			}
+			if isClosed {
+				sm, _ = testbed.KeptMachine(0)
+				_, err = h.Open(2, engine.GroupConfig{Keep: engine.LogKeep{Entries: 100}}, sm)
+				h.check(err)
+			} else {
+				h.check(h.Remove(t.Context(), 2))
+			}
+			testbed.Until(t, "the damaged segment to be deleted", func() bool { return absent(segment) && h.Ready(t.Context()) == nil })
+			h.check(h.Close())
+			openLone(t, cfg)
 		}
-		if isClosed {
-			sm, _ = testbed.KeptMachine(0)
-			_, err = h.Open(2, engine.GroupConfig{Keep: engine.LogKeep{Entries: 100}}, sm)
-			h.check(err)
-		} else {
-			h.check(h.Remove(t.Context(), 2))
-		}
-		testbed.Until(t, "the damaged segment to be deleted", func() bool { return absent(segment) && h.Ready(t.Context()) == nil })
-		h.check(h.Close())
-		openLone(t, cfg)
-	}
+	})
 }

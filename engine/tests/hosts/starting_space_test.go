@@ -49,30 +49,31 @@ func (f *slowVerify) holdStart(t *testing.T, h *engine.Host, snapshot string, sm
 
 // A group that is verifying its newest snapshot gives up the older one, as a closed group does.
 func TestStartingGroupGivesWay(t *testing.T) {
-	t.Parallel()
-	cfg := loneConfig(t)
-	disk := &slowVerify{fullUntilGone: &fullUntilGone{}, reached: make(chan struct{}), release: make(chan struct{})}
-	cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
-	h := openLone(t, cfg)
-	two := h.lead(2, nil)
-	h.snapshot(two)
-	h.snapshot(two)
-	h.check(testbed.Err(two.Propose(t.Context(), []byte("follows the purge"))))
-	h.check(h.Close())
-	taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
-	if len(taken) != 2 {
-		t.Fatalf("snapshots %v, want two", taken)
-	}
+	testbed.Virtually(t, func(t *testing.T) {
+		cfg := loneConfig(t)
+		disk := &slowVerify{fullUntilGone: &fullUntilGone{}, reached: make(chan struct{}), release: make(chan struct{})}
+		cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
+		h := openLone(t, cfg)
+		two := h.lead(2, nil)
+		h.snapshot(two)
+		h.snapshot(two)
+		h.check(testbed.Err(two.Propose(t.Context(), []byte("follows the purge"))))
+		h.check(h.Close())
+		taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
+		if len(taken) != 2 {
+			t.Fatalf("snapshots %v, want two", taken)
+		}
 
-	h = openLone(t, cfg)
-	one := h.lead(1, nil)
-	sm, _ := testbed.KeptMachine(0)
-	defer disk.holdStart(t, h.Host, taken[1], sm)()
-	disk.path.Store(&taken[0])
-	h.check(testbed.Err(one.Propose(t.Context(), []byte("x"))))
-	if _, err := one.Trigger().Snapshot(t.Context()); err != nil {
-		t.Errorf("group 2's older snapshot did not give way: %v", err)
-	}
+		h = openLone(t, cfg)
+		one := h.lead(1, nil)
+		sm, _ := testbed.KeptMachine(0)
+		defer disk.holdStart(t, h.Host, taken[1], sm)()
+		disk.path.Store(&taken[0])
+		h.check(testbed.Err(one.Propose(t.Context(), []byte("x"))))
+		if _, err := one.Trigger().Snapshot(t.Context()); err != nil {
+			t.Errorf("group 2's older snapshot did not give way: %v", err)
+		}
+	})
 }
 
 // bulky is a state machine whose snapshots are so large that they are deleted in steps.
@@ -86,31 +87,32 @@ func (bulky) Restore(r io.Reader) error                   { return testbed.Err(i
 
 // A group that is verifying its newest snapshot frees the space of one that it has begun to delete.
 func TestStartingGroupFreesDeletedSnapshots(t *testing.T) {
-	t.Parallel()
-	cfg := loneConfig(t)
-	disk := &slowVerify{fullUntilGone: &fullUntilGone{}, reached: make(chan struct{}), release: make(chan struct{})}
-	cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
-	h := openLone(t, cfg)
-	two := h.lead(2, bulky{})
-	h.snapshot(two)
-	h.snapshot(two)
-	h.check(h.Close())
-	taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
-	if len(taken) != 2 {
-		t.Fatalf("snapshots %v, want two", taken)
-	}
+	testbed.Virtually(t, func(t *testing.T) {
+		cfg := loneConfig(t)
+		disk := &slowVerify{fullUntilGone: &fullUntilGone{}, reached: make(chan struct{}), release: make(chan struct{})}
+		cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
+		h := openLone(t, cfg)
+		two := h.lead(2, bulky{})
+		h.snapshot(two)
+		h.snapshot(two)
+		h.check(h.Close())
+		taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
+		if len(taken) != 2 {
+			t.Fatalf("snapshots %v, want two", taken)
+		}
 
-	cfg.SnapshotsKept = 1
-	h = openLone(t, cfg)
-	one := h.lead(1, nil)
-	defer disk.holdStart(t, h.Host, taken[1], bulky{})()
-	deleted, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.TEMP"))
-	if len(deleted) != 1 {
-		t.Fatalf("deleted snapshots %v, want one", deleted)
-	}
-	disk.path.Store(&deleted[0])
-	h.check(testbed.Err(one.Propose(t.Context(), []byte("x"))))
-	if _, err := one.Trigger().Snapshot(t.Context()); err != nil {
-		t.Errorf("group 2's deleted snapshot did not give way: %v", err)
-	}
+		cfg.SnapshotsKept = 1
+		h = openLone(t, cfg)
+		one := h.lead(1, nil)
+		defer disk.holdStart(t, h.Host, taken[1], bulky{})()
+		deleted, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.TEMP"))
+		if len(deleted) != 1 {
+			t.Fatalf("deleted snapshots %v, want one", deleted)
+		}
+		disk.path.Store(&deleted[0])
+		h.check(testbed.Err(one.Propose(t.Context(), []byte("x"))))
+		if _, err := one.Trigger().Snapshot(t.Context()); err != nil {
+			t.Errorf("group 2's deleted snapshot did not give way: %v", err)
+		}
+	})
 }
