@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -173,7 +174,8 @@ func TestDirectoryInUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, cfg, vfs.ErrLocked, dir)
+	// In virtual time, since Open waits two seconds for the lock.
+	testbed.Watched(t, func(t *testing.T) { refuses(t, cfg, vfs.ErrLocked, dir) })
 
 	out, err := exec.Command(os.Args[0], childFlag, "open", dir).CombinedOutput()
 	var exit *exec.ExitError

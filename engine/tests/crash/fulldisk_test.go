@@ -35,6 +35,7 @@ func stopsWith(t *testing.T, n *engine.Raft, put error, cause error) {
 // TestDiskFullOfANode fills the disk of a node in the middle of a write. The node stops and says why. When there is
 // room again, it opens with everything that it acknowledged.
 func TestDiskFullOfANode(t *testing.T) {
+	t.Parallel()
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO} {
 		t.Run(cause.Error(), func(t *testing.T) {
 			mem, b := vfs.NewMem(), newAnswerLog()

@@ -206,8 +206,15 @@ func syncCounter(name string, flag int) *atomic.Int64 {
 	return &bufferedSyncs
 }
 
-// logSyncs logs the syncs of a test when it ends. Such a test must not run in parallel.
+// counting is held by the test whose syncs are being counted, since all tests share the counters.
+var counting sync.Mutex
+
+// logSyncs logs the syncs of a test when it ends. Such tests take turns, but run beside the tests
+// that mostly wait. Those must not use a [powerDisk].
 func logSyncs(t *testing.T) {
+	t.Parallel()
+	counting.Lock()
+	t.Cleanup(counting.Unlock)
 	buffered, direct := bufferedSyncs.Load(), directSyncs.Load()
 	t.Cleanup(func() {
 		t.Logf("syncs counted: %d buffered, %d direct", bufferedSyncs.Load()-buffered, directSyncs.Load()-direct)

@@ -288,6 +288,7 @@ func installWithCut(ctx context.Context, seed uint64, step int) (cut bool, err e
 // TestPowerCutAtEachStepOfASnapshot cuts the power before each operation in turn while a node takes a snapshot,
 // purges its log, and takes another snapshot.
 func TestPowerCutAtEachStepOfASnapshot(t *testing.T) {
+	t.Parallel()
 	for _, place := range []statePlace{inMemory, onDisk} {
 		t.Run(string(place), func(t *testing.T) { cutAtEachStepOfASnapshot(t, place) })
 	}
