@@ -122,7 +122,7 @@ func (m *member) obey(c *command) (r reply, err error) {
 		r.Address = m.node.Addr()
 	case "initialize":
 		if err = m.node.Initialize(ctx, codec.NewMembership(codec.OneLeaderPerTerm, c.Members...)); err == nil {
-			_, err = m.node.WaitLeader(ctx)
+			err = elect(ctx, m.node)
 		}
 	case "grow":
 		_, err = m.node.Propose(ctx, growEntry(c.Bytes))
@@ -260,4 +260,18 @@ func resident() int64 {
 		return 0
 	}
 	return pages * int64(os.Getpagesize())
+}
+
+// elect saves the wait for the first election. An attempt may fail while the others don't know the
+// node yet, and each one gets more time, since the next one ends it.
+func elect(ctx context.Context, node *engine.Raft) error {
+	for wait := 50 * time.Millisecond; ; wait *= 2 {
+		_ = node.Trigger().Elect() // refused if it already leads
+		soon, cancel := context.WithTimeout(ctx, wait)
+		_, err := node.WaitLeader(soon)
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return err
+		}
+	}
 }
