@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -18,6 +19,7 @@ func (sink) Apply([]engine.Entry, []engine.Result) error { return nil }
 
 // TestHandlers checks the answers for a node that waits for a cluster, one that serves, and one that is closed.
 func TestHandlers(t *testing.T) {
+synctest.Test(t, func(t *testing.T) {
 	log := engine.MemoryLog()
 	cfg := engine.Config{NodeID: 1, ClusterID: "one", Log: log, Transport: netio.NewNetwork().Transport(1, "one", log.Incarnation())}
 	node, err := engine.Open(cfg, sink{})
@@ -39,6 +41,7 @@ func TestHandlers(t *testing.T) {
 	}
 	want("closed", Ready(node), 503, "stopped")
 	want("closed", Alive(node), 503, "stopped")
+})
 }
 
 // wantAnswer checks what a handler answers to a probe.
@@ -53,6 +56,7 @@ func wantAnswer(t *testing.T, state string, h http.Handler, code int, text strin
 
 // TestHandlersOfAHost checks the answers for a host whose only group has no quorum, and for one that is closed.
 func TestHandlersOfAHost(t *testing.T) {
+t.Parallel()
 	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "one", Log: engine.MemoryLog(), Listen: "127.0.0.1:0"}})
 	if err != nil {
 		t.Fatal(err)

@@ -68,9 +68,10 @@ func startWatched(t *testing.T) *watched {
 	if err := first.Initialize(t.Context(), codec.NewMembership(codec.SeveralLeadersPerTerm, members...)); err != nil {
 		t.Fatal(err)
 	}
-	for w.leader == nil {
+	// Each attempt gets more time, since the next one ends it.
+	for wait := 50 * time.Millisecond; w.leader == nil; wait *= 2 {
 		_ = first.Trigger().Elect() // refused if it already leads
-		soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		soon, cancel := context.WithTimeout(t.Context(), wait)
 		if leader, err := first.WaitLeader(soon); err == nil {
 			w.leader = w.nodes[fmt.Sprint(leader.ID)]
 		} else if t.Context().Err() != nil {
@@ -114,6 +115,7 @@ func values(f *dto.MetricFamily, label string) map[string]float64 {
 
 // TestNames compares names, types, labels and help texts with testdata, because dashboards and alerts depend on them.
 func TestNames(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t)
 	openHost(t, w.registry, 10, 1)
 	problems, err := testutil.GatherAndLint(w.registry)
@@ -329,7 +331,7 @@ func TestCollectorsOfOneConfig(t *testing.T) {
 func TestCollectorsOfDrawnIDs(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()
-	var ids []string
+	var nodes []*engine.Raft
 	for range 2 {
 		address := loopback.Address(t)
 		cfg := engine.Config{ClusterID: "drawn", Dir: t.TempDir(), Listen: address, Join: []string{address}}
@@ -342,7 +344,11 @@ func TestCollectorsOfDrawnIDs(t *testing.T) {
 		}
 		defer node.Close()
 		c.Attach(node)
-		if err := node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: node.NodeID(), Address: address})); err != nil {
+		nodes = append(nodes, node)
+	}
+	var ids []string
+	for _, node := range nodes { // Initialize waits until a node has been open for a second
+		if err := node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: node.NodeID(), Address: node.Addr()})); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := node.WaitLeader(t.Context()); err != nil {

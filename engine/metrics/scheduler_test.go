@@ -29,7 +29,7 @@ func TestRebucket(t *testing.T) {
 // TestSchedulerLatency: goroutines that wait behind one that computes appear above the alert's threshold.
 func TestSchedulerLatency(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
-	openHost(t, registry, 1, 1)
+	openHost(t, registry, 1, 0)
 	late := func() uint64 {
 		h := gather(t, registry)["millrace_scheduler_latency_seconds"].GetMetric()[0].GetHistogram()
 		for _, b := range h.GetBucket() {
