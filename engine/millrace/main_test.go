@@ -85,9 +85,10 @@ func open(t *testing.T, cfg engine.Config) (*engine.Raft, *lines) {
 	return node, state
 }
 
-// leads waits until the node leads.
+// leads waits until the only voter of a cluster leads, and saves it the election timeout.
 func leads(t *testing.T, node *engine.Raft) {
 	t.Helper()
+	_ = node.Trigger().Elect() // refused if it already leads
 	if _, err := node.WaitLeader(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +97,11 @@ func leads(t *testing.T, node *engine.Raft) {
 // write makes a data directory with some entries, and returns the node, which still runs.
 func write(t *testing.T, cluster, dir string, texts ...string) *engine.Raft {
 	t.Helper()
-	node, _ := open(t, engine.Config{NodeID: 1, ClusterID: cluster, Dir: dir})
+	node, _ := open(t, engine.Config{
+		NodeID: 1, ClusterID: cluster, Dir: dir,
+		Listen:   "127.0.0.1:0",                      // with a fixed port, Initialize would wait a second for other members
+		Switches: engine.Switches{NoElections: true}, // leads starts the only one, so the term is 1
+	})
 	if err := node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +124,7 @@ func TestDumpPrintsTheTime(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	began := time.Now().UTC().Truncate(time.Millisecond)
-	node, _ := open(t, engine.Config{NodeID: 1, ClusterID: "clock", Dir: data, EntryTime: time.Hour})
+	node, _ := open(t, engine.Config{NodeID: 1, ClusterID: "clock", Dir: data, Listen: "127.0.0.1:0", EntryTime: time.Hour})
 	if err := node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		t.Fatal(err)
 	}

@@ -61,6 +61,9 @@ func startCluster(t *testing.T, n int, adjust ...func(*running)) *running {
 	if err := c.nodes[1].raft.Initialize(t.Context(), engine.NewMembership(members...)); err != nil {
 		t.Fatal(err)
 	}
+	if n == 1 {
+		leads(t, c.nodes[1].raft)
+	}
 	if c.signs != nil {
 		files := c.certificate(0)
 		c.flags = []string{"--cert", files.Certificate, "--key", files.Key, "--ca", files.Authorities}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -105,6 +106,9 @@ func TestStatusSaysThatWritesAreStuck(t *testing.T) {
 	stuck, idle := waitingLeader(1), waitingLeader(2)
 	idle.Committed = idle.Last
 	const says = "the leader commits nothing: entry 8 "
+	// Each case waits for stuckAfter. As parallel subtests, they would begin after all other tests.
+	var cases sync.WaitGroup
+	defer cases.Wait()
 	for name, test := range map[string]struct {
 		groups      []admin.Status
 		flags, once []string
@@ -113,18 +117,18 @@ func TestStatusSaysThatWritesAreStuck(t *testing.T) {
 		"host": {[]admin.Status{stuck, idle}, nil, []string{"2 groups; in 1 of them the leader commits nothing", says, stuckAdvice}},
 		"json": {[]admin.Status{stuck, idle}, []string{"--json", "--wait"}, []string{`"writes_stuck":true`}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var answer strings.Builder
-			for _, s := range test.groups {
-				if err := printJSON(&answer, s); err != nil {
-					t.Fatal(err)
-				}
+		var answer strings.Builder
+		for _, s := range test.groups {
+			if err := printJSON(&answer, s); err != nil {
+				t.Fatal(err)
 			}
-			out, _ := millrace(t, 0, append([]string{"status", "--at", fake(t, answer.String(), http.NotFound)}, test.flags...)...)
+		}
+		at := fake(t, answer.String(), http.NotFound)
+		cases.Go(func() {
+			out, _ := millrace(t, 0, append([]string{"status", "--at", at}, test.flags...)...)
 			for _, want := range test.once {
 				if strings.Count(out, want) != 1 {
-					t.Errorf("want %q once in\n%s", want, out)
+					t.Errorf("%s: want %q once in\n%s", name, want, out)
 				}
 			}
 		})
