@@ -203,6 +203,7 @@ func testNodeInitializedAloneIsExplainedOnce(t *testing.T) {
 
 // TestMistakesOfTheFirstHour return an error at once, with advice, and add no member.
 func TestMistakesOfTheFirstHour(t *testing.T) {
+	t.Parallel()
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Memory: true, Adjust: func(cfg *engine.Config) {
 		if cfg.NodeID == 3 {
 			cfg.ClusterID = "typo"

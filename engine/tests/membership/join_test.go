@@ -140,36 +140,37 @@ func (j *joining) await() {
 
 // TestJoin: the same start forms a cluster, brings nodes back, adds new ones, and replaces one that lost its disk under load.
 func TestJoin(t *testing.T) {
-	t.Parallel()
-	j := newJoining(t, 5, 3)
-	j.join = j.listen[:3]
-	for i := range 3 {
-		j.start(i)
-	}
-	j.await()
-	id := j.nodes[1].NodeID()
-	j.stop(1)
-	if again := j.start(1); again.NodeID() != id {
-		t.Errorf("node %d comes back as %d", id, again.NodeID())
-	}
-	j.await()
+	testbed.Virtually(t, func(t *testing.T) {
+		j := newJoining(t, 5, 3)
+		j.join = j.listen[:3]
+		for i := range 3 {
+			j.start(i)
+		}
+		j.await()
+		id := j.nodes[1].NodeID()
+		j.stop(1)
+		if again := j.start(1); again.NodeID() != id {
+			t.Errorf("node %d comes back as %d", id, again.NodeID())
+		}
+		j.await()
 
-	j.join = j.listen
-	j.start(3)
-	j.start(4)
-	j.await()
+		j.join = j.listen
+		j.start(3)
+		j.start(4)
+		j.await()
 
-	written, stopped := j.write()
-	lost := j.nodes[2].NodeID()
-	j.lose(2)
-	if again := j.start(2); again.NodeID() == lost {
-		t.Errorf("a node without a disk has its old ID %d", lost)
-	}
-	j.await()
-	stopped()
-	for i := range j.nodes {
-		j.sms[i].Await(t, int(written.Load()))
-	}
+		written, stopped := j.write()
+		lost := j.nodes[2].NodeID()
+		j.lose(2)
+		if again := j.start(2); again.NodeID() == lost {
+			t.Errorf("a node without a disk has its old ID %d", lost)
+		}
+		j.await()
+		stopped()
+		for i := range j.nodes {
+			j.sms[i].Await(t, int(written.Load()))
+		}
+	})
 }
 
 // TestJoinWithoutAFixedAddress: a node that lost its disk moves again before it is a voter, and its leader is restarted meanwhile. It

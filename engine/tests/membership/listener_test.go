@@ -119,27 +119,28 @@ func submit(t *testing.T, r *engine.Raft, data string) {
 }
 
 func TestJoinAndTLSOverConnectionsOfTheProgram(t *testing.T) {
-	t.Parallel()
-	ours := authority(t, "ours")
-	issued, err := ours.Issue("test", 1, func(c *x509.Certificate) { c.URIs = []*url.URL{trust.AnyName("x", "test")} })
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, err := issued.Write(t.TempDir(), "node", ours)
-	if err != nil {
-		t.Fatal(err)
-	}
-	j, _ := onPipes(t, func(cfg *engine.Config) {
-		cfg.TLS = &engine.TLS{Certificate: files.Certificate, Key: files.Key, Authorities: files.Authorities}
-		cfg.MemberData = "clients of " + cfg.Advertise
-	})
-	submit(t, j.nodes[0], strings.Repeat("x", 1<<20))
-	j.lose(1)
-	j.start(1)
-	j.await()
-	submit(t, j.nodes[1], "after the replacement")
-	testbed.Until(t, "the data of the new node", func() bool {
-		return memberOf(j.nodes[0], j.nodes[1].NodeID()).Data == "clients of node-1.invalid:1"
+	testbed.Virtually(t, func(t *testing.T) {
+		ours := authority(t, "ours")
+		issued, err := ours.Issue("test", 1, func(c *x509.Certificate) { c.URIs = []*url.URL{trust.AnyName("x", "test")} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		files, err := issued.Write(t.TempDir(), "node", ours)
+		if err != nil {
+			t.Fatal(err)
+		}
+		j, _ := onPipes(t, func(cfg *engine.Config) {
+			cfg.TLS = &engine.TLS{Certificate: files.Certificate, Key: files.Key, Authorities: files.Authorities}
+			cfg.MemberData = "clients of " + cfg.Advertise
+		})
+		submit(t, j.nodes[0], strings.Repeat("x", 1<<20))
+		j.lose(1)
+		j.start(1)
+		j.await()
+		submit(t, j.nodes[1], "after the replacement")
+		testbed.Until(t, "the data of the new node", func() bool {
+			return memberOf(j.nodes[0], j.nodes[1].NodeID()).Data == "clients of node-1.invalid:1"
+		})
 	})
 }
 
@@ -168,16 +169,17 @@ func TestFastFailoverOverConnectionsOfTheProgram(t *testing.T) {
 
 // TestRepairKeepsTheListener: a node asks the others before it repairs itself, on a transport that it then closes.
 func TestRepairKeepsTheListener(t *testing.T) {
-	t.Parallel()
-	j, _ := onPipes(t, func(cfg *engine.Config) { cfg.Insecure = true })
-	submit(t, j.nodes[0], "x")
-	before := j.nodes[2].NodeID()
-	j.stop(2)
-	j.flip(2)
-	if j.start(2).NodeID() == before {
-		t.Fatal("the node was not repaired")
-	}
-	j.await()
+	testbed.Virtually(t, func(t *testing.T) {
+		j, _ := onPipes(t, func(cfg *engine.Config) { cfg.Insecure = true })
+		submit(t, j.nodes[0], "x")
+		before := j.nodes[2].NodeID()
+		j.stop(2)
+		j.flip(2)
+		if j.start(2).NodeID() == before {
+			t.Fatal("the node was not repaired")
+		}
+		j.await()
+	})
 }
 
 func TestListenerIsChecked(t *testing.T) {

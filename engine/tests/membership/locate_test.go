@@ -76,20 +76,19 @@ func TestAllNodesAtNewAddresses(t *testing.T) {
 // does not wait for it.
 func TestPeerAddressThatDoesNotHelp(t *testing.T) {
 	t.Parallel()
-	hangs := make(chan struct{})
-	t.Cleanup(func() { close(hangs) })
-	for what, ask := range map[string]func(context.Context, codec.NodeID) string{
-		"nothing":        func(context.Context, codec.NodeID) string { return "" },
-		"no address":     func(context.Context, codec.NodeID) string { return "somewhere" },
-		"nobody there":   func(context.Context, codec.NodeID) string { return "127.0.0.1:1" },
-		"panic":          func(context.Context, codec.NodeID) string { panic("no idea") },
-		"until its end":  func(ctx context.Context, _ codec.NodeID) string { <-ctx.Done(); return "" },
-		"without an end": func(context.Context, codec.NodeID) string { <-hangs; return "" },
+	for what, ask := range map[string]func(call context.Context, testEnded <-chan struct{}) string{
+		"nothing":        func(context.Context, <-chan struct{}) string { return "" },
+		"no address":     func(context.Context, <-chan struct{}) string { return "somewhere" },
+		"nobody there":   func(context.Context, <-chan struct{}) string { return "127.0.0.1:1" },
+		"panic":          func(context.Context, <-chan struct{}) string { panic("no idea") },
+		"until its end":  func(ctx context.Context, _ <-chan struct{}) string { <-ctx.Done(); return "" },
+		"without an end": func(_ context.Context, testEnded <-chan struct{}) string { <-testEnded; return "" },
 	} {
-		t.Run(what, func(t *testing.T) {
-			t.Parallel()
+		testbed.RunVirtually(t, what, func(t *testing.T) {
+			ended := make(chan struct{})
+			t.Cleanup(func() { close(ended) }) // after the nodes have closed
 			c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Memory: true, Adjust: func(cfg *engine.Config) {
-				cfg.PeerAddress = ask
+				cfg.PeerAddress = func(ctx context.Context, _ codec.NodeID) string { return ask(ctx, ended) }
 			}})
 			c.Propose("x")
 			c.Agree(1)
