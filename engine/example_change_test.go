@@ -29,6 +29,20 @@ func openWithTimeout(net *netio.Network, id engine.NodeID, electionTimeout time.
 	return node
 }
 
+// openListening opens a node in memory, on a port that the system chooses. Such a node need not
+// wait before it becomes the only member of a cluster; see [engine.Raft.Initialize].
+func openListening(id engine.NodeID) *engine.Raft {
+	node, err := engine.Open(engine.Config{
+		NodeID: id, ClusterID: "examples", Log: engine.MemoryLog(), Listen: "127.0.0.1:0",
+		ElectionTimeoutMin: 5 * time.Second, // a busy machine may pause without causing an election
+		NoTransferOnClose:  true,            // all nodes close together
+	}, counter{})
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return node
+}
+
 // elected makes a node of a new cluster start an election at once, instead of after a timeout, and returns the leader.
 func elected(ctx context.Context, node *engine.Raft) (engine.Node, error) {
 	for wait := 50 * time.Millisecond; ; wait *= 2 {
@@ -70,14 +84,13 @@ func openCluster(ctx context.Context, ids ...engine.NodeID) (nodes map[engine.No
 // change is made only if the membership is still the same.
 func ExampleRaft_ChangeMembership() {
 	ctx := context.Background()
-	net := netio.NewNetwork()
 	var nodes []*engine.Raft
 	for id := engine.NodeID(1); id <= 3; id++ {
-		nodes = append(nodes, openNode(net, id))
+		nodes = append(nodes, openListening(id))
 		defer nodes[id-1].Close()
 	}
 	first := nodes[0]
-	if err := first.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
+	if err := first.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: first.Addr()})); err != nil {
 		log.Fatal(err)
 	}
 	if _, err := elected(ctx, first); err != nil {
@@ -197,8 +210,7 @@ func ExampleTrigger() {
 // Add a node as a learner, and make it a voter once it has caught up.
 func ExampleRaft_WaitCaughtUp() {
 	ctx := context.Background()
-	net := netio.NewNetwork()
-	first, second := openNode(net, 1), openNode(net, 2)
+	first, second := openListening(1), openListening(2)
 	defer first.Close()
 	defer second.Close()
 	if err := first.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: first.Addr()})); err != nil {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/netio"
 )
 
 // seats is the set of booked seats.
@@ -32,14 +31,13 @@ func (s seats) Apply(entries []engine.Entry, results []engine.Result) error {
 
 // Put several commands in one entry. They share its cost, and take effect together and only once.
 func ExampleSessionPool_Do_severalCommands() {
-	ctx, raftLog := context.Background(), engine.MemoryLog()
-	transport := netio.NewNetwork().Transport(1, "seats", raftLog.Incarnation())
-	node, err := engine.Open(engine.Config{NodeID: 1, ClusterID: "seats", Log: raftLog, Transport: transport}, seats{})
+	ctx := context.Background()
+	node, err := engine.Open(engine.Config{NodeID: 1, ClusterID: "seats", Log: engine.MemoryLog(), Listen: "127.0.0.1:0"}, seats{})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer node.Close()
-	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
+	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		log.Fatal(err)
 	}
 	pool := engine.NewSessionPool(node)

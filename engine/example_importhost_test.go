@@ -74,7 +74,7 @@ func writeToGroup(ctx context.Context, cfg engine.HostConfig, group engine.Group
 	if err != nil {
 		return err
 	}
-	if _, err := node.WaitLeader(ctx); err != nil {
+	if _, err := elected(ctx, node); err != nil {
 		return err
 	}
 	_, err = node.Propose(ctx, []byte(data))

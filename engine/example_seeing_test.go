@@ -49,9 +49,8 @@ func ExampleVersion() {
 
 // A load balancer asks whether a node can serve clients. One that belongs to no cluster yet can't.
 func ExampleRaft_Ready() {
-	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
-		NodeID: 1, ClusterID: "new", Log: raftLog, Transport: netio.NewNetwork().Transport(1, "new", raftLog.Incarnation()),
+		NodeID: 1, ClusterID: "new", Log: engine.MemoryLog(), Listen: "127.0.0.1:0",
 	}, counter{})
 	if err != nil {
 		log.Fatal(err)
@@ -60,7 +59,7 @@ func ExampleRaft_Ready() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	fmt.Println("not a member yet:", errors.Is(node.Ready(ctx), engine.ErrNotMember))
-	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
+	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		fmt.Println(err)
 	}
 	if _, err := node.WaitLeader(ctx); err != nil {
@@ -97,9 +96,8 @@ func ExampleRaft_Alive() {
 func ExampleStage() {
 	var mu sync.Mutex                   // Stages is called from several goroutines
 	var stages [engine.StageEnd][65]int // counts of durations below 1, 2, 4, 8 ... nanoseconds
-	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{
-		NodeID: 1, ClusterID: "example", Log: raftLog, Transport: netio.NewNetwork().Transport(1, "example", raftLog.Incarnation()),
+		NodeID: 1, ClusterID: "example", Log: engine.MemoryLog(), Listen: "127.0.0.1:0",
 		Stages: func(st engine.StageTime) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -111,7 +109,7 @@ func ExampleStage() {
 	}
 	defer node.Close()
 	ctx := context.Background()
-	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1})); err != nil {
+	if err := node.Initialize(ctx, engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		log.Fatal(err)
 	}
 	if _, err := node.WaitLeader(ctx); err != nil {

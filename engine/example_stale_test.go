@@ -50,7 +50,10 @@ func writeAndStopAll(ctx context.Context, dir, value string) (cfg engine.Config,
 	if err := node.Initialize(ctx, engine.NewMembership(members...)); err != nil {
 		return cfg, err
 	}
-	pool := engine.NewSessionPool(node) // waits for a leader
+	if _, err := elected(ctx, node); err != nil {
+		return cfg, err
+	}
+	pool := engine.NewSessionPool(node)
 	defer pool.Close(ctx)
 	result, err := pool.Do(ctx, []byte(value))
 	if err != nil {

@@ -37,7 +37,7 @@ func Example_ownLogAndTransport() {
 	if err := nodes[0].Initialize(ctx, engine.NewMembership(members...)); err != nil {
 		log.Fatal(err)
 	}
-	leader, err := nodes[0].WaitLeader(ctx)
+	leader, err := elected(ctx, nodes[0])
 	if err != nil {
 		log.Fatal(err)
 	}
