@@ -79,36 +79,38 @@ func awaitSecured(c *testbed.Cluster) {
 
 // TestPlainToTLS: two rolling restarts introduce TLS in a cluster.
 func TestPlainToTLS(t *testing.T) {
-	t.Parallel()
-	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.LongTimeouts})
-	own := authority(t, "own")
-	if with, _ := secured(c); with != 0 {
-		t.Fatalf("%d connections have TLS at first", with)
-	}
-	roll(c, func(cfg *engine.Config) {
-		cfg.TLS = certified(t, cfg.NodeID, own)
-		cfg.TLS.AllowPlain = true
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: testbed.LongTimeouts})
+		own := authority(t, "own")
+		if with, _ := secured(c); with != 0 {
+			t.Fatalf("%d connections have TLS at first", with)
+		}
+		roll(c, func(cfg *engine.Config) {
+			cfg.TLS = certified(t, cfg.NodeID, own)
+			cfg.TLS.AllowPlain = true
+		})
+		roll(c, func(cfg *engine.Config) {
+			strict := *cfg.TLS
+			strict.AllowPlain = false
+			cfg.TLS = &strict
+		})
+		awaitSecured(c)
 	})
-	roll(c, func(cfg *engine.Config) {
-		strict := *cfg.TLS
-		strict.AllowPlain = false
-		cfg.TLS = &strict
-	})
-	awaitSecured(c)
 }
 
 // TestNextAuthority: rolling restarts replace the authority of a cluster; in between, nodes trust both.
 func TestNextAuthority(t *testing.T) {
-	t.Parallel()
-	old, next := authority(t, "old"), authority(t, "next")
-	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
-		testbed.LongTimeouts(cfg)
-		cfg.TLS = certified(t, cfg.NodeID, old)
-	}})
-	roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, old, next) })
-	roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, next, old) })
-	roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, next) })
-	awaitSecured(c)
+	testbed.Virtually(t, func(t *testing.T) {
+		old, next := authority(t, "old"), authority(t, "next")
+		c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
+			testbed.LongTimeouts(cfg)
+			cfg.TLS = certified(t, cfg.NodeID, old)
+		}})
+		roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, old, next) })
+		roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, next, old) })
+		roll(c, func(cfg *engine.Config) { cfg.TLS = certified(t, cfg.NodeID, next) })
+		awaitSecured(c)
+	})
 }
 
 // TestUntrustedPeerIsToldOf by an event on the nodes that reject it.
