@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -26,9 +27,28 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	leaks.VerifyTestMain(m, // but for a pool that gnet imports
+	flag.Parse()
+	var tests goleak.TestingM = twiceAsMany{m}
+	flag.Visit(func(f *flag.Flag) {
+		if f.Name == "test.parallel" { // the user has chosen
+			tests = m
+		}
+	})
+	leaks.VerifyTestMain(tests, // but for a pool that gnet imports
 		goleak.IgnoreAnyFunction("github.com/panjf2000/ants/v2.(*poolCommon).purgeStaleWorkers"),
 		goleak.IgnoreAnyFunction("github.com/panjf2000/ants/v2.(*poolCommon).ticktock"))
+}
+
+// twiceAsMany runs more tests at once than other packages do. The commands need real sockets, and
+// so real time, which they spend almost entirely in pauses.
+type twiceAsMany struct{ *testing.M }
+
+func (m twiceAsMany) Run() int {
+	parallel := flag.Lookup("test.parallel").Value.(flag.Getter)
+	if err := parallel.Set(fmt.Sprint(2 * parallel.Get().(int))); err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return m.M.Run()
 }
 
 // lines is a state machine that keeps all entries.
