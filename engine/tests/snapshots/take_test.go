@@ -343,27 +343,28 @@ func testPurgeByHand(t *testing.T) {
 }
 
 func TestSnapshotDirBelongsToOneNode(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	o, machines := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: func(cfg *engine.Config) { testbed.ManualSnapshots(cfg); cfg.SnapshotDir = dir }})
-	c := testbed.Start(t, o)
-	c.Propose("x")
-	c.Snapshot(1)
-	log := engine.MemoryLog()
-	_, err := engine.Open(engine.Config{
-		NodeID: 2, ClusterID: "test", Log: log, Transport: c.Net.Transport(2, "test", log.Incarnation()), SnapshotDir: dir,
-	}, machines[1])
-	if !errors.Is(err, vfs.ErrLocked) {
-		t.Fatalf("a second node in the directory: %v, want %v", err, vfs.ErrLocked)
-	}
-	c.Close(1)
-	log = engine.MemoryLog()
-	_, err = engine.Open(engine.Config{
-		NodeID: 1, ClusterID: "other", Log: log, Transport: c.Net.Transport(1, "other", log.Incarnation()), SnapshotDir: dir,
-	}, machines[1])
-	if err == nil || !strings.Contains(err.Error(), "test") {
-		t.Fatalf("a node of another cluster in the directory: %v", err)
-	}
+	testbed.Virtually(t, func(t *testing.T) {
+		dir := t.TempDir()
+		o, machines := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: func(cfg *engine.Config) { testbed.ManualSnapshots(cfg); cfg.SnapshotDir = dir }})
+		c := testbed.Start(t, o)
+		c.Propose("x")
+		c.Snapshot(1)
+		log := engine.MemoryLog()
+		_, err := engine.Open(engine.Config{
+			NodeID: 2, ClusterID: "test", Log: log, Transport: c.Net.Transport(2, "test", log.Incarnation()), SnapshotDir: dir,
+		}, machines[1])
+		if !errors.Is(err, vfs.ErrLocked) {
+			t.Fatalf("a second node in the directory: %v, want %v", err, vfs.ErrLocked)
+		}
+		c.Close(1)
+		log = engine.MemoryLog()
+		_, err = engine.Open(engine.Config{
+			NodeID: 1, ClusterID: "other", Log: log, Transport: c.Net.Transport(1, "other", log.Incarnation()), SnapshotDir: dir,
+		}, machines[1])
+		if err == nil || !strings.Contains(err.Error(), "test") {
+			t.Fatalf("a node of another cluster in the directory: %v", err)
+		}
+	})
 }
 
 // TestLogShrinksOnDisk: a purge frees disk space, except for SpareBytes, also after a restart. Entries that other nodes have

@@ -36,12 +36,12 @@ func TestSendRateGovernsTheWritingForATransfer(t *testing.T) {
 		"also a write rate": {send: 10 * usual, write: usual},
 	} {
 		testbed.RunVirtually(t, name, func(t *testing.T) {
-			c := large{padding: 2 * usual, adjust: func(cfg *engine.Config) {
+			c := large{padding: usual, adjust: func(cfg *engine.Config) {
 				testbed.KeepOnlyForMembers(cfg)
 				cfg.SnapshotBytesPerSecond, cfg.SnapshotWriteBytesPerSecond = rates.send, rates.write
 			}}.start(t)
-			if took := c.transferBesideWrites(4 * time.Second); (took < 1500*time.Millisecond) != rates.fast {
-				t.Errorf("the transfer took %v, where the default rate needs 2s", took)
+			if took := c.transferBesideWrites(2 * time.Second); (took < 750*time.Millisecond) != rates.fast {
+				t.Errorf("the transfer took %v, where the default rate needs 1s", took)
 			}
 		})
 	}
