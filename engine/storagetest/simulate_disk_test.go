@@ -38,6 +38,8 @@ func (s meterState) Close() error { return nil }
 type meterDisk struct {
 	written, durable meterState
 	open             bool
+	// unstored is the part of the sum that a bug keeps from reaching the next Open.
+	unstored int
 }
 
 // meter is an OnDisk state machine with one of the bugs in [TestSimulateFindsOnDisk].
@@ -70,6 +72,9 @@ func (m *meter) Tick(e pipeline.Entry) error {
 		m.Last = e.ID
 	}
 	m.disk.written.Sum = m.Sum
+	if m.bug == "Tick keeps its changes in memory" {
+		m.disk.unstored++
+	}
 	if !strings.HasPrefix(m.bug, "Tick keeps its ID in memory") {
 		m.disk.written.Last = m.Last
 	}
@@ -137,6 +142,7 @@ func meterStorage(bug string) func(testing.TB) MachinePlace {
 				}
 				disk.open, disk.durable = true, disk.written
 				m := &meter{disk.written, bug, disk}
+				m.Sum -= disk.unstored
 				if bug == "Open forgets a field" {
 					m.Sum = 0
 				}
@@ -158,9 +164,20 @@ func wantProblem(t *testing.T, s Simulation, parts ...string) {
 	}
 }
 
+// wantBug is [wantProblem], unless this form of the tests skips the bug's explanation.
+func wantBug(t *testing.T, bug string, s Simulation, parts ...string) {
+	t.Helper()
+	if skipsExplanation(bug) {
+		wantFailingRun(t, bug, s, parts...)
+		return
+	}
+	wantProblem(t, s, parts...)
+}
+
 func TestSimulateFindsOnDisk(t *testing.T) {
 	for bug, rule := range map[string]string{
 		"Tick ignores its ID":                                      ruleTickID,
+		"Tick keeps its changes in memory":                         ruleTickID,
 		"Tick keeps its ID in memory":                              ruleTickID,
 		"Tick keeps its ID in memory, and snapshots read the disk": ruleTickID,
 		"Apply stores the first ID of a batch":                     ruleSyncedID,
@@ -174,7 +191,7 @@ func TestSimulateFindsOnDisk(t *testing.T) {
 		"Close fails":                                              "an iterator is still open",
 	} {
 		t.Run(bug, func(t *testing.T) {
-			wantProblem(t, Simulation{Storage: meterStorage(bug), Command: drawCustomer}, rule)
+			wantBug(t, bug, Simulation{Storage: meterStorage(bug), Command: drawCustomer}, rule)
 		})
 	}
 }
@@ -355,6 +372,10 @@ func TestSimulateSyncsInBackground(t *testing.T) {
 	correct := with("")
 	correct.Runs = testenv.Pick(20, 100)
 	Simulate(t, correct)
-	wantProblem(t, with("it stores the older state, and reports the newer"), ruleDurable)
-	wantProblem(t, with("it reports the sync before"), ruleSyncedID, "the function from StartSync")
+	for bug, parts := range map[string][]string{
+		"it stores the older state, and reports the newer": {ruleDurable},
+		"it reports the sync before":                       {ruleSyncedID, "the function from StartSync"},
+	} {
+		wantBug(t, bug, with(bug), parts...)
+	}
 }

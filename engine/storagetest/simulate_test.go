@@ -19,7 +19,9 @@ import (
 
 // tickets gives each customer a number, and calls the customers in order. It has one of the bugs in [TestSimulateFinds].
 type tickets struct {
-	bug     string
+	bug string
+	// live is set in a captured state, and points to the state machine.
+	live    *tickets
 	Waiting []string
 	Last    map[string]int // number of each customer
 	Called  int
@@ -89,6 +91,7 @@ func (s *tickets) Snapshot() (pipeline.SnapshotSource, error) {
 		return &ticketsSource{s}, nil
 	}
 	state := *s
+	state.live = s
 	if s.bug == "Restore forgets a field" {
 		state.Called = 0
 	}
@@ -99,6 +102,9 @@ func (s *ticketsSource) WriteTo(w io.Writer) (int64, error) {
 	b, err := json.Marshal(s.tickets)
 	if err != nil {
 		return 0, err
+	}
+	if s.bug == "WriteTo puts the captured state back" {
+		s.live.Called = s.Called
 	}
 	if s.bug == "WriteTo does not flush" {
 		w = bufio.NewWriter(w)
@@ -134,6 +140,7 @@ func TestSimulateFinds(t *testing.T) {
 		"Restore forgets a field":               ruleRestore,
 		"Restore keeps a part of the old state": ruleRestore,
 		"a snapshot is no copy":                 ruleCapture,
+		"WriteTo puts the captured state back":  ruleCapture,
 		"the new version counts differently":    ruleVersions,
 		"panic":                                 "Apply must not fail",
 		"WriteTo does not flush":                "it must flush",
@@ -156,6 +163,10 @@ func findTicketsBug(t *testing.T, bug, rule string) {
 	if bug == "the new version counts differently" {
 		s.Old = newTickets("")
 	}
+	if skipsExplanation(bug) {
+		wantFailingRun(t, bug, s, rule)
+		return
+	}
 	problem := s.run(t)
 	t.Log(problem)
 	if !strings.Contains(problem, rule) {
@@ -173,7 +184,8 @@ func TestSimulatePasses(t *testing.T) {
 
 // TestSimulateRepeats: the seed that a failure names repeats it.
 func TestSimulateRepeats(t *testing.T) {
-	s := Simulation{New: newTickets("Restore forgets a field"), Command: drawCustomer}
+	// An early seed finds this bug, which makes it quick to explain.
+	s := Simulation{Storage: meterStorage("a snapshot has no ID"), Command: drawCustomer}
 	problem := s.run(t)
 	if _, err := fmt.Sscanf(problem[strings.LastIndexByte(problem, ' ')+1:], "%d.", &s.Seed); err != nil {
 		t.Fatalf("%v in\n%s", err, problem)
@@ -244,6 +256,10 @@ func TestSimulateFindsClock(t *testing.T) {
 			s := Simulation{New: func() pipeline.StateMachine { return &lock{asks: method} }, Command: drawCustomer, Runs: 300}
 			if method == "neither" { // only this one makes all its runs; the others end at the first failure
 				s.Runs = testenv.Pick(30, 300)
+			}
+			if bug := method + " uses the clock"; skipsExplanation(bug) {
+				wantFailingRun(t, bug, s, ruleTime)
+				return
 			}
 			problem := s.run(t)
 			t.Log(problem)
