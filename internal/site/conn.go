@@ -1,10 +1,10 @@
 package site
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"os"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -38,17 +38,18 @@ type stream struct {
 
 	mu             sync.Mutex
 	reader, writer end
-	pieces         []piece
-	unread         int
+	// unread has the bytes of all pieces. One buffer spares the tests an allocation for each write.
+	unread bytes.Buffer
+	pieces []piece
 	// burstBytes counts the bytes of the writer's present burst on the link.
 	burstBytes int
 	// nextBurst is when the bytes of the last complete burst will have left.
 	nextBurst time.Time
 }
 
-// piece is what one write has sent. One without data is the end of the stream.
+// piece is what one write has sent. One without bytes is the end of the stream.
 type piece struct {
-	data    []byte
+	size    int
 	arrival time.Time
 }
 
@@ -121,8 +122,8 @@ func (s *stream) send(data []byte) {
 	if s.burstBytes += len(data); s.burstBytes >= pieceBytes {
 		s.burstBytes, s.nextBurst = 0, left
 	}
-	s.pieces = append(s.pieces, piece{data: slices.Clone(data), arrival: s.from.arrival(s.to, left)})
-	s.unread += len(data)
+	s.pieces = append(s.pieces, piece{size: len(data), arrival: s.from.arrival(s.to, left)})
+	s.unread.Write(data)
 	if len(s.pieces) == 1 {
 		s.reader.wake()
 	}
@@ -132,21 +133,19 @@ func (s *stream) send(data []byte) {
 func (s *stream) receive(p []byte) (n int) {
 	for now := time.Now(); n < len(p) && len(s.pieces) > 0; {
 		first := &s.pieces[0]
-		if first.arrival.After(now) || len(first.data) == 0 {
+		if first.arrival.After(now) || first.size == 0 {
 			break
 		}
-		copied := copy(p[n:], first.data)
-		n += copied
-		if first.data = first.data[copied:]; len(first.data) == 0 {
-			*first = piece{}
+		taken := min(len(p)-n, first.size)
+		n += taken
+		if first.size -= taken; first.size == 0 {
 			s.pieces = s.pieces[1:]
 		}
 	}
-	if s.unread >= unreadBytesMax {
+	if s.unread.Len() >= unreadBytesMax {
 		s.writer.wake()
 	}
-	s.unread -= n
-	return n
+	return copy(p, s.unread.Next(n))
 }
 
 func (c *conn) Read(p []byte) (int, error) {
@@ -161,7 +160,7 @@ func (c *conn) Read(p []byte) (int, error) {
 			s.wait(&s.reader, time.Time{})
 		case s.pieces[0].arrival.After(time.Now()):
 			s.wait(&s.reader, s.pieces[0].arrival)
-		case len(s.pieces[0].data) == 0:
+		case s.pieces[0].size == 0:
 			return 0, io.EOF
 		default:
 			return s.receive(p), nil
@@ -178,7 +177,7 @@ func (c *conn) Write(p []byte) (n int, _ error) {
 		switch err := s.writer.failure(); {
 		case err != nil:
 			return n, err
-		case s.unread >= unreadBytesMax:
+		case s.unread.Len() >= unreadBytesMax:
 			s.wait(&s.writer, time.Time{})
 		case s.nextBurst.After(time.Now()):
 			s.wait(&s.writer, s.nextBurst)
