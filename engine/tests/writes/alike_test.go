@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // writeCall is one of the calls that write, made to wait for its outcome.
@@ -191,15 +192,21 @@ func (x *trialOfCall) overload() {
 	const timeout = time.Second
 	inTime := 0
 	x.proposal.Data = make([]byte, 500)
-	for _, r := range site.Arrive(600, 8*time.Second, site.Call(x.write).Timeout(timeout)).Wait().From(4 * time.Second) {
+	// A call that can't leave must only outlast its deadline, which the backlog exceeds long before.
+	settled, seconds := 4*time.Second, testenv.Sample(2, 4)
+	if !x.leaves {
+		settled = testenv.Sample(time.Second, settled)
+	}
+	end := settled + time.Duration(seconds)*time.Second
+	for _, r := range site.Arrive(600, end, site.Call(x.write).Timeout(timeout)).Wait().From(settled) {
 		if r.Err == nil && r.Took <= timeout {
 			inTime++
 		} else if r.Err != nil && !x.leaves {
 			x.t.Fatalf("a write that can't leave: %v", r.Err)
 		}
 	}
-	if x.leaves && inTime < 4*200/2 {
-		x.t.Errorf("%d writes were in time in four seconds, at a capacity of 200 a second", inTime)
+	if x.leaves && inTime < seconds*200/2 {
+		x.t.Errorf("%d writes were in time in %d s, at a capacity of 200 a second", inTime, seconds)
 	}
 }
 

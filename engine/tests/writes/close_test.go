@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 )
@@ -21,7 +22,7 @@ func TestCallInManyFramesIsAnsweredOnce(t *testing.T) {
 }
 
 func testCallInManyFramesIsAnsweredOnce(t *testing.T) {
-	for range 10 {
+	for range testenv.Sample(4, 10) {
 		r := testbed.OpenAlone(t, testbed.NewRegister(), func(c *engine.Config) {
 			c.FrameBytesMax, c.CloseTimeout, c.UnappliedBytesMax = 1, time.Millisecond, 1<<20
 		})

@@ -31,7 +31,7 @@ func (c crowdAtFollower) together(timeout func(i int) time.Duration, size func(i
 	var calls sync.WaitGroup
 	for i := range errs {
 		calls.Go(func() {
-			p := engine.Proposal{Data: fmt.Appendf(nil, "%-*d", size(i), i), Forward: true}
+			p := engine.Proposal{Data: padded(i, size(i)), Forward: true}
 			errs[i] = site.Submit(c.follower, p).Timeout(timeout(i))(c.t.Context())
 		})
 	}

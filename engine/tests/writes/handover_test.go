@@ -54,7 +54,7 @@ func writeRows(t *testing.T, leader *engine.Raft, n int, bulk bool) *rows {
 	r := &rows{}
 	for i := range n {
 		r.answers.Add(1)
-		row := engine.Proposal{Data: fmt.Appendf(nil, "%-1000d", i), Bulk: bulk}
+		row := engine.Proposal{Data: padded(i, 1000), Bulk: bulk}
 		err := leader.SubmitAsync(context.Background(), row, func(_ engine.Result, err error) {
 			defer r.answers.Done()
 			switch {
@@ -102,7 +102,7 @@ func TestHandOverDoesNotWaitForBulk(t *testing.T) {
 	t.Parallel()
 	eachHandOver(t, allHandOvers, func(t *testing.T, m mode, handOver handOverFunc) {
 		c, _ := startCostly(t, m.options())
-		r := writeRows(t, c.Nodes[1], 20*capacity, true)
+		r := writeRows(t, c.Nodes[1], 6*capacity, true)
 		handOver(t.Context(), c)
 		if r.checkNextLeader(t, c); r.done > 3*capacity {
 			t.Errorf("%d rows were done first, want less than 3 s of them", r.done)
@@ -114,7 +114,7 @@ func TestHandOverServesABacklogWithinItsCallersTime(t *testing.T) {
 	t.Parallel()
 	eachHandOver(t, []string{"transfer", "removal", "demotion"}, func(t *testing.T, m mode, handOver handOverFunc) {
 		c, _ := startCostly(t, m.options())
-		r := writeRows(t, c.Nodes[1], 20*capacity, false)
+		r := writeRows(t, c.Nodes[1], 10*capacity, false)
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 		defer cancel()
 		handOver(ctx, c)

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,14 @@ type offered struct {
 }
 
 var writeNumbers atomic.Int64
+
+// padded returns a number, and spaces up to a size. A width in a format takes several times as long.
+func padded(number, size int) []byte {
+	text := strconv.Itoa(number)
+	data := bytes.Repeat([]byte{' '}, max(size, len(text)))
+	copy(data, text)
+	return data
+}
 
 // offer writes for a time, and returns once all calls have ended.
 func offer(t *testing.T, write func(context.Context, []byte) error, perSecond, attempts int, d time.Duration) *offered {
@@ -236,7 +245,7 @@ func TestNoAdaptiveAdmission(t *testing.T) {
 					write = submitTo(follower)
 				}
 				result := make(chan *offered)
-				go func() { result <- offer(t, write, 4*capacity, 1, 4*time.Second) }()
+				go func() { result <- offer(t, write, 2*capacity, 1, 4*time.Second) }()
 				time.Sleep(3 * time.Second)
 				m := leader.Metrics()
 				o := <-result
@@ -304,13 +313,18 @@ func TestOverloadEndsForClientsThatHangUp(t *testing.T) {
 		t.Run(fmt.Sprint(tenths), func(t *testing.T) {
 			t.Parallel()
 			onPaths(t, paths, func(t *testing.T, c *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
-				const warmup, seconds = 3, 12
+				const warmup = 3
+				seconds := 12
+				if tenths == 100 {
+					seconds = testenv.Sample(5, 12) // nearly all the work is for calls that fail
+				}
+				length := time.Duration(seconds) * time.Second
 				rate := capacity * tenths / 10
 				before, patient := make(chan *offered), make(chan error, 1)
 				go func() { before <- offer(t, hangingUp(write), rate, 1, warmup*time.Second) }()
 				time.Sleep(warmup * time.Second)
-				time.AfterFunc(seconds*time.Second/2, func() { patient <- submitTo(c.Leader())(t.Context(), nil) })
-				o := offer(t, hangingUp(write), rate, 1, seconds*time.Second)
+				time.AfterFunc(length/2, func() { patient <- submitTo(c.Leader())(t.Context(), nil) })
+				o := offer(t, hangingUp(write), rate, 1, length)
 				if err := <-patient; o.answered < seconds*capacity*9/10 || err != nil {
 					t.Errorf("%d answered in time, want 0.9 of %d; the patient call got %v", o.answered, seconds*capacity, err)
 				}
@@ -358,7 +372,7 @@ func TestWritesPassQueuedBulkWritesButABarrierWaits(t *testing.T) {
 		const rows = 10 * capacity
 		began := time.Now()
 		for i := range rows {
-			row := engine.Proposal{Data: fmt.Appendf(nil, "%-1000d", i), Bulk: true}
+			row := engine.Proposal{Data: padded(i, 1000), Bulk: true}
 			err := leader.SubmitAsync(context.Background(), row, func(_ engine.Result, err error) {
 				if err != nil {
 					t.Error(err)

@@ -181,7 +181,9 @@ func TestPoolCallsWithoutASessionEndAsNotDone(t *testing.T) {
 	}
 }
 
-func TestPoolAddsNoAllocation(t *testing.T) {
+func TestPoolAddsNoAllocation(t *testing.T) { testbed.Watched(t, testPoolAddsNoAllocation) }
+
+func testPoolAddsNoAllocation(t *testing.T) {
 	node := testbed.OpenAlone(t, &site.Counter{Cost: &site.Cost{}}, testbed.LongTimeouts)
 	data := []byte("x")
 	// The least of many writes leaves out the node's occasional allocations.

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 func siteOfLevel4(t *testing.T, spec site.Spec) *site.Site {
@@ -54,11 +55,12 @@ func TestOverloadedLeaderOfLevel4(t *testing.T) {
 func TestDistantLeaderOfLevel4(t *testing.T) {
 	far := site.Spec{RoundTrip: 140 * time.Millisecond, SyncTime: 2 * time.Millisecond}
 	near := site.Spec{RoundTrip: time.Millisecond, SyncTime: far.SyncTime}
+	end := testenv.Sample(24*time.Second, 35*time.Second)
 	for name, first := range map[string]site.Spec{"always": far, "after a change": near} {
 		t.Run(name, func(t *testing.T) {
 			testbed.Watched(t, func(t *testing.T) {
 				s := siteOfLevel4(t, first)
-				load := site.Arrive(150, 35*time.Second, relayedWrite(s.Start(3)[1], 2000).Timeout(500*time.Millisecond))
+				load := site.Arrive(150, end, relayedWrite(s.Start(3)[1], 2000).Timeout(500*time.Millisecond))
 				<-time.After(3 * time.Second)
 				s.Change(far)
 				for range 2 {
