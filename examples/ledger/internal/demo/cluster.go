@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -94,16 +95,22 @@ func (c Cluster) awaitReads(ctx context.Context) error {
 	return nil
 }
 
+// freeAddresses chooses ports below those that systems hand out. Any other socket could get one of
+// those before its node listens there, or while the node is down.
 func freeAddresses(n int) (addresses []string, err error) {
-	for range n {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
+	const firstPort, ports = 10_000, 10_000
+	for _, offset := range rand.Perm(ports) {
+		var listener net.Listener
+		if listener, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", firstPort+offset)); err != nil {
+			continue
 		}
-		defer listener.Close()
 		addresses = append(addresses, listener.Addr().String())
+		listener.Close()
+		if len(addresses) == n {
+			return addresses, nil
+		}
 	}
-	return addresses, nil
+	return nil, fmt.Errorf("fewer than %d free ports from %d: %w", n, firstPort, err)
 }
 
 // Close kills the nodes.
