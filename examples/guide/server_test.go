@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/loopback"
 	"github.com/millrace/millrace/netio"
 )
 
@@ -30,10 +31,7 @@ func TestStopFinishesRequests(t *testing.T) {
 	check(node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1})))
 	_, err = node.WaitLeader(t.Context())
 	check(err)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	check(err)
-	address := free.Addr().String()
-	check(free.Close())
+	address := loopback.Address(t)
 
 	var serving sync.WaitGroup
 	defer serving.Wait()

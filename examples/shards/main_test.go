@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -19,6 +20,14 @@ func TestMain(m *testing.M) {
 	testenv.Prepare()
 	loadTime = 100 * time.Millisecond
 	m.Run()
+}
+
+// basePort returns the port before eight free ones. No process may start while they are probed: it
+// would briefly inherit the sockets, and a host could then not listen there.
+func basePort(t *testing.T) int {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return loopback.Ports(t, 8) - 1
 }
 
 // terminal is where somebody has started a host.
@@ -81,7 +90,7 @@ func (at *terminal) expect(want string) {
 // Values written through one host are read through the others, whichever shard has them.
 func TestShards(t *testing.T) {
 	t.Parallel()
-	hosts := start(t, t.TempDir(), loopback.Ports(t, 8)-1, 1, 2, 3)
+	hosts := start(t, t.TempDir(), basePort(t), 1, 2, 3)
 	for key := range 12 {
 		want := fmt.Sprintf("key%d=%d", key, key*key)
 		fmt.Fprintln(hosts[key%3].in, want)
@@ -110,7 +119,7 @@ func move(t *testing.T, hosts []*terminal, from, to int) {
 func TestMove(t *testing.T) {
 	t.Parallel()
 	const shard = 2
-	dir, port := t.TempDir(), loopback.Ports(t, 8)-1
+	dir, port := t.TempDir(), basePort(t)
 	hosts := start(t, dir, port, 1, 2, 3)
 	spare := start(t, dir, port, 4)[0]
 
@@ -175,7 +184,7 @@ func TestMove(t *testing.T) {
 func TestKeyStoredBeforeItNamedAShard(t *testing.T) {
 	t.Parallel()
 	const key = "@5/name"
-	ctx, self := t.Context(), engine.Node{ID: 1, Address: loopback.Address(t)}
+	ctx, self := t.Context(), engine.Node{ID: 1, Address: fmt.Sprint("127.0.0.1:", basePort(t)+1)}
 	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "shards", Dir: t.TempDir(), Listen: self.Address}})
 	check := func(err error) {
 		t.Helper()

@@ -6,21 +6,24 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
-
-	"github.com/millrace/millrace/internal/loopback"
 )
 
-// buildTool builds command millrace, and returns a function that runs it. The function fails the
-// test unless the command succeeds and prints want.
+// buildTool builds command millrace in the background, and returns a function that runs it. The
+// function fails the test unless the command succeeds and prints want.
 func buildTool(t *testing.T) func(want string, args ...string) {
 	t.Helper()
 	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", dir, "../../engine/millrace").CombinedOutput(); err != nil {
-		t.Fatalf("building millrace: %v, %s", err, out)
-	}
+	build := sync.OnceValues(exec.Command("go", "build", "-ldflags=-s -w", "-o", dir, "../../engine/millrace").CombinedOutput)
+	var building sync.WaitGroup
+	building.Go(func() { _, _ = build() }) // the first use reports a failure
+	t.Cleanup(building.Wait)
 	return func(want string, args ...string) {
 		t.Helper()
+		if out, err := build(); err != nil {
+			t.Fatalf("building millrace: %v, %s", err, out)
+		}
 		out, err := exec.Command(filepath.Join(dir, "millrace"), args...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), want) {
 			t.Fatalf("millrace %v: %v, want %q in\n%s", args, err, want, out)
@@ -78,12 +81,10 @@ func lacks(shard string) string {
 
 // TestReadme follows README.md: writes at any host, a shard that is created and deleted while a host
 // is down, its return from a backup, the next backup, the loss of all disks, and the import.
-//
-// It does not run in parallel: a child process briefly inherits the sockets with which another test
-// probes its ports, and that test could then not listen there.
 func TestReadme(t *testing.T) {
+	t.Parallel()
 	millrace := buildTool(t)
-	dir, backup, port := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "backup"), loopback.Ports(t, 8)-1
+	dir, backup, port := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "backup"), basePort(t)
 	address := fmt.Sprint("--at=127.0.0.1:", port+4+1)
 	hosts := start(t, dir, port, 1, 2, 3)
 

@@ -8,14 +8,12 @@ import (
 	"net"
 	"net/http"
 	"testing"
-
-	"github.com/millrace/millrace/internal/loopback"
 )
 
 // TestStopAnswersRequests: a host stops although its input stays open, and first answers operators.
 func TestStopAnswersRequests(t *testing.T) {
 	t.Parallel()
-	port, dir := loopback.Ports(t, 8)-1, t.TempDir()
+	port, dir := basePort(t), t.TempDir()
 	in, lines := io.Pipe()
 	defer lines.Close()
 	said, out := io.Pipe()
