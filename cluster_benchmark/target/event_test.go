@@ -37,7 +37,10 @@ func playUnderLoad(t *testing.T, s setting.Scenario, duration, over time.Duratio
 func underLoad(t *testing.T, s setting.Scenario, play func(c *cluster) ([]result.Event, error)) ([]result.Event, *cluster, error) {
 	t.Helper()
 	s.Nodes, s.Clients, s.Inflight, s.Batch, s.Payload = 3, 4, 1, 1, 16
-	opened, _ := open(t, setting.Millrace, s)
+	opened, _ := open(t, setting.Millrace, s, func(cfg *engine.Config) {
+		// Beside writes, the default rates would make each snapshot's ballast take two seconds.
+		cfg.SnapshotBytesPerSecond, cfg.SnapshotWriteBytesPerSecond = -1, -1
+	})
 	c := opened.(*cluster)
 	// Events mostly wait, and a closed loop would use all processors meanwhile.
 	rate := testenv.Pick(500.0, 0)

@@ -62,11 +62,12 @@ func putTo(t *testing.T, sources []load.Source, clients, puts, payload int) []*s
 	return books
 }
 
-func open(t *testing.T, name string, s setting.Scenario) (Target, string) {
+// open opens a target. change applies only to a [steady] cluster.
+func open(t *testing.T, name string, s setting.Scenario, change ...func(*engine.Config)) (Target, string) {
 	t.Helper()
 	dir := t.TempDir()
 	if name == setting.Millrace && s.Event != setting.EventLeaderKill {
-		return steady(t, s, dir), dir
+		return steady(t, s, dir, change...), dir
 	}
 	target, err := Open(t.Context(), name, s, Site{Dir: dir})
 	if err != nil {
@@ -76,11 +77,14 @@ func open(t *testing.T, name string, s setting.Scenario) (Target, string) {
 }
 
 // steady opens a cluster whose first leader stays, also where it stands still for some seconds.
-func steady(t *testing.T, s setting.Scenario, dir string) *cluster {
+func steady(t *testing.T, s setting.Scenario, dir string, change ...func(*engine.Config)) *cluster {
 	t.Helper()
 	c := newCluster(s, Site{Dir: dir})
 	c.adjust = func(cfg *engine.Config) {
 		cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 10*time.Second, 20*time.Second
+		for _, f := range change {
+			f(cfg)
+		}
 	}
 	if _, err := c.start(t.Context()); err != nil {
 		t.Fatal(err)
