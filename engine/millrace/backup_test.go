@@ -92,7 +92,7 @@ func TestSlowBackup(t *testing.T) {
 	c.put(large)
 	backup := filepath.Join(c.dir, "backup")
 	_, says := c.ends(0, "backup", backup)
-	if !regexp.MustCompile(`saving the state of node 1: .* \(1s\)`).MatchString(says) {
+	if !regexp.MustCompile(`saving the state of node 1: .* \(\d+s\)`).MatchString(says) {
 		t.Errorf("a backup that takes seconds shows %q", says)
 	}
 	c.put("more")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -105,12 +106,21 @@ func open(t *testing.T, cfg engine.Config) (*engine.Raft, *lines) {
 	return node, state
 }
 
-// leads waits until the only voter of a cluster leads, and saves it the election timeout.
+// leads makes a node stand for election until there is a leader, which saves the timeout. Each
+// attempt gets more time, since the next one ends it.
 func leads(t *testing.T, node *engine.Raft) {
 	t.Helper()
-	_ = node.Trigger().Elect() // refused if it already leads
-	if _, err := node.WaitLeader(t.Context()); err != nil {
-		t.Fatal(err)
+	for wait := 100 * time.Millisecond; ; wait *= 2 {
+		_ = node.Trigger().Elect() // refused if it already leads
+		soon, cancel := context.WithTimeout(t.Context(), wait)
+		_, err := node.WaitLeader(soon)
+		cancel()
+		if err == nil {
+			return
+		}
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatal(err)
+		}
 	}
 }
 
@@ -120,12 +130,17 @@ func write(t *testing.T, cluster, dir string, texts ...string) *engine.Raft {
 	node, _ := open(t, engine.Config{
 		NodeID: 1, ClusterID: cluster, Dir: dir,
 		Listen:   "127.0.0.1:0",                      // with a fixed port, Initialize would wait a second for other members
-		Switches: engine.Switches{NoElections: true}, // leads starts the only one, so the term is 1
+		Switches: engine.Switches{NoElections: true}, // only the one below, so that the term is 1
 	})
 	if err := node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		t.Fatal(err)
 	}
-	leads(t, node)
+	if err := node.Trigger().Elect(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := node.WaitLeader(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	for at := range engine.Watch(t.Context(), node, func(m engine.Metrics) engine.Index { return m.Membership.LogID.Index }) {
 		if at > 1 { // the leader has recorded the incarnation, so the entries that follow are always the same
 			break

@@ -36,6 +36,9 @@ type running struct {
 	httpTimeout time.Duration
 	// entryTime is the setting of all nodes.
 	entryTime time.Duration
+	// steady gives the nodes timeouts that a busy machine doesn't exceed, so that they stay ready
+	// and keep their leader.
+	steady bool
 }
 
 type served struct {
@@ -61,7 +64,7 @@ func startCluster(t *testing.T, n int, adjust ...func(*running)) *running {
 	if err := c.nodes[1].raft.Initialize(t.Context(), engine.NewMembership(members...)); err != nil {
 		t.Fatal(err)
 	}
-	if n == 1 {
+	if n == 1 || c.steady {
 		leads(t, c.nodes[1].raft)
 	}
 	if c.signs != nil {
@@ -95,6 +98,9 @@ func (c *running) start(id int) {
 	cfg := engine.Config{
 		NodeID: engine.NodeID(id), ClusterID: c.name, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Listen: c.peer(id), SnapshotWriteBytesPerSecond: c.snapshotRate,
 		EntryTime: c.entryTime,
+	}
+	if c.steady {
+		cfg.ElectionTimeoutMin, cfg.HeartbeatInterval = 5*time.Second, 100*time.Millisecond
 	}
 	if id == c.full {
 		disk := vfs.NewFault(vfs.OS{})
@@ -181,7 +187,7 @@ func (c *running) wantMembers(want string) {
 // TestRunningCluster: from the address of any node, the command finds all, and changes the members as asked, also when it is repeated.
 func TestRunningCluster(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startCluster(t, 3, func(c *running) { c.steady = true })
 	out := c.do("status")
 	for _, id := range []int{1, 2, 3} {
 		if !regexp.MustCompile(fmt.Sprintf(`(?m)^ +%d +(leader|follower) +%s +\d+ +ready$`, id, c.peer(id))).MatchString(out) {
