@@ -153,7 +153,9 @@ func TestNodeThatMovesIsFoundAtItsNewAddress(t *testing.T) {
 					t.Fatalf("node %d: %v", n.NodeID(), err)
 				}
 			}
-			// It can lead there, so that the others know it is at the new address both ways.
+			// It can lead there, so that the others know it is at the new address both ways. A vote
+			// is lost unless its voter has connected there, and the election would then time out.
+			c.AwaitConnections()
 			if err := c.Leader().TransferLeadership(t.Context(), id); err != nil {
 				t.Fatal(err)
 			}
