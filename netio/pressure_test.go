@@ -340,7 +340,7 @@ func TestSenderFillsTheSocket(t *testing.T) {
 // TestSendersShareAConnection: several goroutines send on one stream, so that senders and the connection's goroutine
 // take turns writing. The packets of each arrive complete and in order.
 func TestSendersShareAConnection(t *testing.T) {
-sampleModes(t)
+	sampleModes(t)
 	t.Parallel()
 	const senders, rounds = 4, 200
 	got := newSink()
