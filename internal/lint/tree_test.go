@@ -24,7 +24,11 @@ func (s source) test() bool     { return strings.HasSuffix(s.path, "_test.go") }
 
 // below reports whether the file is in one of the folders, at any depth.
 func (s source) below(folders ...string) bool {
-	return slices.ContainsFunc(folders, func(f string) bool { return strings.HasPrefix(s.path, f+"/") })
+	// Some rules ask for each node of a file, so this must not allocate.
+	return slices.ContainsFunc(folders, func(f string) bool {
+		rest, hasPrefix := strings.CutPrefix(s.path, f)
+		return hasPrefix && strings.HasPrefix(rest, "/")
+	})
 }
 
 // tree holds all parsed Go files of the module.

@@ -1,0 +1,12 @@
+package lint
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.Prepare()
+	m.Run()
+}
