@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -57,6 +58,11 @@ func reportFault(t *testing.T, s *Scenario, o *Outcome) {
 // TestSearch searches each scenario to its end. .ci/evidence reads its output.
 func TestSearch(t *testing.T) {
 	t.Logf("there are %d scenarios", len(Scenarios()))
+	if *scenarioFlag == "" && !testenv.Long() {
+		// Small searches have little memory, and fill it often. Large ones need gigabytes as it is.
+		usual := debug.SetGCPercent(400)
+		t.Cleanup(func() { debug.SetGCPercent(usual) })
+	}
 	for _, s := range chosen(t) {
 		t.Run(s.Name, func(t *testing.T) {
 			t.Parallel()
