@@ -91,29 +91,30 @@ func TestIntervalAcrossRestarts(t *testing.T) {
 
 // TestEntriesBehindASnapshotGoFirst: a log that needs space gives up what Config.Keep keeps, even if there is no room for a new snapshot.
 func TestEntriesBehindASnapshotGoFirst(t *testing.T) {
-	t.Parallel()
-	var full atomic.Bool
-	disk := vfs.NewFault(vfs.NewMem())
-	disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
-	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: func(cfg *engine.Config) {
-		testbed.Still(cfg)
-		cfg.Keep, cfg.SnapshotFS, cfg.SnapshotDir = engine.LogKeep{}, disk, "/snapshots"
-	}})
-	c := testbed.Start(t, o)
-	c.Fill(30)
-	r := c.Nodes[1]
-	at := c.Snapshot(1)
-	if purged := r.Metrics().Snapshots.Purged.Index; purged != 0 {
-		t.Fatalf("the log begins after entry %d, want all entries kept", purged)
-	}
-	c.Fill(30)
-	full.Store(true)
-	shrink := func() { r.Mailbox().RunInRound(func() { r.Snapshots().Shrink(snapshots.Shortage{Urgent: true}) }) }
-	shrink()
-	testbed.Until(t, "a new snapshot to fail", func() bool { return r.Metrics().Snapshots.Failed == 1 })
-	if purged := r.Metrics().Snapshots.Purged; purged != at {
-		t.Errorf("the log begins after %v, want %v, the end of the snapshot", purged, at)
-	}
+	testbed.Virtually(t, func(t *testing.T) {
+		var full atomic.Bool
+		disk := vfs.NewFault(vfs.NewMem())
+		disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
+		o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: func(cfg *engine.Config) {
+			testbed.Still(cfg)
+			cfg.Keep, cfg.SnapshotFS, cfg.SnapshotDir = engine.LogKeep{}, disk, "/snapshots"
+		}})
+		c := testbed.Start(t, o)
+		c.Fill(30)
+		r := c.Nodes[1]
+		at := c.Snapshot(1)
+		if purged := r.Metrics().Snapshots.Purged.Index; purged != 0 {
+			t.Fatalf("the log begins after entry %d, want all entries kept", purged)
+		}
+		c.Fill(30)
+		full.Store(true)
+		shrink := func() { r.Mailbox().RunInRound(func() { r.Snapshots().Shrink(snapshots.Shortage{Urgent: true}) }) }
+		shrink()
+		testbed.Until(t, "a new snapshot to fail", func() bool { return r.Metrics().Snapshots.Failed == 1 })
+		if purged := r.Metrics().Snapshots.Purged; purged != at {
+			t.Errorf("the log begins after %v, want %v, the end of the snapshot", purged, at)
+		}
+	})
 }
 
 // TestPiecesOfAStaleLeaderAreRefused, and those of a node that this one does not follow.
@@ -156,24 +157,25 @@ func testPiecesOfAStaleLeaderAreRefused(t *testing.T) {
 // TestRestoreAcrossARestart: the log of a cleanly closed leader, which resumes under its old leader ID, has the beginning of a
 // state. The rest never comes.
 func TestRestoreAcrossARestart(t *testing.T) {
-	t.Parallel()
-	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})
-	c := testbed.Start(t, o)
-	c.Propose("old")
-	node := c.Nodes[1]
-	leader := node.Metrics().Vote.Leader
-	e := snapshots.Entry{Step: snapshots.StepBegin, Token: snapshots.Token{1}}
-	if err := node.SubmitRestore(t.Context(), e); err != nil {
-		t.Fatal(err)
-	}
-	c.Close(1)
-	c.Open(1)
-	c.Propose("new")
-	if m := c.Nodes[1].Metrics(); m.Role != consensus.Leader || m.Vote.Leader != leader {
-		t.Fatalf("leads under %v, want %v", m.Vote, leader)
-	}
-	c.Snapshot(1) // it was given up
-	c.WantStates("old", "new")
+	testbed.Virtually(t, func(t *testing.T) {
+		o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})
+		c := testbed.Start(t, o)
+		c.Propose("old")
+		node := c.Nodes[1]
+		leader := node.Metrics().Vote.Leader
+		e := snapshots.Entry{Step: snapshots.StepBegin, Token: snapshots.Token{1}}
+		if err := node.SubmitRestore(t.Context(), e); err != nil {
+			t.Fatal(err)
+		}
+		c.Close(1)
+		c.Open(1)
+		c.Propose("new")
+		if m := c.Nodes[1].Metrics(); m.Role != consensus.Leader || m.Vote.Leader != leader {
+			t.Fatalf("leads under %v, want %v", m.Vote, leader)
+		}
+		c.Snapshot(1) // it was given up
+		c.WantStates("old", "new")
+	})
 }
 
 // TestRestoreEntriesThatDoNotFit have no effect, and get the same error on every node.
