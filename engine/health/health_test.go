@@ -19,29 +19,29 @@ func (sink) Apply([]engine.Entry, []engine.Result) error { return nil }
 
 // TestHandlers checks the answers for a node that waits for a cluster, one that serves, and one that is closed.
 func TestHandlers(t *testing.T) {
-synctest.Test(t, func(t *testing.T) {
-	log := engine.MemoryLog()
-	cfg := engine.Config{NodeID: 1, ClusterID: "one", Log: log, Transport: netio.NewNetwork().Transport(1, "one", log.Incarnation())}
-	node, err := engine.Open(cfg, sink{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := func(state string, h http.Handler, code int, text string) { wantAnswer(t, state, h, code, text) }
-	want("alone", Ready(node), 503, "not a member: it does not belong to a cluster")
-	want("alone", Alive(node), 200, "ok")
-	if err := node.Initialize(t.Context(), codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1, Address: node.Addr()})); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := node.EnsureLinearizable(t.Context()); err != nil { // waits until the node serves
-		t.Fatal(err)
-	}
-	want("leads", Ready(node), 200, "ok")
-	if err := node.Close(); err != nil {
-		t.Error(err)
-	}
-	want("closed", Ready(node), 503, "stopped")
-	want("closed", Alive(node), 503, "stopped")
-})
+	synctest.Test(t, func(t *testing.T) {
+		log := engine.MemoryLog()
+		cfg := engine.Config{NodeID: 1, ClusterID: "one", Log: log, Transport: netio.NewNetwork().Transport(1, "one", log.Incarnation())}
+		node, err := engine.Open(cfg, sink{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := func(state string, h http.Handler, code int, text string) { wantAnswer(t, state, h, code, text) }
+		want("alone", Ready(node), 503, "not a member: it does not belong to a cluster")
+		want("alone", Alive(node), 200, "ok")
+		if err := node.Initialize(t.Context(), codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1, Address: node.Addr()})); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := node.EnsureLinearizable(t.Context()); err != nil { // waits until the node serves
+			t.Fatal(err)
+		}
+		want("leads", Ready(node), 200, "ok")
+		if err := node.Close(); err != nil {
+			t.Error(err)
+		}
+		want("closed", Ready(node), 503, "stopped")
+		want("closed", Alive(node), 503, "stopped")
+	})
 }
 
 // wantAnswer checks what a handler answers to a probe.
@@ -56,7 +56,7 @@ func wantAnswer(t *testing.T, state string, h http.Handler, code int, text strin
 
 // TestHandlersOfAHost checks the answers for a host whose only group has no quorum, and for one that is closed.
 func TestHandlersOfAHost(t *testing.T) {
-t.Parallel()
+	t.Parallel()
 	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "one", Log: engine.MemoryLog(), Listen: "127.0.0.1:0"}})
 	if err != nil {
 		t.Fatal(err)

@@ -42,7 +42,7 @@ func TestLoserSparesWinner(t *testing.T) {
 				if !errors.Is(err, cause) || strings.Contains(err.Error(), "\n") {
 					t.Errorf("beside %s, the loser says %q, want the cause %q and no advice", identity, err, cause)
 				}
-				// The loser may have seen the directory unfinished just before the winner finished it.
+				// The loser may have seen it unfinished just before the winner finished it.
 				if err := loser.clear(); err != nil && !errors.Is(err, vfs.ErrLocked) {
 					t.Error(err)
 				}
