@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
@@ -95,5 +96,25 @@ func TestLeaderKnowsWhoIsBehind(t *testing.T) {
 	g.until("the follower is known to have caught up", says(consensus.ApplyCurrent))
 	if to := leader.Core().Successors(); to == nil {
 		t.Error("no successor among members that are current")
+	}
+}
+
+// The response to a forwarded write commits part of a frame, and then the leader falls silent. The
+// follower has applied all that it can, so it must not count as behind, and campaign late.
+func TestPartlyCommittedFrameDoesNotDelayTheElection(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	propose(t, leader, "a", "b")
+	follower.round()
+	last := follower.Status().LastLog
+	follower.Step(consensus.Input{
+		Kind: consensus.InputAnswered, Peer: leader.id, Message: codec.Message{Vote: leader.Status().Vote},
+		Log: codec.LogID{Leader: last.Leader, Index: last.Index - 1},
+	})
+	for range 20 { // only the follower runs
+		g.now = g.now.Add(timeout / 10)
+		follower.round()
+		if s := follower.Status(); s.Apply != consensus.ApplyCurrent {
+			t.Fatalf("the state machine is %v with commit %d and last entry %v", s.Apply, s.Commit, s.LastLog)
+		}
 	}
 }
