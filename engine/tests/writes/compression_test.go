@@ -21,11 +21,14 @@ func (m mode) adjust(cfg *engine.Config) {
 
 func (m mode) options() testbed.Options { return testbed.Options{Adjust: m.adjust} }
 
-// eachCompression runs a test in each mode, in virtual time. The write path is the same for both
-// algorithms. With the faster S2, the leader would often be done before a helper has started.
+// compressions has a setting for each mode. The write path is the same for both algorithms. With
+// the faster S2, the leader would often be done before a helper has started.
+var compressions = []engine.Compression{engine.CompressionNone, engine.CompressionZstd}
+
+// eachCompression runs a test in each mode, in virtual time.
 func eachCompression(t *testing.T, test func(*testing.T, mode)) {
 	t.Helper()
-	for _, c := range []engine.Compression{engine.CompressionNone, engine.CompressionZstd} {
+	for _, c := range compressions {
 		testbed.RunVirtually(t, c.String(), func(t *testing.T) { test(t, mode{c}) })
 	}
 }
