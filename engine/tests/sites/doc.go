@@ -16,8 +16,14 @@
 // or "released" for all releases since 0.11. -sites.subject judges a commit instead of the checkout,
 // and -v prints every run. CI runs the first seeds when the engine has changed.
 //
-// Runs differ, so a suspect site runs again with other arrivals. It fails if the same figure is
-// worse in all of six runs, and by more than its margin in four. figures.worseThan has the margins.
+// Runs differ, so each version runs a site a fixed number of times, with the same series of
+// arrivals. The site fails if the mean of a figure is worse by more than its margin.
+// figures.worseThan has the margins. acceptedLosses lists the known differences, which fail if they
+// grow.
+//
+// The first 16 sites run 1 to 40 times, according to their measured scatter. Those with several
+// runs leave out 0.13 to 0.16, which behave like 0.17. Other sites run 8 times, which is too few
+// for some overloads. -sites.runs sets another number.
 //
 // # Reading order
 //

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -96,7 +94,7 @@ type finding struct {
 	isClear bool
 }
 
-// worseThan compares one run with one of a base.
+// worseThan compares the figures of one run, or the means of several, with those of a base.
 func (f figures) worseThan(base figures) findings {
 	found := findings{}
 	found.compareDone("successful writes", f.Writes, base.Writes, 0.15)
@@ -105,7 +103,7 @@ func (f figures) worseThan(base figures) findings {
 	if len(f.WritesAt) > 1 {
 		for id, n := range f.WritesAt {
 			// One node's gain is another's loss, so the shares may shift more than their sum.
-			found.compareDone(fmt.Sprint("successful writes at node ", id), n, base.WritesAt[id], 0.5)
+			found.compareDone(successesAt(id), n, base.WritesAt[id], 0.5)
 			found.compareUnknown(fmt.Sprint("unknown writes at node ", id), n, base.WritesAt[id])
 		}
 	}
@@ -119,6 +117,9 @@ func (f figures) worseThan(base figures) findings {
 	}
 	return found
 }
+
+// successesAt names the share of a node's writes that succeed.
+func successesAt(id engine.NodeID) string { return fmt.Sprint("successful writes at node ", id) }
 
 // noiseShare is the share of the calls up to which a difference is never clear.
 const noiseShare = 0.02
@@ -145,36 +146,4 @@ func (found findings) note(name string, loss float64, format string, values ...a
 	if loss > 1.0/3 {
 		found[name] = finding{values: fmt.Sprintf(format, values...), isClear: loss > 1}
 	}
-}
-
-// confirmingRuns is the number of runs in which a figure must be worse. If a site has a good and a
-// bad mode, equal versions fail at most one comparison in four, and so all six once in 4,000.
-const confirmingRuns = 6
-
-// confirmed repeats a comparison. It returns a line for each figure that is worse in every run, and
-// by more than its margin in most. Asking for the whole margin in every run would miss most
-// regressions above capacity, where the base has bad runs too.
-func confirmed(compare func(run int) findings) (lines []string) {
-	found := compare(0)
-	suspects := slices.Sorted(maps.Keys(found))
-	values, unclearRuns := map[string][]string{}, map[string]int{}
-	for run := 0; run < confirmingRuns && len(suspects) > 0; run++ {
-		if run > 0 {
-			found = compare(run)
-		}
-		for name, f := range found {
-			values[name] = append(values[name], f.values)
-			if !f.isClear {
-				unclearRuns[name]++
-			}
-		}
-		suspects = slices.DeleteFunc(suspects, func(name string) bool {
-			_, isWorse := found[name]
-			return !isWorse || 2*unclearRuns[name] >= confirmingRuns
-		})
-	}
-	for _, name := range suspects {
-		lines = append(lines, name+": "+strings.Join(values[name], ", "))
-	}
-	return lines
 }

@@ -2,7 +2,10 @@ package sites
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -196,5 +199,49 @@ func TestServicesBelowCapacity(t *testing.T) {
 				t.Error(line)
 			}
 		})
+	}
+}
+
+// confirmingRuns is the number of runs in which a figure must be worse. If a site has a good and a
+// bad mode, equal versions fail at most one comparison in four, and so all six once in 4,000.
+const confirmingRuns = 6
+
+// confirmed repeats a comparison. It returns a line for each figure that is worse in every run, and
+// by more than its margin in most.
+func confirmed(compare func(run int) findings) (lines []string) {
+	found := compare(0)
+	suspects := slices.Sorted(maps.Keys(found))
+	values, unclearRuns := map[string][]string{}, map[string]int{}
+	for run := 0; run < confirmingRuns && len(suspects) > 0; run++ {
+		if run > 0 {
+			found = compare(run)
+		}
+		for name, f := range found {
+			values[name] = append(values[name], f.values)
+			if !f.isClear {
+				unclearRuns[name]++
+			}
+		}
+		suspects = slices.DeleteFunc(suspects, func(name string) bool {
+			_, isWorse := found[name]
+			return !isWorse || 2*unclearRuns[name] >= confirmingRuns
+		})
+	}
+	for _, name := range suspects {
+		lines = append(lines, name+": "+strings.Join(values[name], ", "))
+	}
+	return lines
+}
+
+func TestOnlyRepeatedFindingsAreConfirmed(t *testing.T) {
+	got := confirmed(func(run int) findings {
+		found := findings{"mostly clear": {"a", run >= 2}, "half clear": {"b", run < 3}}
+		if run < confirmingRuns-1 {
+			found["not every time"] = finding{"c", true}
+		}
+		return found
+	})
+	if want := []string{"mostly clear: a, a, a, a, a, a"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }
