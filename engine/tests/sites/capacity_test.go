@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // origin is a site before its change. Its capacity is low, because each write costs real time.
@@ -101,7 +102,8 @@ func TestChangingSites(t *testing.T) {
 }
 
 func offerHalf(t *testing.T, c change, size int, role string) {
-	const changed, adapted, end = time.Second, 11 * time.Second, 16 * time.Second
+	const changed, adapted = time.Second, 11 * time.Second
+	end := testenv.Sample(13*time.Second, 16*time.Second)
 	s := site.New(t, c.before)
 	nodes := s.Start(3)
 	if c.byFailure {
@@ -136,6 +138,7 @@ func TestAboveCapacityWithAsyncFollower(t *testing.T) {
 
 // TestAboveCapacityBelowLevel5: such a leader can't refuse late batches, so the follower must hold them back.
 func TestAboveCapacityBelowLevel5(t *testing.T) {
+	testenv.OnlyFull(t, "writes.TestOverloadedLeaderOfLevel4 has the same site")
 	t.Parallel()
 	overloadLeaderAndFollower(t, func(cfg *engine.Config) { cfg.ProtocolLevel = 4 }, 0.8)
 }
@@ -179,7 +182,8 @@ func TestAboveCapacityWithDistantFollower(t *testing.T) {
 func TestAboveCapacityWithLateCallbacks(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		const perSecond, settled, end = 100, 15 * time.Second, time.Minute
+		const perSecond, settled = 100, 15 * time.Second
+		end := testenv.Sample(35*time.Second, time.Minute)
 		nodes := site.New(t, site.Spec{RoundTrip: 170 * ms, SyncTime: ms, ApplyTime: time.Second / perSecond}).Start(3)
 		write := submitAsync(nodes[1], engine.Proposal{Data: make([]byte, 1000), Forward: true})
 		writes := site.Arrive(2*perSecond, end, write.Timeout(time.Second)).Wait().From(settled)
@@ -230,7 +234,8 @@ func TestCatchUpWithSlowSyncs(t *testing.T) {
 func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		const trip, end = 150 * ms, 10 * time.Second
+		const trip = 150 * ms
+		end := testenv.Sample(6*time.Second, 10*time.Second)
 		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: 50 * us})
 		s.Machine(3).Link.Set(trip, 0)
 		write := submitAsync(s.Start(3)[2], engine.Proposal{Data: make([]byte, 200), Forward: true})
@@ -249,6 +254,9 @@ func TestSeveralFollowersForwardAnOverload(t *testing.T) {
 	const perSecond = 850
 	for at, unknownMax := range map[string]float64{"any": 0.33, "leader": 0.04} {
 		runParallel(t, at, func(t *testing.T) {
+			if at == "leader" {
+				testenv.OnlyFull(t, "other tests overload a leader with asynchronous calls too")
+			}
 			c := scenario{
 				After: site.Spec{RoundTrip: 70 * ms, Jitter: 0.05, SyncTime: 35 * ms, SyncTail: 0.6, Recycled: true},
 				Nodes: 5, Groups: 1, LeaderHosts: 1, LastNode: "dead",
