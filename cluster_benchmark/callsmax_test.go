@@ -18,7 +18,7 @@ func TestCallsMaxEndToEnd(t *testing.T) {
 	dir := ""
 	_, stdout, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
-		return try(strings.Fields("run one-in-flight --target millrace --calls-max 0,2 --groups 1,2 --processes=false,true " +
+		return try(splitArgs("run one-in-flight --target millrace --calls-max 0,2 --groups 1,2 --processes=false,true " +
 			"--connections 0 --store memory --clients 16 --duration 200ms --warmup 0s --rounds 1 --out " + dir)...)
 	})
 	results := saved(t, dir)

@@ -75,7 +75,7 @@ func TestBadComparisons(t *testing.T) {
 		{"compare --limit p99=20ms a b", "--limit p99=20ms: want " + report.WantsLimit()},
 		{"compare --fail-above=NaN a b", "--fail-above NaN: want a number from 0 to 1000"},
 	} {
-		code, stdout, stderr := try(strings.Fields(c.args)...)
+		code, stdout, stderr := try(splitArgs(c.args)...)
 		if code != exitUsage || stderr != c.want+"\n" || stdout != "" {
 			t.Errorf("%s: exit code %d, standard output %q, error\n got %swant %s", c.args, code, stdout, stderr, c.want)
 		}
@@ -139,7 +139,7 @@ func TestFailAbove(t *testing.T) {
 		{"nothing to hold to it", "--limit read-p99<1ms " + old + " " + slow, exitUsage,
 			"--limit read-p99<1ms is undecided:\n    " + slow + ": no result of millrace has a read p99\n"},
 	} {
-		code, stdout, stderr := try(append([]string{"compare"}, strings.Fields(c.args)...)...)
+		code, stdout, stderr := try(append([]string{"compare"}, splitArgs(c.args)...)...)
 		if code != c.code || stderr != c.stderr || !strings.Contains(stdout, "put/s") {
 			t.Errorf("%s: exit code %d, want %d, error\n got %q\nwant %q", c.name, code, c.code, stderr, c.stderr)
 		}

@@ -18,7 +18,7 @@ func TestCompressionEndToEnd(t *testing.T) {
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
-		return try(strings.Fields("run durable --target millrace --content json --compression none,zstd --processes=false,true " +
+		return try(splitArgs("run durable --target millrace --content json --compression none,zstd --processes=false,true " +
 			"--clients 8 --inflight 1 --payload 4096 --duration 500ms --warmup 0s --rounds 1 --out " + dir)...)
 	})
 	results := saved(t, dir)

@@ -62,7 +62,7 @@ func TestDelayHoldsForEveryLibraryAndPlacement(t *testing.T) {
 	binary, out := withPeers(t, "etcd", "openraft"), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return runBinary(t, binary, strings.Fields("peers three-zones --peer etcd,openraft --store memory --clients 4 --connections 0,4 "+
+		return runBinary(t, binary, splitArgs("peers three-zones --peer etcd,openraft --store memory --clients 4 --connections 0,4 "+
 			"--delay 20ms --rounds 1 --duration 500ms --warmup 0s --out "+out)...)
 	})
 	if code != exitOK {
@@ -92,7 +92,7 @@ func TestDelayInOneProcess(t *testing.T) {
 	binary, out := theProgram(t), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return runBinary(t, binary, strings.Fields("run latency --target millrace,ceiling-net --store memory --net tcp --groups 1,2 --clients 2 "+
+		return runBinary(t, binary, splitArgs("run latency --target millrace,ceiling-net --store memory --net tcp --groups 1,2 --clients 2 "+
 			"--delay 20ms --rounds 1 --duration 500ms --warmup 0s --out "+out)...)
 	})
 	results := saved(t, out)
@@ -134,7 +134,7 @@ func TestConnectToAnotherLibrary(t *testing.T) {
 	out := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return try(strings.Fields("run latency --clients 2 --connections 2 --rounds 2 --duration 300ms --warmup 0s --out " + out + " --connect " + addresses[1])...)
+		return try(splitArgs("run latency --clients 2 --connections 2 --rounds 2 --duration 300ms --warmup 0s --out " + out + " --connect " + addresses[1])...)
 	})
 	results := saved(t, out)
 	if code != exitOK || len(results) != 2 || !strings.Contains(stdout, "node 1 at "+addresses[1]) {

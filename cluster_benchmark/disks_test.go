@@ -25,7 +25,7 @@ func TestSyncTimeHoldsInEveryPlacement(t *testing.T) {
 		var out, csv string
 		code, stdout, stderr := measured(func() (int, string, string) {
 			out, csv = t.TempDir(), filepath.Join(t.TempDir(), "csv")
-			return runBinary(t, theProgram(t), strings.Fields("run cloud-disk --nodes 2 --delay 0s --sync-time 5ms --clients 2 --rounds 1 "+
+			return runBinary(t, theProgram(t), splitArgs("run cloud-disk --nodes 2 --delay 0s --sync-time 5ms --clients 2 --rounds 1 "+
 				"--duration 200ms --warmup 0s --out "+out+" --csv "+csv+" "+flags)...)
 		})
 		if code != exitOK || !strings.Contains(stdout, "simulated syncs of 5ms") {

@@ -28,7 +28,7 @@ func TestRunEventEndToEnd(t *testing.T) {
 		dir = t.TempDir()
 		// At this rate the follower has little to catch up with, even on a slow machine.
 		args := "run slow-follower --target millrace,ceiling-handoff --clients 8 --rate 2000 --warmup 100ms --store memory --net inproc --out " + dir
-		code, stdout, stderr = try(append(strings.Fields(args), "--duration", duration.String())...)
+		code, stdout, stderr = try(append(splitArgs(args), "--duration", duration.String())...)
 		results = saved(t, dir)
 		recovered := slices.ContainsFunc(results, func(r result.Result) bool { return len(r.Events) > 0 && r.Events[0].Recovery > 0 })
 		behind := slices.ContainsFunc(results, func(r result.Result) bool { return strings.HasPrefix(r.Invalid, result.GeneratorBehind) })
@@ -128,7 +128,7 @@ func TestInterruptedWhileALeaderIsDead(t *testing.T) {
 // It returns when the run has ended, which may have happened before the signal.
 func interruptAfterKill(t *testing.T, binary, dir string, duration time.Duration) *started {
 	t.Helper()
-	args := strings.Fields("run leader-kill --processes --clients 8 --warmup 0s --rounds 1 --duration " + duration.String())
+	args := splitArgs("run leader-kill --processes --clients 8 --warmup 0s --rounds 1 --duration " + duration.String())
 	run := start(t, dir, slices.Concat([]string{binary}, args, cheaper("--rate 200"))...)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()

@@ -20,7 +20,7 @@ func TestWritesAtAFollowerEndToEnd(t *testing.T) {
 	dir, csv := "", ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir, csv = t.TempDir(), filepath.Join(t.TempDir(), "x.csv")
-		return try(strings.Fields("run minimized --write-at leader,follower --groups 3 --clients 8 --payload 16 --duration 300ms --warmup 0s --out " + dir + " --csv " + csv)...)
+		return try(splitArgs("run minimized --write-at leader,follower --groups 3 --clients 8 --payload 16 --duration 300ms --warmup 0s --out " + dir + " --csv " + csv)...)
 	})
 	if code != exitOK {
 		t.Fatalf("exit code %d: %s\n%s", code, stderr, stdout)
@@ -46,7 +46,7 @@ func TestWritesAtAFollowerEndToEnd(t *testing.T) {
 	if err := lacks("etcd", results[1].Key); !errors.Is(err, measure.ErrUnsupported) {
 		t.Errorf("another library: %v", err)
 	}
-	_, stdout, stderr = try(strings.Fields("run minimized --write-at follower --target ceiling-handoff --clients 1 --out " + t.TempDir())...)
+	_, stdout, stderr = try(splitArgs("run minimized --write-at follower --target ceiling-handoff --clients 1 --out " + t.TempDir())...)
 	if want := "not supported: write-at follower"; !strings.Contains(stdout+stderr, want) {
 		t.Errorf("a ceiling: no %q in\n%s%s", want, stdout, stderr)
 	}

@@ -17,7 +17,7 @@ func TestRunGroupsEndToEnd(t *testing.T) {
 	dir, histograms := "", ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir, histograms = t.TempDir(), t.TempDir()
-		return try(strings.Fields("run minimized --groups 1,4 --target millrace,ceiling-handoff --clients 8 --payload 16 --read-ratio 0.3 --duration 400ms --warmup 100ms --out " +
+		return try(splitArgs("run minimized --groups 1,4 --target millrace,ceiling-handoff --clients 8 --payload 16 --read-ratio 0.3 --duration 400ms --warmup 100ms --out " +
 			dir + " --hgrm " + filepath.Join(histograms, "x.hgrm"))...)
 	})
 	if code != exitOK {

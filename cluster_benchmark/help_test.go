@@ -10,12 +10,12 @@ import (
 func TestShortHelpFitsAScreen(t *testing.T) {
 	t.Setenv(builderVariable, "bench.sh")
 	for _, command := range []string{"", "list", "run", "latency", "max-rate", "peers", "compare", "versus", "report", "chaos", "node"} {
-		code, text, _ := try(strings.Fields(command + " --help")...)
+		code, text, _ := try(splitArgs(command + " --help")...)
 		if code != exitOK || strings.Count(text, "\n") > 32 || strings.Count(text, "\n  --") > 10 ||
 			!strings.Contains(text, "Examples:\n  ./bench.sh ") || strings.Contains(text, suiteName) {
 			t.Errorf("%s: exit code %d:\n%s", command, code, text)
 		}
-		_, all, _ := try(strings.Fields(command + " --help-all")...)
+		_, all, _ := try(splitArgs(command + " --help-all")...)
 		all, _, _ = strings.Cut(all, "Examples:") // a command must stay on one line
 		for line := range strings.SplitSeq(text+all, "\n") {
 			if utf8.RuneCountInString(line) > helpColumns {
@@ -35,7 +35,7 @@ func TestShortHelpCanBeTyped(t *testing.T) {
 			}
 		}
 		for _, example := range help.examples {
-			args := strings.Fields(example[:strings.Index(example, "\t")])
+			args := splitArgs(example[:strings.Index(example, "\t")])
 			for args[0] == "--with" {
 				args = args[2:]
 			}

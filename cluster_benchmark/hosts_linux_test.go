@@ -69,7 +69,7 @@ func TestHostsAreMeasured(t *testing.T) {
 		{"run leader-kill --insecure --rate 200 --duration 15s", 1, 0, "restarted and caught up"},
 	} {
 		t.Run(strings.Join(strings.Fields(c.args)[:2], " "), func(t *testing.T) {
-			stdout, results := resultsOnHosts(t, binary, append(strings.Fields(c.args), where...)...)
+			stdout, results := resultsOnHosts(t, binary, append(splitArgs(c.args), where...)...)
 			if len(results) != c.results || len(results[0].ProfileFiles) != c.profiles || !strings.Contains(stdout, c.says) {
 				t.Errorf("%d results with the profiles %q, want %+v:\n%s", len(results), results[0].ProfileFiles, c, stdout)
 			}
@@ -90,7 +90,7 @@ func TestNarrowLinkOfHostIsNamed(t *testing.T) {
 		mustRun(t, "tc", "-n", s.namespaces[0], "qdisc", "replace", "dev", "eth0", "root", "tbf", "rate", rate, "burst", "16kb", "limit", "16mb")
 		out := t.TempDir()
 		const args = "run durable --hosts a,b,c --insecure --connections 0 --clients 128 --inflight 1 --payload 1000 --warmup 1s --duration 2s"
-		if code, stdout, stderr := runBinary(t, binary, append(strings.Fields(args), "--data-dir", s.disk, "--out", out)...); code != exitOK {
+		if code, stdout, stderr := runBinary(t, binary, append(splitArgs(args), "--data-dir", s.disk, "--out", out)...); code != exitOK {
 			t.Fatalf("exit code %d: %s%s", code, stdout, stderr)
 		}
 		return saved(t, out)[0]
@@ -173,7 +173,7 @@ func TestHostsThatCannotBeUsedAreNamed(t *testing.T) {
 			if c.prepare != nil {
 				c.prepare(t)
 			}
-			code, _, stderr := runBinary(t, binary, append([]string{"latency", "--quiet", "--insecure", "--data-dir", s.disk, "--hosts"}, strings.Fields(c.args)...)...)
+			code, _, stderr := runBinary(t, binary, append([]string{"latency", "--quiet", "--insecure", "--data-dir", s.disk, "--hosts"}, splitArgs(c.args)...)...)
 			t.Log(stderr)
 			if code == exitOK || strings.Count(stderr, "\n") != 1 || slices.ContainsFunc(c.says, func(w string) bool { return !strings.Contains(stderr, w) }) {
 				t.Errorf("exit code %d, want a failure and one line with %q", code, c.says)

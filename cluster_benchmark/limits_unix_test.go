@@ -24,7 +24,7 @@ func underLimit(t *testing.T, limit string, args ...string) (code int, stdout, s
 // TestTooFewDescriptors: the cause is named at once, and a cluster that is not refused can be measured.
 func TestTooFewDescriptors(t *testing.T) {
 	t.Parallel()
-	args := strings.Fields("run latency --duration 100ms --warmup 0s --quiet")
+	args := splitArgs("run latency --duration 100ms --warmup 0s --quiet")
 	code, _, stderr := underLimit(t, "-n 40", args...)
 	if code != exitUsage || !strings.Contains(stderr, "file descriptors, but a process may have 40") {
 		t.Errorf("exit code %d, %q", code, stderr)

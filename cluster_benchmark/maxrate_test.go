@@ -117,7 +117,7 @@ func TestMaxRateFailures(t *testing.T) {
 func TestMaxRate(t *testing.T) {
 	t.Parallel()
 	binary, dir := withPeers(t, "etcd"), t.TempDir()
-	code, stdout, stderr := runBinary(t, binary, strings.Fields("max-rate --p99.9 1m --rate 200,400 --rounds 1 --processes=false --store memory --net inproc "+
+	code, stdout, stderr := runBinary(t, binary, splitArgs("max-rate --p99.9 1m --rate 200,400 --rounds 1 --processes=false --store memory --net inproc "+
 		"--clients 8 --duration 200ms --warmup 0s --time-limit 1h --out "+dir+" --hgrm "+dir+"/x.hgrm")...)
 	if code != exitOK || !strings.HasSuffix(stderr, "; no probe starts after 60 minutes.\n") {
 		t.Fatalf("exit code %d, %s\n%s", code, stderr, stdout)
@@ -147,12 +147,12 @@ func TestMaxRateArguments(t *testing.T) {
 		"two.yaml":            `profile two: adds scenarios with "also"`,
 		"--callbacks":         "--rate 1000: want 0 beside callbacks",
 	} {
-		if code, stdout, stderr := try(strings.Fields("max-rate " + args)...); code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, want) {
+		if code, stdout, stderr := try(splitArgs("max-rate " + args)...); code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, want) {
 			t.Errorf("%s: exit code %d, %q, want %q", args, code, stderr, want)
 		}
 	}
 	for args, want := range map[string]string{"": "etcd\nhashicorp\ndragonboat\nraft-rs\n", "minimized --peer etcd": "etcd\n", "--groups 2 --peer dragonboat-tan": "dragonboat\n"} {
-		if code, stdout, stderr := try(strings.Fields("max-rate --programs " + args)...); code != exitOK || stdout != want {
+		if code, stdout, stderr := try(splitArgs("max-rate --programs " + args)...); code != exitOK || stdout != want {
 			t.Errorf("--programs %s: exit code %d, %q, %q, want %q", args, code, stdout, stderr, want)
 		}
 	}

@@ -30,7 +30,7 @@ func TestRunProcesses(t *testing.T) {
 		dir := ""
 		code, stdout, stderr := measured(func() (int, string, string) {
 			dir = t.TempDir()
-			return try(strings.Fields("run quick --processes --target millrace,ceiling-handoff --clients 8 --inflight 4 --duration 600ms --warmup 100ms --store " +
+			return try(splitArgs("run quick --processes --target millrace,ceiling-handoff --clients 8 --inflight 4 --duration 600ms --warmup 100ms --store " +
 				store + " --out " + dir)...)
 		})
 		if code != exitOK || !strings.Contains(stdout, "a process per node") || strings.Contains(stdout, " in one ") {

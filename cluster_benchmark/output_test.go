@@ -103,7 +103,7 @@ func TestNoFileIsOverwritten(t *testing.T) {
 			{flag + " new --clients 0", "--clients 0: want "},
 			{flag + " new --save-baseline ../up", "--save-baseline ../up: want "},
 		} {
-			code, stdout, stderr := try(briefly(strings.Fields(c.args)...)...)
+			code, stdout, stderr := try(briefly(splitArgs(c.args)...)...)
 			if code != exitUsage || stdout != "" || !strings.Contains(stderr, c.want) || strings.Count(stderr, "\n") != 1 {
 				t.Errorf("%s: exit code %d, %q, %q, want %q", c.args, code, stdout, stderr, c.want)
 			}
@@ -229,7 +229,7 @@ func TestHistogramsAgree(t *testing.T) {
 	t.Parallel()
 	for _, way := range []string{"--inflight 4", "--batch 4", "--rate 20000 --inflight 4", "--rate 5000000 --batch 4"} {
 		dir := t.TempDir()
-		if code, _, stderr := try(briefly(append(strings.Fields(way), "--rounds", "2", "--out", dir+"/out", "--hlog", dir+"/x.hlog", "--hgrm", dir+"/x.hgrm")...)...); code == exitUsage {
+		if code, _, stderr := try(briefly(append(splitArgs(way), "--rounds", "2", "--out", dir+"/out", "--hlog", dir+"/x.hlog", "--hgrm", dir+"/x.hgrm")...)...); code == exitUsage {
 			t.Fatalf("%s: %s", way, stderr)
 		}
 		for _, one := range saved(t, dir+"/out") {
@@ -324,7 +324,7 @@ func TestLimitAndCSV(t *testing.T) {
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
-		engine := strings.Fields("run quick --target millrace --clients 4 --duration 100ms --warmup 0s --store memory --net inproc --rounds 2 --out " + dir)
+		engine := splitArgs("run quick --target millrace --clients 4 --duration 100ms --warmup 0s --store memory --net inproc --rounds 2 --out " + dir)
 		return try(append(engine, "--csv", "-", "--limit", "put/s>1", "--limit", "p99<1ns")...)
 	})
 	if code != exitFailed || !strings.Contains(stderr, "\nbeyond a limit:\n    p99 ") || strings.Count(stderr, "want p99<1ns: millrace, 3 nodes, ") != 1 || strings.Contains(stderr, "want put/s") {

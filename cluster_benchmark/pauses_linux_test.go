@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"strings"
 	"testing"
 )
 
@@ -15,7 +14,7 @@ func TestEachTargetHasItsPauses(t *testing.T) {
 	code, _, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
 		args := "run minimized --target millrace,ceiling-net --clients 1 --duration 200ms --warmup 50ms --rounds 1 --out"
-		return try(append(strings.Fields(args), dir)...)
+		return try(append(splitArgs(args), dir)...)
 	})
 	if code != exitOK {
 		t.Fatalf("exit code %d: %s", code, stderr)

@@ -77,12 +77,12 @@ func TestProgramsOfPeers(t *testing.T) {
 		"": "etcd\netcd-new\nhashicorp\ndragonboat\nopenraft\nraft-rs\n", "durable --peer dragonboat-pebble,etcd --json new": "etcd\ndragonboat\n",
 		"durable --peer millrace-pebble": "events\n", "durable --peer dragonboat-pebble-state,hashicorp-pebble-state": "dragonboat\nhashicorp\n",
 	} {
-		if code, stdout, stderr := try(strings.Fields("peers --programs " + args)...); code != exitOK || stdout != want || stderr != "" {
+		if code, stdout, stderr := try(splitArgs("peers --programs " + args)...); code != exitOK || stdout != want || stderr != "" {
 			t.Errorf("%q: exit code %d, %q, %q, want %q", args, code, stdout, stderr, want)
 		}
 	}
 	for args, want := range map[string]string{"slow": "unknown profile", "--clients 0": "--clients 0: want", "--json mine": "--json mine: the file exists"} {
-		if code, stdout, stderr := try(strings.Fields("peers --programs " + args)...); code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, want) {
+		if code, stdout, stderr := try(splitArgs("peers --programs " + args)...); code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, want) {
 			t.Errorf("%q: exit code %d, %q, %q, want %q", args, code, stdout, stderr, want)
 		}
 	}
@@ -105,7 +105,7 @@ func TestLatency(t *testing.T) {
 	binary, out := withPeers(t, "etcd"), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return runBinary(t, binary, append(strings.Fields("latency --rounds 1 --duration 500ms --warmup 0s --out "+out),
+		return runBinary(t, binary, append(splitArgs("latency --rounds 1 --duration 500ms --warmup 0s --out "+out),
 			cheaper("--clients 64 --duration 300ms --wal-backend tidwall")...)...)
 	})
 	page, _ := filepath.Glob(filepath.Join(out, "*.html"))
@@ -146,7 +146,7 @@ func TestPeers(t *testing.T) {
 	out := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return runBinary(t, binary, strings.Fields("peers --stages --clients 8 --rounds 3 --duration 200ms --warmup 0s --out "+out)...)
+		return runBinary(t, binary, splitArgs("peers --stages --clients 8 --rounds 3 --duration 200ms --warmup 0s --out "+out)...)
 	})
 	// On a disturbed machine a target may exceed the ceiling; an extra line before this one then says so.
 	if code != exitFailed || strings.Count(stderr, "\n") > 2 ||
@@ -196,7 +196,7 @@ func TestPeers(t *testing.T) {
 func TestPeersWithGroups(t *testing.T) {
 	t.Parallel()
 	binary, out := withPeers(t, "etcd"), t.TempDir()
-	_, stdout, stderr := runBinary(t, binary, strings.Fields("peers --groups 1,2 --target millrace --clients 8 --duration 200ms --warmup 0s --out "+out)...)
+	_, stdout, stderr := runBinary(t, binary, splitArgs("peers --groups 1,2 --target millrace --clients 8 --duration 200ms --warmup 0s --out "+out)...)
 	var got []string
 	for _, r := range saved(t, out) {
 		got = append(got, fmt.Sprint(r.Target, r.Groups))
@@ -220,7 +220,7 @@ func TestPeersChosen(t *testing.T) {
 	out := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return runBinary(t, binary, strings.Fields("peers durable --stages --peer hashicorp --clients 8 --duration 200ms --warmup 0s --out "+out)...)
+		return runBinary(t, binary, splitArgs("peers durable --stages --peer hashicorp --clients 8 --duration 200ms --warmup 0s --out "+out)...)
 	})
 	results := saved(t, out)
 	var got []string
@@ -241,7 +241,7 @@ func TestPeersChosen(t *testing.T) {
 		t.Errorf("our own result is %+v", r)
 	}
 	code, stdout, stderr = measured(func() (int, string, string) {
-		return runBinary(t, binary, strings.Fields("peers quick --target ceiling-handoff --peer dragonboat-tan --clients 8 --duration 200ms --warmup 0s --json -")...)
+		return runBinary(t, binary, splitArgs("peers quick --target ceiling-handoff --peer dragonboat-tan --clients 8 --duration 200ms --warmup 0s --json -")...)
 	})
 	if code != exitOK || strings.Count(stdout, "\n") != 1 || !strings.Contains(stderr, "Not measured:\n    dragonboat-tan: no program at ") {
 		t.Errorf("exit code %d, %q, %q, want a result on standard output and the table beside it", code, stdout, stderr)
@@ -342,7 +342,7 @@ func TestFailingTargetIsTriedAgain(t *testing.T) {
 func TestLatencyTakesConnections(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]int{"--connections 4": exitOK, "--groups 2": exitOK, "--connections 4 --processes=false": exitUsage} {
-		if code, _, stderr := try(strings.Fields("latency --programs --out " + t.TempDir() + " " + flags)...); code != want {
+		if code, _, stderr := try(splitArgs("latency --programs --out " + t.TempDir() + " " + flags)...); code != want {
 			t.Errorf("%s: exit code %d, want %d: %s", flags, code, want, stderr)
 		}
 	}

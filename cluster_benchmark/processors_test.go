@@ -42,7 +42,7 @@ func TestEveryProcessWithANodeComputes(t *testing.T) {
 			code, stdout, stderr = measured(func() (int, string, string) {
 				traces, out = t.TempDir(), t.TempDir()
 				args := "run latency --store memory --nodes 2 --processes --compute 2ms --warmup 0s --connections " + connections
-				return runBinary(t, binary, append(strings.Fields(args), "--duration", d.String(), "--out", out, "--trace", traces)...)
+				return runBinary(t, binary, append(splitArgs(args), "--duration", d.String(), "--out", out, "--trace", traces)...)
 			})
 			if code != exitOK {
 				break
@@ -84,7 +84,7 @@ func TestAwakeIsASetting(t *testing.T) {
 	binary, out := withPeers(t, "etcd"), ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()
-		return runBinary(t, binary, strings.Fields("peers minimized --target millrace --peer etcd --nodes 1 --clients 1 --awake=false,true "+
+		return runBinary(t, binary, splitArgs("peers minimized --target millrace --peer etcd --nodes 1 --clients 1 --awake=false,true "+
 			"--duration 100ms --warmup 0s --out "+out)...)
 	})
 	if code != exitOK {

@@ -18,7 +18,7 @@ func TestProfiles(t *testing.T) {
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
-		return try(strings.Fields(fmt.Sprintf("run quick --processes --target millrace,ceiling-handoff --rounds 2 --clients 8 --duration 300ms --warmup 0s --store memory --out %s/out --cpuprofile %[1]s/p --trace %[1]s/p", dir))...)
+		return try(splitArgs(fmt.Sprintf("run quick --processes --target millrace,ceiling-handoff --rounds 2 --clients 8 --duration 300ms --warmup 0s --store memory --out %s/out --cpuprofile %[1]s/p --trace %[1]s/p", dir))...)
 	})
 	if code != exitOK || !strings.Contains(stdout, "profiling cpu+trace") || !strings.Contains(stdout, "CPU profiles: ") {
 		t.Fatalf("exit code %d: %s\n%s", code, stderr, stdout)

@@ -15,7 +15,7 @@ func TestRunReadsEndToEnd(t *testing.T) {
 	dir := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir = t.TempDir()
-		return try(strings.Fields("run read-mix --target millrace,ceiling-handoff --clients 8 --warmup 100ms --store memory --net inproc --out " + dir +
+		return try(splitArgs("run read-mix --target millrace,ceiling-handoff --clients 8 --warmup 100ms --store memory --net inproc --out " + dir +
 			" --duration " + testenv.Pick("200ms", "400ms"))...)
 	})
 	if code != exitOK {
@@ -43,7 +43,7 @@ func TestRunReadsEndToEnd(t *testing.T) {
 func TestNothingMeasured(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	code, _, stderr := try(strings.Fields("run read-mix --target ceiling-handoff --clients 8 --duration 100ms --warmup 0s --read lease --out " + dir)...)
+	code, _, stderr := try(splitArgs("run read-mix --target ceiling-handoff --clients 8 --duration 100ms --warmup 0s --read lease --out " + dir)...)
 	if want := "nothing was measured: ceiling-handoff, 8 clients, round 1: 90 % lease reads: not supported\n"; code != exitFailed || stderr != want {
 		t.Errorf("exit code %d, %q, want %q", code, stderr, want)
 	}
@@ -58,7 +58,7 @@ func TestEmbeddedReadsAtARate(t *testing.T) {
 		out := ""
 		_, stdout, stderr := measured(func() (int, string, string) {
 			out = t.TempDir()
-			return runBinary(t, binary, strings.Fields("peers three-zones --peer hashicorp --nodes 2 --store memory --delay 5ms --clients 8 "+
+			return runBinary(t, binary, splitArgs("peers three-zones --peer hashicorp --nodes 2 --store memory --delay 5ms --clients 8 "+
 				"--rate 100 --arrivals constant --read-ratio 0.75 --rounds 1 --duration 300ms --warmup 0s --out "+out+" "+flags)...)
 		})
 		results := saved(t, out)

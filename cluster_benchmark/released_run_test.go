@@ -90,7 +90,7 @@ type job struct {
 
 func newJob(t *testing.T, binary string, words []string) *job {
 	j := &job{t: t, binary: binary, dir: t.TempDir(), env: os.Environ()}
-	j.args = append(slices.Clone(words), strings.Fields(shorter[words[0]])...)
+	j.args = append(slices.Clone(words), splitArgs(shorter[words[0]])...)
 	if measures(words[0]) && !slices.Contains(words, "--store") { // a log in files costs more
 		j.args = append(j.args, "--store", "memory")
 	}

@@ -19,7 +19,7 @@ func TestServiceEndToEnd(t *testing.T) {
 	file := ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		file = filepath.Join(t.TempDir(), "all.jsonl")
-		return try(strings.Fields("run service --processes=true,false --store memory --clients 8 --duration 300ms --warmup 0s --rounds 1" +
+		return try(splitArgs("run service --processes=true,false --store memory --clients 8 --duration 300ms --warmup 0s --rounds 1" +
 			" --out " + filepath.Dir(file) + " --json " + file)...)
 	})
 	results, err := result.ReadFile(file)

@@ -99,7 +99,7 @@ func TestBadVerdictFiles(t *testing.T) {
 		compare + " --verdict-json - --verdict-markdown -":   "--verdict-json -: --verdict-markdown writes there, want another file",
 		"versus HEAD --json - --verdict-json - --out " + dir: "--verdict-json -: --json writes there, want another file",
 	} {
-		if code, stdout, stderr := try(strings.Fields(args)...); code != exitUsage || stdout != "" || !strings.Contains(stderr, want) {
+		if code, stdout, stderr := try(splitArgs(args)...); code != exitUsage || stdout != "" || !strings.Contains(stderr, want) {
 			t.Errorf("%s: exit code %d, %q, %q, want %q", args, code, stdout, stderr, want)
 		}
 	}

@@ -28,7 +28,7 @@ func TestVersus(t *testing.T) {
 	dir, profiles := "", ""
 	code, stdout, stderr := measured(func() (int, string, string) {
 		dir, profiles = t.TempDir(), t.TempDir()
-		args := strings.Fields("versus HEAD quick --rounds 2 --clients 8 --duration 200ms --warmup 0s --store memory --net inproc --out " + dir)
+		args := splitArgs("versus HEAD quick --rounds 2 --clients 8 --duration 200ms --warmup 0s --store memory --net inproc --out " + dir)
 		return try(append(args, "--cpuprofile", profiles)...)
 	})
 	if code != exitOK || stderr != "" {
@@ -83,9 +83,9 @@ func TestBadVersus(t *testing.T) {
 		"versus HEAD --connect x:1":        `--connect: unknown flag of "versus", want one of `,
 		"versus HEAD quick --fail-above x": "--fail-above x: want a number from 0 to 1000",
 	} {
-		code, stdout, stderr := try(append(strings.Fields(args), "--out="+dir)...)
+		code, stdout, stderr := try(append(splitArgs(args), "--out="+dir)...)
 		if strings.Contains(args, "-- ") {
-			code, stdout, stderr = try(strings.Fields(args)...)
+			code, stdout, stderr = try(splitArgs(args)...)
 		}
 		if code != exitUsage || stdout != "" || !strings.HasPrefix(stderr, want) || strings.Count(stderr, "\n") != 1 {
 			t.Errorf("%s: exit code %d, %q, error %q, want %q", args, code, stdout, stderr, want)

@@ -115,7 +115,7 @@ func (o ordersOnDisk) Sync() (codec.LogID, error)    { return o.last, nil }
 // runWith runs the program with a variant of the workload.
 func runWith(t *testing.T, variant, args string) (code int, stdout, stderr string) {
 	t.Helper()
-	return runBinary(t, "env", append([]string{playedWorkload + "=" + variant, theProgram(t)}, strings.Fields(args)...)...)
+	return runBinary(t, "env", append([]string{playedWorkload + "=" + variant, theProgram(t)}, splitArgs(args)...)...)
 }
 
 const briefRun = "run quick --clients 4 --inflight 1 --rounds 1 --warmup 0s --duration 200ms "
@@ -264,7 +264,7 @@ func TestTwoWorkloadsAreInterleaved(t *testing.T) {
 	}
 	both := func(args string, more ...string) (int, string, string) {
 		env := []string{playedWorkload + "=v2", beforeProgramVariable + "=" + before, beforeVariable + "=old/bench", afterVariable + "=new/bench", theProgram(t)}
-		return runBinary(t, "env", slices.Concat(env, strings.Fields(args), more)...)
+		return runBinary(t, "env", slices.Concat(env, splitArgs(args), more)...)
 	}
 	code, stdout, stderr := measured(func() (int, string, string) {
 		_ = os.Remove(file) // of an earlier attempt
