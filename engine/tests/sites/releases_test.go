@@ -40,19 +40,42 @@ var likeVersion17 = []string{
 	"bde986e43422bc2fe46468393ad235af0143ecf1",
 }
 
-// acceptedLosses lists the nodes at which fewer writes succeed than with a release.
-var acceptedLosses = []struct {
+// acceptedLoss is a figure of one site that is known to be worse than with a release.
+type acceptedLoss struct {
 	seed uint64
 	base string
-	node engine.NodeID
-	// share and baseShare are the mean shares of the node's writes that succeed.
+	// figure is the name that [figures.worseThan] gives to the result of shareOf.
+	figure  string
+	shareOf func(figures) float64
+	// share and baseShare are the means that were measured.
 	share, baseShare float64
-	// shareMin replaces the margin, and is stricter. It lies about five standard errors below
-	// share. It does not depend on the base's runs, whose scatter would hide a further loss.
-	shareMin float64
-}{
-	// A far follower competes with the other nodes for a full disk.
-	{seed: 3, base: version12, node: 3, share: 0.45, baseShare: 0.60, shareMin: 0.38},
+	// worst is the mean beyond which the loss has grown. It replaces the comparison with the base's
+	// runs, whose scatter would hide a further loss.
+	worst float64
+}
+
+var acceptedLosses = []acceptedLoss{
+	{ // A far follower competes with the other nodes for a full disk.
+		seed: 3, base: version12, figure: successesAt(3),
+		shareOf: func(f figures) float64 { return f.WritesAt[3].done() },
+		share:   0.45, baseShare: 0.60, worst: 0.38,
+	},
+	{ // A pool at a follower overloads a disk. Every release since 0.12 has this loss.
+		seed: 5, base: oldestBase, figure: "unknown writes",
+		shareOf: func(f figures) float64 { return f.Writes.unknown() },
+		share:   0.035, baseShare: 0.017, worst: 0.06,
+	},
+}
+
+// judge returns a finding that is clear if the loss has grown.
+func (a acceptedLoss) judge(now figures) finding {
+	got := a.shareOf(now)
+	hasGrown := got < a.worst
+	if a.share > a.baseShare { // less is better
+		hasGrown = got > a.worst
+	}
+	values := fmt.Sprintf("%.1f %%; accepted are %.1f against %.1f %%", 100*got, 100*a.share, 100*a.baseShare)
+	return finding{values: values, isClear: hasGrown}
 }
 
 // measuredRuns has the number of runs for each of the first seeds. To choose one, take the figure
@@ -199,14 +222,8 @@ func meanOf(runs []figures) figures {
 func regressions(seed uint64, commit string, now, base figures) (lines []string) {
 	found := now.worseThan(base)
 	for _, a := range acceptedLosses {
-		if a.seed != seed || a.base != commit {
-			continue
-		}
-		got := now.WritesAt[a.node].done()
-		found[successesAt(a.node)] = finding{
-			values: fmt.Sprintf("%.1f %%; the accepted loss is from %.0f to %.0f %%",
-				100*got, 100*a.baseShare, 100*a.share),
-			isClear: got < a.shareMin,
+		if a.seed == seed && a.base == commit {
+			found[a.figure] = a.judge(now)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
@@ -272,6 +289,16 @@ func TestMeansAreJudged(t *testing.T) {
 		if got := regressions(3, c.commit, c.now, c.base); len(got) != c.want {
 			t.Errorf("%s: %q, want %d regressions", name, got, c.want)
 		}
+	}
+}
+
+func TestAcceptedUnknownWritesMustNotGrow(t *testing.T) {
+	unknown := func(n int) figures { return figures{Writes: tally{1000, 500, n}} }
+	if got := regressions(5, oldestBase, unknown(40), unknown(17)); len(got) != 0 {
+		t.Errorf("%q, want no regression", got)
+	}
+	if got := regressions(5, oldestBase, unknown(65), unknown(17)); len(got) != 1 {
+		t.Errorf("%q, want one regression", got)
 	}
 }
 
