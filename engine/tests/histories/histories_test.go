@@ -83,12 +83,14 @@ func TestWithoutAdmission(t *testing.T) {
 
 // chooseSeeds returns the seeds that the flags and the form of the tests ask for.
 func chooseSeeds(usual uint64, sample []uint64) []uint64 {
-	if sample != nil && !testenv.Full() && *first == 0 && *seeds == 0 {
-		return sample
-	}
 	full := 3 * usual
-	if detectsRaces() {
-		full = usual // each seed takes about ten times as long
+	isSampled := !testenv.Full()
+	if detectsRaces() { // each seed takes about ten times as long
+		full = usual
+		isSampled = !testenv.Long()
+	}
+	if isSampled && sample != nil && *first == 0 && *seeds == 0 {
+		return sample
 	}
 	var chosen []uint64
 	for i := range cmp.Or(*seeds, testenv.Pick(testenv.Sample(usual, full), 30*usual)) {
