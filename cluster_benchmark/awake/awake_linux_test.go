@@ -85,13 +85,29 @@ func TestOneIdleLoopOnEachAllowedCore(t *testing.T) {
 			}
 		}
 		slices.Sort(covered)
-		if err := loops.Stop(); err != nil || !slices.Equal(covered, allowed) {
+		if err := Stop(loops); err != nil || !slices.Equal(covered, allowed) {
 			t.Errorf("idle threads on cores %v, want %v; %v", covered, allowed, err)
 		}
 	}
 }
 
+func TestStopEndsTheLoopsAndReportsAnEarlierEnd(t *testing.T) {
+	t.Parallel()
+	loops, err := Start(t.Context(), exec.Command(os.Args[0], "loops"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Stop(loops); err != nil {
+		t.Fatal(err)
+	}
+	<-loops.Ended()
+	if err := Stop(loops); err == nil {
+		t.Error("no error for loops that had been killed before")
+	}
+}
+
 func TestLoopsEndWithAKilledRun(t *testing.T) {
+	t.Parallel()
 	out, answer, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +140,7 @@ func TestLoopsIgnoreAMemoryLimit(t *testing.T) {
 	program.Env = append(os.Environ(), "GOMEMLIMIT=1MiB")
 	loops, err := Start(ctx, program)
 	if err == nil {
-		err = loops.Stop()
+		err = Stop(loops)
 	}
 	if err != nil {
 		t.Error(err)
