@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -99,22 +100,58 @@ func TestLeaderKnowsWhoIsBehind(t *testing.T) {
 	}
 }
 
-// The response to a forwarded write commits part of a frame, and then the leader falls silent. The
-// follower has applied all that it can, so it must not count as behind, and campaign late.
-func TestPartlyCommittedFrameDoesNotDelayTheElection(t *testing.T) {
-	g, leader, follower := led(t, 3)
-	propose(t, leader, "a", "b")
-	follower.round()
+// commitPartOfLastFrame does what the response to a forwarded write in that frame would.
+func commitPartOfLastFrame(leader, follower *member) {
 	last := follower.Status().LastLog
 	follower.Step(consensus.Input{
 		Kind: consensus.InputAnswered, Peer: leader.id, Message: codec.Message{Vote: leader.Status().Vote},
 		Log: codec.LogID{Leader: last.Leader, Index: last.Index - 1},
 	})
+}
+
+// The leader falls silent. The follower has applied all that it can, so it must not count as
+// behind, and campaign late.
+func TestPartlyCommittedFrameDoesNotDelayTheElection(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	propose(t, leader, "a", "b")
+	follower.round()
+	commitPartOfLastFrame(leader, follower)
 	for range 20 { // only the follower runs
 		g.now = g.now.Add(timeout / 10)
 		follower.round()
 		if s := follower.Status(); s.Apply != consensus.ApplyCurrent {
 			t.Fatalf("the state machine is %v with commit %d and last entry %v", s.Apply, s.Commit, s.LastLog)
 		}
+	}
+}
+
+func TestPartlyCommittedFrameDoesNotDelayATransfer(t *testing.T) {
+	transferTime := func(commit func(leader, follower *member)) time.Duration {
+		g, leader, follower := led(t, 3)
+		replicate := func(commands ...string) {
+			propose(t, leader, commands...)
+			follower.round()
+			g.members[3].round()
+			leader.round()
+		}
+		for range 400 { // a busy leader announces a commit only with its next entries
+			replicate("x")
+			g.now = g.now.Add(100 * time.Microsecond)
+		}
+		replicate("a", "b")
+		commit(leader, follower)
+		leader.inbox.Requests = append(leader.inbox.Requests, Transfer{Caller: &answers{}, Target: follower.id})
+		start := g.now
+		for g.newLeader(leader) == nil {
+			if g.now > start.Add(5*timeout) {
+				t.Fatal("the transfer did not end")
+			}
+			g.pass(time.Millisecond)
+		}
+		return time.Duration(g.now - start)
+	}
+	usual := transferTime(func(_, _ *member) {})
+	if got := transferTime(commitPartOfLastFrame); got > usual {
+		t.Errorf("the transfer took %v, want %v as without a partly committed frame", got, usual)
 	}
 }

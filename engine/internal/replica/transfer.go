@@ -103,13 +103,14 @@ func (t *transfer) abandon(r *Replica, cause error) {
 func (r *Replica) deferCampaign(p *codec.Packet) bool {
 	// Earlier packets of this round may have committed entries that are not queued yet.
 	r.apply.round()
-	if r.applier.Applied() >= r.out.Commit {
+	commit := r.apply.reachable(r.out.Commit)
+	if r.applier.Applied() >= commit {
 		return false
 	}
 	// If the applier has all the entries, it returns the message once it has applied them.
 	// Otherwise that is far off, and the message is dropped: the leader repeats it, and may choose
 	// another target.
-	if r.apply.to >= r.out.Commit {
+	if r.apply.to >= commit {
 		post := r.post
 		held := heldCampaign{packet: *p, until: r.now.Add(r.cfg.HeartbeatInterval)}
 		r.applier.Await(func(err error) {
