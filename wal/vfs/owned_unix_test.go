@@ -115,7 +115,9 @@ func TestLoosePermissions(t *testing.T) {
 		check(t, err)
 		check(t, lock.Close())
 		said := log.String()
-		if strings.Count(said, "other users can read or change") != min(len(c.warned), 1) || !strings.Contains(said, c.warned+" ") && c.warned != "" {
+		unquoted := strings.ReplaceAll(said, `"`, "") // a path with a space is quoted
+		namesFile := c.warned == "" || strings.Contains(unquoted, "/"+c.warned+" error=")
+		if strings.Count(said, "other users can read or change") != min(len(c.warned), 1) || !namesFile {
 			t.Errorf("directory %o, file %o: logged %q, want a warning of %q", c.dir, c.file, said, c.warned)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -24,7 +25,11 @@ func TestOpenSaysWhatANodeIs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines.Line(t, "initialize it, or add it to a cluster", "id=7", "cluster=orders", "dir="+dir, "listen="+node.Addr(), "first=0", "last=0")
+	loggedDir := dir
+	if strings.Contains(dir, " ") { // the handler quotes such a value
+		loggedDir = strconv.Quote(dir)
+	}
+	lines.Line(t, "initialize it, or add it to a cluster", "id=7", "cluster=orders", "dir="+loggedDir, "listen="+node.Addr(), "first=0", "last=0")
 	err = errors.Join(node.Initialize(t.Context(), codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 7, Address: node.Addr()})))
 	if _, leaderErr := node.WaitLeader(t.Context()); err != nil || leaderErr != nil {
 		t.Fatal(err, leaderErr)
