@@ -112,11 +112,6 @@ func TestPlantedLimitIsNamed(t *testing.T) {
 	} {
 		for _, flags := range []string{c.planted.flags, c.planted.flags + " --processes"} {
 			t.Run(c.planted.plant+" "+flags, func(t *testing.T) {
-				// These cases only wait, so they run together at the end. The others use all
-				// processors once relieved, which would become the limit of any case beside them.
-				if c.want == result.LimitDisk || c.want == result.LimitInFlight {
-					t.Parallel()
-				}
 				r := measurePlanted(t, c.planted.plant, flags)
 				if a := r.Answers; a == nil || !slices.Equal(a.Commonest, []own.Answer{{Text: "bad command", Count: a.Sampled}}) {
 					t.Errorf("answers %+v, want only rejections", a)
