@@ -32,7 +32,7 @@ func TestMeasureCommand(t *testing.T) {
 		}
 		if r.Target != target || r.Profile != "durable" || r.Round != 3 || r.WALBackend != backend || r.WALSyncs == 0 && counted(&r) || r.Ops == 0 || !r.OK() ||
 			r.Version != result.ThisBuild().Version || r.Histogram == "" || len(r.Series) != 2 {
-			t.Errorf("%s: %+v", target, r)
+			t.Errorf("%s: %s", target, stdout)
 		}
 		if !strings.Contains(stderr, "> "+target+"  4 clients  round 3  checking\n") {
 			t.Errorf("%s: no progress in %q", target, stderr)
