@@ -77,9 +77,10 @@ func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 //
 // Errors: an [ArgumentError] if the host has no such group, or the newest membership still has this
 // host and other nodes; the context's error, if the context ended before that was known; the error
-// from [Raft.Close]; an I/O error. After an error the group can be opened again. If [Host.Groups]
-// says that it is removed, only snapshots are left. The host goes on trying to delete them, also
-// after a restart; [Host.FinishRemoval] tells whether they are gone.
+// from [Raft.Close]; an I/O error. After an error the member may be closed, also if the host was
+// added again during the call. [Host.Group] tells, and the group can be opened again. If
+// [Host.Groups] says that it is removed, only snapshots are left. The host goes on trying to delete
+// them, also after a restart; [Host.FinishRemoval] tells whether they are gone.
 func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remove(ctx, group, false) }
 
 // Abandon closes this host's member of a group and deletes its data, as [Host.Remove] does, even if

@@ -128,9 +128,7 @@ func (s *store) tend(ctx context.Context, left *engine.GroupEvents) {
 		case err == nil && e.Group > shards:
 			// These don't move. Command millrace is deleting the group, and does it here too.
 		case err == nil:
-			if err = s.host.Remove(ctx, e.Group); err == nil {
-				err = s.join(ctx, e.Group)
-			}
+			err = s.leave(ctx, e.Group)
 		case errors.Is(err, engine.ErrStopped):
 			return
 		default: // nothing was left
@@ -141,6 +139,17 @@ func (s *store) tend(ctx context.Context, left *engine.GroupEvents) {
 			log.Print(err)
 		}
 	}
+}
+
+// leave deletes a shard that this host has left, and opens an empty member for its return.
+func (s *store) leave(ctx context.Context, group engine.GroupID) error {
+	err := s.host.Remove(ctx, group)
+	// If the shard has returned meanwhile, Remove keeps its data, but may have closed its member.
+	// The group would then have a voter that never answers.
+	if _, open := s.host.Group(group); !open && ctx.Err() == nil {
+		err = errors.Join(err, s.join(ctx, group))
+	}
+	return err
 }
 
 // move moves a shard from one host to another while clients use it, and returns what came of it. order has the numbers of all three.
