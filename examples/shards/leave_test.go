@@ -32,10 +32,14 @@ func TestShardThatHasReturnedIsOpenedAgain(t *testing.T) {
 		check(s.join(t.Context(), group))
 		stores = append(stores, s)
 	}
+	for _, s := range stores {
+		check(s.form(t.Context(), group))
+	}
+	for _, s := range stores {
+		_, err := s.member(group).raft.WaitLeader(t.Context())
+		check(err)
+	}
 	s := stores[0]
-	check(s.form(t.Context(), group))
-	_, err := s.member(group).raft.WaitLeader(t.Context())
-	check(err)
 	check(s.member(group).raft.Close())
 
 	if err := s.leave(t.Context(), group); err == nil {
@@ -44,6 +48,6 @@ func TestShardThatHasReturnedIsOpenedAgain(t *testing.T) {
 	if s.member(group) == nil {
 		t.Fatal("the shard stays closed")
 	}
-	_, err = s.member(group).raft.WaitLeader(t.Context())
+	_, err := s.member(group).raft.WaitLeader(t.Context())
 	check(err)
 }
