@@ -2,6 +2,8 @@ package main
 
 import (
 	"archive/tar"
+	"context"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -92,12 +94,47 @@ func TestSlowBackup(t *testing.T) {
 	c.put(large)
 	backup := filepath.Join(c.dir, "backup")
 	_, says := c.ends(0, "backup", backup)
-	if !regexp.MustCompile(`saving the state of node 1: .* \(\d+s\)`).MatchString(says) {
+	if !strings.Contains(says, "saving the state of node 1") {
 		t.Errorf("a backup that takes seconds shows %q", says)
 	}
 	c.put("more")
 	c.do("restore", backup)
 	c.wantState(1, large)
+}
+
+// The node holds the rest back until the progress is shown, since on a busy machine nothing may
+// have arrived at the first report.
+func TestBackupShowsItsProgress(t *testing.T) {
+	t.Parallel()
+	shown, show := context.WithCancel(t.Context())
+	defer show()
+	const status = `{"cluster": "a", "node": 1, "role": "leader", "term": 2, "leader": 1, "members": [{"id": 1, "role": "voter"}]}`
+	leader := fake(t, status, func(w http.ResponseWriter, r *http.Request) {
+		_ = tar.NewWriter(w).WriteHeader(&tar.Header{Name: stateFile, Size: 1000})
+		_ = http.NewResponseController(w).Flush()
+		select {
+		case <-shown.Done():
+		case <-r.Context().Done():
+		}
+	})
+	stderr := awaited{regexp.MustCompile(`saving the state of node 1: .+ \(\d+s\)`), show}
+	run([]string{"backup", filepath.Join(t.TempDir(), "b"), "--at", leader}, io.Discard, stderr)
+	if shown.Err() == nil {
+		t.Errorf("no line matches %v", stderr.line)
+	}
+}
+
+// awaited is an output that calls seen for each write that matches line.
+type awaited struct {
+	line *regexp.Regexp
+	seen func()
+}
+
+func (a awaited) Write(p []byte) (int, error) {
+	if a.line.Match(p) {
+		a.seen()
+	}
+	return len(p), nil
 }
 
 // TestInterruptedBackup: a backup that breaks off, or is damaged on the way, leaves nothing.
