@@ -1,11 +1,14 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/engine"
@@ -45,8 +48,15 @@ func refuse(w http.ResponseWriter, err error) {
 	refuseAs(w, class, err)
 }
 
+// refuseAs writes an error of a given class. The answer states its length, so that it is complete
+// before the handler returns. Otherwise a client that waits for "100 Continue" would wait for the
+// end of the answer, while [stream.drain] waits for the body that this client never sends.
 func refuseAs(w http.ResponseWriter, class engine.Class, err error) {
-	writeJSON(w, statusOf(class), &Failure{Text: textOf(err), Class: class.String()})
+	var body bytes.Buffer
+	encodeJSON(&body, &Failure{Text: textOf(err), Class: class.String()})
+	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
+	beginJSON(w, statusOf(class))
+	_, _ = body.WriteTo(w) // the client may be gone
 }
 
 // textOf returns the text of an error without the expiry of this package's own time limit, which
@@ -71,10 +81,18 @@ func statusOf(class engine.Class) int {
 
 // writeJSON writes values, each on a line.
 func writeJSON[T any](w http.ResponseWriter, code int, values ...T) {
+	beginJSON(w, code)
+	encodeJSON(w, values...)
+}
+
+func beginJSON(w http.ResponseWriter, code int) {
 	if w.Header().Get("Content-Type") == "" {
 		w.Header().Set("Content-Type", "application/json")
 	}
 	w.WriteHeader(code)
+}
+
+func encodeJSON[T any](w io.Writer, values ...T) {
 	out := json.NewEncoder(w)
 	out.SetEscapeHTML(false)
 	for i := range values {

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -253,4 +254,46 @@ func TestRestoreWithNextLeader(t *testing.T) {
 			t.Errorf("a broken connection to a leader that goes on is the error %v", err)
 		}
 	}
+}
+
+// beforeRestore is a transport that calls a function before it sends a state.
+type beforeRestore struct {
+	*http.Transport
+	call func()
+}
+
+func (b beforeRestore) RoundTrip(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.URL.Path, "/restore") {
+		b.call()
+	}
+	return b.Transport.RoundTrip(r)
+}
+
+// TestRestoreRefusedByFormerLeader: a node that has just lost its leadership refuses before it asks
+// for the state. The command must not wait for the end of that answer while the node waits for the
+// state.
+func TestRestoreRefusedByFormerLeader(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3, func(c *running) { c.steady = true })
+	backup := filepath.Join(t.TempDir(), "backup")
+	nodes.put("one")
+	nodes.do("backup", backup)
+	want := nodes.nodes[1].state.String()
+	nodes.put("two")
+
+	c := cluster{timeout: 30 * time.Second, at: []string{nodes.admin(1), nodes.admin(2), nodes.admin(3)}}
+	if err := c.connect(); err != nil {
+		t.Fatal(err)
+	}
+	defer c.client.CloseIdleConnections()
+	c.client.Transport = beforeRestore{c.client.Transport.(*http.Transport), sync.OnceFunc(func() {
+		if err := nodes.nodes[1].raft.TransferLeadership(t.Context(), 2); err != nil {
+			t.Error(err)
+		}
+	})}
+	var progress strings.Builder
+	if err := c.replaceState(t.Context(), &progress, &restoreJob{Directory: backup}); err != nil {
+		t.Fatalf("%s%v", &progress, err)
+	}
+	nodes.wantState(2, want)
 }
