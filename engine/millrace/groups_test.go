@@ -79,7 +79,7 @@ func TestGroups(t *testing.T) {
 		out, _ := run(0, "transfer", leader, "--group", group)
 		wants(t, out, "node "+leader+" leads\n")
 	}
-	if _, err := first[0].Propose(t.Context(), []byte("one")); err != nil {
+	if _, err := first[0].Submit(t.Context(), engine.Proposal{Data: []byte("one"), Forward: true}); err != nil {
 		t.Fatal(err)
 	}
 	run(0, "backup", backup, "--group", "1")
