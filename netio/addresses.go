@@ -8,15 +8,24 @@ import (
 	"syscall"
 )
 
-// source is where an address of a peer comes from. The order is that in which a peer is looked for.
+// source is where an address of a peer comes from. A stream tries the sources in this order.
 type source int
 
 const (
-	fromOperator   source = iota // [codec.Link].Locate, asked before each attempt; an operator has set it, who knows better
-	fromMembership               // the latest one from SetPeers; as long as that doesn't name the peer, what it said
-	fromPeer                     // what it said in its latest hello, or when asked by [TCP.Ask]
-	fromConnection               // the host at the other end of that connection, with the port that it said
-	fromMemory                   // where this node reached it before a restart, or another member does; see [TCP.Where]
+	// fromOperator is the result of [codec.Link].Locate, which is called before each attempt. It
+	// comes first because an operator has set it.
+	fromOperator source = iota
+	// fromMembership is the latest address from SetPeers. Until SetPeers names the peer, it is the
+	// address that the peer announced.
+	fromMembership
+	// fromPeer is the address that the peer announced in its latest hello, or in its answer to
+	// [TCP.Ask].
+	fromPeer
+	// fromConnection is the host at the other end of that connection, with the announced port.
+	fromConnection
+	// fromMemory is where this node reached the peer before a restart, or where another member
+	// reaches it; see [TCP.Where].
+	fromMemory
 	sourceEnd
 )
 
@@ -34,7 +43,7 @@ type addresses struct {
 	unnamed   atomic.Bool // SetPeers doesn't name it; see learned.go
 	// confirms is set while the peer is known to send receipts; see silence.go.
 	confirms atomic.Bool
-	// heartbeat says whether any other peer owes a reply; see silence_older.go.
+	// heartbeat says whether a peer that sends no receipts owes a reply; see silence_older.go.
 	heartbeat atomic.Int32
 }
 
@@ -43,7 +52,12 @@ func (s *stream) each(ctx context.Context, try func(address string) bool) {
 	located := s.locate(ctx)
 	s.where.known[fromOperator].Store(&located)
 	for from := range sourceEnd {
-		if address := s.where.get(from); address != "" && !try(address) { // read now: it may have changed meanwhile
+		// Read each address only now, because it may have changed during the earlier attempts.
+		address := s.where.get(from)
+		if address == "" {
+			continue
+		}
+		if more := try(address); !more {
 			return
 		}
 	}
@@ -89,7 +103,10 @@ func reachable(address, remote string) string {
 	if err != nil {
 		return ""
 	}
-	if ip, err := netip.ParseAddr(host); host == "" || err == nil && (ip.IsUnspecified() || ip.IsLinkLocalUnicast()) {
+	ip, err := netip.ParseAddr(host)
+	listensOnAll := host == "" || (err == nil && ip.IsUnspecified())
+	linkLocal := err == nil && ip.IsLinkLocalUnicast()
+	if listensOnAll || linkLocal {
 		host = remote
 	}
 	if host == "" {

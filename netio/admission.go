@@ -63,7 +63,9 @@ func (d *admission) add(c net.Conn) (evicted *newConn) {
 func (d *admission) next(ctx context.Context) (g, evicted *newConn) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for ctx.Err() == nil { // checked first, or hundreds of waiting connections would each get a goroutine only to be closed
+	// Check the context first, or hundreds of waiting connections would each get a goroutine only
+	// to be closed.
+	for ctx.Err() == nil {
 		g, evicted, wait := d.tryNext()
 		if g != nil {
 			return g, evicted
@@ -95,6 +97,8 @@ func (d *admission) tryNext() (g, evicted *newConn, wait time.Duration) {
 		_ = evicted.conn.Close() // its own goroutine gets the error
 		d.active = without(d.active, evicted)
 	}
+	// Prefer the address with the fewest handshakes in progress. If connections were served in
+	// order of arrival, many from one address would keep out the members at other addresses.
 	g = least(d.waiting, count(d.active))
 	g.since = time.Now()
 	d.waiting = without(d.waiting, g)
@@ -127,6 +131,7 @@ func (d *admission) notify() {
 	}
 }
 
+// count returns the number of connections from each address.
 func count(all []*newConn) map[string]int {
 	n := map[string]int{}
 	for _, g := range all {

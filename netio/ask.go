@@ -23,7 +23,7 @@ import (
 //	                          <-------     answer, then both disconnect
 //
 // All of it must complete within Config.HandshakeTimeout, under the limits for connections without a completed handshake.
-// What the bytes mean is up to Link.Answer.
+// Link.Answer defines the meaning of the bytes.
 
 // QuestionBytesMax limits a request of [TCP.Ask], and its answer.
 const QuestionBytesMax = 64 << 10
@@ -35,12 +35,16 @@ const QuestionBytesMax = 64 << 10
 // nodes refuses the other. It logs nothing. The transport must have been started, and not be closed during the call.
 func (t *TCP) Ask(ctx context.Context, address string, request []byte) (codec.Handshake, []byte, error) {
 	if len(request) > QuestionBytesMax {
-		return codec.Handshake{}, nil, fmt.Errorf("question of %d bytes, limit %d: %w", len(request), QuestionBytesMax, codec.ErrTooLarge)
+		return codec.Handshake{}, nil, fmt.Errorf("question of %d bytes, limit %d: %w",
+			len(request), QuestionBytesMax, codec.ErrTooLarge)
 	}
 	from, answer, err := t.askOnce(ctx, address, request, t.trust != nil)
-	if t.trust != nil && t.cfg.TLS.AllowPlain && ctx.Err() == nil && (errors.Is(err, ErrUntrusted) || errors.Is(err, errNoTLS)) {
-		if plain, reply, failed := t.askOnce(ctx, address, request, false); !errors.Is(failed, ErrUntrusted) {
-			return plain, reply, failed
+	mayFallBack := t.trust != nil && t.cfg.TLS.AllowPlain
+	if mayFallBack && ctx.Err() == nil && isTLSFailure(err) {
+		plainFrom, plainAnswer, plainErr := t.askOnce(ctx, address, request, withoutTLS)
+		// If the node requires TLS, the first error is the one that says what is wrong.
+		if !errors.Is(plainErr, ErrUntrusted) {
+			return plainFrom, plainAnswer, plainErr
 		}
 	}
 	if err != nil && ctx.Err() != nil {
@@ -49,7 +53,9 @@ func (t *TCP) Ask(ctx context.Context, address string, request []byte) (codec.Ha
 	return from, answer, err
 }
 
-func (t *TCP) askOnce(ctx context.Context, address string, request []byte, secure bool) (from codec.Handshake, answer []byte, err error) {
+func (t *TCP) askOnce(
+	ctx context.Context, address string, request []byte, secure bool,
+) (from codec.Handshake, answer []byte, err error) {
 	err = t.dial(ctx, address, func(c net.Conn) (err error) {
 		defer c.Close()
 		defer closeOnEnd(ctx, c)()
@@ -76,9 +82,11 @@ func (t *TCP) askOn(c net.Conn, request []byte, secure bool) (from codec.Handsha
 	if _, err := s.Write(codec.AppendHandshake(nil, &hello)); err != nil {
 		return from, nil, err
 	}
-	if from, err = readHandshake(s); errors.Is(err, ErrUntrusted) {
+	from, err = readHandshake(s)
+	if errors.Is(err, ErrUntrusted) {
 		return from, nil, err
-	} else if err != nil {
+	}
+	if err != nil {
 		return from, nil, fmt.Errorf("it is not a node, or its version is too old to help others join: %w", err)
 	}
 	if err := t.checkAnswerer(s, &from); err != nil {
@@ -86,11 +94,13 @@ func (t *TCP) askOn(c net.Conn, request []byte, secure bool) (from codec.Handsha
 	}
 	remote := hostOf(c.RemoteAddr())
 	from.Address = reachable(from.Address, remote)
-	if p := t.peer(from.From); p != nil && from.Address != "" { // all members may have moved, and be looking for each other like this
+	// The node that answered may be a peer. If all members have moved, such requests are how they
+	// find each other.
+	if p := t.peer(from.From); p != nil && from.Address != "" {
 		p.where.heard(from.Address, remote)
 		p.redialNow()
 	}
-	s.begin(false)
+	s.begin(writeThrough)
 	if err := writeBlock(s, request); err != nil {
 		return from, nil, err
 	}
@@ -102,9 +112,11 @@ func (t *TCP) askOn(c net.Conn, request []byte, secure bool) (from codec.Handsha
 func (t *TCP) checkAnswerer(s *peerConn, from *codec.Handshake) error {
 	switch {
 	case s.under != nil && !s.party.Speaks(from.From):
-		return fmt.Errorf("the peer says that it is node %d, but its certificate is for %v: %w", from.From, s.party, ErrUntrusted)
+		return fmt.Errorf("the peer says that it is node %d, but its certificate is for %v: %w",
+			from.From, s.party, ErrUntrusted)
 	case from.ClusterID != t.cfg.ClusterID:
-		return fmt.Errorf("node %d there belongs to cluster %q, want %q: %w", from.From, from.ClusterID, t.cfg.ClusterID, ErrRefused)
+		return fmt.Errorf("node %d there belongs to cluster %q, want %q: %w",
+			from.From, from.ClusterID, t.cfg.ClusterID, ErrRefused)
 	case from.Status != codec.HandshakeAccepted:
 		return fmt.Errorf("node %d there does not answer join requests: %w", from.From, ErrRefused)
 	}
@@ -119,22 +131,25 @@ func (t *TCP) answerRequest(ctx context.Context, s *peerConn, hello *codec.Hands
 	}
 	switch {
 	case s.under != nil && !s.party.Speaks(hello.From):
-		err := fmt.Errorf("the peer says that it is node %d, but its certificate is for %v: %w", hello.From, s.party, ErrUntrusted)
+		err := fmt.Errorf("the peer says that it is node %d, but its certificate is for %v: %w",
+			hello.From, s.party, ErrUntrusted)
 		t.reportUntrusted(hello.From, err)
 		return refuse(codec.HandshakeUnknownPeer, RefusedTLS, err)
 	case hello.Status != codec.HandshakeHello:
-		return refuse(codec.HandshakeUnknownPeer, HandshakeCorrupt, fmt.Errorf("status %q, want %q", hello.Status, codec.HandshakeHello))
+		return refuse(codec.HandshakeUnknownPeer, HandshakeCorrupt,
+			fmt.Errorf("status %q, want %q", hello.Status, codec.HandshakeHello))
 	case hello.ClusterID != t.cfg.ClusterID:
 		return refuse(codec.HandshakeWrongCluster, RefusedWrongCluster,
 			fmt.Errorf("node %d of cluster %q asks to join, but this is cluster %q: correct the cluster ID of one of the two, or the address",
 				hello.From, hello.ClusterID, t.cfg.ClusterID))
 	case t.link.Answer == nil:
-		return refuse(codec.HandshakeUnknownPeer, RefusedUnknownPeer, fmt.Errorf("node %d asks to join, but this node does not answer join requests", hello.From))
+		return refuse(codec.HandshakeUnknownPeer, RefusedUnknownPeer,
+			fmt.Errorf("node %d asks to join, but this node does not answer join requests", hello.From))
 	}
 	if err := t.answer(s, hello, codec.HandshakeAccepted); err != nil {
 		return HandshakeTimedOut, err
 	}
-	s.begin(false)
+	s.begin(writeThrough)
 	request, err := readBlock(s)
 	if errors.Is(err, codec.ErrCorrupt) {
 		return HandshakeCorrupt, err
@@ -142,7 +157,7 @@ func (t *TCP) answerRequest(ctx context.Context, s *peerConn, hello *codec.Hands
 		return HandshakeTimedOut, err
 	}
 	hello.Address = reachable(hello.Address, remote)
-	answer := t.ask(ctx, hello, request)
+	answer := t.callAnswer(ctx, hello, request)
 	if answer == nil {
 		return 0, nil
 	}
@@ -152,8 +167,8 @@ func (t *TCP) answerRequest(ctx context.Context, s *peerConn, hello *codec.Hands
 	return 0, nil
 }
 
-// ask asks the engine. A panic there gives no answer.
-func (t *TCP) ask(ctx context.Context, from *codec.Handshake, request []byte) (answer []byte) {
+// callAnswer calls Link.Answer. If that panics, there is no answer.
+func (t *TCP) callAnswer(ctx context.Context, from *codec.Handshake, request []byte) (answer []byte) {
 	defer t.contain("Answer", func() { answer = nil })
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.HandshakeTimeout)
 	defer cancel()

@@ -22,7 +22,10 @@ const leftoverSilence = 100 * time.Millisecond
 // Each attempt repeats that, since the last packets may be processed later than the report.
 func (s *stream) noteRefused(address string) {
 	listenedThere := address == s.where.get(fromPeer) || address == s.where.get(fromConnection)
-	if s.t.link.Ended == nil || !listenedThere || !s.t.noteSilence(s.peer, time.Now()) {
+	if s.t.link.Ended == nil || !listenedThere {
+		return
+	}
+	if gone := s.t.noteSilence(s.peer, time.Now()); !gone {
 		return
 	}
 	defer s.t.contain("Ended", func() {})
@@ -33,8 +36,9 @@ func (s *stream) noteRefused(address string) {
 // whether all of them count as gone.
 func (t *TCP) noteSilence(peer codec.NodeID, now time.Time) (gone bool) {
 	remaining := t.connectionsOf(peer)
+	// If no connection has ended, silence proves nothing: an idle peer may be silent for long.
 	if len(remaining) == int(codec.LaneEnd-codec.LaneControl) {
-		return false // an idle peer may be silent for long
+		return false
 	}
 	gone = true
 	for _, in := range remaining {

@@ -128,7 +128,7 @@ func TestTLSResumesAfterATimeout(t *testing.T) {
 	p, s := tlsPair(t, start(t, tlsConfig(t, 2), newSink()))
 	input := &loopInput{Conn: s.raw}
 	s.under.Conn = input
-	s.begin(true)
+	s.begin(gatherOutput)
 	for cut := range 60 {
 		records := slices.Concat(p.seal([]byte("first record,")), p.seal([]byte("second")))
 		var got bytes.Buffer

@@ -27,18 +27,23 @@ type refusal struct {
 // fits reports whether a packet may be queued. The lock is held.
 func (s *stream) fits(group codec.GroupID, size int) bool {
 	free := s.t.cfg.LaneBytesMax - s.queued - s.unsent
-	switch g := &s.groups; {
-	case !s.sharesQueue():
+	if !s.sharesQueue() {
 		return size <= free
-	case s.queued+size <= free:
+	}
+	// The packet would fit even if the whole queue belonged to its group, so there is no need to
+	// count by group yet.
+	if s.queued+size <= free {
 		return true
-	case g.queued == nil:
+	}
+	g := &s.groups
+	if g.queued == nil {
 		g.queued = map[codec.GroupID]int{}
 		for i := range s.queue {
 			g.queued[s.queue[i].Message.Group] += wireSize(&s.queue[i])
 		}
 	}
-	own := s.groups.queued[group]
+	// A group with nothing in the queue may always add one packet, however little is free.
+	own := g.queued[group]
 	return own == 0 || own+size <= free
 }
 
@@ -50,7 +55,9 @@ func (s *stream) refuseGroup(cause Cause, group codec.GroupID) {
 	g := &s.groups
 	r, again := g.refused[group]
 	if !again {
-		r.sent = g.takes + 2 // the writer has taken the queue, and then come back for more
+		// The next take removes the group's earlier packets from the queue. The writer takes a
+		// second time only after it has written them.
+		r.sent = g.takes + 2
 	}
 	r.telling = false
 	if g.refused == nil {
@@ -60,8 +67,8 @@ func (s *stream) refuseGroup(cause Cause, group codec.GroupID) {
 	s.signal()
 }
 
-// taken notes that the writer has emptied the queue. The lock is held.
-func (s *stream) taken() {
+// noteTaken notes that the writer has emptied the queue. The lock is held.
+func (s *stream) noteTaken() {
 	s.groups.takes++
 	s.groups.queued = nil
 	if len(s.groups.refused) > 0 {
@@ -72,7 +79,7 @@ func (s *stream) taken() {
 // tellGroups calls GroupDown for the groups that were refused packets and have none left in the stream. It returns when to look
 // again, 0 if the next signal is enough. Calls are at least BackoffMin apart; *told is the time of the last ones.
 func (s *stream) tellGroups(told *time.Time) (again time.Duration) {
-	groups, again := s.refusedGroups(*told)
+	groups, again := s.beginTelling(*told)
 	if len(groups) == 0 {
 		return again
 	}
@@ -83,6 +90,7 @@ func (s *stream) tellGroups(told *time.Time) (again time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, group := range groups {
+		// A group that lost another packet during the call stays refused, and is told again.
 		if s.groups.refused[group].telling {
 			delete(s.groups.refused, group)
 		}
@@ -93,7 +101,9 @@ func (s *stream) tellGroups(told *time.Time) (again time.Duration) {
 	return s.t.cfg.BackoffMin
 }
 
-func (s *stream) refusedGroups(told time.Time) (groups []codec.GroupID, again time.Duration) {
+// beginTelling returns the groups for which GroupDown is due, and marks them as being told. If it
+// is too early for that, it returns how long to wait.
+func (s *stream) beginTelling(told time.Time) (groups []codec.GroupID, again time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn == nil || s.refusing || len(s.groups.refused) == 0 {
@@ -103,7 +113,7 @@ func (s *stream) refusedGroups(told time.Time) (groups []codec.GroupID, again ti
 		return nil, early
 	}
 	for group, r := range s.groups.refused {
-		if !s.writing || s.groups.takes >= r.sent {
+		if allWritten := !s.writing || s.groups.takes >= r.sent; allWritten {
 			r.telling = true
 			s.groups.refused[group] = r
 			groups = append(groups, group)

@@ -63,7 +63,10 @@ func (t *TCP) keepLearned(old, peers map[codec.NodeID]*peer) {
 // unlearn drops a learned peer when its last connection has ended. t.mu is held.
 func (t *TCP) unlearn(id codec.NodeID) {
 	p := t.peer(id)
-	if t.closed != nil || p == nil || !p.where.unnamed.Load() || t.connectionOf(id) != nil {
+	if t.closed != nil || p == nil {
+		return
+	}
+	if learned := p.where.unnamed.Load(); !learned || t.connectionOf(id) != nil {
 		return
 	}
 	peers := maps.Clone(*t.peers.Load())

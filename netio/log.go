@@ -21,16 +21,19 @@ type reporter struct {
 	seen  map[string]*reported
 	swept time.Time
 
-	newcomers int       // addresses that got a line of their own
+	// newcomers counts the reports with a new cause and address. The first newcomersMax get a line
+	// of their own.
+	newcomers int
 	since     time.Time // when that count began
 }
 
+// reported is the history of one key.
 type reported struct {
-	at      time.Time
-	tried   time.Time
-	pause   time.Duration // until the next line
+	at      time.Time     // when the last line was logged
+	tried   time.Time     // when the key was last reported, whether logged or skipped
+	pause   time.Duration // from the last line to the next
 	reason  string
-	skipped int
+	skipped int // reports since the last line
 }
 
 const (
@@ -79,7 +82,8 @@ func (r *reporter) reportNews(level slog.Level, key, reason, message string, arg
 	if now.Sub(last.tried) >= reportInterval || last.reason != reason {
 		last.pause = 0 // the condition had ended
 	}
-	last.reason, last.tried, last.pause = reason, now, min(max(2*last.pause, reportInterval), reportIntervalMax)
+	last.reason, last.tried = reason, now
+	last.pause = min(max(2*last.pause, reportInterval), reportIntervalMax)
 	if last.skipped > 0 {
 		args = append(args, "repeated", last.skipped)
 	}
@@ -101,7 +105,8 @@ func (r *reporter) reportRemote(level slog.Level, cause Cause, remote string, er
 		if now := time.Now(); now.Sub(r.since) >= reportInterval {
 			r.newcomers, r.since = 0, now
 		}
-		if r.newcomers++; r.newcomers > newcomersMax {
+		r.newcomers++
+		if r.newcomers > newcomersMax {
 			key = cause.String()
 		}
 	}
@@ -114,7 +119,9 @@ func (r *reporter) makeRoom(now time.Time) {
 	if len(r.seen) < reportKeysMax {
 		return
 	}
-	if now.Sub(r.swept) >= time.Second { // not for every new key, or a stranger could keep this node busy
+	// A sweep visits all keys. If every new key caused one, an unknown peer could keep this node
+	// busy.
+	if now.Sub(r.swept) >= time.Second {
 		maps.DeleteFunc(r.seen, func(_ string, last *reported) bool { return now.Sub(last.tried) >= reportInterval })
 		r.swept = now
 	}
@@ -132,8 +139,8 @@ func (t *TCP) reportShortage(err error) bool {
 	if !isShortage(err) {
 		return false
 	}
-	t.report.report(slog.LevelError, "shortage", "out of file descriptors or memory for connections to peers; trying again",
-		"listen", t.Addr(), "error", err)
+	t.report.report(slog.LevelError, "shortage",
+		"out of file descriptors or memory for connections to peers; trying again", "listen", t.Addr(), "error", err)
 	return true
 }
 

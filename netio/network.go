@@ -105,7 +105,9 @@ func (n *Network) retell(which func(route) bool) {
 	var calls []call
 	n.mu.Lock()
 	for l := range n.lost {
-		if from := n.nodes[l.from]; which(l.route) && !n.cut[l.route] && from != nil && n.nodes[l.to] != nil {
+		from := n.nodes[l.from]
+		works := !n.cut[l.route] && from != nil && n.nodes[l.to] != nil
+		if works && which(l.route) {
 			delete(n.lost, l)
 			calls = append(calls, call{from, l.to, l.stream})
 		}
@@ -249,8 +251,12 @@ func (p *Inproc) SetPeers(nodes []codec.Node) {
 
 // handshake verifies a started node. p.gate is held for reading.
 func (p *Inproc) handshake(to *Inproc) {
-	if !p.up || !to.gate.TryRLock() {
-		return // one of them is starting or closing; the first packet does the handshake
+	// If either node is starting or closing, the first packet does the handshake instead.
+	if !p.up {
+		return
+	}
+	if !to.gate.TryRLock() {
+		return
 	}
 	defer to.gate.RUnlock()
 	if to.up {
@@ -296,17 +302,21 @@ func (p *Inproc) deliver(stream codec.Lane, node codec.NodeID, packets []codec.P
 		cause = DropNotConnected
 		switch {
 		case to == nil:
-		case more: // the sender doesn't know yet that packets before these are missing
+		case more:
+			// The sender doesn't know yet that earlier packets are missing, so these must not
+			// arrive. Settling the stream makes their loss a new one, for which Down is called.
 			p.network.settle(l)
-		case p.hand(to, known, packets):
-			if lost {
-				p.network.settle(l)
+		default:
+			if delivered := p.hand(to, known, packets); delivered {
+				if lost {
+					p.network.settle(l)
+				}
+				return
 			}
-			return
 		}
 	}
 	p.counters.count(cause, len(packets))
-	if p.network.lose(l) {
+	if first := p.network.lose(l); first {
 		p.link.Down(node, stream)
 	}
 }
@@ -317,8 +327,13 @@ func (p *Inproc) hand(to *Inproc, known bool, packets []codec.Packet) bool {
 		return false
 	}
 	defer to.gate.RUnlock()
-	if !to.up || !known && !p.meet(to) {
+	if !to.up {
 		return false
+	}
+	if !known {
+		if accepted := p.meet(to); !accepted {
+			return false
+		}
 	}
 	batch, _ := p.batches.Get().(*[]codec.Packet)
 	if batch == nil {
@@ -351,8 +366,7 @@ func (p *Inproc) meet(to *Inproc) bool {
 		p.refused(to, codec.HandshakeWrongCluster)
 		return false
 	}
-	switch err := to.link.Verify(p.node, p.incarnation); {
-	case err != nil:
+	if err := to.link.Verify(p.node, p.incarnation); err != nil {
 		cause, verdict := RefusedUnknownPeer, codec.HandshakeUnknownPeer
 		if errors.Is(err, codec.ErrOtherCluster) {
 			cause, verdict = RefusedWrongCluster, codec.HandshakeWrongCluster
@@ -361,23 +375,27 @@ func (p *Inproc) meet(to *Inproc) bool {
 		}
 		to.counters.count(cause, 1)
 		p.refused(to, verdict)
-	case p.link.Verify(to.node, to.incarnation) != nil:
-	default:
-		p.counters.dialed.Add(1)
-		to.counters.accepted.Add(1)
-		p.network.mu.Lock()
-		defer p.network.mu.Unlock()
-		key, ids := pair(p, to)
-		p.network.known[key] = ids
-		return true
+		p.counters.count(DialRefused, 1)
+		return false
 	}
-	p.counters.count(DialRefused, 1)
-	return false
+	if err := p.link.Verify(to.node, to.incarnation); err != nil {
+		p.counters.count(DialRefused, 1)
+		return false
+	}
+	p.counters.dialed.Add(1)
+	to.counters.accepted.Add(1)
+	p.network.mu.Lock()
+	defer p.network.mu.Unlock()
+	key, ids := pair(p, to)
+	p.network.known[key] = ids
+	return true
 }
 
 func (p *Inproc) refused(by *Inproc, verdict codec.HandshakeStatus) {
 	if p.link.Refused != nil {
-		p.link.Refused(by.node, codec.Handshake{Status: verdict, From: by.node, To: p.node, Incarnation: by.incarnation, ClusterID: by.clusterID})
+		p.link.Refused(by.node, codec.Handshake{
+			Status: verdict, From: by.node, To: p.node, Incarnation: by.incarnation, ClusterID: by.clusterID,
+		})
 	}
 }
 

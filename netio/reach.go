@@ -38,7 +38,8 @@ func (t *TCP) dialOwn(ctx context.Context, address string) (c net.Conn, err erro
 	defer t.contain("Dial", func() { c, err = nil, errors.New("it panicked") })
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.DialTimeout)
 	defer cancel()
-	if c, err = t.cfg.Dialer.Dial(ctx, address); c == nil && err == nil {
+	c, err = t.cfg.Dialer.Dial(ctx, address)
+	if c == nil && err == nil {
 		err = errors.New("it returned neither a connection nor an error")
 	}
 	return c, err
@@ -70,14 +71,17 @@ func lookup(ctx context.Context, host string, port int) (all []*net.TCPAddr, err
 // that this node listens on instead, since the peer will look for the node where its connections come from.
 func (t *TCP) dialOne(ctx context.Context, to *net.TCPAddr) (*net.TCPConn, error) {
 	dialer := net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: t.keepAlive()}
-	if t.cfg.DialTimeout <= dialTimeoutDefault { // a longer one is for links that need repeated SYNs
+	// A longer timeout is meant for links that need repeated SYNs, which refuseAtOnce turns off
+	// on Windows.
+	if t.cfg.DialTimeout <= dialTimeoutDefault {
 		dialer.Control = refuseAtOnce
 	}
 	var own net.IP
 	if len(t.listen) > 0 {
 		own = t.listen[0].IP.To4()
 	}
-	if own.IsLoopback() && !own.Equal(net.IPv4(127, 0, 0, 1)) && to.IP.To4().IsLoopback() {
+	listensOnOtherLoopback := own.IsLoopback() && !own.Equal(net.IPv4(127, 0, 0, 1))
+	if listensOnOtherLoopback && to.IP.To4().IsLoopback() {
 		dialer.LocalAddr = &net.TCPAddr{IP: own}
 	}
 	c, err := dialer.DialContext(ctx, "tcp", to.String())
@@ -88,7 +92,10 @@ func (t *TCP) dialOne(ctx context.Context, to *net.TCPAddr) (*net.TCPConn, error
 }
 
 // race dials all addresses, each when the one before has failed or was silent for nextAddressAfter.
-func race(ctx context.Context, to []*net.TCPAddr, dial func(context.Context, *net.TCPAddr) (*net.TCPConn, error), use func(*net.TCPConn) error) (failed error) {
+func race(
+	ctx context.Context, to []*net.TCPAddr,
+	dial func(context.Context, *net.TCPAddr) (*net.TCPConn, error), use func(*net.TCPConn) error,
+) (failed error) {
 	type result struct {
 		conn *net.TCPConn
 		err  error

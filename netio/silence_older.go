@@ -22,9 +22,10 @@ const (
 // noteHeartbeats notes that the peer owes a reply if the packets have a heartbeat. The engine's
 // control messages borrow that kind, but have no reply.
 func (s *stream) noteHeartbeats(packets []codec.Packet) {
-	if slices.ContainsFunc(packets, func(p codec.Packet) bool {
+	needsReply := func(p codec.Packet) bool {
 		return p.Message.Kind == codec.MessageHeartbeat && p.Message.Group&controlBit == 0
-	}) {
+	}
+	if slices.ContainsFunc(packets, needsReply) {
 		s.where.heartbeat.CompareAndSwap(heartbeatAnswered, heartbeatSent)
 	}
 }
@@ -36,7 +37,7 @@ func (w *addresses) forgetHeartbeats() {
 	}
 }
 
-// noteReplies notes that the last read had the reply to a heartbeat, if so.
+// noteReplies marks the peer's heartbeat as answered if the last read contained a reply.
 func (in *inConn) noteReplies() {
 	if p := in.t.peer(in.parser.from); p != nil && in.parser.replied {
 		p.where.heartbeat.Store(heartbeatAnswered)
@@ -47,13 +48,28 @@ func (in *inConn) noteReplies() {
 func (o *outConn) checkHeartbeats() {
 	s := o.stream
 	state := &s.where.heartbeat
-	if s.id != codec.LaneControl || state.CompareAndSwap(heartbeatSent, heartbeatOverdue) || state.Load() != heartbeatOverdue {
+	// Heartbeats use the control stream, so its checks decide for all connections to the peer.
+	if s.id != codec.LaneControl {
+		o.silent = 0
+		return
+	}
+	// The heartbeat may have been sent just now, so the silence counts only from the first check
+	// that finds it unanswered.
+	if state.CompareAndSwap(heartbeatSent, heartbeatOverdue) {
+		o.silent = 0
+		return
+	}
+	if state.Load() != heartbeatOverdue {
 		o.silent = 0
 		return
 	}
 	o.silent += s.t.checkInterval()
 	p := s.t.peer(s.peer)
-	if p == nil || o.silent < s.t.cfg.PeerTimeout || !state.CompareAndSwap(heartbeatOverdue, heartbeatGivenUp) {
+	if p == nil || o.silent < s.t.cfg.PeerTimeout {
+		return
+	}
+	// The swap fails if the reply has arrived since the load above. The connections then stay.
+	if !state.CompareAndSwap(heartbeatOverdue, heartbeatGivenUp) {
 		return
 	}
 	for _, other := range p.streams[codec.LaneControl:] {

@@ -32,7 +32,8 @@ func newEagerWriter(conn syscall.RawConn) *eagerWriter {
 	w.try = func(fd uintptr) bool {
 		message := unix.Msghdr{Iov: unsafe.SliceData(w.vectors)}
 		message.SetIovlen(len(w.vectors))
-		n, _, errno := syscall.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&message)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
+		n, _, errno := syscall.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&message)),
+			unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
 		if errno == 0 {
 			w.written = int(n)
 		}
@@ -67,7 +68,8 @@ func (s *peerConn) reader() func([]byte) (int, error) {
 	)
 	try := func(fd uintptr) bool {
 		for errno = syscall.EINTR; errno == syscall.EINTR; {
-			n, _, errno = syscall.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&buf[0])), uintptr(len(buf)), unix.MSG_DONTWAIT, 0, 0)
+			n, _, errno = syscall.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&buf[0])),
+				uintptr(len(buf)), unix.MSG_DONTWAIT, 0, 0)
 		}
 		return errno != syscall.EAGAIN
 	}

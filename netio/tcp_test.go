@@ -162,14 +162,14 @@ func TestDownComesBeforeTheLaneTakesPacketsAgain(t *testing.T) {
 	if l.queued != 0 || !l.refusing {
 		t.Fatalf("queued %d bytes behind a refused packet", l.queued)
 	}
-	if _, report := l.look(time.Time{}); !report {
+	if _, report := l.prepareDown(time.Time{}); !report {
 		t.Fatal("Down is not due")
 	}
 	l.send([]codec.Packet{heartbeat(2, 3)}) // while Down is called
 	if l.accept() == 0 || !l.refusing {
 		t.Fatal("accepts packets although one was refused during the call of Down")
 	}
-	if _, report := l.look(time.Time{}); !report {
+	if _, report := l.prepareDown(time.Time{}); !report {
 		t.Fatal("Down is not due for a packet refused during its first call")
 	}
 	if l.accept(); l.refusing {

@@ -43,7 +43,8 @@ func (c *Config) credentials() (*trust.Credentials, error) {
 		return nil, nil
 	}
 	t := c.TLS
-	found, err := trust.Open(trust.Source{Certificate: t.Certificate, Key: t.Key, Authorities: t.Authorities, Config: t.Config}, c.ClusterID, c.Node, c.Logger)
+	from := trust.Source{Certificate: t.Certificate, Key: t.Key, Authorities: t.Authorities, Config: t.Config}
+	found, err := trust.Open(from, c.ClusterID, c.Node, c.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("setting TLS: %w: %w", brief.Error(err), ErrConfig)
 	}
@@ -67,6 +68,12 @@ const (
 	alertNotTLS     = "\x15\x03\x03\x00\x02\x02\x0a" // fatal, unexpected_message
 )
 
+// These are the values of the parameter secure, which says whether an attempt to connect uses TLS.
+const (
+	withTLS    = true
+	withoutTLS = false
+)
+
 // peerConn is a connection after the handshake, plain or with TLS. The output of crypto/tls is collected in memory
 // and written like the data of a plain connection: by the sender itself or by the connection's goroutine, in equally
 // large writes.
@@ -82,9 +89,11 @@ type peerConn struct {
 // socket sits between TLS and the connection.
 type socket struct {
 	net.Conn
-	first   []byte // read in advance to detect TLS
-	ended   bool   // reading has failed; used by the reader
-	allowed int    // bytes that may still be read, below 0 for no limit; not changed after the handshake
+	first []byte // read in advance to detect TLS
+	ended bool   // reading has failed; used by the reader
+	// allowed is the number of bytes that may still be read, or below 0 for no limit. It doesn't
+	// change after the handshake.
+	allowed int
 
 	// mu guards the fields below. A lock and not an owner, because a reader may have to answer with a record while
 	// another goroutine writes.
@@ -106,7 +115,8 @@ func (s *socket) Read(b []byte) (int, error) {
 		s.ended = err != nil
 		return n, err
 	}
-	if b = b[:min(len(b), s.allowed)]; len(b) == 0 {
+	b = b[:min(len(b), s.allowed)]
+	if len(b) == 0 {
 		return 0, errHandshakeTooLarge
 	}
 	n, err := s.Conn.Read(b)
@@ -132,6 +142,12 @@ func (s *socket) take() []byte {
 	s.out, s.taken = s.taken[:0], s.out
 	return s.taken
 }
+
+// These are the arguments of [peerConn.begin].
+const (
+	gatherOutput = true
+	writeThrough = false
+)
 
 // begin lifts the limits of the handshake. If gathers is set, the output of TLS is collected from now on, for
 // seal on a dialed connection, or for an event loop.
@@ -188,14 +204,17 @@ func (t *TCP) secureDialed(c net.Conn, peer codec.NodeID) (*peerConn, error) {
 	s, err := t.secure(tls.Client(k, t.trust.Client()), k)
 	switch {
 	case errors.As(err, new(tls.RecordHeaderError)), trust.IsBroken(err) && !isTimeout(err):
+		// The peer answered with something other than TLS, or hung up, as a node without TLS does.
 		return nil, fmt.Errorf("%w: %w", errNoTLS, err)
 	case trust.IsBroken(err):
 		return nil, err
 	case err != nil:
-		return nil, &adviceError{advice: "one of the two nodes refuses the other's TLS", error: fmt.Errorf("%w: %w: %w", err, ErrUntrusted, ErrRefused)}
+		return nil, &adviceError{advice: "one of the two nodes refuses the other's TLS",
+			error: fmt.Errorf("%w: %w: %w", err, ErrUntrusted, ErrRefused)}
 	case peer != 0 && !s.party.Speaks(peer):
 		return nil, &adviceError{advice: adviceOn(codec.HandshakeWrongNode),
-			error: fmt.Errorf("the peer's certificate is for %v, want node %d: %w: %w", s.party, peer, ErrUntrusted, ErrRefused)}
+			error: fmt.Errorf("the peer's certificate is for %v, want node %d: %w: %w",
+				s.party, peer, ErrUntrusted, ErrRefused)}
 	}
 	return s, nil
 }
@@ -210,7 +229,8 @@ func (t *TCP) secureAccepted(c net.Conn) (*peerConn, error) {
 	if _, err := io.ReadFull(k, first); err != nil {
 		return nil, err
 	}
-	if k.first = first; first[0] != recordHandshake {
+	k.first = first
+	if first[0] != recordHandshake {
 		if t.cfg.TLS.AllowPlain {
 			k.allowed = -1
 			return &peerConn{Conn: k, raw: c}, nil
@@ -224,7 +244,8 @@ func (t *TCP) secureAccepted(c net.Conn) (*peerConn, error) {
 		return s, err
 	}
 	hangUp(c)
-	if err = fmt.Errorf("%w: %w", trust.Explain(err), ErrUntrusted); trust.IsAlert(err) {
+	err = fmt.Errorf("%w: %w", trust.Explain(err), ErrUntrusted)
+	if trust.IsAlert(err) {
 		err = &adviceError{advice: otherRefuses, error: err}
 	}
 	return nil, err

@@ -37,6 +37,7 @@ type unknownPeer struct {
 // one that has been silent for longest. t.mu is held.
 func (t *TCP) makeRoom(in *inConn) (leaving []*inConn, limit Cause) {
 	in.heard.Store(t.arrivals.Add(1))
+	// With so few connections in all, no limit can be reached.
 	if len(t.slots) < min(unknownPeersMax, t.cfg.ConnectionsPerAddressMax) {
 		return nil, 0
 	}
@@ -69,7 +70,11 @@ func (t *TCP) makeRoom(in *inConn) (leaving []*inConn, limit Cause) {
 	}
 	var quietest *unknownPeer
 	for _, x := range unknownPeers {
-		if (x.here || limit == AcceptTooMany) && (quietest == nil || x.heard < quietest.heard) {
+		// At the limit for one address, only a peer from that address makes room.
+		if limit == AcceptTooManyFromAddress && !x.here {
+			continue
+		}
+		if quietest == nil || x.heard < quietest.heard {
 			quietest = x
 		}
 	}
@@ -95,7 +100,9 @@ func (in *inConn) notePending() {
 		in.pendingBytes.Store(pendingBytes)
 		return
 	}
-	in.t.memoryMu.Lock() // one at a time, or the newest connection would be closed for the others
+	// Connections record their size and make room one at a time. Otherwise the newest one could be
+	// closed for the others.
+	in.t.memoryMu.Lock()
 	defer in.t.memoryMu.Unlock()
 	in.pendingBytes.Store(pendingBytes)
 	for _, other := range in.t.overLimit(in) {
@@ -115,7 +122,11 @@ func (t *TCP) overLimit(in *inConn) (leaving []*inConn) {
 	total := in.pendingBytes.Load()
 	var others []*inConn
 	for key, s := range t.slots {
-		if c := s.current.Load(); c != nil && c != in && c.pendingBytes.Load() > 0 && !t.named(key.peer) {
+		c := s.current.Load()
+		if c == nil || c == in {
+			continue
+		}
+		if c.pendingBytes.Load() > 0 && !t.named(key.peer) {
 			total += c.pendingBytes.Load()
 			others = append(others, c)
 		}

@@ -17,7 +17,9 @@ import (
 func (t *TCP) PeerAddr() string {
 	address := t.Addr()
 	host, port, err := net.SplitHostPort(address)
-	if ip, _ := netip.ParseAddr(host); err != nil || host != "" && !ip.IsUnspecified() {
+	ip, _ := netip.ParseAddr(host)
+	listensOnAll := host == "" || ip.IsUnspecified()
+	if err != nil || !listensOnAll {
 		return address
 	}
 	if own := ownHost(t.connectedBy(), interfaceHosts()); own.IsValid() {
@@ -66,7 +68,9 @@ func ownHost(connected, machine []netip.Addr) netip.Addr {
 		return connected[i]
 	}
 	for _, family := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
-		found := slices.DeleteFunc(slices.Clone(machine), func(ip netip.Addr) bool { return !family(ip) || !ip.IsGlobalUnicast() })
+		found := slices.DeleteFunc(slices.Clone(machine), func(ip netip.Addr) bool {
+			return !family(ip) || !ip.IsGlobalUnicast()
+		})
 		if len(found) == 1 {
 			return found[0]
 		} else if len(found) > 1 {
@@ -112,7 +116,9 @@ func (t *TCP) whereSelf(address string) (reached, named string) {
 		return address, address
 	}
 	own := t.PeerAddr()
-	if at, err := netip.ParseAddrPort(own); own == address || err == nil && at.Addr().IsUnspecified() {
+	at, err := netip.ParseAddrPort(own)
+	hostUnknown := err == nil && at.Addr().IsUnspecified()
+	if own == address || hostUnknown {
 		return "", ""
 	}
 	return own, own
@@ -122,16 +128,24 @@ func (t *TCP) whereSelf(address string) (reached, named string) {
 // anything.
 func (t *TCP) listensAt(address string) bool {
 	at, err := netip.ParseAddrPort(address)
-	ip := at.Addr().Unmap()
 	return slices.ContainsFunc(t.listeners, func(l net.Listener) bool {
 		if a, ok := l.(advertised); ok {
 			l = a.Listener
 		}
-		on, unread := netip.ParseAddrPort(l.Addr().String())
-		if err != nil || unread != nil {
+		bound, boundErr := netip.ParseAddrPort(l.Addr().String())
+		if err != nil || boundErr != nil {
 			return true
 		}
-		listens := on.Addr().Unmap()
-		return at.Port() == on.Port() && (ip == listens && !ip.IsUnspecified() || listens.IsUnspecified() && (ip.IsLoopback() || slices.Contains(interfaceHosts(), ip)))
+		return at.Port() == bound.Port() && acceptsAt(bound.Addr().Unmap(), at.Addr().Unmap())
 	})
+}
+
+// acceptsAt reports whether a listener that is bound to one IP address accepts connections at ip.
+func acceptsAt(bound, ip netip.Addr) bool {
+	if !bound.IsUnspecified() {
+		return ip == bound
+	}
+	// The listener is bound to all addresses of this machine. The unspecified address itself is not
+	// among them, because other nodes can't dial it.
+	return ip.IsLoopback() || slices.Contains(interfaceHosts(), ip)
 }

@@ -46,6 +46,7 @@ func (w *writer) fill() (bytes, messages int) {
 	w.join = w.join[:0]
 	most := cmp.Or(w.max, writeBytesMax)
 	joined := 0 // start of the part of join that no slice has yet
+	// A round of the loop adds up to two slices, and one more may follow the loop.
 	for bytes < most && len(w.slices) < writeSlicesMax-2 {
 		if len(w.rest) > 0 {
 			n := min(len(w.rest), most-bytes)
@@ -58,7 +59,8 @@ func (w *writer) fill() (bytes, messages int) {
 			bytes += n
 			continue
 		}
-		if w.next == len(w.packets) || cap(w.join)-len(w.join) < codec.MessageHeaderSize+joinBodyMax {
+		joinFull := cap(w.join)-len(w.join) < codec.MessageHeaderSize+joinBodyMax
+		if w.next == len(w.packets) || joinFull {
 			break
 		}
 		p := &w.packets[w.next]
