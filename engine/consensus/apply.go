@@ -61,9 +61,12 @@ func applyOf(m *codec.Message) ApplyState {
 
 // readyToResume reports whether this node asks to resume its leadership now. If others could have been elected
 // meanwhile, its state machine must be current first.
-func (c *Core) readyToResume() bool { return c.resume && (c.apply == ApplyCurrent || !c.othersLead()) }
+func (c *Core) readyToResume() bool {
+	return c.resume && (c.apply == ApplyCurrent || !c.othersCanLead())
+}
 
-func (c *Core) othersLead() bool {
+// othersCanLead reports whether another member is a voter and no witness.
+func (c *Core) othersCanLead() bool {
 	for i := range c.members.voter {
 		if i != c.members.self && c.members.voter[i] && !c.members.witness[i] {
 			return true

@@ -22,9 +22,9 @@ func (l *raftLog) onlyImported() bool {
 // damaged file or to another leader's import, without an older disk.
 func (c *Core) isImport(index codec.Index) bool { return index != 0 && index == c.log.imported }
 
-// beganDifferently reports whether the leader's cluster began with another state than this log, and
-// marks the log as obsolete if so.
-func (c *Core) beganDifferently(in *Input) bool {
+// checkOrigin marks the log as obsolete if the leader's cluster began with another state than this
+// log.
+func (c *Core) checkOrigin(in *Input) {
 	at, kind := in.Message.Log, in.Message.Kind
 	switch {
 	case !c.log.onlyImported():
@@ -38,7 +38,6 @@ func (c *Core) beganDifferently(in *Input) bool {
 	default:
 		c.logObsolete = in.OtherOrigin
 	}
-	return c.logObsolete
 }
 
 // replacementIndex returns the index that a snapshot must reach to replace this obsolete log.
@@ -76,10 +75,9 @@ func (l *raftLog) purge(to codec.LogID) {
 	for run+1 < len(l.runs) && l.runs[run+1].first <= to.Index+1 {
 		run++
 	}
-	switch {
-	case to == l.last:
+	if to == l.last {
 		l.runs = l.runs[:0]
-	default:
+	} else {
 		l.runs = append(l.runs[:0], l.runs[run:]...)
 		l.runs[0].first = to.Index + 1
 	}
@@ -111,7 +109,8 @@ func (l *raftLog) begin(base *codec.LogBase) {
 		l.imported = base.ID.Index
 	}
 	if !base.Membership.ID.IsZero() {
-		l.memberships = append(l.memberships, memberRecord{id: base.Membership.ID, membership: &base.Membership.Membership})
+		record := memberRecord{id: base.Membership.ID, membership: &base.Membership.Membership}
+		l.memberships = append(l.memberships, record)
 	}
 }
 

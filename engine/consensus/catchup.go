@@ -35,15 +35,18 @@ const (
 	backlogSwing = 3
 )
 
-// noteCatchUp follows an acknowledgement, and starts the next round if that has ended one.
+// noteCatchUp starts the next round if an acknowledgement has ended the current one.
 func (c *Core) noteCatchUp(p *progress) {
 	ended := p.catchUp
 	if p.match < ended.last {
 		return
 	}
-	allowed, took := p.window.base+c.cfg.HeartbeatInterval, max(1, time.Duration(c.now-ended.began))
+	allowed := p.window.base + c.cfg.HeartbeatInterval
+	took := max(1, time.Duration(c.now-ended.began))
 	done, left := float64(ended.bytes), float64(p.inflightBytes)
-	short, stalls := done*float64(allowed)/float64(took), ended.stalls
+	// A backlog is short if the learner, at the rate of this round, takes it in the allowed time.
+	short := done * float64(allowed) / float64(took)
+	stalls := ended.stalls
 	switch {
 	case left <= short || !ended.hasAll || left > 2*backlogSwing*done:
 		stalls = 0

@@ -107,8 +107,8 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 // asks reports whether the input is a request, which may be refused.
 func (k InputKind) asks() bool {
 	switch k {
-	case InputTick, InputMessage, InputFlushed, InputPeerDown, InputSwitch, InputSnapshot, InputSnapshotLost, InputWentBack, InputApply, InputPeerEnded,
-		InputUnreadable, InputLeaseKeeper, InputCommitted, InputAnswered:
+	case InputTick, InputMessage, InputFlushed, InputPeerDown, InputSwitch, InputSnapshot, InputSnapshotLost,
+		InputWentBack, InputApply, InputPeerEnded, InputUnreadable, InputLeaseKeeper, InputCommitted, InputAnswered:
 		return false
 	}
 	return true
@@ -171,7 +171,8 @@ func (c *Core) message(in *Input) {
 		c.malformed++
 		return
 	}
-	if !c.agrees(in) {
+	if c.hasOtherMode(&in.Message) {
+		c.tell(Event{Kind: PeerDisagrees, Peer: in.Peer})
 		return
 	}
 	if handle := messageTable[c.role][in.Message.Kind]; handle != nil {
@@ -179,14 +180,11 @@ func (c *Core) message(in *Input) {
 	}
 }
 
-// agrees reports whether the sender may have the same vote mode. A vote means something else in the other mode, so
-// nodes initialized with different modes ignore each other.
-func (c *Core) agrees(in *Input) bool {
-	if m := c.members.membership; m != nil && in.Message.Mode != 0 && in.Message.Mode != m.Mode {
-		c.tell(Event{Kind: PeerDisagrees, Peer: in.Peer})
-		return false
-	}
-	return true
+// hasOtherMode reports whether the sender is known to have another vote mode. A vote means
+// something else in the other mode, so nodes initialized with different modes ignore each other.
+func (c *Core) hasOtherMode(m *codec.Message) bool {
+	own := c.members.membership
+	return own != nil && m.Mode != 0 && m.Mode != own.Mode
 }
 
 // wellFormedSender reports whether the message names another node as its sender, and possible votes and log ids.
@@ -200,6 +198,7 @@ func (c *Core) wellFormedSender(in *Input) bool {
 	case m.Log.Index == 0 && !m.Log.IsZero():
 		return false
 	}
+	// Only the first entry may have no leader.
 	return m.Log.Index <= 1 || m.Log.Leader.Term > 0
 }
 
@@ -207,7 +206,10 @@ func (c *Core) wellFormedSender(in *Input) bool {
 // itself.
 func (c *Core) wellFormed(in *Input) bool {
 	m := &in.Message
-	if !c.wellFormedSender(in) || (m.Kind != codec.MessageAppend && !in.Frame.IsZero()) {
+	if !c.wellFormedSender(in) {
+		return false
+	}
+	if m.Kind != codec.MessageAppend && !in.Frame.IsZero() {
 		return false
 	}
 	switch m.Kind {
@@ -240,14 +242,19 @@ func fromLeader(in *Input) bool {
 
 func (c *Core) wellFormedFrame(in *Input) bool {
 	m, f := &in.Message, &in.Frame
-	if !plausible(f) || f.Group != c.cfg.Group || f.First != m.Log.Index+1 ||
-		f.Leader.Compare(m.Log.Leader) < 0 || f.Leader.Compare(m.Vote.Leader) > 0 {
+	switch {
+	case !plausible(f) || f.Group != c.cfg.Group:
 		return false
-	}
-	if f.HeaderOnly && c.storesEntries() {
+	case f.First != m.Log.Index+1:
+		// An append names the entry directly before its frame.
 		return false
-	}
-	if f.Kind != codec.EntryMembership {
+	case f.Leader.Compare(m.Log.Leader) < 0 || f.Leader.Compare(m.Vote.Leader) > 0:
+		// Leader IDs never decrease along a log, and a leader has no entries of a later one.
+		return false
+	case f.HeaderOnly && c.storesEntries():
+		// This node would count as holding entries of which it has only the header.
+		return false
+	case f.Kind != codec.EntryMembership:
 		return in.Membership == nil
 	}
 	return in.Membership != nil && in.Membership.Validate() == nil
@@ -264,6 +271,8 @@ func plausible(f *codec.FrameMeta) bool {
 	case f.Leader.Term == 0 && (f.First != 1 || f.Kind != codec.EntryMembership || f.Leader.Node != 0):
 		return false
 	}
-	return f.First > 0 && f.First <= indexMax && f.Count > 0 && f.Count <= codec.FrameEntriesMax &&
-		f.Leader.Term <= termMax && f.Size > 0 && f.Size <= codec.FrameHeaderSize+codec.FrameBodyMax
+	idInRange := f.First > 0 && f.First <= indexMax && f.Leader.Term <= termMax
+	countInRange := f.Count > 0 && f.Count <= codec.FrameEntriesMax
+	sizeInRange := f.Size > 0 && f.Size <= codec.FrameHeaderSize+codec.FrameBodyMax
+	return idInRange && countInRange && sizeInRange
 }

@@ -95,7 +95,8 @@ type BehindError struct {
 // Error implements error.
 func (e *BehindError) Error() string {
 	if e.LacksState {
-		return fmt.Sprintf("node %d is still waiting for a snapshot, and the change would leave no voter with the state", e.Node)
+		return fmt.Sprintf("node %d is still waiting for a snapshot, and the change would leave no voter with the state",
+			e.Node)
 	}
 	if e.Match == e.Last {
 		return fmt.Sprintf("node %d can't become a voter: it has not answered for %v", e.Node, e.Silent)
@@ -125,7 +126,8 @@ type IntersectionError struct {
 // Error implements error.
 func (e *IntersectionError) Error() string {
 	if e.Quorums[0] == nil {
-		return fmt.Sprintf("config %d (%v): can't prove that every %v quorum intersects every %v quorum, because the weights have too many distinct sums; "+
+		return fmt.Sprintf("config %d (%v): can't prove that every %v quorum intersects every %v quorum, "+
+			"because the weights have too many distinct sums; "+
 			"want thresholds that together exceed the total weight", e.Position, e.Config, e.Uses[0], e.Uses[1])
 	}
 	return fmt.Sprintf("config %d (%v): %v quorum %v and %v quorum %v have no voter in common, but must intersect",

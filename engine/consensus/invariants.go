@@ -17,7 +17,8 @@ type stateBefore struct {
 
 func (s *stateBefore) take(c *Core) {
 	*s = stateBefore{
-		vote: c.vote, commit: c.commit, flushedSeq: c.flushedSeq, seq: c.seq, base: c.log.base.Index, snapshot: c.snapshot.Index,
+		vote: c.vote, commit: c.commit, flushedSeq: c.flushedSeq, seq: c.seq,
+		base: c.log.base.Index, snapshot: c.snapshot.Index,
 	}
 }
 
@@ -36,7 +37,8 @@ func (c *Core) checkInvariants() {
 	case c.commit > last || c.commit < c.log.base.Index:
 		c.broken("commit %d, log from %v to %v", c.commit, c.log.base, c.log.last)
 	case c.log.base.Index < b.base || c.snapshot.Index < b.snapshot:
-		c.broken("log begins after %v, before that after %d, snapshot of %v after %d", c.log.base, b.base, c.snapshot, b.snapshot)
+		c.broken("log begins after %v, before that after %d, snapshot of %v after %d",
+			c.log.base, b.base, c.snapshot, b.snapshot)
 	case c.snapshot.Index > c.commit:
 		c.broken("snapshot of %v, commit %d", c.snapshot, c.commit)
 	case c.flushedSeq < b.flushedSeq || c.flushedSeq > c.seq || c.seq < b.seq || c.seq > b.seq+1:
@@ -75,7 +77,8 @@ func (c *Core) checkPeer(p *progress) {
 		c.broken("peer %d waits for a snapshot: active %v, %d frames in flight, probe out %v",
 			p.node, p.snapshot.active, p.inflight.n, p.probeOut)
 	case p.snapshot.wanted && !p.snapshot.active, p.snapshot.active && p.snapshot.at <= c.now:
-		c.broken("peer %d: snapshot active %v, wanted %v, asked for again at %d", p.node, p.snapshot.active, p.snapshot.wanted, p.snapshot.at)
+		c.broken("peer %d: snapshot active %v, wanted %v, asked for again at %d",
+			p.node, p.snapshot.active, p.snapshot.wanted, p.snapshot.at)
 	case p.state == stateProbe && (p.inflight.n > 0 || !p.probeOut):
 		c.broken("peer %d probes with %d frames in flight, probe out %v", p.node, p.inflight.n, p.probeOut)
 	case (p.inflight.n == 0) != (p.inflightBytes == 0):
@@ -84,7 +87,8 @@ func (c *Core) checkPeer(p *progress) {
 		c.broken("peer %d: frames up to %d and %d in flight, match %d, next %d",
 			p.node, p.inflight.front().last, p.inflight.back().last, p.match, p.next)
 	case p.window.bytes < windowMin(&c.cfg) || p.window.bytes > c.cfg.WindowBytesMax:
-		c.broken("peer %d: window of %d bytes, want %d to %d", p.node, p.window.bytes, windowMin(&c.cfg), c.cfg.WindowBytesMax)
+		c.broken("peer %d: window of %d bytes, want %d to %d",
+			p.node, p.window.bytes, windowMin(&c.cfg), c.cfg.WindowBytesMax)
 	case p.inflight.n > 1 && (p.inflight.n > c.framesMax() || p.inflightBytes > c.cfg.WindowBytesMax):
 		c.broken("peer %d: %d frames and %d bytes in flight", p.node, p.inflight.n, p.inflightBytes)
 	}

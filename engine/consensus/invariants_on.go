@@ -30,7 +30,8 @@ func (c *Core) checkCostly() {
 
 func (c *Core) checkRole() {
 	role := c.role
-	if c.updateRole(); c.role != role {
+	c.updateRole()
+	if c.role != role {
 		c.broken("role %v, vote, membership and spent %v say %v", role, c.spent, c.role)
 	}
 	if m, at := c.log.membership(); m != c.members.membership || at != c.members.at {
@@ -43,13 +44,16 @@ func (c *Core) checkLog() {
 	next, run := l.base.Index+1, 0
 	leader := l.base.Leader
 	for i, m := range l.memberships {
-		if (i > 0 && m.id.Index <= max(l.memberships[i-1].id.Index, l.base.Index)) || m.id.Index > l.last.Index {
+		outOfOrder := i > 0 && m.id.Index <= max(l.memberships[i-1].id.Index, l.base.Index)
+		if outOfOrder || m.id.Index > l.last.Index {
 			c.broken("membership %d of entry %v, log from %v to %v", i, m.id, l.base, l.last)
 		}
 	}
 	for i := range l.frames.Len() {
 		ref := l.frames.At(i)
-		if (i == 0 && ref.first != l.base.Index+1) || (i > 0 && ref.first <= l.frames.At(i-1).first) || ref.first > l.last.Index {
+		missesBase := i == 0 && ref.first != l.base.Index+1
+		outOfOrder := i > 0 && ref.first <= l.frames.At(i-1).first
+		if missesBase || outOfOrder || ref.first > l.last.Index {
 			c.broken("frame %d starts at %d, last entry %v", i, ref.first, l.last)
 		}
 		if run < len(l.runs) && l.runs[run].first == ref.first {
@@ -66,7 +70,8 @@ func (c *Core) checkLog() {
 		next = f.Last() + 1
 	}
 	if run != len(l.runs) || next != l.last.Index+1 || leader != l.last.Leader {
-		c.broken("%d of %d runs start a frame, entries end at %d of %v, last entry %v", run, len(l.runs), next-1, leader, l.last)
+		c.broken("%d of %d runs start a frame, entries end at %d of %v, last entry %v",
+			run, len(l.runs), next-1, leader, l.last)
 	}
 }
 
@@ -76,7 +81,8 @@ func (c *Core) checkPending() {
 	for i := range l.pending.n {
 		w := *l.pending.at(i)
 		if w.seq <= before.seq || w.last <= before.last || w.seq > c.seq || w.last > l.last.Index {
-			c.broken("pending write %d up to %d after %d up to %d, last entry %v", w.seq, w.last, before.seq, before.last, l.last)
+			c.broken("pending write %d up to %d after %d up to %d, last entry %v",
+				w.seq, w.last, before.seq, before.last, l.last)
 		}
 		before = w
 	}

@@ -13,7 +13,8 @@ func (c *Core) leaseRuns(candidate codec.NodeID) bool {
 	if c.role == Leader {
 		return !c.leaseWaived() && c.now < c.quorumAnswered().Add(c.cfg.ElectionTimeoutMin)
 	}
-	return c.now < c.election.leaseEnd && (!c.vote.Committed || c.vote.Leader.Node != candidate)
+	ownsLease := c.vote.Committed && c.vote.Leader.Node == candidate
+	return c.now < c.election.leaseEnd && !ownsLease
 }
 
 // leaseWaived reports whether this leader has given up its lease: a peer that it asked to campaign may still do so,
@@ -50,7 +51,8 @@ func (c *Core) quorumAnswered() Instant {
 // has no remedy for that until another link works.
 func (c *Core) checkQuorum() bool {
 	l := &c.lead
-	if c.now > c.due && time.Duration(c.now-c.due) > c.cfg.HeartbeatInterval {
+	wasPaused := c.now > c.due && time.Duration(c.now-c.due) > c.cfg.HeartbeatInterval
+	if wasPaused {
 		if answered := c.quorumAnswered(); answered > l.graceFor {
 			l.graceFor, l.graceEnd = answered, c.now.Add(2*c.cfg.HeartbeatInterval)
 			l.quorumDue = max(l.quorumDue, l.graceEnd)
@@ -99,7 +101,9 @@ func (c *Core) diskDeadline() Instant {
 func (c *Core) forgetLeader(*Input) {
 	if c.cfg.LeaseReads {
 		c.refuse(ErrLeaseReads)
-	} else if !c.dropLeader() {
+		return
+	}
+	if !c.dropLeader() {
 		c.refuse(ErrNoLeaderToForget)
 	}
 }
@@ -115,10 +119,15 @@ func (c *Core) dropLeader() bool {
 	return true
 }
 
-// peerEnded lets this node vote and campaign without waiting for the timeout if the ended process was that of its leader. A firewall that rejects
-// connections looks the same from here. Entries are safe whenever an election starts, but reads by lease are not, so with those the timeout counts.
+// peerEnded lets this node vote and campaign without waiting for the timeout, if the process that
+// has ended was that of its leader.
 func (c *Core) peerEnded(in *Input) {
-	if c.cfg.LeaseReads || in.Peer != c.vote.Leader.Node || !c.dropLeader() {
+	// The leader may be alive, since a firewall that rejects connections looks the same from here.
+	// Entries are safe whenever an election starts, but reads by lease are not.
+	if c.cfg.LeaseReads || in.Peer != c.vote.Leader.Node {
+		return
+	}
+	if !c.dropLeader() {
 		return
 	}
 	c.election.hurry = c.cfg.HeartbeatInterval

@@ -51,7 +51,9 @@ func (c *Core) keepersHeard() Instant {
 	for i := range l.peers {
 		p := &l.peers[i]
 		l.answered[i] = 0
-		if !c.cfg.LeaseKeepers || (p.keepsLease && p.answered > p.keepsSince) {
+		// A peer's promise covers only the messages that were sent after it.
+		promised := p.keepsLease && p.answered > p.keepsSince
+		if !c.cfg.LeaseKeepers || promised {
 			l.answered[i] = p.answered
 		}
 	}

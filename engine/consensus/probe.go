@@ -28,8 +28,11 @@ func (c *Core) handleConflict(p *progress, hint codec.LogID) {
 			c.malformed++ // every log matches before its first entry
 			return
 		}
-		if p.next-1 <= p.match && !c.acceptReversion(p) {
-			return
+		if p.next-1 <= p.match {
+			// The peer denies an entry that it has acknowledged.
+			if !c.acceptReversion(p) {
+				return
+			}
 		}
 		p.end = p.next - 1
 		p.probes++
@@ -63,8 +66,10 @@ func (c *Core) handleConflictBelowBase(p *progress, hint codec.LogID) {
 		c.needSnapshot(p)
 	case p.state == stateStream:
 		c.breakStream(p, p.match+1)
-	case c.acceptReversion(p):
-		c.needSnapshot(p)
+	default:
+		if c.acceptReversion(p) {
+			c.needSnapshot(p)
+		}
 	}
 }
 
@@ -84,7 +89,8 @@ func (c *Core) searchOn(p *progress) (next codec.Index, more bool) {
 // A new leader does not know the old match and would refill the peer. The handshake detects a wiped disk by the node's
 // incarnation.
 func (c *Core) acceptReversion(p *progress) bool {
-	if !c.cfg.AllowLogReversion && !p.mayRevert && !c.isImport(p.match) {
+	allowed := c.cfg.AllowLogReversion || p.mayRevert || c.isImport(p.match)
+	if !allowed {
 		if !p.lost {
 			c.tell(Event{Kind: PeerLost, Peer: p.node})
 		}
@@ -103,7 +109,8 @@ func (c *Core) allowReversion(in *Input) {
 		return
 	}
 	p.mayRevert = true
-	if p.lost { // it has denied them already
+	// The permission is for the peer's next denial, but a lost peer has already denied its entries.
+	if p.lost {
 		c.acceptReversion(p)
 	}
 }
@@ -114,7 +121,9 @@ func (c *Core) allowReversion(in *Input) {
 // [ErrCommittedConflict]. Without it the two would repeat the same messages forever.
 func (c *Core) probeMissing(p *progress, id codec.LogID) {
 	at := min(id.Index, c.log.last.Index)
-	if id.Index > p.match && id.Leader.Compare(c.vote.Leader) < 0 && (p.end == 0 || at < p.end) {
+	ofOlderLeader := id.Leader.Compare(c.vote.Leader) < 0
+	belowKnownMismatch := p.end == 0 || at < p.end
+	if id.Index > p.match && ofOlderLeader && belowKnownMismatch {
 		c.breakStream(p, at+1)
 	}
 }

@@ -248,7 +248,8 @@ func reachedByWeight[T cmp.Ordered](s *voterSet, values []T) T {
 	slices.SortFunc(s.ranks, func(a, b int) int { return cmp.Compare(values[members[a]], values[members[b]]) })
 	sum := uint64(0)
 	for _, i := range slices.Backward(s.ranks) {
-		if sum += s.weights[i]; sum >= s.need[WriteQuorum] {
+		sum += s.weights[i]
+		if sum >= s.need[WriteQuorum] {
 			return values[members[i]]
 		}
 	}

@@ -29,11 +29,11 @@ func ProveQuorums(m *codec.Membership) error {
 	}
 	e := newElectorate(0, m, codec.LogID{})
 	for i := range e.sets {
-		if err := e.proveMeeting(i, ElectionQuorum, WriteQuorum); err != nil {
+		if err := e.proveIntersection(i, ElectionQuorum, WriteQuorum); err != nil {
 			return err
 		}
 		if m.Mode == codec.OneLeaderPerTerm {
-			if err := e.proveMeeting(i, ElectionQuorum, ElectionQuorum); err != nil {
+			if err := e.proveIntersection(i, ElectionQuorum, ElectionQuorum); err != nil {
 				return err
 			}
 		}
@@ -45,15 +45,17 @@ func ProveQuorums(m *codec.Membership) error {
 	return nil
 }
 
-// proveMeeting checks that any two quorums for these uses intersect. A quorum stays one when voters are added, so two
-// are disjoint exactly if the voters can be split into one for each use.
-func (e *electorate) proveMeeting(set int, first, second QuorumUse) error {
+// proveIntersection checks that any two quorums for these uses intersect. A quorum stays one when
+// voters are added, so two are disjoint exactly if the voters can be split into one for each use.
+func (e *electorate) proveIntersection(set int, first, second QuorumUse) error {
 	s := &e.sets[set]
 	split, undecided := s.split(first, second)
 	if split == nil && !undecided {
 		return nil
 	}
-	err := &IntersectionError{Position: set, Config: e.membership.Configs[set].Clone(), Uses: [2]QuorumUse{first, second}}
+	err := &IntersectionError{
+		Position: set, Config: e.membership.Configs[set].Clone(), Uses: [2]QuorumUse{first, second},
+	}
 	if undecided {
 		return err
 	}
@@ -220,7 +222,8 @@ func subsetGreedy(weights []uint64, order []int, low, high uint64) (chosen []int
 			continue
 		}
 		chosen = append(chosen, i)
-		if sum += weights[i]; sum >= low {
+		sum += weights[i]
+		if sum >= low {
 			return chosen
 		}
 	}

@@ -17,13 +17,14 @@ import (
 // silentSince returns when a member was last heard, or became known to this leader.
 func (p *progress) silentSince() Instant { return max(p.answered, p.since) }
 
-// lostAt reports whether another member than this leader has the address of a node, and has not answered for
+// lostAt reports whether the member at position i shares the address of n, and has not answered for
 // ElectionTimeoutMax.
 func (c *Core) lostAt(n *codec.Node, i int) bool {
 	return c.sharesAddress(n, i) && c.lead.peers[i].silentSince() <= c.now.Add(-c.cfg.ElectionTimeoutMax)
 }
 
-// sharesAddress reports whether another member than this leader has the address of a node.
+// sharesAddress reports whether the member at position i has the address of n, and is neither n nor
+// this leader.
 func (c *Core) sharesAddress(n *codec.Node, i int) bool {
 	other := &c.members.membership.Nodes[i]
 	return i != c.members.self && other.ID != n.ID && other.Address == n.Address && n.Address != ""
@@ -47,9 +48,9 @@ func (c *Core) awaitsSilence(learner int) bool {
 // moveLost gives lost members the new address of a learner that will replace them. The learner can't move before this
 // leader knows whether they are lost.
 func (c *Core) moveLost(next *codec.Membership) error {
-	now := c.members.membership.Nodes
-	for learner := range now {
-		n := &now[learner]
+	current := c.members.membership.Nodes
+	for learner := range current {
+		n := &current[learner]
 		moved, _ := next.Node(n.ID)
 		if !n.Promote || !moved.Promote || moved.Address == n.Address {
 			continue
@@ -76,7 +77,8 @@ func (c *Core) replacing(next *codec.Membership, promoted []codec.NodeID) *codec
 	for _, id := range promoted {
 		n, _ := next.Node(id)
 		for _, old := range c.replacedBy(&n, promoted) {
-			next.Configs[0].Voters = slices.DeleteFunc(next.Configs[0].Voters, func(o codec.NodeID) bool { return o == old.ID })
+			config := &next.Configs[0]
+			config.Voters = slices.DeleteFunc(config.Voters, func(o codec.NodeID) bool { return o == old.ID })
 			next.Nodes = slices.DeleteFunc(next.Nodes, func(o codec.Node) bool { return o.ID == old.ID })
 			at := slices.IndexFunc(next.Nodes, func(o codec.Node) bool { return o.ID == id })
 			next.Nodes[at].Priority = max(next.Nodes[at].Priority, old.Priority)

@@ -26,10 +26,18 @@ func (c *Core) install(in *Input) {
 		c.installFromCaller(in)
 		return
 	}
-	if !c.validSnapshot(in) {
+	m := &in.Message
+	if m.Group != c.cfg.Group {
+		panic(fmt.Sprintf("BUG: snapshot of group %d given to group %d", m.Group, c.cfg.Group))
+	}
+	if !c.wellFormedSnapshot(in) {
+		c.malformed++
 		return
 	}
-	m := &in.Message
+	if c.hasOtherMode(m) {
+		c.tell(Event{Kind: PeerDisagrees, Peer: in.Peer})
+		return
+	}
 	// The answer has no stamp: the transfer stamps its messages outside the leader's core, which could not relate them
 	// to its own.
 	reply := codec.Message{Kind: codec.MessageAppendReply, Stream: m.Stream}
@@ -38,10 +46,11 @@ func (c *Core) install(in *Input) {
 		c.sendNow(in.Peer, codec.LaneAppend, reply, codec.FrameMeta{})
 		return
 	}
-	if c.contradicted(in, in.Base.ID) {
+	if c.failIfContradicted(in, in.Base.ID) {
 		return
 	}
-	if c.beganDifferently(in) && !c.replacesObsolete(in) {
+	c.checkOrigin(in)
+	if c.logObsolete && !c.replacesObsolete(in) {
 		return // an acknowledgement would name an entry of the obsolete log
 	}
 	c.take(in)
@@ -65,41 +74,45 @@ func (c *Core) checkInstall(in *Input) error {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	m := c.members.membership
+	// With one leader per term, a term whose leader is established can have no entries of another.
+	oneLeaderPerTerm := m != nil && m.Mode == codec.OneLeaderPerTerm
+	ofRival := base.ID.Leader.Term == c.vote.Leader.Term && base.ID.Leader != c.vote.Leader
 	switch {
 	case base.ID.IsZero() || base.Membership.ID.IsZero():
-		return fmt.Errorf("%w: it ends at %v with a membership of %v; both are required", ErrSnapshot, base.ID, base.Membership.ID)
+		return fmt.Errorf("%w: it ends at %v with a membership of %v; both are required",
+			ErrSnapshot, base.ID, base.Membership.ID)
 	case m != nil && base.Membership.Membership.Mode != m.Mode:
-		return fmt.Errorf("%w: vote mode %v, want %v as in this group", ErrSnapshot, base.Membership.Membership.Mode, m.Mode)
-	case m != nil && m.Mode == codec.OneLeaderPerTerm && c.vote.Committed && base.ID.Leader != c.vote.Leader &&
-		base.ID.Leader.Term == c.vote.Leader.Term:
-		return fmt.Errorf("%w: it ends at %v, but the leader of that term is node %d here", ErrSnapshot, base.ID, c.vote.Leader.Node)
+		return fmt.Errorf("%w: vote mode %v, want %v as in this group",
+			ErrSnapshot, base.Membership.Membership.Mode, m.Mode)
+	case oneLeaderPerTerm && c.vote.Committed && ofRival:
+		return fmt.Errorf("%w: it ends at %v, but the leader of that term is node %d here",
+			ErrSnapshot, base.ID, c.vote.Leader.Node)
 	case base.ID.Index <= c.commit && !c.log.matches(base.ID):
 		return fmt.Errorf("%w: it ends at %v, but another entry is committed here", ErrSnapshot, base.ID)
 	case base.ID.Index <= c.commit && !c.restores(in):
 		return fmt.Errorf("%w: it ends at %v, but entries up to %d are committed here", ErrSnapshot, base.ID, c.commit)
 	case base.ID.Index > c.commit && c.role == Leader:
-		return fmt.Errorf("%w: it ends at %v, beyond the commit index %d of this leader; transfer the leadership first", ErrSnapshot, base.ID, c.commit)
+		return fmt.Errorf("%w: it ends at %v, beyond the commit index %d of this leader; transfer the leadership first",
+			ErrSnapshot, base.ID, c.commit)
 	}
 	return nil
 }
 
-// validSnapshot reports whether a correct peer of a group with this vote mode could have sent the snapshot.
-func (c *Core) validSnapshot(in *Input) bool {
+// wellFormedSnapshot reports whether a correct peer could have sent the snapshot.
+func (c *Core) wellFormedSnapshot(in *Input) bool {
 	m, base := &in.Message, in.Base
-	if m.Group != c.cfg.Group {
-		panic(fmt.Sprintf("BUG: snapshot of group %d given to group %d", m.Group, c.cfg.Group))
-	}
-	if !c.wellFormedSender(in) || m.Kind != codec.MessageSnapshot || !fromLeader(in) || !m.Vote.Committed ||
-		base.ID != m.Log || base.ID.IsZero() || checkBase(base) != nil {
-		c.malformed++
+	if !c.wellFormedSender(in) || m.Kind != codec.MessageSnapshot {
 		return false
 	}
-	return c.agrees(in)
+	fromEstablishedLeader := fromLeader(in) && m.Vote.Committed
+	namesLastEntry := base.ID == m.Log && !base.ID.IsZero()
+	return fromEstablishedLeader && namesLastEntry && checkBase(base) == nil
 }
 
 // restores reports whether a snapshot that adds nothing to the log contains the state that this node lacks.
 func (c *Core) restores(in *Input) bool {
-	return (c.wantsSnapshot() || c.skips(in)) && in.Base.ID.Index >= c.log.base.Index && !in.MetadataOnly
+	wanted := c.wantsSnapshot() || c.skips(in)
+	return wanted && in.Base.ID.Index >= c.log.base.Index && !in.MetadataOnly
 }
 
 // take installs the new part of a snapshot that contradicts nothing.
@@ -115,6 +128,7 @@ func (c *Core) take(in *Input) {
 	case id.Index <= c.commit && !c.restores(in):
 		return
 	case id.Index <= c.commit:
+		// The log needs no change. Only the state is installed.
 	case c.log.holds(id):
 		// The log stays. Its entries after the snapshot may have been acknowledged, and the leader
 		// may have committed them with this copy.

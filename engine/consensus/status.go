@@ -16,8 +16,10 @@ func (c *Core) Status() Status {
 // StatusTo is [Core.Status] without a copy, for callers that need it after every step. It sets every field of s.
 func (c *Core) StatusTo(s *Status) {
 	leads := c.role == Leader
-	s.Role, s.Vote, s.Leader = c.role, c.vote, c.knownLeader()
-	s.LastLog, s.Flushed, s.Commit = c.log.last, c.log.flushedID(), c.commit
+	s.Role = c.role
+	s.Vote, s.Leader = c.vote, c.knownLeader()
+	s.LastLog, s.Flushed = c.log.last, c.log.flushedID()
+	s.Commit = c.commit
 	s.MemberAt = c.members.at
 	s.Purged, s.Snapshot = c.log.base, c.snapshot
 	s.WentBack, s.WantsSnapshot = c.BelowFloor(), c.wantsSnapshot()
@@ -28,7 +30,10 @@ func (c *Core) StatusTo(s *Status) {
 	if leads {
 		s.Transferee = c.lead.transfer.to
 	}
-	s.Switches, s.Apply, s.Ended, s.Malformed = c.switches, c.apply, c.ended, c.malformed
+	s.Switches = c.switches
+	s.Apply = c.apply
+	s.Ended = c.ended
+	s.Malformed = c.malformed
 	s.Elections = c.told[ElectionStarted].count
 	s.Disagreed, s.DisagreedWith = c.told[PeerDisagrees].count, c.told[PeerDisagrees].peer
 	s.Denials, s.DeniedBy = c.told[PeerLost].count, c.told[PeerLost].peer
@@ -135,7 +140,8 @@ func (c *Core) Unproven(id codec.NodeID) bool {
 	return p != nil && p.match < c.lead.first
 }
 
-// Silent returns how long the peer has not answered this leader, or has been its peer.
+// Silent returns the time since the peer last answered this leader or, if that is later, since it
+// became its peer.
 func (p *PeerStatus) Silent(now Instant) time.Duration {
 	return time.Duration(now - max(p.LastAnswer, p.LastHeard, p.Since))
 }

@@ -14,8 +14,9 @@ import (
 // RecoveryTerms is the minimum distance between a recovered cluster's first term and all earlier terms.
 const RecoveryTerms codec.Term = origin.RecoveryTerms
 
-// Recovers reports whether leader, which follows before in a log, can be that of a recovery. Its first entry is then a membership;
-// every elected leader begins with a blank entry, however many terms a node that was cut off has counted.
+// Recovers reports whether leader, which follows before in a log, can be that of a recovery. The
+// terms alone don't prove it, since a node that was cut off may have counted as many. A recovery's
+// first entry is a membership, whereas every elected leader begins with a blank entry.
 func Recovers(before, leader codec.LeaderID) bool { return origin.Recovers(before, leader) }
 
 // recovered returns the first entry of the newest recovery in the log, if there is one.
@@ -25,37 +26,63 @@ func (l *raftLog) recovered() (codec.LogID, bool) {
 		if i > 0 {
 			before = l.runs[i-1].leader
 		}
-		if first := l.runs[i].first; Recovers(before, l.runs[i].leader) && l.frames.At(l.frames.find(first)).kind == codec.EntryMembership {
-			return codec.LogID{Leader: l.runs[i].leader, Index: first}, true
+		run := l.runs[i]
+		if Recovers(before, run.leader) && l.frames.At(l.frames.find(run.first)).kind == codec.EntryMembership {
+			return codec.LogID{Leader: run.leader, Index: run.first}, true
 		}
 	}
 	return codec.LogID{}, false
 }
 
-// beforeRecovery returns the last entry before this log's own recovery, if the leader's probe must be answered with it.
-// A later recovery may have left out everything after that entry, so the answer must not claim all entries committed
-// here.
-func (c *Core) beforeRecovery(in *Input) (before codec.LogID, ask bool) {
-	at := in.Message.Log
+// beforeRecovery returns the last entry before this log's own recovery, if the leader's probe must
+// be answered with it. A later recovery may have left out everything after that entry, so the
+// answer must not claim all entries committed here.
+func (c *Core) beforeRecovery(in *Input) (before codec.LogID, ok bool) {
 	own, recovered := c.log.recovered()
-	if !recovered || own.Index > c.commit || own.Index <= c.log.base.Index+1 || !in.Frame.IsZero() || c.logObsolete ||
-		in.Message.Vote.Leader.Term <= own.Leader.Term || at.Index > c.commit || (at.Index >= own.Index && c.log.holds(at)) {
+	if !recovered || !c.probeMaySupersede(in, own) {
 		return codec.LogID{}, false
 	}
 	before, _ = c.log.idAt(own.Index - 1)
 	return before, true
 }
 
-// superseded reports whether the leader's entry id, at the index where this log's recovery began, belongs to a later
-// recovery. It then marks the log as obsolete.
-func (c *Core) superseded(id codec.LogID) bool {
+// probeMaySupersede reports whether an append is a probe whose sender may belong to a later
+// recovery than this log's, which begins with the entry own.
+func (c *Core) probeMaySupersede(in *Input, own codec.LogID) bool {
+	probed := in.Message.Log
+	switch {
+	case own.Index > c.commit:
+		// The recovery is not committed here, so the leader can truncate it like any other entry.
+		return false
+	case own.Index <= c.log.base.Index+1:
+		// The log has no entries from before its recovery.
+		return false
+	case !in.Frame.IsZero():
+		// This is no probe. [Core.takeFrame] recognizes a later recovery by its first entry.
+		return false
+	case c.logObsolete:
+		// The log no longer counts, and the node already waits for the leader's snapshot.
+		return false
+	case in.Message.Vote.Leader.Term <= own.Leader.Term:
+		// Every leader of a later recovery has a greater term.
+		return false
+	case probed.Index > c.commit:
+		// A mismatch there is an ordinary conflict, which does not stop a node that was recovered.
+		return false
+	case probed.Index >= own.Index && c.log.holds(probed):
+		// The logs are identical up to the probed entry, so the leader has this recovery too.
+		return false
+	}
+	return true
+}
+
+// supersededBy reports whether the leader's entry id is at the index where this log's recovery
+// began, and belongs to a later recovery.
+func (c *Core) supersededBy(id codec.LogID) bool {
 	own, recovered := c.log.recovered()
 	if !recovered || id.Index != own.Index || id.Leader.Term <= own.Leader.Term {
 		return false
 	}
-	if before, _ := c.log.idAt(own.Index - 1); !Recovers(before.Leader, id.Leader) {
-		return false
-	}
-	c.logObsolete = true
-	return true
+	before, _ := c.log.idAt(own.Index - 1)
+	return Recovers(before.Leader, id.Leader)
 }

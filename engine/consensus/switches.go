@@ -2,9 +2,9 @@ package consensus
 
 // setSwitches replaces the switches. A node that may campaign again starts a new timeout.
 func (c *Core) setSwitches(in *Input) {
-	elections := c.switches.NoElections && !in.Switches.NoElections
+	electionsResume := c.switches.NoElections && !in.Switches.NoElections
 	c.switches = in.Switches
-	if elections && c.role != Leader {
+	if electionsResume && c.role != Leader {
 		c.election.reset(c)
 	}
 }

@@ -21,11 +21,17 @@ type transferState struct {
 	// round is the last entry that the target must have at the end of the current round, which began at roundAt.
 	round   codec.Index
 	roundAt Instant
-	stopped bool // proposals are blocked
-	stalled bool // this leader's state machine has stalled
-	ready   bool // the target's state machine must not be stalled
-	any     bool // if the target does not campaign at once, others are asked too
-	asked   bool // a request to campaign was sent, the newest one at askedAt
+	// stopped is set once proposals are blocked.
+	stopped bool
+	// stalled is set if the transfer began because this leader's state machine had stalled.
+	stalled bool
+	// ready makes the transfer wait while the target's state machine is stalled and this node's
+	// is not.
+	ready bool
+	// any lets the leader ask other voters if the target does not campaign at once.
+	any bool
+	// asked is set once a request to campaign has been sent. askedAt is when the newest one was.
+	asked   bool
 	askedAt Instant
 }
 
@@ -50,7 +56,10 @@ func (c *Core) transfer(in *Input) {
 
 func (c *Core) beginTransfer(to codec.NodeID, timeout time.Duration, ready bool) {
 	c.setTarget(to)
-	c.lead.transfer = transferState{to: to, ready: ready, began: c.now, deadline: c.now.Add(timeout), round: c.log.last.Index, roundAt: c.now}
+	c.lead.transfer = transferState{
+		to: to, ready: ready, began: c.now, deadline: c.now.Add(timeout),
+		round: c.log.last.Index, roundAt: c.now,
+	}
 	c.advanceTransfer()
 }
 
@@ -77,7 +86,8 @@ func (c *Core) setTarget(to codec.NodeID) {
 	if t.to != 0 {
 		c.tell(Event{Kind: TransferEnded, Peer: t.to})
 	}
-	if t.to = to; to != 0 {
+	t.to = to
+	if to != 0 {
 		c.tell(Event{Kind: TransferStarted, Peer: to})
 	}
 }
@@ -127,7 +137,10 @@ func (c *Core) checkTarget(to codec.NodeID) error {
 func (c *Core) NextLeaders() (equal []codec.NodeID) {
 	first := -1
 	for k := range c.lead.peers {
-		i := (k + int(c.cfg.Group%codec.GroupID(len(c.lead.peers)))) % len(c.lead.peers) // so that the groups of a host that leaves don't all prefer the same one
+		// Each group starts at another peer, so that the groups of a host that leaves don't all
+		// prefer the same one.
+		start := int(c.cfg.Group % codec.GroupID(len(c.lead.peers)))
+		i := (start + k) % len(c.lead.peers)
 		if !c.mayLeadNext(i) {
 			continue
 		}
@@ -153,14 +166,27 @@ func (c *Core) NextLeaders() (equal []codec.NodeID) {
 // mayLeadNext reports whether a peer is an ordinary voter that stays, responds and follows.
 func (c *Core) mayLeadNext(i int) bool {
 	p := &c.lead.peers[i]
-	return i != c.members.self && p.voter && !p.witness && !p.lost && !p.snapshot.wanted && p.follows() && c.alive(p) && c.remainsVoter(p.node)
+	otherOrdinaryVoter := i != c.members.self && p.voter && !p.witness
+	intact := !p.lost && !p.snapshot.wanted
+	return otherOrdinaryVoter && intact && p.follows() && c.alive(p) && c.remainsVoter(p.node)
 }
 
 // compareNext returns whether peer i would be a better (1) or worse (-1) next leader than peer k, or an equal one (0).
 func (c *Core) compareNext(i, k int) int {
 	a, b := &c.lead.peers[i], &c.lead.peers[k]
-	near := map[bool]int{true: 1}
-	return cmp.Or(cmp.Compare(b.apply, a.apply), near[c.caughtUp(a)]-near[c.caughtUp(b)], cmp.Compare(c.members.priority[i], c.members.priority[k]))
+	// The state machine counts first, since clients get no answer until the leader has applied
+	// their writes. A lower state is a better one.
+	if a.apply != b.apply {
+		return cmp.Compare(b.apply, a.apply)
+	}
+	aCaughtUp, bCaughtUp := c.caughtUp(a), c.caughtUp(b)
+	switch {
+	case aCaughtUp && !bCaughtUp:
+		return 1
+	case bCaughtUp && !aCaughtUp:
+		return -1
+	}
+	return cmp.Compare(c.members.priority[i], c.members.priority[k])
 }
 
 // nextLeader returns the default of [Core.NextLeaders], or nil.
@@ -209,11 +235,15 @@ func (c *Core) advanceTransfer() {
 		return
 	}
 	p := c.peer(t.to)
-	if p == nil || !p.voter || p.snapshot.wanted || !c.remainsVoter(t.to) || c.now >= min(t.deadline, c.targetDeadAt(p)) {
+	// The target was checked when the transfer began, but may have been removed or demoted since,
+	// or have lost its snapshot.
+	unfit := p == nil || !p.voter || p.snapshot.wanted || !c.remainsVoter(t.to)
+	if unfit || c.now >= min(t.deadline, c.targetDeadAt(p)) {
 		c.abortTransfer()
 		return
 	}
-	if unready := t.ready && p.apply == ApplyStalled && c.apply != ApplyStalled; !t.stopped && !unready && !c.holdsTransfer() {
+	unready := t.ready && p.apply == ApplyStalled && c.apply != ApplyStalled
+	if !t.stopped && !unready && !c.holdsTransfer() {
 		c.stopWhenClose(t, p.holds())
 	}
 	switch {
@@ -244,10 +274,13 @@ func (c *Core) nextAfter(p *progress) *progress {
 // within half an election timeout, which leaves the other half for the election.
 func (c *Core) stopWhenClose(t *transferState, match codec.Index) {
 	took := time.Duration(c.now - t.roundAt)
+	// The commit index covers every committed entry only once this leader has committed its own.
+	hasCommitted := match >= c.commit && c.commit >= c.lead.first
+	roundEnded := match >= t.round
 	switch {
-	case match >= c.commit && c.commit >= c.lead.first, match >= t.round && took <= c.cfg.ElectionTimeoutMin/2:
+	case hasCommitted || (roundEnded && took <= c.cfg.ElectionTimeoutMin/2):
 		t.stopped, t.deadline = true, min(t.deadline, c.now.Add(c.cfg.ElectionTimeoutMin))
-	case match >= t.round:
+	case roundEnded:
 		t.round, t.roundAt = c.log.last.Index, c.now
 	}
 }
@@ -283,13 +316,15 @@ func (c *Core) targetDeadAt(p *progress) Instant {
 	return max(p.answered, c.lead.transfer.began).Add(c.cfg.ElectionTimeoutMin)
 }
 
+// complete reports whether a peer has acknowledged the whole log and has not lost any of it.
 func (c *Core) complete(p *progress) bool { return p.match == c.log.last.Index && !p.lost }
 
 // askToCampaign asks a peer to campaign at once, with votes that ignore leases. This leader has no lease from then on,
 // until the peer has a later entry than the request names and therefore can't obey it any more.
 func (c *Core) askToCampaign(p *progress) {
 	p.campaignRequest = c.log.last.Index
-	c.sendNow(p.node, codec.LaneControl, c.request(codec.MessageTransfer, p, c.log.last.Index, c.lead.base), codec.FrameMeta{})
+	m := c.request(codec.MessageTransfer, p, c.log.last.Index, c.lead.base)
+	c.sendNow(p.node, codec.LaneControl, m, codec.FrameMeta{})
 }
 
 // transferRequest campaigns on request of the leader. The request is valid only from the leader that this node follows,
@@ -297,8 +332,9 @@ func (c *Core) askToCampaign(p *progress) {
 // and continued. A node that lacks a committed entry refuses, since it could not win.
 func (c *Core) transferRequest(in *Input) {
 	m := &in.Message
-	if m.Vote == c.vote && c.electable() && !c.lacksEntries() && c.log.last == m.Log && c.log.flushed >= m.Log.Index {
-		c.campaign(true)
+	hasNamedLog := c.log.last == m.Log && c.log.flushed >= m.Log.Index
+	if m.Vote == c.vote && c.electable() && !c.lacksEntries() && hasNamedLog {
+		c.campaign(ignoreLeases)
 		return
 	}
 	reply := c.answer(m)
@@ -313,10 +349,12 @@ func (c *Core) transferReply(in *Input) {
 		return
 	}
 	if m.Vote != c.vote {
-		c.answers(p, m)
+		// The answer is a refusal, and its vote may end this leadership.
+		c.acceptAnswer(p, m)
 		return
 	}
-	if t.to == in.Peer && t.asked && Instant(m.Stamp) == t.askedAt {
+	refusesNewestRequest := t.to == in.Peer && t.asked && Instant(m.Stamp) == t.askedAt
+	if refusesNewestRequest {
 		c.abortTransfer()
 	}
 }
@@ -352,27 +390,37 @@ func (p *transferBackoff) attempted(cfg *Config, now Instant) {
 // other voter, even while it is leaving: it has no snapshot for peers that lack purged entries, and may need them to
 // commit its removal.
 func (c *Core) transferToPreferred() {
-	l, own, worst, backoff := &c.lead, -1, ApplyCurrent, &c.priorityBackoff
+	l := &c.lead
+	// The target must have a priority above priorityToBeat, and a state no worse than worstApply.
+	priorityToBeat := -1
+	worstApply := ApplyCurrent
+	backoff := &c.priorityBackoff
 	switch {
 	case l.transfer.to != 0, c.now < l.since.Add(c.cfg.ElectionTimeoutMax):
 		return
 	case c.wantsSnapshot():
-		worst = ApplyStalled
+		worstApply = ApplyStalled
 	case c.members.self < 0 || c.leaving():
 		return
 	case c.apply == ApplyStalled:
 		backoff = &c.stallBackoff
 	default:
-		own = int(c.members.priority[c.members.self])
+		priorityToBeat = int(c.members.priority[c.members.self])
 	}
 	if c.now < backoff.at {
 		return
 	}
 	next := c.nextLeader()
-	if next == nil || next.apply > worst || int(c.members.priority[c.members.position(next.node)]) <= own || !c.caughtUp(next) || !c.responsive(next) {
+	if next == nil {
+		return
+	}
+	priority := int(c.members.priority[c.members.position(next.node)])
+	preferred := next.apply <= worstApply && priority > priorityToBeat
+	if !preferred || !c.caughtUp(next) || !c.responsive(next) {
 		return
 	}
 	backoff.attempted(&c.cfg, c.now)
-	c.beginTransfer(next.node, c.cfg.ElectionTimeoutMin, false)
+	const waitUntilReady = false
+	c.beginTransfer(next.node, c.cfg.ElectionTimeoutMin, waitUntilReady)
 	l.transfer.stalled = backoff == &c.stallBackoff
 }

@@ -51,7 +51,8 @@ func (w *window) acknowledged(cfg *Config, frames, bytes int, stamp, now Instant
 		w.late = 0
 	}
 	switch {
-	case isLate && stamp < w.shrunkAt: // sent before the window last shrank
+	case isLate && stamp < w.shrunkAt:
+		// The frames were sent before the window last shrank, so they say nothing about its size.
 	case isLate && (trip-w.late).Abs() < trip/16:
 		// A queue would have shrunk with the window, or gone on growing. So the path has become
 		// longer, and no window would be small enough.
@@ -68,6 +69,7 @@ func (w *window) acknowledged(cfg *Config, frames, bytes int, stamp, now Instant
 		w.slow, w.shrunkAt = w.bytes, now
 		w.late = trip
 	case !w.limits:
+		// The window has held nothing back, so it has no reason to grow.
 	case w.bytes < w.slow:
 		w.bytes = min(cfg.WindowBytesMax, w.bytes+bytes)
 	default:

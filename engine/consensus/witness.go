@@ -20,7 +20,8 @@ func (c *Core) storesEntries() bool {
 // it can't send to others.
 func (c *Core) checkWitnessLog() {
 	if c.log.headersTo > 0 && c.storesEntries() {
-		c.fail(fmt.Errorf("%w: entries up to index %d have no content, but node %d is an ordinary member in the membership of %v",
+		c.fail(fmt.Errorf("%w: entries up to index %d have no content, "+
+			"but node %d is an ordinary member in the membership of %v",
 			ErrWitnessLog, c.log.headersTo, c.cfg.Node, c.members.at))
 	}
 }
