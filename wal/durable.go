@@ -90,7 +90,8 @@ func (s *scan) checkHint(logger *slog.Logger) error {
 	name := filepath.Join(s.dir, hintName)
 	b, err := vfs.ReadFile(s.fsys, name, nil)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		logger.Warn("the DURABLE file could not be read; if the newest segment was lost, that goes unnoticed", "file", name, "error", err)
+		logger.Warn("the DURABLE file could not be read; if the newest segment was lost, that goes unnoticed",
+			"file", name, "error", err)
 		b = nil
 	}
 	w := parseHint(b, s.log)
@@ -102,9 +103,13 @@ func (s *scan) checkHint(logger *slog.Logger) error {
 	offset := s.tail.size
 	switch {
 	case missing(s.fsys, held):
-		what, offset = fmt.Errorf("file is missing; the log ends with record %d in %s: %w", s.last, s.tailSegment().name, codec.ErrCorrupt), 0
+		what = fmt.Errorf("file is missing; the log ends with record %d in %s: %w",
+			s.last, s.tailSegment().name, codec.ErrCorrupt)
+		offset = 0
 	case s.bad != nil: // not a torn write after all
-		held, offset, what = s.list.segments[s.bad.segment].name, s.bad.offset, s.bad.err
+		held = s.list.segments[s.bad.segment].name
+		offset = s.bad.offset
+		what = s.bad.err
 	}
 	return fmt.Errorf("%w; according to %s, record %d was durable. Restore the newest copy of the file; if there is none, entries that "+
 		"this node acknowledged are lost, and the node must be replaced", damaged(held, offset, what), name, w.record)

@@ -35,7 +35,10 @@ func (at *location) payload() int {
 	}
 }
 
-func (f *indexed) setSize(size int) { f.sum, f.cut, f.sized = uint32(size), false, true }
+func (f *indexed) setSize(size int) {
+	f.sum = uint32(size)
+	f.cut, f.sized = false, true
+}
 
 // leaderRun says that leader proposed the entries from first up to the next run.
 type leaderRun struct {
@@ -53,9 +56,10 @@ type index struct {
 	base   codec.LogID // last entry before the log; zero for none
 	end    codec.Index // last entry; base.Index if the log is empty
 	frames blocks.List[indexed]
-	runs   blocks.List[leaderRun] // ascending in both fields; the first run may begin before the first frame
-	cuts   bool                   // a frame may have been truncated
-	bytes  int64                  // size of the records of all frames
+	// runs ascend in both fields. The first run may begin before the first frame.
+	runs  blocks.List[leaderRun]
+	cuts  bool  // a frame may have been truncated
+	bytes int64 // size of the records of all frames
 }
 
 func newIndex(group codec.GroupID, base codec.LogID) index {
@@ -130,7 +134,8 @@ func (x *index) truncate(to codec.Index) {
 	keep := x.behind(to)
 	if keep > 0 && x.ref(keep-1).meta.Last() > to {
 		f := *x.frames.At(keep - 1)
-		f.sum, f.cut, f.sized = 0, true, false
+		f.sum = 0
+		f.cut, f.sized = true, false
 		x.frames.Set(keep-1, f)
 		x.cuts = true
 	}

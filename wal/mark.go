@@ -115,20 +115,24 @@ func parseMark(b []byte, log uint32) (*mark, error) {
 	}
 	f := &mark{crc: le.Uint32(b[12:]), last: le.Uint64(b[16:]), durable: le.Uint64(b[24:])}
 	n := uint64(le.Uint32(b[32:]))
-	if n*uint64(groupSize) != uint64(end-markFixedSize) || b[6] != 0 || b[7] != 0 || f.last == 0 || f.durable <= f.last {
+	wellFormed := n*uint64(groupSize) == uint64(end-markFixedSize) && b[6] == 0 && b[7] == 0
+	// A segment is deleted only once a later record is durable; see [catalog.dead].
+	plausible := f.last > 0 && f.durable > f.last
+	if !wellFormed || !plausible {
 		return nil, fmt.Errorf("%d groups in %d bytes, reserved bytes %d and %d, last deleted record %d of %d durable ones: %w", n, len(b),
 			b[6], b[7], f.last, f.durable, codec.ErrCorrupt)
 	}
 	for b = b[markFixedSize:end]; len(b) > 0; b = b[groupSize:] {
 		g := markGroup{id: codec.GroupID(le.Uint64(b)), voted: b[24] == 1,
 			bounds: bounds{base: codec.Index(le.Uint64(b[8:])), last: codec.Index(le.Uint64(b[16:]))}}
-		if g.last < g.base || b[24] > 1 || len(f.groups) > 0 && f.groups[len(f.groups)-1].id >= g.id {
+		outOfOrder := len(f.groups) > 0 && f.groups[len(f.groups)-1].id >= g.id
+		if g.last < g.base || b[24] > 1 || outOfOrder {
 			return nil, fmt.Errorf("group %d holds %d to %d, vote flag %d: %w", g.id, g.base+1, g.last, b[24], codec.ErrCorrupt)
 		}
 		if version == markVersion2 {
 			g.removed = codec.Removal{Lives: le.Uint32(b[42:]), Vote: codec.Vote{Committed: b[41] == 1,
 				Leader: codec.LeaderID{Term: codec.Term(le.Uint64(b[25:])), Node: codec.NodeID(le.Uint64(b[33:]))}}}
-			if b[41] > 1 || g.removed.Lives == 0 && !g.removed.Vote.IsZero() {
+			if b[41] > 1 || (g.removed.Lives == 0 && !g.removed.Vote.IsZero()) {
 				return nil, fmt.Errorf("group %d was removed %d times, with vote %v and vote flag %d: %w", g.id, g.removed.Lives,
 					g.removed.Vote, b[41], codec.ErrCorrupt)
 			}
@@ -179,7 +183,8 @@ func (c *catalog) markBehind(n int) *mark {
 		if !changed {
 			held = c.start[id]
 		}
-		if voted := g.voteAt.seq != 0 || held.removed.Lives < g.removed.Lives; voted || held != (bounds{}) {
+		voted := g.voteAt.seq != 0 || held.removed.Lives < g.removed.Lives
+		if voted || held != (bounds{}) {
 			f.groups = append(f.groups, markGroup{id, held, voted})
 		}
 	}

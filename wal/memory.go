@@ -172,7 +172,9 @@ func (g *MemoryGroup) Submit(w *codec.LogWrite) {
 		f, _ := g.held.frame(w.Purge.ID.Index)
 		checkPurge(g.id, w, meta, f.Meta())
 	}
-	_ = g.held.apply(w, meta, 0) // a frame that can't be cut, because its body does not decompress, is dropped; reading it fails
+	// A frame that can't be cut, because its body does not decompress, is dropped. Reading it
+	// fails.
+	_ = g.held.apply(w, meta, 0)
 	g.keep(w)
 	if w.Seq != 0 {
 		g.lastSeq = w.Seq

@@ -25,7 +25,9 @@ const (
 func (p *padding) extend(f vfs.File, r *roll) error {
 	batch := r.size - p.written
 	p.written = r.size
-	if p.refused || batch > syncBytesMax || p.end >= min(r.size+batch, r.limit) || r.size >= r.limit {
+	zerosPay := batch <= syncBytesMax
+	needsZeros := r.size < r.limit && p.end < min(r.size+batch, r.limit)
+	if p.refused || !zerosPay || !needsZeros {
 		return nil
 	}
 	from := max(p.end, r.size)

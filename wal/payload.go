@@ -101,7 +101,8 @@ func readBase(b []byte) (codec.GroupID, codec.LogBase, error) {
 	case err != nil:
 		return 0, base, fmt.Errorf("group %d: %w", g, err)
 	case n != len(b)-8 || base.ID.Index == 0:
-		return 0, codec.LogBase{}, fmt.Errorf("base %v of group %d has %d bytes, of which %d are used: %w", base.ID, g, len(b)-8, n, codec.ErrCorrupt)
+		return 0, codec.LogBase{}, fmt.Errorf("base %v of group %d has %d bytes, of which %d are used: %w",
+			base.ID, g, len(b)-8, n, codec.ErrCorrupt)
 	}
 	return g, base, nil
 }

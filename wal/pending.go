@@ -15,9 +15,10 @@ type bounds struct {
 	removed    codec.Removal // zero if the group was never removed
 }
 
-// pending tracks the moved records that Open still expects for a group. When the first segments of a log were reclaimed,
-// their live records were copied further back. Until these copies are read, the bounds of the group's log are known, but not
-// its frames. [catalog.finish] reports missing copies as corruption.
+// pending tracks the moved records that Open still expects for a group. When the first segments of
+// a log were reclaimed, their live records were copied to later ones. Until these copies are read,
+// the bounds of the group's log are known, but not its frames. [catalog.finish] reports missing
+// copies as corruption.
 //
 // Invariant: while entries are pending, index begins after the last of them.
 type pending struct {
@@ -61,7 +62,9 @@ func (c *catalog) truncatePending(g *groupInfo, to codec.Index) {
 			continue
 		}
 		if ref.meta.Last() > to {
-			ref.meta.Count, ref.sum, ref.cut = uint32(to-ref.meta.First)+1, 0, true
+			ref.meta.Count = uint32(to-ref.meta.First) + 1
+			ref.sum = 0
+			ref.cut = true
 		}
 		kept = append(kept, ref)
 	}
@@ -113,7 +116,8 @@ func (c *catalog) resolvePending(g *groupInfo) error {
 	case g.pending.vote && g.voteAt.seq == 0:
 		return fmt.Errorf("the log has no copy of its vote, whose segment was reclaimed: %w", codec.ErrCorrupt)
 	case g.base.ID.Index > 0 && g.baseAt.seq == 0:
-		return fmt.Errorf("the log has no copy of its base at index %d, whose segment was reclaimed: %w", g.base.ID.Index, codec.ErrCorrupt)
+		return fmt.Errorf("the log has no copy of its base at index %d, whose segment was reclaimed: %w",
+			g.base.ID.Index, codec.ErrCorrupt)
 	}
 	byPlace := func(x, y frameRef) int {
 		return cmp.Or(cmp.Compare(x.meta.First, y.meta.First), cmp.Compare(x.at.seq, y.at.seq))
@@ -126,10 +130,12 @@ func (c *catalog) resolvePending(g *groupInfo) error {
 				return fmt.Errorf("moved frame holds %d to %v, but its second copy, record %d, ends at %v: %w", ref.meta.First, ref.meta.LastID(),
 					g.pending.found[i+1].at.seq, again.LastID(), codec.ErrCorrupt)
 			}
+			// Of two copies, the later one is live, as it was when the log was written.
 			c.markDead(ref.at)
 			continue
 		}
-		if whole.append(ref) != nil {
+		// A copy that does not follow the previous one leaves a gap, which the next check reports.
+		if err := whole.append(ref); err != nil {
 			break
 		}
 	}

@@ -32,7 +32,12 @@ func (l *Log) AskSnapshots(liveBytesMax int64, ask func(id codec.GroupID, urgent
 func (l *Log) OnFullDisk(giveWay func() bool) { l.giveWay.Store(&giveWay) }
 
 // FreeSpares deletes the files that the log keeps for reuse, and reports whether there were any.
-func (l *Log) FreeSpares() bool { return l.spares.free() || l.deleteLeftovers() }
+func (l *Log) FreeSpares() bool {
+	if l.spares.free() {
+		return true
+	}
+	return l.deleteLeftovers()
+}
 
 // Purged returns the last entry that a group has durably purged, or 0. The group need not be open.
 func (l *Log) Purged(id codec.GroupID) codec.Index {
@@ -52,7 +57,7 @@ const reclaimPoll = 5 * time.Millisecond
 func (l *Log) AwaitReclaim(ctx context.Context) {
 	poll := time.NewTicker(reclaimPoll)
 	defer poll.Stop()
-	for !l.queue.ends() {
+	for !l.queue.isEnding() {
 		l.catalog.mu.Lock()
 		wants := l.catalog.wants(l.cfg.ReclaimPercent) || l.reclaimer.salvage.newest.Load() != 0
 		l.catalog.mu.Unlock()
@@ -73,7 +78,15 @@ func (l *Log) makeRoom(err error) bool {
 		return false
 	}
 	giveWay := l.giveWay.Load()
-	return l.FreeSpares() || giveWay != nil && (*giveWay)()
+	// Spares go first: they only save time, while others may have to give up an unfinished
+	// snapshot.
+	if l.FreeSpares() {
+		return true
+	}
+	if giveWay == nil {
+		return false
+	}
+	return (*giveWay)()
 }
 
 type asker struct {
@@ -160,8 +173,8 @@ func (r *relief) askMost(surplus int64, c *catalog) {
 	}
 }
 
-// moves notes a record that has to be moved.
-func (r *relief) moves(m *move) {
+// noteMove notes a record that has to be moved.
+func (r *relief) noteMove(m *move) {
 	if m.kind != kindMovedFrame || r.from.Load() == nil {
 		return
 	}
@@ -171,12 +184,13 @@ func (r *relief) moves(m *move) {
 	r.sums[m.group] += int64(m.bytes)
 }
 
-// moved asks the group that had the most to move from a segment. Often the next ones have records of it too.
-func (r *relief) moved() {
+// askMostMoved asks the group that had the most to move from a segment. Often the next segments
+// have records of that group too.
+func (r *relief) askMostMoved() {
 	for len(r.sums) > 0 {
 		var most groupBytes
 		for id, bytes := range r.sums {
-			if bytes > most.bytes || bytes == most.bytes && id < most.id {
+			if bytes > most.bytes || (bytes == most.bytes && id < most.id) {
 				most = groupBytes{id, bytes}
 			}
 		}

@@ -66,7 +66,8 @@ func (w *writer) reserveOpening() error {
 	for w.log.makeRoom(err) {
 		err = makeOpening(fsys, name)
 	}
-	if w.openingReserved = err == nil; retryfs.DiskFull(err) {
+	w.openingReserved = err == nil
+	if retryfs.DiskFull(err) {
 		return fmt.Errorf("reserve %d bytes to reopen the log on a full disk: %w", openingBytes, err)
 	}
 	return nil

@@ -92,7 +92,9 @@ func (s *Store) ReceiveDraft(log codec.LogID) (*Receiver, error) {
 	s.names.Lock()
 	defer s.names.Unlock()
 	s.mu.Lock()
-	closed, old, part, temp := s.closed, s.receiver, s.part, s.nextTemp()
+	closed := s.closed
+	old, part := s.receiver, s.part
+	temp := s.nextTemp()
 	s.mu.Unlock()
 	if closed {
 		return nil, fmt.Errorf("snapshot: receive %v: %w", log, ErrClosed)
@@ -138,7 +140,8 @@ func (r *Receiver) Identify(id codec.SnapshotID) error {
 func (r *Receiver) identify(id codec.SnapshotID) error {
 	s, held := r.store, r.Offset()
 	if r.temp == "" || id.Log != r.id.Log || id.Size < fileSizeMin || id.Size <= held {
-		return fmt.Errorf("%d bytes of it were offered as the start of %v with %d bytes: %w", held, id.Log, id.Size, codec.ErrCorrupt)
+		return fmt.Errorf("%d bytes of it were offered as the start of %v with %d bytes: %w",
+			held, id.Log, id.Size, codec.ErrCorrupt)
 	}
 	err := s.rename(r.temp, partName(id))
 	for s.makeRoom(err) { // for the longer name
@@ -148,12 +151,14 @@ func (r *Receiver) identify(id codec.SnapshotID) error {
 		return err
 	}
 	r.mu.Lock()
-	r.id, r.temp, r.file.size = id, "", id.Size
+	r.id, r.temp = id, ""
+	r.file.size = id.Size
 	r.mu.Unlock()
 	s.mu.Lock()
 	s.part = id
 	s.mu.Unlock()
-	if err := s.fs.SyncDir(s.cfg.Dir); err != nil { // so that the synced part can be found after a crash
+	// The new name must be durable, or a crash could lose the part that was synced.
+	if err := s.fs.SyncDir(s.cfg.Dir); err != nil {
 		return err
 	}
 	if rest := id.Size - held; rest > syncBytes {

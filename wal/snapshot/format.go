@@ -90,7 +90,7 @@ func headerSize(src []byte) (int, error) {
 func parseHeader(src []byte) (header, error) {
 	size, err := headerSize(src)
 	switch {
-	case err == codec.ErrShort || err == nil && size != len(src):
+	case err == codec.ErrShort || (err == nil && size != len(src)):
 		return header{}, fmt.Errorf("header of %d bytes, want %d: %w", len(src), size, codec.ErrCorrupt)
 	case err != nil:
 		return header{}, err
@@ -100,7 +100,9 @@ func parseHeader(src []byte) (header, error) {
 	if got, want := codec.Checksum(src[:end]), le.Uint32(src[end:]); got != want {
 		return header{}, fmt.Errorf("header checksum %08x, stored %08x: %w", got, want, codec.ErrCorrupt)
 	}
-	flags, sessions, chunk := le.Uint16(src[6:]), le.Uint64(src[16:]), le.Uint32(src[24:])
+	flags := le.Uint16(src[6:])
+	sessions := le.Uint64(src[16:])
+	chunk := le.Uint32(src[24:])
 	if flags&^flagStateless != 0 || string(src[33:40]) != "\x00\x00\x00\x00\x00\x00\x00" {
 		return header{}, fmt.Errorf("header has flags %04x and reserved bytes %x, want at most bit 0 set: %w",
 			flags, src[33:40], codec.ErrCorrupt)
@@ -150,7 +152,8 @@ type chunkHeader struct {
 // put encodes the header into room and returns the checksum.
 func (h chunkHeader) put(room, stored []byte, chain uint32) uint32 {
 	le := binary.LittleEndian
-	room[0], room[1], room[2], room[3] = byte(h.kind), byte(h.compression), 0, 0
+	room[0], room[1] = byte(h.kind), byte(h.compression)
+	room[2], room[3] = 0, 0
 	le.PutUint32(room[4:], uint32(h.stored))
 	le.PutUint32(room[8:], uint32(h.raw))
 	crc := chainCRC(chain, room[:12], stored)
@@ -170,12 +173,14 @@ func parseChunkHeader(src []byte, chunkBytes int) (chunkHeader, error) {
 		kind: chunkKind(src[0]), compression: codec.Compression(src[1]),
 		stored: int(stored), raw: int(raw), crc: le.Uint32(src[12:]),
 	}
-	smaller := stored < raw
+	knownKind := h.kind == chunkSessions || h.kind == chunkState
+	knownFormat := knownKind && h.compression <= codec.CompressionZstd && le.Uint16(src[2:]) == 0
+	rawFits := raw > 0 && raw <= uint32(chunkBytes)
+	storedFits := stored > 0 && stored < raw
 	if h.compression == codec.CompressionNone {
-		smaller = stored == raw
+		storedFits = stored == raw
 	}
-	if h.kind != chunkSessions && h.kind != chunkState || h.compression > codec.CompressionZstd || le.Uint16(src[2:]) != 0 ||
-		raw == 0 || raw > uint32(chunkBytes) || stored == 0 || !smaller {
+	if !knownFormat || !rawFits || !storedFits {
 		return chunkHeader{}, fmt.Errorf("chunk header %x, want a known kind and compression, 1 to %d bytes, and fewer if compressed: %w",
 			src[:chunkHeaderSize], chunkBytes, codec.ErrCorrupt)
 	}

@@ -24,7 +24,9 @@ func (s *Store) retire(name, why string) {
 	step := int64(s.cfg.FreeStepBytes)
 	s.mu.Lock()
 	held := info.Size * int64(len(s.toFree)+1)
-	if s.closed || err != nil || step == 0 || info.Size <= step || info.Links != 1 || !vfs.Roomy(s.fs, s.cfg.Dir, held) {
+	needsSteps := step != 0 && info.Size > step
+	mayTruncate := err == nil && info.Links == 1
+	if s.closed || !needsSteps || !mayTruncate || !vfs.Roomy(s.fs, s.cfg.Dir, held) {
 		s.mu.Unlock()
 		s.remove(name, why)
 		return

@@ -30,7 +30,8 @@ type walk struct {
 	pos             int64
 	chunks          int64
 	sessions, state int64
-	short           chunkKind // kind of the last partial chunk; no other chunk of that kind may follow
+	// short is the kind of the last partial chunk. No other chunk of that kind may follow.
+	short chunkKind
 }
 
 func newWalk() walk { return walk{sha: &fileHash{Hash: sha256.New()}} }
@@ -65,7 +66,7 @@ func (w *walk) size(src []byte) (int, error) {
 func (w *walk) take(src []byte) (e element, err error) {
 	n, err := w.size(src)
 	switch {
-	case err == codec.ErrShort || err == nil && n != len(src):
+	case err == codec.ErrShort || (err == nil && n != len(src)):
 		return element{}, fmt.Errorf("element of %d bytes, want %d: %w", len(src), n, codec.ErrCorrupt)
 	case err != nil:
 		return element{}, err

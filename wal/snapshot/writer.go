@@ -167,7 +167,8 @@ func (w *Writer) flush(kind chunkKind) {
 	if c := w.store.cfg.Compression; c != codec.CompressionNone {
 		w.compressed = codec.Compress(append(w.compressed[:0], make([]byte, chunkHeaderSize)...), raw, c)
 		if n := len(w.compressed) - chunkHeaderSize; n < len(raw) {
-			out, h.stored, h.compression = w.compressed, n, c
+			out = w.compressed
+			h.stored, h.compression = n, c
 		}
 	}
 	h.put(out, out[chunkHeaderSize:], w.walk.chain)

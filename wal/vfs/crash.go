@@ -60,9 +60,10 @@ func (m *Mem) Crash(c Crash) *Mem {
 }
 
 type crasher struct {
-	c    Crash
-	r    *rand.Rand
-	done map[*memNode]*memNode // copies of files, which can have two names if a rename was partly lost
+	c Crash
+	r *rand.Rand
+	// done has the copies of files, which can have two names if a rename was partly lost.
+	done map[*memNode]*memNode
 }
 
 func (s *crasher) node(n *memNode) *memNode {
@@ -166,7 +167,9 @@ func (s *crasher) size(disk, seen int) int {
 }
 
 func (s *crasher) block(n *memNode, data []byte, from, to int) {
-	keep, torn, garbage := s.r.Float64() < s.c.KeepBlock, s.r.Float64() < s.c.TornBlock, s.r.Float64() < s.c.Garbage
+	keep := s.r.Float64() < s.c.KeepBlock
+	torn := s.r.Float64() < s.c.TornBlock
+	garbage := s.r.Float64() < s.c.Garbage
 	cut := s.r.IntN(BlockBytes)
 	if from >= to {
 		return

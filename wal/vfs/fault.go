@@ -158,7 +158,14 @@ func (f *Fault) do(op Op, name string, run func() error, instead func(rule) erro
 	}
 	f.counts[op]++
 	for _, r := range f.rules {
-		if r.op != op || r.when == nil && r.nth != f.counts[op] || r.when != nil && !r.when() {
+		if r.op != op {
+			continue
+		}
+		due := r.nth == f.counts[op]
+		if r.when != nil {
+			due = r.when()
+		}
+		if !due {
 			continue
 		}
 		f.injected++

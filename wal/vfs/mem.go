@@ -29,11 +29,12 @@ type Mem struct {
 // memNode is a file or directory. For a file, data is the current content, disk the durable one, and dirty the blocks that
 // differ. For a directory, names and diskName are the current and durable entries.
 type memNode struct {
-	dir      bool
-	data     []byte
-	disk     []byte
-	dirty    map[int64]struct{}
-	failed   map[int64]struct{} // blocks of a failed sync, which never reach the disk while they are cached
+	dir   bool
+	data  []byte
+	disk  []byte
+	dirty map[int64]struct{}
+	// failed has the blocks of a failed sync, which never reach the disk while they are cached.
+	failed   map[int64]struct{}
 	names    map[string]*memNode
 	diskName map[string]*memNode
 }
@@ -298,7 +299,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if f.closed {
 		return 0, pathError("read", f.name, fs.ErrClosed)
 	}
-	if off < 0 || f.direct && !aligned(p, off) {
+	if off < 0 || (f.direct && !aligned(p, off)) {
 		return 0, pathError("read", f.name, fs.ErrInvalid)
 	}
 	if off >= int64(len(f.node.data)) {

@@ -27,8 +27,10 @@ type Owned struct {
 	OS
 	dir    string
 	logger *slog.Logger
-	warned sync.Once   // the log takes two locks in the directory
-	heir   fs.FileInfo // a directory whose owner gets all that is made here; nil for the user of this process
+	warned sync.Once // the log takes two locks in the directory
+	// heir is a directory whose owner gets all that is made here. It is nil for the user of this
+	// process.
+	heir fs.FileInfo
 
 	// like is a file whose owner gets root's new files while the directory has no user of its own.
 	like         fs.FileInfo
@@ -93,7 +95,8 @@ func (o *Owned) rejectLinks(op, name string) error {
 			return nil
 		}
 		if !info.IsDir() && !info.Mode().IsRegular() {
-			return fmt.Errorf("%s %s: %s is neither a regular file nor a directory (%v); links are not followed in the data directory: %w", op, name, at, info.Mode().Type(), fs.ErrPermission)
+			return fmt.Errorf("%s %s: %s is neither a regular file nor a directory (%v); links are not followed in the data directory: %w",
+				op, name, at, info.Mode().Type(), fs.ErrPermission)
 		}
 	}
 	return nil
@@ -191,8 +194,10 @@ func (o *Owned) Lock(name string, perm fs.FileMode) (io.Closer, error) {
 		return nil, err
 	}
 	lock, err := o.OS.Lock(name, perm)
-	for began := time.Now(); errors.Is(err, ErrLocked) && time.Since(began) < lockWaitMax; lock, err = o.OS.Lock(name, perm) {
+	began := time.Now()
+	for errors.Is(err, ErrLocked) && time.Since(began) < lockWaitMax {
 		time.Sleep(lockWaitMax / 100)
+		lock, err = o.OS.Lock(name, perm)
 	}
 	if info, unknown := os.Stat(o.dir); errors.Is(err, fs.ErrPermission) && unknown == nil {
 		return nil, errors.Join(err, o.foreign(info))
@@ -270,12 +275,13 @@ func (o *Owned) warn() {
 	if err != nil {
 		return
 	}
-	_ = filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error { // unreadable files need no warning
+	// Unreadable files need no warning, so errors are ignored.
+	_ = filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return nil
 		}
 		info, err := entry.Info()
-		if err != nil || !info.IsDir() && !info.Mode().IsRegular() {
+		if err != nil || (!info.IsDir() && !info.Mode().IsRegular()) {
 			return nil
 		}
 		loose := info.Mode().Perm() & looseWrite

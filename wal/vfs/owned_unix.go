@@ -41,5 +41,6 @@ func outsideContainer(user int) bool {
 	}
 	numbers, err := os.ReadFile("/proc/self/uid_map")
 	fields := strings.Fields(string(numbers))
-	return err == nil && !(len(fields) == 3 && fields[2] == "4294967295") // this namespace maps all users
+	mapsAllUsers := len(fields) == 3 && fields[2] == "4294967295"
+	return err == nil && !mapsAllUsers
 }

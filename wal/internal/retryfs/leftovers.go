@@ -63,7 +63,14 @@ func (l *Leftovers) Retry() (freed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before := len(l.names)
-	l.set(slices.DeleteFunc(l.names, func(name string) bool { return l.remove(name) == nil }))
+	kept := l.names[:0]
+	for _, name := range l.names {
+		if err := l.remove(name); err != nil {
+			kept = append(kept, name)
+		}
+	}
+	clear(l.names[len(kept):])
+	l.set(kept)
 	return len(l.names) < before
 }
 
