@@ -35,9 +35,12 @@ type collector struct {
 	open atomic.Pointer[collecting]
 	// completed is the index of the last entry that completed a state. Any goroutine may read it.
 	completed atomic.Uint64
-	file      *snapshot.Spool // of open, or of the last complete state
-	broken    error           // why the parts of open could not be saved; harmless unless it is completed
-	hash      hash.Hash
+	// file holds the parts of open, or the last complete state.
+	file *snapshot.Spool
+	// broken is why the parts of open could not be saved. That is harmless unless the state is
+	// completed.
+	broken error
+	hash   hash.Hash
 }
 
 // collecting is an incomplete state. Only the applier's goroutine uses the second group of fields.
@@ -69,13 +72,19 @@ func (c *collector) Collect(raw pipeline.Entry) (pipeline.Collected, error) {
 		err := fmt.Errorf("got part %d, want part %d: %w", e.Part, open.parts, ErrRestoreGivenUp)
 		return pipeline.Collected{Refusal: err}, c.drop()
 	}
-	if sum := codec.SnapshotHash(c.hash.Sum(nil)); e.Part != open.parts || e.Size != open.size || e.Hash != sum {
+	// Only StepEnd is left.
+	sum := codec.SnapshotHash(c.hash.Sum(nil))
+	asAnnounced := e.Part == open.parts && e.Size == open.size && e.Hash == sum
+	if !asAnnounced {
 		err := fmt.Errorf("%w: got %d parts, %d bytes and hash %v, want %d parts, %d bytes and hash %v",
 			ErrRestoreMismatch, open.parts, open.size, sum, e.Part, e.Size, e.Hash)
 		return pipeline.Collected{Refusal: err}, c.drop()
 	}
+	// Store the index first: set requests a round, which must see that the state was replaced.
 	c.completed.Store(uint64(raw.ID.Index))
 	c.set(nil)
+	// The other nodes replace their state at this entry. A node that could not save the parts must
+	// therefore fail: if it only refused the entry, its state would diverge.
 	if err := c.complete(open); err != nil {
 		return pipeline.Collected{}, errors.Join(err, c.drop())
 	}
@@ -100,10 +109,13 @@ func (c *collector) begin(e *Entry, leader codec.LeaderID) error {
 // Other nodes only count the parts: an incomplete state has no effect yet, and may never have one.
 func (c *collector) add(open *collecting, b []byte) (added pipeline.Collected, err error) {
 	if c.broken == nil {
-		if _, c.broken = c.file.WriteAt(b, int64(open.size)); c.broken != nil {
+		_, c.broken = c.file.WriteAt(b, int64(open.size))
+		if c.broken != nil {
 			err = c.free()
 		}
 	}
+	// Count and hash the part even if it was not saved. All nodes must judge the following entries
+	// alike, whatever their disks do.
 	c.hash.Write(b)
 	open.parts++
 	open.size += uint64(len(b))

@@ -43,15 +43,22 @@ func (ss *sending) draftFor(s *send) *draft {
 	return run.draft
 }
 
-// useDraft sets up a sender for a snapshot that is being written, or whose start the peer got at that time.
+// useDraft sets up a sender for a snapshot that is being written, or that the peer began to receive
+// while it was written.
 func (ss *sending) useDraft(s *send, sc *shipment.SenderConfig) {
 	switch {
 	case s.onlyBase():
 		s.draft = nil
 	case s.info.Size == 0:
+		// The snapshot is still being written.
 		s.draft = ss.draftFor(s)
-	case s.draft != nil && (s.draft.info.ID() != s.info.ID() || !ss.g.member.Understands(s.to.To, draftLevel)):
-		s.draft = nil
+	case s.draft != nil:
+		// The snapshot is complete. The peer can continue from an earlier draft only if that became
+		// this snapshot, and if the peer still understands drafts.
+		same := s.draft.info.ID() == s.info.ID()
+		if !same || !ss.g.member.Understands(s.to.To, draftLevel) {
+			s.draft = nil
+		}
 	}
 	if d := s.draft; d != nil {
 		sc.Draft, sc.Written = d.number, d.Written
@@ -59,7 +66,8 @@ func (ss *sending) useDraft(s *send, sc *shipment.SenderConfig) {
 	}
 }
 
-// checkDraftLevel stops a sender whose peer has reconnected, and may run a version before 0.6 by now. The next one continues.
+// checkDraftLevel stops the sender of a draft if its peer has reconnected, and so may now run a
+// version before 0.6. The next sender continues the transfer.
 func (ss *sending) checkDraftLevel(s *send) {
 	if s.sender != nil && s.draft != nil && !ss.g.member.Understands(s.to.To, draftLevel) {
 		ss.g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: errReconnected})
@@ -67,7 +75,8 @@ func (ss *sending) checkDraftLevel(s *send) {
 	}
 }
 
-// endDraft tells the senders of a draft that it is durable, or stops them: their open files would keep its space.
+// endDraft tells the senders of a draft that it is durable. If writing it failed, endDraft stops
+// them, because their open files would keep its disk space in use.
 func (ss *sending) endDraft(d *draft, info snapshot.Info, err error) {
 	if d == nil {
 		return
@@ -76,11 +85,12 @@ func (ss *sending) endDraft(d *draft, info snapshot.Info, err error) {
 		d.info = info
 	}
 	for _, s := range ss.sends {
-		switch {
-		case s.draft != d || s.sender == nil:
-		case err == nil:
+		if s.draft != d || s.sender == nil {
+			continue
+		}
+		if err == nil {
 			s.info = info
-		default:
+		} else {
 			ss.failed(s, fmt.Errorf("%w: %w", shipment.ErrAbandoned, err))
 		}
 	}

@@ -78,8 +78,10 @@ func ReadEntry(src []byte) (e Entry, err error) {
 		e.Part, e.Size = le.Uint64(body), le.Uint64(body[8:])
 		copy(e.Hash[:], body[16:])
 	case (e.Step == StepBegin || e.Step == StepDrop) && len(body) == 0:
+		// These consist of the header alone.
 	default:
-		return e, fmt.Errorf("restore entry has step %d and %d bytes, want a step from 1 to 4 and its length: %w", e.Step, len(src), codec.ErrCorrupt)
+		return e, fmt.Errorf("restore entry has step %d and %d bytes, want a step from 1 to 4 and its length: %w",
+			e.Step, len(src), codec.ErrCorrupt)
 	}
 	return e, nil
 }

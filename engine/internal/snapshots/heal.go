@@ -12,6 +12,7 @@ import (
 // there as soon as a snapshot contains them, whatever its policies say. The log then deletes the file. Heal is called in a round.
 func (g *Group) Heal(upTo codec.Index, cause error) bool {
 	canPurge := g.CanPurge()
+	// The damage is already known, or no longer in the log.
 	if upTo <= max(g.damaged, g.member.Status().Purged.Index) {
 		return canPurge
 	}
@@ -40,6 +41,7 @@ func (g *Group) healRound() {
 		return
 	}
 	covered := g.newest.Base.ID.Index
+	// A witness has no state, so it needs no snapshot to purge.
 	if g.cfg.Witness {
 		covered = g.member.Given()
 	}
@@ -66,12 +68,12 @@ func (g *Group) SetAside(info snapshot.Info, reason error) error {
 	return err
 }
 
-// recheckNewest forgets a snapshot that was set aside once it needs no replacement. It reports
-// whether the one from which the node would start is still missing.
+// recheckNewest reports whether the snapshot from which the node would start was set aside, and is
+// still missing. If not, it clears replaces.
 func (t *creating) recheckNewest() (missing bool) {
 	g := t.g
 	if t.replaces {
-		_, held := g.find(g.newest.Base.ID.Index, false)
+		_, held := g.find(g.newest.Base.ID.Index, anyKind)
 		t.replaces = !held && g.newest.Size > 0
 	}
 	return t.replaces

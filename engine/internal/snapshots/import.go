@@ -40,7 +40,8 @@ func ImportedWithoutTime(from *snapshot.Reader, m codec.Membership) (snapshot.Me
 	}
 	state := hashOf(from)
 	if clock != nil {
-		state = ^state // the time is part of the state, which the fingerprint stands for
+		// The time is part of the state, so dropping it must change the cluster's fingerprint.
+		state = ^state
 	}
 	return describeImport(from, m, nil, state)
 }
@@ -114,7 +115,8 @@ func forApplier(base codec.LogBase, sessions []byte) (codec.LogBase, []byte) {
 		return base, sessions
 	}
 	base.ID = origin.Adopted(&base)
-	if clock, err := pipeline.OnlyTime(sessions); err == nil { // otherwise the applier reports the error
+	// Sessions that can't be decoded are passed on unchanged, and the applier reports the error.
+	if clock, err := pipeline.OnlyTime(sessions); err == nil {
 		sessions = clock
 	}
 	return base, sessions
@@ -157,7 +159,7 @@ func Superseded(info *snapshot.Info, log *codec.LogState) bool {
 }
 
 // isOtherImport reports whether a snapshot reaches the running member's log, but is an import with
-// which that did not begin.
+// which that log did not begin.
 func (g *Group) isOtherImport(info *snapshot.Info) bool {
 	id := info.Base.ID
 	if !origin.IsLeaderless(id) || id.Index < g.member.Status().Purged.Index {

@@ -31,7 +31,7 @@ const (
 // Owner: the member's rounds.
 type keeping struct {
 	g         *Group
-	estimator pipeline.SizeEstimator // nil if the state machine is none
+	estimator pipeline.SizeEstimator // nil if the state machine does not implement it
 	// estimate is the size of a state on disk at the newest snapshot, 0 if unknown.
 	estimate int64
 	// spaceBytes is the most that the disk allowed at that time.
@@ -47,7 +47,10 @@ type keeping struct {
 
 func newKeeping(g *Group, sm pipeline.StateMachine) keeping {
 	estimator, _ := sm.(pipeline.SizeEstimator)
-	return keeping{g: g, estimator: estimator, spaceBytes: math.MaxInt64, recheckAt: consensus.Never, applyTimes: newLogTotals()}
+	return keeping{
+		g: g, estimator: estimator,
+		spaceBytes: math.MaxInt64, recheckAt: consensus.Never, applyTimes: newLogTotals(),
+	}
 }
 
 // diskUse is the size of a state on disk, 0 if unknown, and by how much the log can grow.
@@ -98,7 +101,8 @@ func (k *keeping) firstKept(s Shortage) codec.Index {
 // noteGiven is called with the last entry of each frame that the applier gets. It assigns the time of
 // slightly earlier frames to this one, which is exact enough.
 func (k *keeping) noteGiven(last codec.Index) {
-	spent := min(k.g.applier.ApplyTime()-k.applyTime, time.Minute).Truncate(time.Microsecond) // fits an int32
+	// A minute in microseconds fits a 32-bit int. Any excess is counted with the next frames.
+	spent := min(k.g.applier.ApplyTime()-k.applyTime, time.Minute).Truncate(time.Microsecond)
 	k.applyTime += spent
 	k.applyTimes.add(last, int(spent.Microseconds()))
 }
@@ -119,7 +123,11 @@ func (k *keeping) firstReplayed(stateBytes int64) codec.Index {
 func (k *keeping) notePurged(target, keptFrom codec.Index) {
 	m := k.g.member
 	oldest, exists := m.Core().FrameAt(m.Status().Purged.Index + 1)
-	if keptFrom > 0 && exists && keptFrom <= oldest.First && oldest.Last() <= target {
+	// The oldest frame was kept for a member if the purge covered it, and the core was allowed to
+	// keep it.
+	covered := exists && oldest.Last() <= target
+	mayBeKept := keptFrom > 0 && keptFrom <= oldest.First
+	if covered && mayBeKept {
 		k.recheckAt = m.Now().Add(keptRecheck)
 		k.share(k.g.marked - k.g.sizes.upTo(oldest.First-1))
 	} else {

@@ -7,14 +7,16 @@ import "github.com/millrace/millrace/pipeline"
 // a snapshot without a state. Call it once the applier and all jobs have ended.
 func (g *Group) CaptureLast() (save func()) {
 	given := g.member.Given()
-	if !g.onDisk || g.stateless() || g.member.Failure() != nil || given <= g.newest.Base.ID.Index {
+	canCapture := g.onDisk && !g.stateless() && g.member.Failure() == nil
+	if !canCapture || given <= g.newest.Base.ID.Index {
 		return func() {}
 	}
 	run := &attempt{at: given, past: g.member.DigestAt(given)}
 	var last *pipeline.CapturedShare
 	var failure error
 	g.applier.SyncIfSessions(func(c pipeline.CapturedShare, err error) {
-		if failure = err; err == nil {
+		failure = err
+		if err == nil {
 			last = &c
 		}
 	})

@@ -16,7 +16,7 @@ const (
 	// HostSlots is how many groups of a host may write, restore, send or receive a snapshot at the same time. A few keep a
 	// disk busy. More would each take longer, and hold more captured states in memory.
 	HostSlots = 4
-	// stallTimeout is how long one of them counts while it gets nothing done.
+	// stallTimeout is how long a group that makes no progress still counts against that limit.
 	stallTimeout = 5 * time.Second
 )
 
@@ -27,9 +27,14 @@ type Limits struct {
 	readRate, freeRate            *rate.Limiter
 	awaitedRate                   *rate.Limiter  // for writing at the rate of sending
 	pace                          *shipment.Pace // for the default rates
-	outgrown                      atomic.Int32   // groups whose log outgrows a snapshot, so that writing has no limit
-	keptBytes                     atomic.Int64   // the sum of [keeping].bytes
-	backlogs, backlogBytes        atomic.Int64   // groups with a backlog that they could skip, and the sum of its sizes
+	// outgrown counts the groups whose log outgrows a snapshot. While there is one, writing has no
+	// rate limit.
+	outgrown atomic.Int32
+	// keptBytes is the sum of [keeping].bytes over all groups.
+	keptBytes atomic.Int64
+	// backlogs counts the groups with a backlog that they could skip, and backlogBytes is the total
+	// size of those backlogs.
+	backlogs, backlogBytes atomic.Int64
 }
 
 // NewLimits returns the limits for one group, or for several with the same rates.
@@ -51,14 +56,18 @@ func NewLimits(c *Config) *Limits {
 // HostLimits returns the limits for the groups of a host.
 func HostLimits(c *Config, now shipment.Clock) *Limits {
 	share := func(max, rate int) *slots.Slots {
+		// At a low rate a group waits long for each chunk, and must not count as stalled for that.
 		perChunk := 0.0
-		if rate > 0 { // a low rate is no reason to count no more
+		if rate > 0 {
 			perChunk = float64(c.ChunkBytes) / float64(rate) * float64(time.Second)
 		}
 		return slots.New(max, stallTimeout+2*time.Duration(float64(max)*perChunk), now)
 	}
 	l := NewLimits(c)
-	l.Write, l.Restore, l.Receive, l.Send = share(HostSlots, c.WriteRate), share(HostSlots, c.ReadRate), share(HostSlots, 0), share(c.SentMax, c.SendRate)
+	l.Write = share(HostSlots, c.WriteRate)
+	l.Restore = share(HostSlots, c.ReadRate)
+	l.Receive = share(HostSlots, 0)
+	l.Send = share(c.SentMax, c.SendRate)
 	return l
 }
 
@@ -74,7 +83,8 @@ func (g *Group) askForSlot(t **slots.Ticket, of *slots.Slots) bool {
 	return false
 }
 
-// transferPace returns what sets the rate of sending and receiving, nil if that is configured.
+// transferPace returns the pace that sets the rate of sending and receiving, or nil if that rate is
+// configured.
 func (g *Group) transferPace() *shipment.Pace {
 	if g.cfg.SendRate != 0 {
 		return nil
@@ -95,7 +105,11 @@ func (g *Group) writeThrottle() shipment.Throttle {
 // taken meanwhile, and the state machine has to keep the captured state. Any goroutine may call it.
 func (g *Group) writesAtSendRate(run *attempt) bool {
 	faster := g.cfg.SendRate < 0 || g.cfg.SendRate > shipment.RateLimited
-	return faster && g.cfg.WriteRate == 0 && run.awaited.Load() && g.limits.pace.Rate(g.env.Now()) > 0
+	if !faster || g.cfg.WriteRate != 0 {
+		return false
+	}
+	// A pace of 0 means that writing has no limit now, so the rate of sending could only lower it.
+	return run.awaited.Load() && g.limits.pace.Rate(g.env.Now()) > 0
 }
 
 // writeRate returns the current limit for writing snapshots in bytes per second, 0 for none.
@@ -145,8 +159,9 @@ func (g *Group) noteWaiting() {
 	}
 }
 
-// noteOutgrown lifts the limit for writing snapshots while the log has grown by more than its usual size since one was started, or got in
-// queue. The log can't be purged before the snapshot is durable, so it could fill the disk.
+// noteOutgrown lifts the limit for writing snapshots while the log has grown by more than its usual
+// size since a snapshot was started or queued. The log can't be purged before the snapshot is
+// durable, so it could fill the disk.
 func (g *Group) noteOutgrown() {
 	since, written := g.sizes.total, int64(0)
 	if run := g.create.running; run != nil {
@@ -161,8 +176,8 @@ func (g *Group) noteOutgrown() {
 	switch outgrown := grown > max(usual, written); {
 	case outgrown && !g.outgrown:
 		g.limits.outgrown.Add(1)
-		g.log.Warn("log is growing faster than the snapshot is written; lifting the rate limit until the snapshot is complete", "index", g.member.Given(), "bytes", grown,
-			"held", written)
+		g.log.Warn("log is growing faster than the snapshot is written; lifting the rate limit until the snapshot is complete",
+			"index", g.member.Given(), "bytes", grown, "held", written)
 		g.outgrown = true
 	case !outgrown:
 		g.endOutgrown()

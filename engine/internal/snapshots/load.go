@@ -30,7 +30,8 @@ type loading struct {
 	queued  *queuedRestore
 	// installing is set until the rounds have learned that all restores have ended.
 	installing bool
-	// bytes is the size of the state last given to the state machine, and read how much of it that has read.
+	// bytes is the size of the state last given to the state machine, and read is how much of it
+	// the state machine has read.
 	bytes int64
 	read  atomic.Int64
 	// interrupted is set if closing the node interrupted a restore.
@@ -49,13 +50,19 @@ type restoreFrom struct {
 // machine that hangs would pin one file after another. from is nil once it has begun.
 type queuedRestore struct{ from atomic.Pointer[restoreFrom] }
 
-// replace reports whether the restore had not begun, and then returns the snapshot that it was for.
+// replace gives the restore another snapshot, unless it has begun. It reports whether it did, and
+// then returns the snapshot that was replaced.
 func (q *queuedRestore) replace(by *restoreFrom) (*restoreFrom, bool) {
 	if q == nil {
 		return nil, false
 	}
 	old := q.from.Load()
-	return old, old != nil && q.from.CompareAndSwap(old, by)
+	if old == nil {
+		return nil, false
+	}
+	// The applier may begin the restore at any moment, and then the swap fails.
+	replaced := q.from.CompareAndSwap(old, by)
+	return old, replaced
 }
 
 // restore makes the applier replace its state by a snapshot's. The file is pinned until then; release unpins it.
@@ -78,15 +85,19 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 	var stopTimer func()
 	var task *progress.Task
 	var read atomic.Int64
-	g.applier.RestoreChosen(func() (codec.LogBase, []byte) {
+	choose := func() (codec.LogBase, []byte) {
 		stopTimer = l.timer.start(g.env.Now)
+		// A newer snapshot may have replaced the one that was queued. From here on, none can.
 		chosen := queued.from.Swap(nil)
 		info, release = chosen.info, chosen.release
-		task = g.env.Meters.Restoring.Begin(progress.Work{Group: g.env.Meters.Group, Bytes: info.StateBytes, Done: read.Load})
+		work := progress.Work{Group: g.env.Meters.Group, Bytes: info.StateBytes, Done: read.Load}
+		task = g.env.Meters.Restoring.Begin(work)
 		return forApplier(info.Base, chosen.sessions)
-	}, func() (io.ReadCloser, error) {
+	}
+	open := func() (io.ReadCloser, error) {
 		var err error
-		if ticket, err = g.limits.Restore.Wait(g.ending); err != nil || g.ending.Err() != nil {
+		ticket, err = g.limits.Restore.Wait(g.ending)
+		if err != nil || g.ending.Err() != nil {
 			l.interrupted.Store(true)
 			return nil, context.Cause(g.ending)
 		}
@@ -94,18 +105,21 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 			return nil, err
 		}
 		r, err := g.store.Open(info)
-		if err != nil && g.ending.Err() != nil { // closing ends the wait for a file
+		if err != nil && g.ending.Err() != nil {
+			// Closing the node ends the store's wait for a file.
 			l.interrupted.Store(true)
 			return nil, context.Cause(g.ending)
 		}
-		if errors.Is(err, snapshot.ErrNotHeld) { // despite the pin: a sender found it damaged
+		if errors.Is(err, snapshot.ErrNotHeld) {
+			// The file is gone despite its pin, so a sender has found it damaged.
 			err = fmt.Errorf("%w: it was moved aside: %w", err, codec.ErrCorrupt)
 		}
 		if err != nil {
 			return nil, err
 		}
 		return &restoreReader{r, l, ticket, &read}, nil
-	}, func(err error) {
+	}
+	done := func(err error) {
 		stopTimer()
 		task.End()
 		ticket.End()
@@ -118,7 +132,8 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 				g.beginReplay()
 			}
 		})
-	})
+	}
+	g.applier.RestoreChosen(choose, open, done)
 }
 
 // restoreReader is a state that the state machine reads. It counts the bytes, obeys the read limit, and stops when the node
@@ -132,9 +147,11 @@ type restoreReader struct {
 }
 
 func (r *restoreReader) Read(p []byte) (int, error) {
+	// Report progress, or the slot would count as stalled and another group would get one too.
 	r.ticket.TryHold()
 	limit, ending := r.l.limit, r.l.g.ending
 	if limit != nil {
+		// WaitN fails for more bytes than the burst.
 		p = p[:min(len(p), limit.Burst())]
 	}
 	n, err := r.ReadCloser.Read(p)

@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Two samples are at least sizesGrain units apart, and a part of the log that sizesParts says.
+// Two samples are at least sizesGrain units apart, and at least 1/sizesParts of the log's total.
 const (
 	sizesGrain = 16 << 10
 	sizesParts = 4096
@@ -32,7 +32,9 @@ func newLogTotals() logTotals { return logTotals{samples: make([]sizeSample, 1)}
 // add adds a frame by its last entry and size.
 func (s *logTotals) add(last codec.Index, size int) {
 	s.total += int64(size)
-	if s.total-s.samples[len(s.samples)-1].total >= max(sizesGrain, (s.total-s.samples[0].total)/sizesParts) {
+	sinceSample := s.total - s.samples[len(s.samples)-1].total
+	inLog := s.total - s.samples[0].total
+	if sinceSample >= max(sizesGrain, inLog/sizesParts) {
 		s.samples = append(s.samples, sizeSample{last, s.total})
 	}
 }

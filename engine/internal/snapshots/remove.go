@@ -10,7 +10,7 @@ import (
 )
 
 // Remove durably deletes the snapshots of a group that was removed from the log, and their log digests.
-// Files of others stay, and with them the group's folder. No [Group] may have the snapshots open.
+// Foreign files stay, and with them the group's folder. No [Group] may have the snapshots open.
 // The error wraps [ErrKept] if a file could not be deleted.
 func (c *Config) Remove() error {
 	dir := c.dir()
@@ -33,7 +33,9 @@ func (c *Config) Remove() error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrKept, err)
 	}
-	if c.FS.Remove(dir) != nil { // it has files of others, or is a mount point
+	if err := c.FS.Remove(dir); err != nil {
+		// The folder has foreign files, or is a mount point. It stays, so the deletions in it must
+		// be synced.
 		return c.FS.SyncDir(dir)
 	}
 	return c.FS.SyncDir(c.Dir)

@@ -96,7 +96,10 @@ func (g *Group) keepOwn(source pipeline.SnapshotSource) (own func() (io.ReadClos
 	var written atomic.Int64
 	out := &endingWriter{ctx: g.ending, w: io.NewOffsetWriter(f, 0), written: &written}
 	err = WriteState(source, at, out, g.warnOfCount)
-	if err = errors.Join(cmp.Or(out.err, err), pipeline.Guard("Close", at, at, source.Close)); err == nil {
+	// The source may have ignored a failed write, so the writer's own error comes first.
+	err = cmp.Or(out.err, err)
+	err = errors.Join(err, pipeline.Guard("Close", at, at, source.Close))
+	if err == nil {
 		err = f.Complete()
 	}
 	if err != nil {
@@ -116,9 +119,14 @@ func (g *Group) restoreRound() {
 		return
 	}
 	open := g.collector.open.Load()
-	if open == nil || g.dropping || g.restoring[open.token] || !g.member.LeadsUnder(codec.Vote{Leader: open.leader, Committed: true}) {
+	if open == nil || g.dropping || g.restoring[open.token] {
 		return
 	}
+	// The state of another leadership needs no entry: it is abandoned when that leadership ends.
+	if !g.member.LeadsUnder(codec.Vote{Leader: open.leader, Committed: true}) {
+		return
+	}
+	// No node can take a snapshot while the state is open, so end it on all of them.
 	drop := Entry{Step: StepDrop, Token: open.token}
 	err := g.member.Propose(&pipeline.Proposal{Data: drop.Append(nil), Kind: codec.EntryRestore, IfLeader: open.leader},
 		func(pipeline.Result, error) { g.env.Post(func() { g.dropping = false }) })

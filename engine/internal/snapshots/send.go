@@ -43,15 +43,17 @@ type sending struct {
 //
 // Owner: the member's rounds.
 type send struct {
-	to      consensus.SnapshotSend // newest request of the core
-	asked   consensus.Instant      // start of the wait for its turn
-	sender  *shipment.Sender       // nil while it waits for its turn, a snapshot or a retry
-	info    snapshot.Info          // what it sends; without size and hash while that is written
-	draft   *draft                 // of info, if the peer got its start while it was written
-	ticket  *slots.Ticket          // nil once the peer holds everything
-	held    int64                  // by the peer, as of the last round
-	install consensus.Instant      // when it should have installed the whole file; 0 while it lacks some
-	retry   consensus.Instant      // not before this
+	to     consensus.SnapshotSend // newest request of the core
+	asked  consensus.Instant      // start of the wait for its turn
+	sender *shipment.Sender       // nil while it waits for its turn, a snapshot or a retry
+	info   snapshot.Info          // what it sends; without size and hash while that is written
+	draft  *draft                 // of info, if the peer got its start while it was written
+	ticket *slots.Ticket          // nil once the peer holds everything
+	held   int64                  // by the peer, as of the last round
+	// install is the time by which the peer should have installed the snapshot. It is 0 until the
+	// peer holds the whole file.
+	install consensus.Instant
+	retry   consensus.Instant // earliest start of the next sender after a failure
 	backoff time.Duration
 	alive   bool              // the peer has recently answered
 	told    consensus.Instant // when its progress was last logged
@@ -92,7 +94,8 @@ func (ss *sending) want(w consensus.SnapshotSend) {
 	if s.sender == nil {
 		return
 	}
-	if s.info.Base.ID.Index < w.AtLeast || otherKind || s.sender.Vote() != g.member.Status().Vote {
+	tooOld := s.info.Base.ID.Index < w.AtLeast
+	if tooOld || otherKind || s.sender.Vote() != g.member.Status().Vote {
 		s.stop()
 		return
 	}
@@ -105,34 +108,48 @@ func (ss *sending) round() {
 		return
 	}
 	now := g.member.Now()
-	if ss.peers = ss.peers[:0]; g.member.Status().Role == consensus.Leader {
+	// A node that no longer leads has no peers here, which ends all its sends.
+	ss.peers = ss.peers[:0]
+	if g.member.Status().Role == consensus.Leader {
 		ss.peers = g.member.Core().Peers(ss.peers)
 	}
-	before := len(ss.sends)
-	ss.sends = slices.DeleteFunc(ss.sends, func(s *send) bool {
+	all := ss.sends
+	remaining := all[:0]
+	for _, s := range all {
 		i := slices.IndexFunc(ss.peers, func(p consensus.PeerStatus) bool { return p.Node == s.to.To })
-		switch {
-		case i < 0 || !ss.peers[i].Snapshot:
-			ss.sent(s)
-			return true
-		case s.sender != nil && s.sender.Vote() != g.member.Status().Vote:
-			s.stop()
+		if i < 0 || !ss.peers[i].Snapshot {
+			ss.finish(s)
+			continue
 		}
-		ss.checkDraftLevel(s)
-		ss.unblock(s, &ss.peers[i])
-		s.alive = ss.peers[i].LastHeard.Add(g.cfg.ElectionTimeoutMax) > now
-		ss.noteHeld(s)
-		ss.tellProgress(s)
-		ss.noteHeldBack(s)
-		return false
-	})
-	if len(ss.sends) < before {
-		g.purge() // entries that were kept for them
+		ss.update(s, &ss.peers[i], now)
+		remaining = append(remaining, s)
+	}
+	clear(all[len(remaining):])
+	ss.sends = remaining
+	if len(remaining) < len(all) {
+		// The log may have kept entries for the peers whose sends have ended.
+		g.purge()
 	}
 	ss.startWaiting()
 	if run := g.create.running; run != nil {
 		run.awaited.Store(slices.ContainsFunc(ss.sends, ss.awaitsWriter))
 	}
+}
+
+// update does one round's work for a peer that still needs a snapshot. It may stop the sender, and
+// [sending.startWaiting] then starts another.
+func (ss *sending) update(s *send, peer *consensus.PeerStatus, now consensus.Instant) {
+	g := ss.g
+	// A sender's chunks carry the vote with which it began, and a peer refuses any but its own.
+	if s.sender != nil && s.sender.Vote() != g.member.Status().Vote {
+		s.stop()
+	}
+	ss.checkDraftLevel(s)
+	ss.unblock(s, peer)
+	s.alive = peer.LastHeard.Add(g.cfg.ElectionTimeoutMax) > now
+	ss.noteHeld(s)
+	ss.tellProgress(s)
+	ss.noteHeldBack(s)
 }
 
 // isSending reports whether a transfer is under way.
@@ -162,17 +179,19 @@ func (ss *sending) noteHeld(s *send) {
 		s.ticket.End()
 		s.ticket, s.install = nil, ss.g.member.Now().Add(installTimeouts*ss.g.cfg.ElectionTimeoutMax)
 	case held != s.held:
+		// Renew the slot only on progress, so that a stuck peer does not keep other groups waiting.
 		s.held = held
 		s.ticket.TryHold()
 	}
 }
 
-func (ss *sending) sent(s *send) {
+// finish ends the work for a peer that no longer needs a snapshot from this node.
+func (ss *sending) finish(s *send) {
 	g := ss.g
 	if s.sender != nil {
 		p := s.sender.Progress()
-		g.log.Info("snapshot sending finished", "peer", s.to.To, "snapshot", s.info.Base.ID, "bytes", p.Size, "held", p.Held, "sent", p.Sent,
-			"resent", p.Again, "waited", g.env.Now().Sub(p.Began))
+		g.log.Info("snapshot sending finished", "peer", s.to.To, "snapshot", s.info.Base.ID,
+			"bytes", p.Size, "held", p.Held, "sent", p.Sent, "resent", p.Again, "waited", g.env.Now().Sub(p.Began))
 		g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID})
 	}
 	s.stop()
@@ -210,37 +229,45 @@ func (ss *sending) startWaiting() {
 		if !ok {
 			d := ss.draftFor(s)
 			if d == nil {
-				continue // [creating.round] takes one
+				// The peer waits until [creating.round] has taken a snapshot for it.
+				continue
 			}
 			info = d.info
 		}
 		if running >= g.cfg.SentMax {
-			if !ss.postponeStuckSender() {
+			if postponed := ss.postponeStuckSender(); !postponed {
 				return
 			}
 			running--
 		}
-		if !s.onlyBase() && !g.askForSlot(&s.ticket, g.limits.Send) {
-			continue
+		// A base alone reads no file, so it needs no slot.
+		if !s.onlyBase() {
+			if granted := g.askForSlot(&s.ticket, g.limits.Send); !granted {
+				continue
+			}
 		}
 		running++
 		ss.startSender(s, info)
 	}
 }
 
-// postponeStuckSender stops a sender whose peer no longer answers or does not install what it holds, if there is one, in favour
-// of a waiting peer. It continues once its peer answers and it has a slot again.
+// postponeStuckSender makes room for a waiting peer. It stops one sender whose peer no longer
+// answers, or does not install the file that it holds, and reports whether there was one. That
+// transfer continues once its peer answers and it has a slot again.
 func (ss *sending) postponeStuckSender() bool {
 	g := ss.g
 	i := slices.IndexFunc(ss.sends, func(s *send) bool {
-		return s.sender != nil && (!s.alive || s.install != 0 && g.member.Now() > s.install)
+		if s.sender == nil {
+			return false
+		}
+		return !s.alive || (s.install != 0 && g.member.Now() > s.install)
 	})
 	if i < 0 {
 		return false
 	}
 	s := ss.sends[i]
-	g.log.Info("snapshot sending postponed: the peer is making no progress, and another one is waiting", "peer", s.to.To, "snapshot", s.info.Base.ID,
-		"held", s.sender.Progress().Held)
+	g.log.Info("snapshot sending postponed: the peer is making no progress, and another one is waiting",
+		"peer", s.to.To, "snapshot", s.info.Base.ID, "held", s.sender.Progress().Held)
 	g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: shipment.ErrSilent})
 	s.stop()
 	s.asked = g.member.Now()
@@ -256,16 +283,19 @@ func (ss *sending) sendable(s *send) (snapshot.Info, bool) {
 	if s.unblocks {
 		return snapshot.Info{Base: g.newest.Base, Past: g.newest.Past}, true
 	}
-	return g.find(s.to.AtLeast, true)
+	return g.find(s.to.AtLeast, withState)
 }
 
 // wantsSnapshot reports whether a peer needs a snapshot that does not exist yet.
 func (ss *sending) wantsSnapshot() bool {
 	for _, s := range ss.sends {
-		if s.sender == nil && ss.g.member.Now() >= s.retry && s.alive {
-			if _, ok := ss.sendable(s); !ok && s.to.AtLeast <= ss.g.member.Given() {
-				return true
-			}
+		ready := s.sender == nil && ss.g.member.Now() >= s.retry && s.alive
+		if !ready {
+			continue
+		}
+		// A snapshot that is taken before the state machine was given AtLeast would be too old.
+		if _, exists := ss.sendable(s); !exists && s.to.AtLeast <= ss.g.member.Given() {
+			return true
 		}
 	}
 	return false
@@ -273,7 +303,9 @@ func (ss *sending) wantsSnapshot() bool {
 
 func (ss *sending) startSender(s *send, info snapshot.Info) {
 	g := ss.g
-	header := codec.Message{Kind: codec.MessageSnapshot, Group: g.cfg.Group, Vote: g.member.Status().Vote, Log: info.Base.ID}
+	header := codec.Message{
+		Kind: codec.MessageSnapshot, Group: g.cfg.Group, Vote: g.member.Status().Vote, Log: info.Base.ID,
+	}
 	if m := g.member.Core().Membership(); m != nil {
 		header.Mode = m.Mode
 	}
@@ -281,7 +313,8 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 	to := s.to.To
 	var sender *shipment.Sender
 	ended := func(err error) {
-		if s.sender == sender { // it may have been stopped meanwhile
+		// This runs in a later round, when the sender may have been stopped or replaced.
+		if s.sender == sender {
 			ss.failed(s, err)
 		}
 	}
@@ -294,7 +327,9 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 		Drive: g.env.Drive, Now: g.env.Now,
 	}
 	if s.onlyBase() {
-		sc.ID, sc.Base, sc.Open = codec.SnapshotID{Log: info.Base.ID}, &info.Base, nil
+		sc.ID = codec.SnapshotID{Log: info.Base.ID}
+		sc.Base = &info.Base
+		sc.Open = nil
 	}
 	ss.useDraft(s, &sc)
 	// The peer will lack the entries from which it could compute the digest of its log, so it
@@ -317,14 +352,18 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 func (ss *sending) failed(s *send, err error) {
 	g := ss.g
 	to, info := s.to.To, s.info
-	g.log.Warn("snapshot sending failed", "peer", to, "snapshot", info.Base.ID, "held", s.sender.Progress().Held, "error", err)
+	g.log.Warn("snapshot sending failed",
+		"peer", to, "snapshot", info.Base.ID, "held", s.sender.Progress().Held, "error", err)
 	g.env.Tell(event.SnapshotSendEnded{Peer: to, Snapshot: info.Base.ID, Err: err})
 	s.stop()
 	s.backoff = min(max(2*s.backoff, sendRetryMin), sendRetryMax)
 	s.retry = g.member.Now().Add(s.backoff)
-	s.asked = g.member.Now() // after the others
+	// The peer goes behind the others that wait.
+	s.asked = g.member.Now()
 	if errors.Is(err, shipment.ErrAbandoned) {
-		return // the core would count it against the peer, and in the end stop keeping the log for it
+		// This node gave up the draft. The core would count the loss against the peer, and in the
+		// end stop keeping the log for it.
+		return
 	}
 	if errors.Is(err, shipment.ErrDamaged) || Unreadable(err) {
 		ss.suspect(info)

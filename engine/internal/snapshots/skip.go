@@ -65,12 +65,15 @@ func (k *skipping) round() {
 	if !k.maySkip() {
 		if k.since != 0 {
 			k.shareBacklog(0)
+			// A job that reads the free space may still run. A restore does not mean that the state
+			// machine has caught up, so the warning is not repeated after it.
 			*k = skipping{g: g, measuring: k.measuring, warned: k.warned && g.load.installing}
 			g.member.SkipTo(0)
 		}
 		return
 	}
 	if k.since == 0 {
+		// A since of 0 would mean that the state machine keeps up.
 		k.since, k.appliedThen = max(1, now), g.applier.Applied()
 	}
 	k.countBacklog()
@@ -79,7 +82,8 @@ func (k *skipping) round() {
 		return
 	}
 	behindForLong := now >= k.since.Add(g.cfg.ElectionTimeoutMax)
-	if grows := k.bytes > k.before; grows && behindForLong && k.gainsBySkipping() {
+	grows := k.bytes > k.before
+	if grows && behindForLong && k.gainsBySkipping() {
 		k.skipIfSpaceIsNeeded()
 	}
 	k.before, k.checkAt = k.bytes, now.Add(g.cfg.ElectionTimeoutMax/4)
@@ -89,7 +93,9 @@ func (k *skipping) round() {
 func (k *skipping) maySkip() bool {
 	g := k.g
 	s := g.member.Status()
-	if s.Apply == consensus.ApplyCurrent || s.Role == consensus.Leader || s.WantsSnapshot || g.store == nil {
+	behind := s.Apply != consensus.ApplyCurrent
+	mayAskLeader := s.Role != consensus.Leader && !s.WantsSnapshot && g.store != nil
+	if !behind || !mayAskLeader {
 		return false
 	}
 	return !g.load.timer.running.Load()
@@ -146,7 +152,8 @@ func (k *skipping) gainsBySkipping() bool {
 	applied := float64(g.applier.Applied())
 	perSecond := (applied - float64(k.appliedThen)) / time.Duration(g.member.Now()-k.since).Seconds()
 	restore := time.Duration(g.load.timer.took.Load())
-	return k.bytes > g.size() && float64(k.counted)-applied > perSecond*restore.Seconds()
+	slowerThanRestore := float64(k.counted)-applied > perSecond*restore.Seconds()
+	return k.bytes > g.size() && slowerThanRestore
 }
 
 // skipIfSpaceIsNeeded reads the free space in a job, since a round must not wait for a disk.
@@ -161,6 +168,7 @@ func (k *skipping) skipIfSpaceIsNeeded() {
 		g.env.Post(func() {
 			k.measuring = false
 			blind := !known && k.backlogOnDisk() >= blindBacklogBytesMax && !k.keepsBacklog()
+			// Ask maySkip again: the state machine may have caught up while the job ran.
 			if k.maySkip() && (blind || k.needsSpace(room)) {
 				k.skipAhead()
 			}
@@ -171,7 +179,11 @@ func (k *skipping) skipIfSpaceIsNeeded() {
 // skipUrgently skips a backlog of more than keep bytes, for a log that has run out of space.
 func (k *skipping) skipUrgently(keep int64) {
 	g := k.g
-	if k.since == 0 || !k.maySkip() || k.bytes <= keep || k.bytes < k.before {
+	if k.since == 0 || !k.maySkip() {
+		return
+	}
+	shrinks := k.bytes < k.before
+	if k.bytes <= keep || shrinks {
 		return
 	}
 	// A slow Restore leaves a backlog that may exceed the limit by itself. Apply gets time to show

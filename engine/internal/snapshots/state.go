@@ -8,10 +8,11 @@ import (
 
 // State is the progress of a group's snapshots, for status and metrics.
 type State struct {
-	Newest                      snapshot.Info
-	LogBytes                    int64 // of the log since the newest snapshot, as far as known since startup
+	Newest snapshot.Info
+	// LogBytes is the size of the log since the newest snapshot, as far as known since startup.
+	LogBytes                    int64
 	Taking                      bool
-	TakingBytes                 int64 // of the state that are written
+	TakingBytes                 int64 // bytes of the state written so far
 	Taken, Failed, Installed    uint64
 	Failure                     error // of the last one, nil if it was taken
 	Installing                  bool  // a state is being restored
@@ -21,8 +22,10 @@ type State struct {
 	Sending                     []SendState // by peer, ascending
 	Collecting                  bool        // a state is being restored through the log
 	Replaced                    codec.Index // entry that last completed such a state since startup
-	WriteRate                   int64       // current limit for writing one, in bytes per second; 0 for none
-	Outgrown                    bool        // the log grows faster than one is written
+	// WriteRate is the current limit for writing a snapshot, in bytes per second; 0 for none.
+	WriteRate int64
+	// Outgrown is set while the log grows faster than a snapshot is written.
+	Outgrown bool
 }
 
 // SendState is a snapshot that a peer gets.
@@ -33,11 +36,13 @@ type SendState struct {
 	Progress shipment.Progress // zero while it waits for its turn
 }
 
-// State returns it.
+// State returns the current progress of the group's snapshots.
 func (g *Group) State() State {
 	s := State{
-		Newest: g.newest, LogBytes: g.sizes.total - g.marked, Taking: g.create.running != nil, Taken: g.create.taken, Failed: g.create.failed, Failure: g.create.failure,
-		Installed: g.receive.installed, Installing: g.load.installing, RestoreBytes: g.load.bytes, RestoredBytes: g.load.read.Load(),
+		Newest: g.newest, LogBytes: g.sizes.total - g.marked,
+		Taking: g.create.running != nil, Taken: g.create.taken, Failed: g.create.failed, Failure: g.create.failure,
+		Installed: g.receive.installed, Installing: g.load.installing,
+		RestoreBytes: g.load.bytes, RestoredBytes: g.load.read.Load(),
 		Outgrown: g.outgrown, WriteRate: g.writeRate(),
 	}
 	if run := g.create.running; run != nil {

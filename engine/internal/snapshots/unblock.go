@@ -30,12 +30,15 @@ func (s *send) onlyBase() bool { return s.to.MetadataOnly || s.unblocks }
 func (ss *sending) unblock(s *send, peer *consensus.PeerStatus) {
 	g := ss.g
 	status, now := g.member.Status(), g.member.Now()
+	// Commits have not stalled if one has happened, or if no entry waits for one.
 	if status.Commit != s.stall.commit || status.Commit == status.LastLog.Index {
 		s.stall = stall{status.Commit, now}
 	}
 	stalled := now >= s.stall.since.Add(g.cfg.ElectionTimeoutMax)
 	needed := stalled && ss.needsBase(s, peer)
 	if needed {
+		// The peer will acknowledge entries before it reports that it lacks the state. A membership
+		// change in between could remove all members that have the state.
 		g.member.HoldChanges()
 	}
 	if needed == s.unblocks {
@@ -52,7 +55,11 @@ func (ss *sending) unblock(s *send, peer *consensus.PeerStatus) {
 // needsBase reports whether only a base lets a voter accept entries again.
 func (ss *sending) needsBase(s *send, peer *consensus.PeerStatus) bool {
 	g := ss.g
-	if s.to.MetadataOnly || !peer.Voter || peer.Streaming || !g.member.Understands(peer.Node, baseLevel) {
+	// A witness gets only a base anyway, and a base helps only a voter that gets no entries.
+	if s.to.MetadataOnly || !peer.Voter || peer.Streaming {
+		return false
+	}
+	if !g.member.Understands(peer.Node, baseLevel) {
 		return false
 	}
 	// A leader that leaves does so as soon as the peer acknowledges. If no other voter had the
@@ -64,9 +71,13 @@ func (ss *sending) needsBase(s *send, peer *consensus.PeerStatus) bool {
 		return false
 	}
 	getsState := (s.sender != nil && !s.unblocks) || g.create.running != nil
-	if getsState || (!g.collects() && !g.rebuildsSessions()) {
+	if getsState {
 		return false
 	}
-	_, exists := g.find(s.to.AtLeast, true)
+	// If the state can be captured, the peer only has to wait for the next snapshot.
+	if !g.collects() && !g.rebuildsSessions() {
+		return false
+	}
+	_, exists := g.find(s.to.AtLeast, withState)
 	return !exists
 }
