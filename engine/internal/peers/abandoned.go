@@ -34,7 +34,8 @@ func (t *Table) askIfAbandoned() {
 	t.disk.compareAt = now.Add(t.cfg.HeartbeatInterval)
 	entry := t.lastCommitted()
 	for _, p := range t.peers {
-		if later(p.hello.logEnd, p.hello.committed).Compare(floor.Last) > 0 && !t.abandoned(p) {
+		isLonger := later(p.hello.logEnd, p.hello.committed).Compare(floor.Last) > 0
+		if isLonger && !t.abandoned(p) {
 			// A witness has no digests, and only a digest shows other entries under the same log ID.
 			t.sendCommitted(p, entry)
 			t.SendDigest(p.id, entry)
@@ -48,14 +49,14 @@ func (t *Table) askIfAbandoned() {
 	}
 }
 
-// hearsLeader reports whether this process has recently heard a leader. The one in a restored copy
-// does not count before that.
+// hearsLeader reports whether this process has recently heard a leader. The leader that a restored
+// copy names counts only once this process has heard it.
 func (t *Table) hearsLeader() bool {
 	return t.core.HearsLeader(max(t.member.Now(), t.startedAt.Add(t.cfg.ElectionTimeoutMin)))
 }
 
-// sendOtherCommitted answers an entry of a peer in whose place this node has committed another. It
-// reports whether this log still has that one.
+// sendOtherCommitted sends a peer the entry that this node has committed at the index of theirs. It
+// reports whether this log has a committed entry there.
 func (t *Table) sendOtherCommitted(p *peer, theirs codec.LogID) bool {
 	ours, held := t.core.LogIDAt(theirs.Index)
 	if !held || theirs.Index > t.member.Status().Commit {

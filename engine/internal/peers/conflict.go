@@ -52,6 +52,7 @@ func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bo
 	t.member.Notice(event.PeerOtherCluster{Peer: p.id, Err: err, Repeated: !isNew})
 	if kind == Diverged {
 		p.conflict.divergedAt = divergedAt
+		// A Hello can end the conflict without proof, but not the suspicion; see suspect.go.
 		p.digest.suspicion.noteDiffered(divergedAt.Index)
 		p.digest.unproven = nil
 	}

@@ -17,7 +17,8 @@ func epochAfter(e control.Epoch, nonce uint16) control.Epoch {
 	return next
 }
 
-// succeeds reports whether a peer that knows one epoch accepts another, once the node has caught up.
+// succeeds reports whether a peer that remembers the epoch known would accept the epoch now, once
+// the node's term and log have caught up.
 func succeeds(now, known control.Epoch) bool {
 	now.Term, now.Index = known.Term, known.Index
 	return !rolledBack(known, now)
@@ -27,7 +28,8 @@ func succeeds(now, known control.Epoch) bool {
 // design, and kept its vote.
 func removedSince(known, now control.Epoch) bool { return known.Number < now.Since }
 
-// rolledBack reports whether a node that is in the epoch now runs on a copy of its disk from before its known epoch had got so far.
+// rolledBack reports whether a node runs on a copy of its disk that is older than the state that a
+// peer remembers. now is the node's current epoch, and known the one that the peer remembers.
 func rolledBack(known, now control.Epoch) bool {
 	if removedSince(known, now) {
 		return false

@@ -51,8 +51,8 @@ func (c *clusterState) lastLogAfter(m *codec.Message) codec.LogID {
 	return m.Log
 }
 
-// SharedEntries is how many entries all clusters have in common that began with the same membership: that and the blank entry of
-// the first leader.
+// SharedEntries is the number of entries that clusters have in common if they began with the same
+// membership: that membership, and the blank entry of the first leader.
 const SharedEntries = 2
 
 // Fingerprint returns the fingerprint of this member's cluster, 0 if it is unknown.
@@ -82,7 +82,8 @@ func (t *Table) saveFingerprint() {
 // are in one cluster. Only the leader's vote request counts: before that, another leader may have replaced its log.
 func (t *Table) adoptFingerprint() {
 	s := t.member.Status()
-	if t.fingerprint != 0 || s.Role == consensus.Leader || s.Leader == 0 || t.core.Membership() == nil {
+	follows := s.Role != consensus.Leader && s.Leader != 0
+	if t.fingerprint != 0 || !follows || t.core.Membership() == nil {
 		return
 	}
 	leader := &t.find(s.Leader).cluster
@@ -119,6 +120,7 @@ func (t *Table) probe() control.ClusterProbe {
 	if m := t.core.Membership(); m != nil {
 		probe.Mode, probe.Fingerprint = m.Mode, t.fingerprint
 	}
+	// A leader names its last entry, so that no learner believes that its vote is needed.
 	if status.Role == consensus.Leader {
 		probe.LastLog = status.LastLog
 	}

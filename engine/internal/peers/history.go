@@ -72,7 +72,8 @@ func newHistory(core *consensus.Core, witness bool, state *codec.LogState) histo
 	return h
 }
 
-// reset forgets all frames: the log starts after id. told is the digest that a peer has told for id, if any.
+// reset forgets all frames: the log starts after id. told is the digest that a peer has sent for
+// id, if any.
 func (h *history) reset(id codec.LogID, told control.LogDigest) {
 	h.marks.Cut(0)
 	h.marks.Push(digestMark{last: id.Index})
@@ -112,7 +113,8 @@ func (h *history) last() digestMark { return *h.marks.At(h.marks.Len() - 1) }
 // add appends a frame with its checksum, 0 if unknown. A recovery starts a new chain, because it rewrites the
 // memberships before it.
 func (h *history) add(f *codec.FrameMeta, checksum uint32) {
-	if before, _ := h.core.LogIDAt(f.First - 1); f.Kind == codec.EntryMembership && origin.Recovers(before.Leader, f.Leader) {
+	before, _ := h.core.LogIDAt(f.First - 1)
+	if f.Kind == codec.EntryMembership && origin.Recovers(before.Leader, f.Leader) {
 		h.reset(f.LastID(), control.LogDigest{})
 		h.origin, h.offset = fromBeginning, mix(uint64(f.Leader.Term))^uint64(f.First)
 		return
@@ -152,8 +154,9 @@ func (h *history) at(id codec.LogID) control.LogDigest {
 	return control.LogDigest{Origin: h.origin, Digest: h.offset + m.sum}
 }
 
-// wrote follows a write to the log. meta describes its frame, and came is the frame that came with the step's input.
-func (h *history) wrote(w *codec.LogWrite, meta *codec.FrameMeta, came codec.Frame) {
+// wrote updates the digests after a write to the log. meta describes the write's frame, and
+// received is the one that came with the step's input.
+func (h *history) wrote(w *codec.LogWrite, meta *codec.FrameMeta, received codec.Frame) {
 	if h.witness {
 		return
 	}
@@ -171,7 +174,7 @@ func (h *history) wrote(w *codec.LogWrite, meta *codec.FrameMeta, came codec.Fra
 	}
 	if !w.Frame.IsZero() {
 		sum := w.Frame.Checksum()
-		if !came.IsZero() && len(came.Bytes()) != len(w.Frame.Bytes()) {
+		if !received.IsZero() && len(received.Bytes()) != len(w.Frame.Bytes()) {
 			// Only the part of the frame that this log lacked was written. Its checksum is not
 			// that of the leader's frame, so it counts as unknown.
 			sum = 0
@@ -201,7 +204,8 @@ func (h *history) compare(meta *codec.FrameMeta, frame codec.Frame) codec.LogID 
 	if meta.Count == 0 || h.witness {
 		return codec.LogID{}
 	}
-	if base := (codec.LogID{Leader: meta.Leader, Index: h.marks.At(0).last}); meta.First <= base.Index {
+	base := codec.LogID{Leader: meta.Leader, Index: h.marks.At(0).last}
+	if meta.First <= base.Index {
 		// There is no sum to compare before the first mark. But only the end of a frame has a
 		// digest, so a frame that runs past that entry is not the one that this log had.
 		if meta.Last() > base.Index && h.hasDigests() && h.core.Holds(base) {
@@ -215,7 +219,8 @@ func (h *history) compare(meta *codec.FrameMeta, frame codec.Frame) codec.LogID 
 		return codec.LogID{}
 	}
 	before := h.marks.FindLast(func(m *digestMark) bool { return m.last < meta.First })
-	if ours := h.marks.At(before + 1); ours.last != meta.Last() || ours.sum != h.marks.At(before).sum+frameDigest(meta, frame.Checksum()) {
+	ours, sumBefore := h.marks.At(before+1), h.marks.At(before).sum
+	if ours.last != meta.Last() || ours.sum != sumBefore+frameDigest(meta, frame.Checksum()) {
 		return codec.LogID{Leader: meta.Leader, Index: ours.last}
 	}
 	return codec.LogID{}

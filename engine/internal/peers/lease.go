@@ -17,15 +17,18 @@ import (
 //
 // A follower that restarts has forgotten the terms, and so keeps the lease.
 
-// termsAttempts is after how many unanswered terms a leader asks for the level of the peer again.
+// termsAttempts is the number of unanswered attempts to send terms after which a leader asks for
+// the peer's level again.
 const termsAttempts = 8
 
 // leaseState is the agreement on a lease between this node and a peer.
 type leaseState struct {
-	// offered is the leadership of this node for which terms with this token were sent. agreed says that they were answered.
+	// offered is the leadership of this node for which it has sent terms, and token identifies
+	// those terms.
 	offered codec.LeaderID
 	token   uint64
-	agreed  bool
+	// agreed is set once the peer has answered them, even if it can't keep the lease.
+	agreed bool
 	// attempts counts how often they were sent.
 	attempts int
 
@@ -38,15 +41,21 @@ type leaseState struct {
 // sendLeaseTerms sends a member this leader's terms, unless it has answered them.
 func (t *Table) sendLeaseTerms(p *peer) {
 	l, leadership := &p.lease, t.core.Vote().Leader
-	if (l.agreed && l.offered == leadership) || !p.level.understands(codec.Level2) {
+	answered := l.agreed && l.offered == leadership
+	if answered || !p.level.understands(codec.Level2) {
 		return
 	}
 	if l.offered != leadership {
 		t.tokens++
-		l.offered, l.token, l.agreed, l.attempts = leadership, mix(t.cfg.Life+t.tokens), false, 0
+		l.offered = leadership
+		l.token = mix(t.cfg.Life + t.tokens)
+		l.agreed = false
+		l.attempts = 0
 	}
 	l.attempts++
-	if l.attempts%termsAttempts == 0 { // the peer's level may be that of its last process, and each attempt then closes the connection
+	if l.attempts%termsAttempts == 0 {
+		// The known level may be that of the peer's last process. If this one doesn't know the
+		// message, it closes the connection at each attempt. So ask for the level again.
 		p.level.noteDisconnected()
 		return
 	}
@@ -59,18 +68,24 @@ func (t *Table) sendLeaseTerms(p *peer) {
 
 func (t *Table) handleLeaseTerms(p *peer, m control.LeaseTerms) {
 	l := &p.lease
-	switch order := m.Leader.Compare(l.told); {
-	case t.level == codec.Level1 || order < 0:
+	order := m.Leader.Compare(l.told)
+	if t.level == codec.Level1 || order < 0 {
 		return
-	case order > 0:
+	}
+	if order > 0 {
 		l.told, l.duration = m.Leader, 0
 	}
 	l.duration = max(l.duration, m.Duration)
-	t.member.SendControl(p.id, control.LeaseAck{Leader: m.Leader, Token: m.Token, Kept: m.Duration <= t.cfg.ElectionTimeoutMin})
+	// This node may help to elect another leader after its own timeout, so it can't keep a longer
+	// lease.
+	kept := m.Duration <= t.cfg.ElectionTimeoutMin
+	t.member.SendControl(p.id, control.LeaseAck{Leader: m.Leader, Token: m.Token, Kept: kept})
 }
 
 func (t *Table) handleLeaseAck(p *peer, m control.LeaseAck) {
 	l := &p.lease
+	// A late answer may be for an earlier leadership, or for terms that were withdrawn. The peer
+	// may have restarted with other timeouts since.
 	if m.Leader != t.core.Vote().Leader || m.Leader != l.offered || m.Token != l.token {
 		return
 	}

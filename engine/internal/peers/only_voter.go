@@ -26,7 +26,8 @@ func (t *Table) isOfRival(m *codec.Message) bool {
 	status := t.member.Status()
 	switch m.Kind {
 	case codec.MessageVote:
-		return m.Log.Compare(status.LastLog) >= 0 // a follower's probe names no entry
+		// A follower's probe is a vote request too, but it names no entry, so it fails this test.
+		return m.Log.Compare(status.LastLog) >= 0
 	case codec.MessageAppend, codec.MessageHeartbeat:
 		return m.Vote.Leader.Term >= status.Vote.Leader.Term
 	}

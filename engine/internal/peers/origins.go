@@ -70,7 +70,7 @@ func (t *Table) holding() holding {
 	return own
 }
 
-// differs reports whether a fingerprint is known to be another than this node's.
+// differs reports whether a fingerprint is known to differ from this node's.
 func (t *Table) differs(fingerprint uint64) bool {
 	return t.fingerprint != 0 && fingerprint != 0 && fingerprint != t.fingerprint
 }
@@ -107,8 +107,11 @@ func (t *Table) isOldVoter(id codec.NodeID) bool {
 // exchanged votes, so their verdict of that time is not enough.
 func (t *Table) excludesEntriesOf(p *peer) bool {
 	theirs := p.cluster.fingerprint
-	return t.differs(theirs) && origin.SameMembers(t.fingerprint, theirs) &&
-		!origin.IsLeaderless(t.member.Status().LastLog) && !t.isOldVoter(p.id)
+	if !t.differs(theirs) || !origin.SameMembers(t.fingerprint, theirs) {
+		return false
+	}
+	hasEntries := !origin.IsLeaderless(t.member.Status().LastLog)
+	return hasEntries && !t.isOldVoter(p.id)
 }
 
 // builtOnOtherImport reports whether a peer has reported entries that this leader must not replace.
@@ -135,7 +138,9 @@ func (t *Table) GivesWayTo(leader codec.NodeID) bool {
 		return false
 	}
 	theirs := &t.find(leader).cluster
-	return t.differs(theirs.fingerprint) && (!t.baseStored || theirs.lastLog.Index > own.Index)
+	// Once the log on disk begins at the import, it can only begin anew at a higher index.
+	replaceable := !t.baseStored || theirs.lastLog.Index > own.Index
+	return t.differs(theirs.fingerprint) && replaceable
 }
 
 // OtherImport returns a reachable member that began with another state, while this node holds
@@ -156,8 +161,8 @@ func (t *Table) OtherImport() codec.NodeID {
 // reaches into this log. Older versions would compare them with that import by log ID.
 func (t *Table) needsStateFirst(p *peer) bool {
 	theirs := &p.cluster
-	return origin.IsImport(theirs.lastLog) && t.differs(theirs.fingerprint) &&
-		theirs.lastLog.Index >= t.member.Status().Purged.Index
+	holdsOtherImport := origin.IsImport(theirs.lastLog) && t.differs(theirs.fingerprint)
+	return holdsOtherImport && theirs.lastLog.Index >= t.member.Status().Purged.Index
 }
 
 // mayContinueOtherImport reports whether the core could take an append for one that matches this
@@ -175,7 +180,8 @@ func (t *Table) mayContinueOtherImport(p *peer, m *codec.Message) bool {
 	return origin.IsImport(m.Log) && (t.core.Holds(m.Log) || origin.IsImport(t.member.Status().Purged))
 }
 
-// importTimeouts is for how many election timeouts after its start a node holds out for a later import.
+// importTimeouts is the number of election timeouts after its start for which a node waits for a
+// later import.
 const importTimeouts = 3
 
 // isOverdueImport reports whether a floor is an import for which this node has waited long enough.

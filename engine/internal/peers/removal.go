@@ -13,6 +13,7 @@ func (t *Table) MayConfirmRemoval(q control.RemovalQuery) bool {
 	p := t.find(q.Sender)
 	ours, held := t.core.LogIDAt(q.Committed.Index)
 	contradicts := held && ours != q.Committed
+	// A match of the first entries proves nothing, since other clusters may have them too.
 	sameLog := q.Committed.Index > SharedEntries && t.matchesUpTo(p, q.Committed)
 	return !contradicts && (sameLog || p.trust.wasMember)
 }

@@ -53,15 +53,20 @@ func (t *Table) reliesOnSuspect(p *peer, m *codec.Message) bool {
 		return false
 	}
 	entry := t.assumedEqual(p, m)
-	return s.taints(entry.Index) && t.core.Holds(entry) && (isKnown(h.at(entry)) || h.splitsFrame(entry.Index))
+	if !s.taints(entry.Index) || !t.core.Holds(entry) {
+		return false
+	}
+	return isKnown(h.at(entry)) || h.splitsFrame(entry.Index)
 }
 
 // assumedEqual returns the entry up to which a message needs both logs to be equal, zero for none.
 func (t *Table) assumedEqual(p *peer, m *codec.Message) codec.LogID {
 	ok := m.Status == codec.StatusOK
 	switch {
-	case t.isWitness(p.id): // it sends digests only before its votes
-		if m.Kind == codec.MessageVoteReply && ok && m.Stamp != t.reportNonce() && !t.core.Leads() {
+	case t.isWitness(p.id):
+		// A witness sends digests only before its votes.
+		grantsVote := m.Kind == codec.MessageVoteReply && ok && m.Stamp != t.reportNonce()
+		if grantsVote && !t.core.Leads() {
 			return p.digest.entry
 		}
 	case m.Kind == codec.MessageRead && t.core.Leads():
@@ -75,7 +80,8 @@ func (t *Table) assumedEqual(p *peer, m *codec.Message) codec.LogID {
 // askForProof requests the digest that would admit a refused message. A peer that has lost its digests
 // can't answer. It stays refused, since its log may well be unchanged.
 func (t *Table) askForProof(p *peer, m *codec.Message) {
-	if !t.isWitness(p.id) { // it would not answer, and might repeat this digest as its leader's
+	// A witness would not answer, and might repeat this digest as its leader's.
+	if !t.isWitness(p.id) {
 		t.SendDigest(p.id, t.assumedEqual(p, m))
 	}
 }
@@ -88,7 +94,8 @@ func (t *Table) keepUnproven(p *peer, in *codec.Packet) {
 	}
 	d := &p.digest
 	if len(d.unproven) > t.cfg.WindowFramesMax {
-		d.unproven = d.unproven[1:] // a later acknowledgement includes it
+		// The oldest acknowledgement can go, since a later one includes it.
+		d.unproven = d.unproven[1:]
 	}
 	d.unproven = append(d.unproven, *in)
 }
@@ -97,12 +104,14 @@ func (t *Table) keepUnproven(p *peer, in *codec.Packet) {
 // then judged by all rules again.
 func (t *Table) releaseProven(p *peer) {
 	d := &p.digest
-	d.unproven = slices.DeleteFunc(d.unproven, func(ack codec.Packet) bool {
-		if d.suspicion.taints(ack.Message.Log.Index) {
-			return false
+	isProven := func(ack codec.Packet) bool { return !d.suspicion.taints(ack.Message.Log.Index) }
+	for i := range d.unproven {
+		if isProven(d.unproven[i]) {
+			// The queue of ruleNone has no limit, and is due at once.
+			t.hold(&d.unproven[i], ruleNone)
 		}
-		return t.hold(&ack, ruleNone)
-	})
+	}
+	d.unproven = slices.DeleteFunc(d.unproven, isProven)
 	if len(d.unproven) == 0 {
 		d.unproven = nil
 	}
