@@ -22,17 +22,21 @@ type Limits struct {
 	writes                                                              atomic.Uint64
 }
 
-// NewLimits returns limits in bytes. That for forwarded proposals applies to those that this host forwarded, and, separately, to those that
-// it received.
+// NewLimits returns limits in bytes. The forward limit applies separately to the proposals that
+// this host forwarded and to those that it received.
 func NewLimits(intake, receive, unapplied, forward int) *Limits {
 	return &Limits{
-		intake: share.NewLimit(intake), receive: share.NewLimit(receive), unapplied: share.NewLimit(unapplied),
-		forwarded: share.NewLimit(forward), taken: share.NewLimit(forward), uncommitted: share.NewSum(uncommittedStep),
-		unpacked: share.NewLimit(pipeline.UnpackedBytesMax),
+		intake:      share.NewLimit(intake),
+		receive:     share.NewLimit(receive),
+		unapplied:   share.NewLimit(unapplied),
+		forwarded:   share.NewLimit(forward),
+		taken:       share.NewLimit(forward),
+		uncommitted: share.NewSum(uncommittedStep),
+		unpacked:    share.NewLimit(pipeline.UnpackedBytesMax),
 	}
 }
 
-// Parts are one group's parts of [Limits]. The zero Parts belong to a group that has its limits for itself.
+// Parts are one group's parts of [Limits]. A group that shares no limits has the zero Parts.
 type Parts struct {
 	Intake  *share.Part // proposals that wait to be appended
 	Receive *share.Part // received packets
@@ -41,10 +45,19 @@ type Parts struct {
 
 // Group returns the parts of a group that is being opened. The group gives everything back when it ends.
 func (l *Limits) Group() Parts {
-	return Parts{l.intake.Part(), l.receive.Part(), replica.Shared{
-		Unapplied: l.unapplied.Part(), Forwarded: l.forwarded.Part(), Taken: l.taken.Part(), UnflushedBytesMax: unflushedBytesMax,
-		Uncommitted: l.uncommitted.Part(), Unpacked: l.unpacked.Part(), Writes: &l.writes,
-	}}
+	return Parts{
+		Intake:  l.intake.Part(),
+		Receive: l.receive.Part(),
+		Shared: replica.Shared{
+			Unapplied:         l.unapplied.Part(),
+			Forwarded:         l.forwarded.Part(),
+			Taken:             l.taken.Part(),
+			UnflushedBytesMax: unflushedBytesMax,
+			Uncommitted:       l.uncommitted.Part(),
+			Unpacked:          l.unpacked.Part(),
+			Writes:            &l.writes,
+		},
+	}
 }
 
 // GiveBack gives back everything that the group holds, for a member that ends without a last round.

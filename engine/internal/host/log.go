@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Groups returns the groups in a log, and which of them were removed. A log of the program's own may not know them.
+// Groups returns the groups in a log, and which of them were removed. It returns none for a custom
+// log that can't list its groups.
 func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
 	if l, ok := log.(optional.GroupLister); ok {
 		return l.Groups(), l.GroupsRemoved()
@@ -18,7 +19,7 @@ func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
 	return nil, nil
 }
 
-// RegisterGroups tells the registry the groups in a log, if that knows them.
+// RegisterGroups tells the registry the groups in a log, if the log can list them.
 func RegisterGroups(log pipeline.Log, registry *identity.Registry) {
 	if l, ok := log.(optional.GroupLister); ok {
 		registry.SetGroups(l.Groups())
@@ -43,9 +44,11 @@ func Held(log pipeline.Log) []codec.GroupID {
 	})
 }
 
-// Remove removes a group that is not open from the log, and returns once that is durable. It also tells failed if the log failed.
+// Remove removes a group that is not open from the log, and returns once that is durable. If the
+// log fails, Remove also passes the error to failed.
 func Remove(log pipeline.Log, registry *identity.Registry, group codec.GroupID, failed func(error)) error {
-	durable := make(chan error, 2) // a failure may follow
+	// The log may report a failure in addition to the result that is awaited.
+	durable := make(chan error, 2)
 	g, state, err := log.Group(group, func(seq uint64, err error) {
 		if err != nil {
 			failed(err)
@@ -60,6 +63,8 @@ func Remove(log pipeline.Log, registry *identity.Registry, group codec.GroupID, 
 	if err != nil {
 		return err
 	}
+	// Store the registry's record before the removal. After a crash in between, the group's next
+	// member on this host would otherwise not know where the removed log ended.
 	registry.Leave(group, &state, func(err error) { durable <- err })
 	if err = <-durable; err == nil {
 		g.Submit(&codec.LogWrite{Seq: 1, Remove: true})

@@ -20,7 +20,8 @@ type Outbox struct {
 type peerBox struct {
 	node  codec.NodeID
 	lanes [codec.LaneEnd][]codec.Packet
-	used  bool // since the last sweep
+	// used is set if the peer got a packet since the last sweep.
+	used bool
 }
 
 // NewOutbox returns an empty outbox for a transport.
@@ -58,13 +59,16 @@ func (o *Outbox) Flush() {
 				continue
 			}
 			o.transport.Send(lane, packets)
+			// The slice is reused, and would otherwise keep the data of sent packets in memory.
 			clear(packets)
-			if box.lanes[lane] = packets[:0]; cap(packets) > keptPackets {
+			box.lanes[lane] = packets[:0]
+			if cap(packets) > keptPackets {
 				box.lanes[lane] = nil
 			}
 		}
 	}
-	if o.flushes++; o.flushes%sweepEvery == 0 {
+	o.flushes++
+	if o.flushes%sweepEvery == 0 {
 		o.sweep()
 	}
 }
@@ -72,8 +76,8 @@ func (o *Outbox) Flush() {
 // sweepEvery is the number of flushes after which a peer that got nothing loses its box.
 const sweepEvery = 1024
 
-// sweep drops unused boxes. Otherwise each packet and each flush would pass those of all nodes that
-// were ever replaced.
+// sweep drops unused boxes. Otherwise each packet and each flush would scan the boxes of all nodes
+// that were ever replaced.
 func (o *Outbox) sweep() {
 	o.peers = slices.DeleteFunc(o.peers, func(box peerBox) bool { return !box.used })
 	for i := range o.peers {

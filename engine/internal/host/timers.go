@@ -40,7 +40,7 @@ type Timer struct {
 	all  *Timers
 	call func()
 	due  atomic.Int64 // the deadline
-	// place is the deadline under which the heap has it, never if it isn't there.
+	// place is the timer's key in the heap, or never if it is not in the heap.
 	//
 	// Invariant: place <= due, except while Set runs.
 	place atomic.Int64
@@ -57,10 +57,14 @@ func (ts *Timers) New(call func()) *Timer {
 
 // Set replaces the deadline. Only one goroutine may call it at a time.
 func (t *Timer) Set(now, due time.Duration) {
+	// A near deadline stays exact, and one close to never would overflow if it were rounded up.
 	if grid := t.all.grid; due-now > grid && due < never-grid {
 		due = (due + grid - 1) / grid * grid
 	}
+	// Store due before reading place. [Timer.updatePlace] does the reverse, so at least one of the
+	// two sees the other's write.
 	t.due.Store(int64(due))
+	// Only an earlier deadline needs the lock. takeDue finds a later one when the old one comes.
 	if int64(due) < t.place.Load() {
 		t.all.put(t)
 	}
@@ -77,12 +81,17 @@ func (t *Timer) Stop() {
 	}
 }
 
+// put adds a timer to the heap, or moves it to its new deadline.
 func (ts *Timers) put(t *Timer) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if was := t.place.Load(); t.replace() == was {
+	was := t.place.Load()
+	place := t.updatePlace()
+	if place == was {
+		// takeDue has moved the timer while this call waited for the lock.
 		return
-	} else if was == int64(never) {
+	}
+	if was == int64(never) {
 		heap.Push(&ts.heap, t)
 	} else {
 		heap.Fix(&ts.heap, t.index)
@@ -90,9 +99,11 @@ func (ts *Timers) put(t *Timer) {
 	ts.arm()
 }
 
-// replace updates place, and returns it. A Set at the same time either sees that there is no place, and waits for the lock, or has set
-// the deadline before this reads it.
-func (t *Timer) replace() int64 {
+// updatePlace sets place to the current deadline, and returns it. The lock is held.
+func (t *Timer) updatePlace() int64 {
+	// Clear place before reading due. A concurrent Set then either has stored its deadline already,
+	// or compares it with never or with the new place. If it compared it with the old place, it
+	// could skip the lock although its deadline is earlier than the new one.
 	t.place.Store(int64(never))
 	due := t.due.Load()
 	t.place.Store(due)
@@ -112,25 +123,32 @@ func (ts *Timers) arm() {
 
 // fire calls the members whose deadline has come.
 func (ts *Timers) fire() {
-	for _, t := range ts.take() {
+	for _, t := range ts.takeDue() {
 		t.call()
 	}
 }
 
-func (ts *Timers) take() (due []*Timer) {
+// takeDue removes the timers whose deadline has come from the heap, and returns them.
+func (ts *Timers) takeDue() (due []*Timer) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
+	// The runtime's timer has fired, so arm must restart it for any deadline that remains.
 	ts.next = never
-	for now := int64(ts.now()); len(ts.heap) > 0 && ts.heap[0].place.Load() <= now; {
+	now := int64(ts.now())
+	for len(ts.heap) > 0 && ts.heap[0].place.Load() <= now {
 		t := ts.heap[0]
-		switch place := t.replace(); {
+		place := t.updatePlace()
+		switch {
 		case place == int64(never):
 			// The member has no deadline any more. With this place, [Timers.put] and [Timer.Stop]
 			// assume that the timer is not in the heap.
 			heap.Pop(&ts.heap)
 		case place > now:
+			// The member has postponed its deadline, which Set does without touching the heap.
 			heap.Fix(&ts.heap, 0)
 		default:
+			// A concurrent Set may still see the old place, and leave its deadline out of the heap.
+			// That is harmless: the call brings another round, which sets the deadline again.
 			heap.Pop(&ts.heap)
 			t.place.Store(int64(never))
 			due = append(due, t)

@@ -24,7 +24,8 @@ type Network struct {
 
 	// mu guards told. There is no owner: groups are given new peers independently of each other.
 	mu sync.Mutex
-	// told has a list for each peer, with the [codec.Node] of each group that has it, the latest last.
+	// told has a list for each peer, with one [codec.Node] for each group that has this peer. The
+	// most recent one is last.
 	//
 	// Invariant: no list is empty.
 	told map[codec.NodeID]*list.List
@@ -39,7 +40,10 @@ func NewNetwork(shared pipeline.Transport) *Network {
 // Refused and Untrusted on to all groups too.
 func (n *Network) Start(link codec.Link) error {
 	refused, untrusted := link.Refused, link.Untrusted
-	link.Deliver, link.Down, link.GroupDown, link.Ended = n.deliver, n.down, n.groupDown, n.ended
+	link.Deliver = n.deliver
+	link.Down = n.down
+	link.GroupDown = n.groupDown
+	link.Ended = n.ended
 	link.Refused = func(peer codec.NodeID, answer codec.Handshake) {
 		if refused != nil {
 			refused(peer, answer)
@@ -128,8 +132,10 @@ type Transport struct {
 	pipeline.Transport // the shared one
 	network            *Network
 	group              codec.GroupID
-	link               codec.Link      // set before the group is among the network's members
-	told               []*list.Element // its peers in the network's lists; guarded by the network's lock
+	// link is set before the group becomes one of the network's members.
+	link codec.Link
+	// told holds the group's elements in the network's lists. The network's lock guards it.
+	told []*list.Element
 
 	// gate is held for reading while a function of link runs, so that none does after Close. A lock, because connections call
 	// them on goroutines of their own.
@@ -157,6 +163,7 @@ func (t *Transport) Start(link codec.Link) error {
 	if link.Deliver == nil || link.Down == nil {
 		panic("BUG: a link needs Deliver and Down")
 	}
+	// Set the link first: connections may use it as soon as the group is among the members.
 	t.link = link
 	if _, open := t.network.members.LoadOrStore(t.group, t); open {
 		return fmt.Errorf("group %d: %w", t.group, ErrOpen)
@@ -172,8 +179,8 @@ func (t *Transport) SetPeers(peers []codec.Node) {
 	t.network.connect(t, peers)
 }
 
-// connect tells the shared transport the peers of all groups, after those of t have changed. If the groups have different addresses for a
-// peer, the one that was told last counts.
+// connect replaces the peers of t, and gives the shared transport the peers of all groups. If the
+// groups have different addresses for a peer, the most recent one counts.
 func (n *Network) connect(t *Transport, peers []codec.Node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -195,12 +202,16 @@ func (n *Network) connect(t *Transport, peers []codec.Node) {
 	for _, id := range slices.Sorted(maps.Keys(n.told)) {
 		nodes = append(nodes, n.told[id].Back().Value.(codec.Node))
 	}
+	// The lock is still held, or an older list of another group could overwrite this one.
 	n.shared.SetPeers(nodes)
 }
 
 // Close implements [pipeline.Transport]. The connections stay, except to peers that no other group has.
 func (t *Transport) Close() error {
+	// If Start failed with ErrOpen, the entry belongs to another transport and must stay.
 	t.network.members.CompareAndDelete(t.group, t)
+	// A delivery may have found the group just before. The gate waits for one that is running, and
+	// closed stops one that has not begun.
 	t.gate.Lock()
 	t.closed = true
 	t.gate.Unlock()

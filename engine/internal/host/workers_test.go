@@ -282,7 +282,7 @@ func TestIdleWorkersTakeSlowMembers(t *testing.T) {
 				m.turn.state.Store(queued)
 				ws.busy.push(m.turn)
 			}
-			first := ws.next()
+			first := ws.claimSleeper()
 			ws.mu.Unlock()
 			first.wake <- struct{}{}
 			rounds.Wait()

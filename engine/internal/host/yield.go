@@ -21,7 +21,8 @@ const (
 
 // Callers are the goroutines that propose to one member, or to all members of a worker's pass.
 type Callers interface {
-	// Proposals returns what waits for a round, as far as waiting for more would gain anything.
+	// Proposals returns the size of the proposals that wait for a round. It counts only those for
+	// which it pays to wait for more.
 	Proposals() Proposals
 	// Calls returns the number of calls that wait for a round. It may take locks.
 	Calls() int
@@ -58,6 +59,7 @@ type Yielder struct {
 // waits, it doesn't yield: callers that come later get the next round.
 func (y *Yielder) YieldToCallers(callers Callers) {
 	p := callers.Proposals()
+	// Decide before this round is counted, or a pause would end one round early.
 	wantsMore := y.wantsMore(p)
 	y.intake.countRound(p.Intake)
 	y.forwarded.countRound(p.Forwarded)
@@ -66,13 +68,16 @@ func (y *Yielder) YieldToCallers(callers Callers) {
 	}
 	took := y.gather(callers, p)
 	allowed := yieldTimePerCall
-	if took > allowed { // otherwise don't take the locks to count the calls
+	// Counting the calls takes locks, so skip it if the yields were quick enough for a single call.
+	if took > allowed {
 		allowed *= time.Duration(callers.Calls())
 	}
 	if took <= allowed {
 		y.excess = 0
 		return
 	}
+	// The yields were slow. Those for forwarded calls pause at once. Those for calls in an intake
+	// get some slack, because they fill the frames; see intakeSlack.
 	y.excess += took - allowed
 	if p.Forwarded > 0 {
 		y.forwarded = yieldsSkipped
@@ -92,7 +97,8 @@ func (y *Yielder) gather(callers Callers, p Proposals) (took time.Duration) {
 		before := y.waiting(p)
 		y.yield()
 		p, took = callers.Proposals(), time.Since(began)
-		if y.waiting(p) == before || !y.wantsMore(p) || took > yieldsTimeMax {
+		broughtNothing := y.waiting(p) == before
+		if broughtNothing || !y.wantsMore(p) || took > yieldsTimeMax {
 			break
 		}
 	}
