@@ -2,22 +2,25 @@
 //
 // # The rule
 //
-// A new node begins a cluster only with evidence that none exists. Its list, Config.Join, has an entry for each node, at least two
-// and at least JoinExpect. The evidence is that a different new node answers at each entry. A node that is down, or belongs to a cluster,
-// or a name without a record, is none; nor is an answer of this node alone, which may have lost its disk. A node with JoinExpect 0, such as a witness, answers, but joins later.
+// A new node begins a cluster only with evidence that none exists. Its list, Config.Join, has an
+// entry for each node, at least two and at least JoinExpect. The evidence is that a different new
+// node answers at each entry. A node that is down, a member of a cluster and a name without a
+// record are not evidence. Nor is an answer from this node alone, which may have lost its disk. A
+// node with JoinExpect 0, such as a witness, answers, but joins later.
 //
 // The first membership, all nodes in the list, is decided as in single-decree Paxos ("Paxos Made Simple", L. Lamport, 2001), with new nodes as
-// acceptors. Each node tells its whole [State] with every request and every answer, and takes over what is newer:
+// acceptors. Each node sends its whole [State] with every request and every answer, and adopts any
+// newer ballot or proposal:
 //
 //  1. A node with that evidence begins a ballot, if it is in its list, or in that of a node that has asked it.
-//  2. A node that hears of a higher ballot takes part in none below it any more.
+//  2. A node that hears of a higher ballot no longer takes part in any lower one.
 //  3. Once all nodes in the list take part in its ballot, the node proposes a first membership to them: the newest that any of them has
 //     accepted, or else themselves.
 //  4. A node that hears of a proposal accepts it, unless it takes part in a higher ballot.
 //  5. Once all these acceptors have accepted a proposal in the same ballot, it is decided. Each node in it that sees this creates the
 //     cluster.
 //
-// A node tells only what is on its disk; see [Formation.State].
+// A node sends only state that is on its disk; see [Formation.State].
 //
 // # Why there is only one cluster
 //

@@ -28,17 +28,22 @@ type Proposal struct {
 	Acceptors []codec.Incarnation
 }
 
-// Saved is what a new node must not forget. The zero value belongs to an empty directory.
+// Saved is the durable state of a new node. The zero value belongs to an empty directory.
 type Saved struct {
-	Ballot   Ballot   // the highest in which it takes part
-	Accepted Proposal // the newest; zero for none
-	Added    bool     // a leader has added it to its cluster
-	Cluster  uint64   // the number of that cluster, which tells apart those of one name; 0 if unknown
+	// Ballot is the highest ballot in which the node takes part.
+	Ballot Ballot
+	// Accepted is the newest proposal that it has accepted, zero for none.
+	Accepted Proposal
+	// Added is set once a leader has added the node to its cluster.
+	Added bool
+	// Cluster is the number of that cluster, 0 if unknown. It tells apart clusters of one name.
+	Cluster uint64
 }
 
-// State is what a new node tells others.
+// State is the state that a new node sends to others.
 type State struct {
-	Expect int // how many new nodes it waits for; 0: it forms no cluster
+	// Expect is the number of new nodes that it waits for, 0 if it forms no cluster.
+	Expect int
 	Saved
 }
 
@@ -46,7 +51,8 @@ type State struct {
 // which member is there, and who leads, asks with an empty Member.
 type Message struct {
 	Version int
-	Group   codec.GroupID `json:",omitempty"` // 0 for group 1, the only one of a node without a host
+	// Group is 0 for group 1, the only group of a node without a host.
+	Group   codec.GroupID `json:",omitempty"`
 	State   *State
 	Member  *Member
 	Witness bool   // the new node is a witness
@@ -56,18 +62,27 @@ type Message struct {
 
 // Member is the answer of a member, or of a node that can't help.
 type Member struct {
-	Leader  codec.Node // ID and address; zero if it knows none. The node should ask there, unless it was Added or Removed
-	Added   bool       // the asking node is a member
-	Cluster uint64     // number of the answering node's cluster, 0 if unknown
-	Removed bool       // it was one
-	Refused string     // why it can't become one, "" if it can
-	Awaits  string     // what must happen before a leader adds it, "" for nothing special
+	// Leader has the leader's ID and address, zero if the answering node knows none. The asking
+	// node should ask there, unless it was Added or Removed.
+	Leader codec.Node
+	// Added says that the asking node is a member.
+	Added bool
+	// Cluster is the number of the answering node's cluster, 0 if unknown.
+	Cluster uint64
+	// Removed says that the asking node is a former member.
+	Removed bool
+	// Refused says why the asking node can't become a member, "" if it can.
+	Refused string
+	// Awaits says what must happen before a leader adds it, "" for nothing special.
+	Awaits string
 }
 
 const (
-	messageVersion  = 1
-	messageVersion2 = 2 // written for other groups than 1, about which versions before 0.4 know nothing
-	messageVersion3 = 3 // written for a learner, which versions before 0.7 would make a voter
+	messageVersion = 1
+	// messageVersion2 is written for groups other than 1, which versions before 0.4 don't know.
+	messageVersion2 = 2
+	// messageVersion3 is written for a learner, which versions before 0.7 would make a voter.
+	messageVersion3 = 3
 	// ExpectMax is the greatest [State].Expect. Two memberships of that size fit into a message.
 	ExpectMax = 64
 )
@@ -99,10 +114,12 @@ func ReadMessage(b []byte) (*Message, error) {
 		return nil, fmt.Errorf("message about joining: %w: %w", err, codec.ErrCorrupt)
 	}
 	if m.Version < messageVersion || m.Version > messageVersion3 {
-		return nil, fmt.Errorf("message about joining has version %d, want %d to %d: %w", m.Version, messageVersion, messageVersion3, codec.ErrVersion)
+		return nil, fmt.Errorf("message about joining has version %d, want %d to %d: %w",
+			m.Version, messageVersion, messageVersion3, codec.ErrVersion)
 	}
 	if (m.State == nil) == (m.Member == nil) {
-		return nil, fmt.Errorf("message about joining, want one with either a state or a member's answer: %w", codec.ErrCorrupt)
+		return nil, fmt.Errorf("message about joining, want one with either a state or a member's answer: %w",
+			codec.ErrCorrupt)
 	}
 	if m.State != nil {
 		if err := m.State.validate(); err != nil {
@@ -128,7 +145,8 @@ func (s *Saved) validate() error {
 		return nil
 	}
 	if min(len(a.Nodes), len(a.Acceptors)) == 0 || max(len(a.Nodes), len(a.Acceptors)) > ExpectMax {
-		return fmt.Errorf("%d nodes are proposed to %d acceptors, want 1 to %d of both", len(a.Nodes), len(a.Acceptors), ExpectMax)
+		return fmt.Errorf("%d nodes are proposed to %d acceptors, want 1 to %d of both",
+			len(a.Nodes), len(a.Acceptors), ExpectMax)
 	}
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, a.Nodes...)
 	if !slices.Equal(m.Nodes, a.Nodes) {
@@ -137,7 +155,7 @@ func (s *Saved) validate() error {
 	return m.Validate()
 }
 
-// A file has a line with the checksum of all behind it, then the state in JSON.
+// A file begins with a line that holds the checksum of the rest. The state follows in JSON.
 
 const fileVersion = 1
 
@@ -163,7 +181,8 @@ func ReadFile(b []byte) (Saved, error) {
 		return Saved{}, fmt.Errorf("%w: %w", err, codec.ErrCorrupt)
 	}
 	if f.Version != fileVersion {
-		return Saved{}, fmt.Errorf("version %d, want %d; use the version of the program that wrote it: %w", f.Version, fileVersion, codec.ErrVersion)
+		return Saved{}, fmt.Errorf("version %d, want %d; use the version of the program that wrote it: %w",
+			f.Version, fileVersion, codec.ErrVersion)
 	}
 	if err := f.Saved.validate(); err != nil {
 		return Saved{}, fmt.Errorf("%w: %w", err, codec.ErrCorrupt)
