@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// interval is the least time between a repair and the next one for damage. Damage that recurs has a
-// cause that a new log does not remove.
+// interval is how long a node waits after a repair before it gives up another damaged log. Damage
+// that recurs has a cause that a new log does not remove.
 const interval = 24 * time.Hour
 
 // CheckInterval returns an error if the last repair is too recent for another one. A time far in
@@ -31,7 +31,7 @@ func (n Node) CheckInterval(now time.Time) error {
 type Reason struct {
 	Cause   string
 	LogLost bool            // the log is gone, rather than damaged
-	Groups  []codec.GroupID // in which the node was a member
+	Groups  []codec.GroupID // the groups of which the node was a member
 }
 
 // Begin decides a repair, which [Node.Finish] carries out. It first deletes the data of earlier
@@ -50,9 +50,12 @@ func (n Node) Begin(now time.Time, why Reason) error {
 		Time: now.UTC().Truncate(time.Second), Cause: why.Cause, LogLost: why.LogLost, Groups: why.Groups,
 		SnapshotDir: n.SnapshotDir,
 	}
+	// The time names the folders, and each repair needs folders of its own.
 	for n.taken(m.folder()) {
 		m.Time = m.Time.Add(time.Second)
 	}
+	// The marker comes last, because there is no way back from it. A crash before it leaves the log
+	// and the snapshots in place, beside folders that hold no data.
 	err = n.prepare(m, d)
 	if err == nil {
 		err = n.pin(m)
@@ -66,8 +69,8 @@ func (n Node) Begin(now time.Time, why Reason) error {
 	return nil
 }
 
-// makeRoom deletes the spare files of the log, as opening it would, and the data of earlier repairs
-// as far as this one sets aside newer data of the same kind.
+// makeRoom deletes the spare files of the log, as opening it would. It also deletes the data of an
+// earlier repair if this one sets aside newer data of the same kind.
 func (n Node) makeRoom(d Data) error {
 	for _, name := range d.log {
 		if !datadir.IsLogTemp(name) {
@@ -96,17 +99,20 @@ func (n Node) makeRoom(d Data) error {
 	return nil
 }
 
+// supersedes reports whether setting d aside makes the folder of an earlier repair obsolete.
 func (d Data) supersedes(f Folder, c *contents) bool {
 	wholeLog := d.hasIdentity() && d.hasSegments()
 	switch {
-	case f.Time.IsZero() && !wholeLog: // an unfinished repair has the other part of this very log
+	case f.Time.IsZero() && !wholeLog:
+		// Version 0.4 did not finish this repair, so the folder has the rest of the current log.
 		return false
 	case c.hasLog():
 		return d.hasSegments()
 	case c.proven():
 		return len(d.SnapshotGroups()) > 0
 	}
-	return true // an interrupted repair prepared it
+	// The folder holds no data. An interrupted repair has prepared it.
+	return true
 }
 
 // places returns all paths that a folder of a repair can have.
@@ -119,6 +125,7 @@ func (n Node) places(folder string) []root {
 	}
 }
 
+// taken reports whether a folder of that name exists in any of its places.
 func (n Node) taken(folder string) bool {
 	for _, p := range n.places(folder) {
 		_, err := p.fs.Stat(p.dir)
@@ -130,7 +137,7 @@ func (n Node) taken(folder string) bool {
 }
 
 // pinName is an empty file that keeps [Delete] from removing a folder of an unfinished repair. The data
-// in the folder may give way on a full disk, but the folder proves that its volume is mounted.
+// in the folder may be deleted on a full disk, but the folder proves that its volume is mounted.
 const pinName = "REPAIRING"
 
 func (n Node) pin(m *marker) error {
@@ -205,7 +212,8 @@ func choose(options []destination, folders []string, moveTo func(destination) mo
 	return nowhere, err
 }
 
-// probeName is an empty file that both the log and the snapshots delete if a crash leaves it behind.
+// probeName is the empty file that [move.try] renames. It is named like a temporary file of both
+// the log and the snapshots, so either deletes it if a crash leaves it behind.
 const probeName = "00000000000000000000" + tempSuffix
 
 // try creates the destination of each folder, and renames a file out of the folder.

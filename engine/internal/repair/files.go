@@ -36,13 +36,16 @@ func notOurs(err error) bool {
 
 // filesIn returns the names of the regular files in dir that match. A missing dir has none.
 func filesIn(fsys vfs.FS, dir string, match func(name string) bool) ([]string, error) {
-	return namesIn(fsys, dir, match, false)
+	return namesIn(fsys, dir, match, wantFiles)
 }
 
 // foldersIn does the same for folders.
 func foldersIn(fsys vfs.FS, dir string, match func(name string) bool) ([]string, error) {
-	return namesIn(fsys, dir, match, true)
+	return namesIn(fsys, dir, match, wantFolders)
 }
+
+// These are the values of the last argument of namesIn.
+const wantFiles, wantFolders = false, true
 
 func namesIn(fsys vfs.FS, dir string, match func(string) bool, folders bool) (found []string, err error) {
 	names, err := fsys.ReadDir(dir)
@@ -84,11 +87,13 @@ func snapshotsIn(fsys vfs.FS, dir string) (found []string, err error) {
 		past := group + datadir.PastSuffix
 		info, err := fsys.Stat(filepath.Join(dir, past))
 		hasPast := err == nil && !info.Dir
+		// The name alone proves nothing, since a date such as 20250131 is a valid group. Without a
+		// snapshot beside it, the file of digests must be recognized by its content.
 		if hasPast && (hasSnapshot || beginsWith(fsys, filepath.Join(dir, past), pastMagic)) {
 			found = append(found, past)
 		}
 		if hasSnapshot {
-			found = append(found, below(group, lastly(names, datadir.IsSnapshot))...)
+			found = append(found, below(group, matchesLast(names, datadir.IsSnapshot))...)
 		}
 	}
 	return found, nil
@@ -103,8 +108,8 @@ func below(dir string, names []string) []string {
 	return paths
 }
 
-// lastly returns the names with those that match at the end.
-func lastly(names []string, match func(string) bool) []string {
+// matchesLast returns the names, reordered so that those that match come last.
+func matchesLast(names []string, match func(string) bool) []string {
 	var first, last []string
 	for _, name := range names {
 		if match(name) {
@@ -141,7 +146,8 @@ func writeFile(fsys vfs.FS, name string, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// keptError says that the system has refused to delete a file or folder. Nothing is in doubt after it.
+// keptError says that the system has refused to delete a file or folder. Unlike a failed sync, that
+// leaves no doubt about what is on the disk.
 type keptError struct{ error }
 
 func (e keptError) Unwrap() error { return e.error }
@@ -153,7 +159,8 @@ func kept(err error) error {
 	return keptError{err}
 }
 
-// tolerate returns nil for an error of housekeeping that has only kept a file, and logs it.
+// tolerate logs a [keptError] and returns nil for it, since a file that stays only costs space. It
+// returns any other error unchanged.
 func (n Node) tolerate(err error) error {
 	if !errors.As(err, new(keptError)) {
 		return err
@@ -179,7 +186,8 @@ func removeIfEmpty(fsys vfs.FS, dir string) error {
 	if err == nil && len(names) == 0 {
 		err = kept(fsys.Remove(dir))
 	}
-	if notOurs(err) || errors.Is(err, fs.ErrExist) { // ReadDir does not show lost+found
+	// ReadDir does not show lost+found, so a folder that looked empty may not be.
+	if notOurs(err) || errors.Is(err, fs.ErrExist) {
 		return nil
 	}
 	return err

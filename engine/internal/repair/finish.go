@@ -45,21 +45,12 @@ func (n Node) Finish() (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	steps := []func(*marker) error{
-		n.checkVolumes,
-		func(*marker) error { return n.FS.SyncDir(n.Dir) }, // no file moves before the marker is durable
-		n.moveFiles,
-		func(*marker) error { return record(n.FS, n.Dir, m.Time) },
-		func(*marker) error { return n.FS.Remove(n.markerName()) },
-		func(*marker) error { return n.FS.SyncDir(n.Dir) },
+	if err := n.carryOut(m); err != nil {
+		return Result{}, err
 	}
-	for _, step := range steps {
-		err := step(m)
-		if err != nil {
-			return Result{}, err
-		}
-	}
-	_ = n.removeUnused(m) // an empty folder does no harm, and the next repair deletes it
+	// The pins go only now: while the marker exists, checkVolumes needs their folders. An empty
+	// folder that stays does no harm, and the next repair deletes it.
+	_ = n.removeUnused(m)
 	done := Result{Reason: Reason{Cause: m.Cause, LogLost: m.LogLost, Groups: m.Groups}}
 	for _, p := range n.places(m.folder()) {
 		if exists(p.fs, p.dir) {
@@ -67,6 +58,32 @@ func (n Node) Finish() (Result, error) {
 		}
 	}
 	return done, nil
+}
+
+// carryOut moves the files and deletes the marker. If a crash leaves the marker behind, the next
+// start runs all steps again, so each must be safe to repeat.
+func (n Node) carryOut(m *marker) error {
+	if err := n.checkVolumes(m); err != nil {
+		return err
+	}
+	// Make the marker durable before any file moves. Otherwise a power cut could bring the old
+	// identity back, beside a log that lacks some of its files.
+	if err := n.FS.SyncDir(n.Dir); err != nil {
+		return err
+	}
+	if err := n.moveFiles(m); err != nil {
+		return err
+	}
+	// Record the time while the marker still exists. In the other order, a crash could leave a
+	// finished repair without a record, and [Node.CheckInterval] might allow the next one at once.
+	if err := record(n.FS, n.Dir, m.Time); err != nil {
+		return err
+	}
+	// All moves are durable by now, so a new node finds none of the old files, even after a crash.
+	if err := n.FS.Remove(n.markerName()); err != nil {
+		return err
+	}
+	return n.FS.SyncDir(n.Dir)
 }
 
 // apart returns the moves whose files stay outside of the folder in the data directory.
@@ -113,6 +130,7 @@ func (n Node) moveFiles(m *marker) error {
 		return err
 	}
 	n.saveIdentity(m, top.to)
+	// IDENTITY is the marker now. It stays, so that a crash here still leads to the repair.
 	names := slices.DeleteFunc(d.node, func(name string) bool { return name == datadir.Identity })
 	err = top.files(names)
 	if err != nil {
@@ -122,7 +140,8 @@ func (n Node) moveFiles(m *marker) error {
 }
 
 // saveIdentity puts the old identity beside the old log if it can. It is the only step that writes
-// data, and a full disk must not keep a node from joining for the sake of a damaged log.
+// data. It ignores errors, because a complete copy of a damaged log is not worth keeping the node
+// out of its cluster when the disk is full.
 func (n Node) saveIdentity(m *marker, folder string) {
 	if m.Identity == nil {
 		return
@@ -154,19 +173,22 @@ func (mv move) run(names []string) error {
 	return nil
 }
 
+// files moves files in the given order. The caller makes that durable with [move.sync].
 func (mv move) files(names []string) error {
 	made := map[string]bool{}
 	for _, name := range names {
 		from, to := filepath.Join(mv.from, name), filepath.Join(mv.to, name)
 		info, err := mv.fs.Stat(from)
-		if err == nil && !made[filepath.Dir(to)] { // an operator may have deleted it
+		// Begin has created the folder, but an operator may have deleted it since.
+		if err == nil && !made[filepath.Dir(to)] {
 			made[filepath.Dir(to)] = true
 			err = vfs.MkdirAll(mv.fs, filepath.Dir(to), folderPerm)
 		}
 		switch {
 		case err != nil:
 		case info.Size == 0 && exists(mv.fs, to):
-			// A power cut has brought the marker back after the new log had created its first segment.
+			// A power cut has brought the marker back after the new log had created its first
+			// segment. A rename would replace the old segment of that name with the empty one.
 			err = mv.fs.Remove(from)
 		default:
 			err = mv.fs.Rename(from, to)
@@ -179,7 +201,8 @@ func (mv move) files(names []string) error {
 	return nil
 }
 
-// sync makes the new names in a folder durable, and only then the absence of the old ones.
+// sync makes the new names in a folder durable, and only then the absence of the old ones. In the
+// other order, a power cut in between could leave a file with neither name.
 func (mv move) sync(folder string) error {
 	for _, dir := range []string{filepath.Join(mv.to, folder), filepath.Join(mv.from, folder)} {
 		if !exists(mv.fs, dir) {

@@ -85,7 +85,7 @@ func namedFolders(fsys vfs.FS, dir string) (folders []Folder, err error) {
 
 // contents lists the paths of a node's files in a folder.
 type contents struct {
-	identity  string // "" unless it begins like one
+	identity  string // "" unless IDENTITY begins with identityMagic
 	node      []string
 	log       []string // the segments are last
 	snapshots []string
@@ -112,7 +112,7 @@ func readContents(fsys vfs.FS, folder string) (c contents, err error) {
 		}
 		c.log = append(c.log, below(dir, names)...)
 	}
-	c.log = lastly(c.log, isSegmentPath)
+	c.log = matchesLast(c.log, isSegmentPath)
 	for _, dir := range []string{folder, filepath.Join(folder, datadir.SnapshotFolder)} {
 		names, err := snapshotsIn(fsys, dir)
 		if err != nil {
@@ -133,8 +133,9 @@ func (c *contents) hasLog() bool { return c.identity != "" || c.hasSegments() }
 // proven reports whether the folder holds something that only a node writes.
 func (c *contents) proven() bool { return c.hasLog() || len(c.snapshots) > 0 }
 
-// inOrder returns all files, so that the folder is proven, and shows a log if it had one, until the
-// last of them is deleted.
+// inOrder returns all files in the order in which to delete them. The files that prove the folder
+// come last, and a log last of all. So after an interruption [List] still returns the folder, and
+// [Last] still counts it if it had a log.
 func (c *contents) inOrder() []string {
 	if !c.hasLog() {
 		return slices.Concat(c.node, c.log, c.snapshots)
@@ -168,7 +169,9 @@ func deleteFolder(fsys vfs.FS, f Folder) error {
 		files = c.inOrder()
 	}
 	for i, name := range files {
-		// A folder of version 0.4 is the only record of its repair. There is room for another by now.
+		// Version 0.4 wrote no record, so its folder is the only trace of a repair. Record the time
+		// before the last file goes, or a crash would lose it. Any earlier, a full disk might have
+		// no room for the record.
 		lastTrace := i == len(files)-1 && c.hasLog()
 		if lastTrace {
 			err = recordIfNewer(fsys, f.dir, f.Time)
@@ -187,7 +190,7 @@ func deleteFolder(fsys vfs.FS, f Folder) error {
 	return fsys.SyncDir(filepath.Dir(f.Path))
 }
 
-// removeEmptyFolders deletes a folder and those of a node inside of it, as far as they are empty.
+// removeEmptyFolders deletes the node's empty folders inside of dir, and then dir if it is empty.
 func removeEmptyFolders(fsys vfs.FS, dir string) error {
 	names, err := foldersIn(fsys, dir, func(name string) bool {
 		return name == datadir.LogFolder || name == datadir.SnapshotFolder || datadir.IsGroupFolder(name)
@@ -201,7 +204,8 @@ func removeEmptyFolders(fsys vfs.FS, dir string) error {
 			return err
 		}
 	}
-	err = fsys.Remove(filepath.Join(dir, probeName)) // of a repair that was interrupted before it was decided
+	// A repair that was interrupted before it wrote its marker may have left its probe here.
+	err = fsys.Remove(filepath.Join(dir, probeName))
 	if err != nil && !notOurs(err) {
 		return kept(err)
 	}

@@ -23,8 +23,9 @@ import (
 // [datadir.GroupsListed], which each opening of the log deletes.
 const groupPrefix, manualSuffix = "GROUP-", ".manual"
 
-func groupFile(group codec.GroupID, manual bool) string {
-	if manual {
+// groupFile returns the name of a group's plainFile or manualFile.
+func groupFile(group codec.GroupID, k kind) string {
+	if k == manualFile {
 		return fmt.Sprint(groupPrefix, uint64(group), manualSuffix)
 	}
 	return fmt.Sprint(groupPrefix, uint64(group))
@@ -52,7 +53,8 @@ func parseGroup(name string) codec.GroupID {
 
 // HasGroupList reports whether a data directory has a list, complete or not.
 func HasGroupList(fsys vfs.FS, dir string) bool {
-	names, _ := filesIn(fsys, dir, isGroupFile) // a list that is not kept counts as incomplete
+	// It is safe to miss a list after an error: one that is not kept up counts as incomplete.
+	names, _ := filesIn(fsys, dir, isGroupFile)
 	return len(names) > 0
 }
 
@@ -80,7 +82,7 @@ func (d Data) CheckManual() error {
 
 // GroupList keeps the files that name the groups of an open host. A nil list does nothing.
 //
-// A goroutine writes the changes, all that wait at a time, so that many groups share a sync of the
+// A goroutine writes all waiting changes as one batch, so that many groups share a sync of the
 // directory.
 //
 // A host must open on a full disk. So if a change fails, the list marks itself as incomplete and ignores
@@ -134,13 +136,16 @@ func OpenGroupList(fsys vfs.FS, dir string, logged []codec.GroupID, failed func(
 	for _, name := range names {
 		l.files[name] = true
 		group, _, _ := parseGroupFile(name)
-		l.kinds[group] = 0 // unless it is in the log
+		// The group's files are deleted, unless the next loop finds it in the log.
+		l.kinds[group] = 0
 	}
 	for _, group := range logged {
 		switch {
-		case !l.files[groupFile(group, false)]:
+		case !l.files[groupFile(group, plainFile)]:
+			// The group's state machine is on disk or not known yet. Either rules out a repair.
 			l.kinds[group] = manualFile
-		case l.files[groupFile(group, true)]:
+		case l.files[groupFile(group, manualFile)]:
+			// A change of its kind was interrupted. Both files stay until the group is opened.
 			l.kinds[group] = plainFile | manualFile
 		default:
 			l.kinds[group] = plainFile
@@ -160,7 +165,9 @@ func OpenGroupList(fsys vfs.FS, dir string, logged []codec.GroupID, failed func(
 func (l *GroupList) logDir() string { return filepath.Join(l.dir, datadir.LogFolder) }
 
 func (l *GroupList) markComplete() error {
-	err := l.fs.SyncDir(l.dir) // a process that was killed may have created some of the files
+	// A process that was killed may have created some of the files without a sync. They must be
+	// durable first, or a power cut could leave a list that counts as complete but lacks a group.
+	err := l.fs.SyncDir(l.dir)
 	if err == nil {
 		err = touch(l.fs, filepath.Join(l.logDir(), datadir.GroupsListed))
 	}
@@ -193,7 +200,11 @@ func (l *GroupList) Removed(group codec.GroupID) {
 // WhenListed calls then once the changes of a group are durable, or the list is marked as
 // incomplete. then must not block.
 func (l *GroupList) WhenListed(group codec.GroupID, then func()) {
-	if l == nil || !l.postpone(group, then) {
+	if l == nil {
+		then()
+		return
+	}
+	if postponed := l.postpone(group, then); !postponed {
 		then()
 	}
 }
@@ -241,7 +252,8 @@ func (l *GroupList) change(group codec.GroupID, to kind) (was kind) {
 	if was == to {
 		return was
 	}
-	if l.kinds[group] = to; to == 0 {
+	l.kinds[group] = to
+	if to == 0 {
 		delete(l.kinds, group)
 	}
 	if l.next == nil {
@@ -257,10 +269,15 @@ func (l *GroupList) change(group codec.GroupID, to kind) (was kind) {
 }
 
 func (l *GroupList) run() {
-	for b := l.take(); b != nil; b = l.take() {
+	for {
+		b := l.take()
+		if b == nil {
+			return
+		}
 		l.write(b.kinds)
+		// Hide the batch from postpone before reading b.then, or a late callback would be lost.
 		l.mu.Lock()
-		l.writing = nil // so that nothing is added to b.then
+		l.writing = nil
 		l.mu.Unlock()
 		for _, then := range b.then {
 			then()
@@ -288,7 +305,7 @@ func (l *GroupList) write(kinds map[codec.GroupID]kind) {
 	var added, removed []string
 	for _, group := range slices.Sorted(maps.Keys(kinds)) {
 		for _, k := range []kind{plainFile, manualFile} {
-			name := groupFile(group, k == manualFile)
+			name := groupFile(group, k)
 			if kinds[group]&k != 0 {
 				added = append(added, name)
 			} else {
@@ -296,14 +313,19 @@ func (l *GroupList) write(kinds map[codec.GroupID]kind) {
 			}
 		}
 	}
-	err := l.set(added, true, touch) // first, so that a crash leaves no group out
+	// Create the new files first. If a group changes its kind, a crash in between then leaves it
+	// with both files. In the other order it would have none, and a repair would overlook it.
+	err := l.set(added, present, touch)
 	if err == nil {
-		err = l.set(removed, false, remove)
+		err = l.set(removed, absent, remove)
 	}
 	if err != nil {
 		l.giveUp(err)
 	}
 }
+
+// These are the states that [GroupList.set] can give a file.
+const present, absent = true, false
 
 // set durably creates or deletes the files that are not in the wanted state.
 func (l *GroupList) set(names []string, wanted bool, change func(vfs.FS, string) error) error {
@@ -316,7 +338,10 @@ func (l *GroupList) set(names []string, wanted bool, change func(vfs.FS, string)
 		if err != nil {
 			return err
 		}
-		if l.files[name], changed = wanted, true; !wanted {
+		changed = true
+		if wanted {
+			l.files[name] = true
+		} else {
 			delete(l.files, name)
 		}
 	}
@@ -326,6 +351,7 @@ func (l *GroupList) set(names []string, wanted bool, change func(vfs.FS, string)
 	return l.fs.SyncDir(l.dir)
 }
 
+// giveUp marks the list as incomplete, so that no repair trusts it, and stops writing changes.
 func (l *GroupList) giveUp(cause error) {
 	l.files = nil
 	err := remove(l.fs, filepath.Join(l.logDir(), datadir.GroupsListed))

@@ -19,7 +19,8 @@ func Last(fsys vfs.FS, dir string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	folders, err := namedFolders(fsys, dir) // version 0.4 writes no record
+	// Version 0.4 writes no record, so only their folders tell of its repairs.
+	folders, err := namedFolders(fsys, dir)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -67,12 +68,16 @@ func record(fsys vfs.FS, dir string, at time.Time) error {
 	if err == nil {
 		err = fsys.SyncDir(dir)
 	}
+	if err != nil {
+		return err
+	}
+	// The earlier records go only once the new one is durable, so a crash never leaves none.
 	for _, name := range earlier {
-		if err == nil && name != recordName(at) {
+		if name != recordName(at) {
 			_ = remove(fsys, filepath.Join(dir, name)) // if it stays, the next repair deletes it
 		}
 	}
-	return err
+	return nil
 }
 
 // recordIfNewer records a time unless the record is at least as new.

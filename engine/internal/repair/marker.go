@@ -14,11 +14,11 @@ import (
 )
 
 // marker is the content of IDENTITY during a repair. Layout: [datadir.RepairHeader], the fields as
-// JSON, and the CRC32C of all before, little endian.
+// JSON, and the CRC32C of all preceding bytes, little endian.
 type marker struct {
 	Time     time.Time // names the folders
 	Cause    string
-	LogLost  bool // rather than damaged
+	LogLost  bool // the log is gone, rather than damaged
 	Groups   []codec.GroupID
 	Identity []byte // the file that the marker replaced; nil if there was none
 
@@ -47,6 +47,8 @@ func (n Node) writeMarker(m *marker) error {
 	}
 	b := append([]byte(datadir.RepairHeader), fields...)
 	b = binary.LittleEndian.AppendUint32(b, codec.Checksum(b))
+	// Sync the content before the rename, so that a crash leaves either the old identity or the
+	// whole marker. A torn marker would lose the old identity, and could not be carried out.
 	temp := n.markerName() + tempSuffix
 	err = writeFile(n.FS, temp, b)
 	if err != nil {
@@ -66,7 +68,10 @@ func (n Node) readMarker() (*marker, error) {
 	m, end := new(marker), len(b)-4
 	intact := end >= len(datadir.RepairHeader) && bytes.HasPrefix(b, []byte(datadir.RepairHeader)) &&
 		codec.Checksum(b[:end]) == binary.LittleEndian.Uint32(b[end:])
-	if !intact || json.Unmarshal(b[len(datadir.RepairHeader):end], m) != nil {
+	if intact {
+		err = json.Unmarshal(b[len(datadir.RepairHeader):end], m)
+	}
+	if !intact || err != nil {
 		return nil, fmt.Errorf("%s, which marks the repair, is damaged; delete the node's data and snapshots, "+
 			"and it joins as a new node: %w", n.markerName(), codec.ErrCorrupt)
 	}

@@ -56,14 +56,17 @@ func (n Node) Lock() (unlock func() error, err error) {
 		}
 		held = append(held, lock)
 	}
-	if !exists(n.FS, n.logDir()) { // locking would create it as a file
+	// An open log also locks its folder, which shows that it runs even if its LOCK was deleted. A
+	// missing folder is skipped, since locking would create it as a file.
+	if !exists(n.FS, n.logDir()) {
 		return unlock, nil
 	}
-	lock, err := n.FS.Lock(n.logDir(), folderPerm) // a log holds this one even if its LOCK was deleted
+	lock, err := n.FS.Lock(n.logDir(), folderPerm)
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, errors.Join(fmt.Errorf("directory %s: %w", n.Dir, err), unlock())
 	}
-	if err == nil { // not every file system can lock a folder
+	// Other errors are ignored, because not every file system can lock a folder.
+	if err == nil {
 		held = append(held, lock)
 	}
 	return unlock, nil
@@ -126,7 +129,8 @@ func (d Data) Groups() []codec.GroupID {
 	groups := d.SnapshotGroups()
 	for _, name := range d.node {
 		group, _, listed := parseGroupFile(name)
-		switch number, joined := strings.CutPrefix(name, datadir.Join+"-"); {
+		number, joined := strings.CutPrefix(name, datadir.Join+"-")
+		switch {
 		case listed:
 			groups = append(groups, group)
 		case name == datadir.Join:
@@ -152,8 +156,12 @@ func (n Node) Orphan() (string, error) {
 	}
 	for _, name := range d.log {
 		info, err := n.FS.Stat(filepath.Join(n.logDir(), name))
-		if err != nil || datadir.IsSegment(name) && info.Size > 0 {
-			return "", err // the log is there, and has lost its identity
+		if err != nil {
+			return "", err
+		}
+		if datadir.IsSegment(name) && info.Size > 0 {
+			// The log is still there, and has only lost its identity.
+			return "", nil
 		}
 	}
 	if groups := d.SnapshotGroups(); len(groups) > 0 {
