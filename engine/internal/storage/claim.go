@@ -17,8 +17,9 @@ import (
 
 // Snapshots belong to the log with which they were taken or received. This file keeps a node from
 // starting with those of another log, as after a start at which the data volume was not mounted.
-// An empty log is refused by what the snapshots themselves say. A log that returns after another one
-// has used its directory for snapshots learns that from the claim, a file which names the last log.
+// If the log is empty, the membership in the snapshots shows that they are foreign. If a log
+// returns after another one has used its directory for snapshots, the claim shows that: it is a
+// file that names the last log.
 
 var errOtherLog = errors.New("the snapshots were taken with another log")
 
@@ -29,8 +30,13 @@ func (c *Config) checkClaim(files repair.Node) (err error) {
 		return nil
 	}
 	owner, err := wal.ReadOwner(files.FS, files.Dir)
-	ours := err == nil && owner.ClusterID == c.WAL.ClusterID && (c.WAL.Node == 0 || c.WAL.Node == owner.Node)
-	if !ours { // opening the log creates it, or says what is wrong
+	if err != nil {
+		// Opening the log creates it, or says what is wrong.
+		return nil
+	}
+	otherNode := c.WAL.Node != 0 && c.WAL.Node != owner.Node
+	if owner.ClusterID != c.WAL.ClusterID || otherNode {
+		// Opening the log reports the mismatch.
 		return nil
 	}
 	claim := files.OtherClaim(owner.Incarnation)
@@ -96,15 +102,21 @@ func (c *Config) hasOnlyImports() bool {
 	}
 	groups := data.SnapshotGroups()
 	bases, err := c.newestSnapshots(groups)
-	return err == nil && len(bases) == len(groups) && !slices.ContainsFunc(bases, func(b codec.LogBase) bool { return !origin.IsLeaderless(b.ID) })
+	if err != nil || len(bases) != len(groups) {
+		return false
+	}
+	takenWithLog := func(b codec.LogBase) bool { return !origin.IsLeaderless(b.ID) }
+	return !slices.ContainsFunc(bases, takenWithLog)
 }
 
 // Started is called once the member has accepted its snapshots, whose directory it has locked. If
 // it is the only one, that settles to which log they belong.
 func (g *Group) Started() {
-	if s := g.storage; s.cfg.OnlyGroup == 0 {
+	s := g.storage
+	switch {
+	case s.cfg.OnlyGroup == 0:
 		g.endStart()
-	} else if s.cfg.TakesSnapshots {
+	case s.cfg.TakesSnapshots:
 		s.cfg.claim(s.log.Incarnation())
 	}
 }
@@ -153,7 +165,8 @@ func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation
 // the acknowledged writes since the snapshot. Under a new ID it would take itself for removed. It could
 // also bring the state of an old cluster into a new one with the same name.
 //
-// A log of the program's own, such as one in memory, may begin anew each time.
+// A node without a data directory is exempt: its log, such as one in memory, may be empty at every
+// start.
 func (g *Group) CheckSnapshot(state *codec.LogState) error {
 	c, base := &g.storage.cfg, &state.Snapshot
 	emptyLog := c.WAL.Dir != "" && state.Vote.IsZero() && state.Base.ID.IsZero() && !holdsFrames(state)

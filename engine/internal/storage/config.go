@@ -24,7 +24,7 @@ type Config struct {
 	// Log is the program's own log, or nil for one in files.
 	Log pipeline.Log
 	// Simulation replaces the operating system for the data directory if its FS is set. If it is
-	// Manual, nothing here runs beside the caller, and NewWaiter must be set.
+	// Manual, nothing here runs concurrently with the caller, and NewWaiter must be set.
 	Simulation wal.Simulation
 	// NewWaiter lets the simulator wait in its own time, up to a limit. It is nil for real time.
 	NewWaiter func(limit time.Duration) Waiter
@@ -103,7 +103,11 @@ func (c *Config) SnapshotPlace() space.Place {
 
 // files returns the directories as package repair sees them.
 func (c *Config) files() repair.Node {
-	n := repair.Node{FS: c.DataFS(), Dir: c.WAL.Dir, SnapshotFS: c.SnapshotFS, SnapshotDir: c.SnapshotDir, Logger: c.WAL.Logger}
+	n := repair.Node{
+		FS: c.DataFS(), Dir: c.WAL.Dir,
+		SnapshotFS: c.SnapshotFS, SnapshotDir: c.SnapshotDir,
+		Logger: c.WAL.Logger,
+	}
 	if n.SnapshotFS == nil {
 		n.SnapshotFS = vfs.NewOwned(n.SnapshotDir, nil)
 	}

@@ -27,13 +27,15 @@ func (s *Storage) watchDamage() {
 	if !ok {
 		return
 	}
-	var reported time.Time // only one goroutine of the log calls the function
+	// reported needs no lock, since only one goroutine of the log calls the function.
+	var reported time.Time
 	log.OnDamage(func(id codec.GroupID, upTo codec.Index, cause error) {
 		if m, _ := s.member(id); m != nil {
 			m.heal(upTo, cause)
 		}
 		if s.cfg.OnlyGroup != 0 {
-			return // no other group suffers, and the member itself logs what it can't heal
+			// No other group is affected, and the member itself logs damage that it can't heal.
+			return
 		}
 		err := s.checkHealable(wal.Damage{Group: id, Last: upTo, Cause: cause})
 		if now := s.cfg.Now(); err != nil && now.Sub(reported) >= damageReportInterval {

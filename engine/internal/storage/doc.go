@@ -12,9 +12,9 @@
 // no state on disk, and finds that its groups have leaders without it. Any other node with a damaged
 // log returns that error.
 //
-// Whenever a step fails on a full disk, one thing gives way and the step is repeated: spare files
+// Whenever a step fails on a full disk, one thing is deleted and the step is repeated: spare files
 // and old snapshots make room for the repair's marker, and the data that was set aside makes room
-// for the new log. If nothing is left to give way, the start fails with the disk's error. So does
+// for the new log. If nothing is left to delete, the start fails with the disk's error. So does
 // an attempt that [Config].MayRepeat rules out.
 //
 // # Reading the code
@@ -25,7 +25,7 @@
 //
 //   - claim.go: whether snapshots belong to the log.
 //   - repair.go: whether a node may give up its data. Package repair moves the files.
-//   - space.go: who is asked for space. Package space has the order in which files give way.
+//   - space.go: how space is freed. Package space has the order in which files are deleted.
 //   - removed.go: when the files of a removed group are deleted.
-//   - damage.go: who purges an entry that the open log can't read.
+//   - damage.go: how an entry that the open log can't read is purged.
 package storage

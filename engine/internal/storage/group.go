@@ -18,7 +18,8 @@ import (
 type Group struct {
 	storage *Storage
 	id      codec.GroupID
-	log     pipeline.Log // closing it ends only this member's use, unless that is the only one
+	// log is the member's view of the log. On a host, closing it ends only this member's use.
+	log pipeline.Log
 }
 
 // Member is how the storage asks a running member for space. Its functions must not block, and
@@ -33,7 +34,9 @@ type Member struct {
 
 // Group begins a member's use of its files, which [Group.Close] ends. The group must not be open.
 func (s *Storage) Group(id codec.GroupID) *Group {
-	s.stopDeleting(id) // a later attempt would delete the new member's snapshots
+	// If the group was removed earlier, a retry of that deletion would hit the new snapshots.
+	s.stopDeleting(id)
+	// Mark the group as in use, so that a full disk no longer treats it as closed.
 	s.setMember(id, nil)
 	g := &Group{storage: s, id: id, log: s.log}
 	if s.cfg.OnlyGroup == 0 {
@@ -46,6 +49,7 @@ func (s *Storage) Group(id codec.GroupID) *Group {
 func (g *Group) List(sm pipeline.StateMachine) {
 	_, keepsOwnState := sm.(pipeline.OnDisk)
 	g.storage.list.Opening(g.id, keepsOwnState)
+	// A simulation must be repeatable, so the list's goroutine may not outlive this call.
 	if g.storage.cfg.Simulation.Manual {
 		g.storage.list.Wait()
 	}
@@ -71,6 +75,7 @@ func (g *Group) ConfigureSnapshots(c *snapshots.Config) {
 	if c.LogRoom == nil {
 		c.LogRoom = s.logRoom
 	}
+	// A host has locked a separate directory for all its groups. A lone member locks it itself.
 	if s.cfg.SnapshotDir != "" && s.lock == nil {
 		c.Lock = datadir.Lock
 	}
@@ -89,9 +94,9 @@ func (g *Group) Register(m Member) {
 
 // endStart marks the member as started. It now decides which snapshots to delete on a full disk.
 func (g *Group) endStart() {
-	if offered, _ := g.storage.member(g.id); offered != nil {
+	if registered, _ := g.storage.member(g.id); registered != nil {
 		// Other goroutines read the registered member without the lock, so it is replaced, not changed.
-		started := *offered
+		started := *registered
 		started.starting = false
 		g.storage.setMember(g.id, &started)
 	}
@@ -124,7 +129,7 @@ func (s *Storage) member(id codec.GroupID) (m *Member, groups int) {
 }
 
 // registered returns the members that can be asked, in the order of their groups.
-func (s *Storage) offered() (all []*Member) {
+func (s *Storage) registered() (all []*Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(s.members)) {
@@ -139,6 +144,8 @@ func (s *Storage) offered() (all []*Member) {
 func (s *Storage) whileClosed(id codec.GroupID, free func() bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, inUse := s.members[id]
-	return !inUse && free()
+	if _, inUse := s.members[id]; inUse {
+		return false
+	}
+	return free()
 }

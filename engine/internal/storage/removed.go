@@ -16,7 +16,7 @@ const deleteAgainAfter = time.Second
 // Removed deletes the other files of a group that was removed from the log, and is not open. If the
 // system refuses, Removed returns the error, and goes on trying in the background.
 func (s *Storage) Removed(group codec.GroupID) error {
-	// The group counts as in use, so that a full disk doesn't take the same files meanwhile.
+	// Mark the group as in use, so that a full disk doesn't delete the same files concurrently.
 	s.setMember(group, nil)
 	defer s.forgetMember(group)
 	s.list.Removed(group)
@@ -61,10 +61,13 @@ func (s *Storage) keepDeleting(files *snapshots.Config) {
 	// Goroutine: deletes the files; ends when they are gone, or by stopDeleting, which Close calls.
 	go func() {
 		defer close(done)
-		for kept := true; kept; kept = errors.Is(files.Remove(), snapshots.ErrKept) {
+		for {
 			select {
 			case <-time.After(deleteAgainAfter):
 			case <-ctx.Done():
+				return
+			}
+			if err := files.Remove(); !errors.Is(err, snapshots.ErrKept) {
 				return
 			}
 		}

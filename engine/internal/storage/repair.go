@@ -18,8 +18,9 @@ import (
 
 // Repair is a repair that was finished at this start.
 type Repair struct {
-	Cause  error
-	Dir    string          // has the old data unless a full disk needed its space; "" if there was none
+	Cause error
+	// Dir has the old data, unless a full disk needed its space. It is "" if there was none.
+	Dir    string
 	groups []codec.GroupID // in ascending order
 }
 
@@ -34,7 +35,8 @@ func (r *Repair) Had(group codec.GroupID) bool {
 
 // lostLog returns an error if the directories have files of a log that is gone.
 func lostLog(files repair.Node) error {
-	orphan, _ := files.Orphan() // opening the node reports a directory that can't be read
+	// If a directory can't be read, opening the node reports that.
+	orphan, _ := files.Orphan()
 	if orphan == "" {
 		return nil
 	}
@@ -51,7 +53,7 @@ func (c *Config) repair(files repair.Node, damage error) (_ *Repair, err error) 
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
 
-	// Start has looked without the lock, so look again.
+	// Start has looked without the lock. Another process may have begun or finished a repair since.
 	var cause error
 	if !files.Begun() {
 		cause = damage
@@ -110,6 +112,7 @@ func (c *Config) beginRepair(files repair.Node, why repair.Reason) error {
 	if err := data.CheckManual(); err != nil {
 		return err
 	}
+	// The interval and the list of groups protect only a log that still exists.
 	if !why.LogLost {
 		if err := c.checkGivingUpLog(files, data); err != nil {
 			return err
@@ -134,7 +137,7 @@ func (c *Config) checkGivingUpLog(files repair.Node, data repair.Data) error {
 	if c.OnlyGroup != 0 {
 		return nil
 	}
-	// A damaged log can't tell its groups. Without a complete list, one of them could lose the last
+	// A damaged log can't name its groups. Without a complete list, one of them could lose the last
 	// copy of an entry without having been asked.
 	return data.CheckListed()
 }

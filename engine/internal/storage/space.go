@@ -32,11 +32,12 @@ const (
 	batchSpace = 8 << 20
 	// nearlyFullBatches is one more than the batches that the log wants room for before it asks for help.
 	nearlyFullBatches = 4
-	// A group that frees space in the log keeps a little behind its snapshot, so that a peer which
-	// is slightly behind needs only that: this part of a file, or, if the log is too large, of all
-	// that it may keep, shared by all groups.
+	// A group that frees space in the log keeps some entries behind its snapshot, so that a peer
+	// that is slightly behind needs no snapshot. It keeps 1/keptOfFile of a segment. If the log is
+	// too large, all groups share 1/keptOfLog of its limit or of the free space instead.
 	keptOfFile, keptOfLog = 64, 4
-	keptMin               = 64 << 10 // for one group of a log that is too large
+	// keptMin is the least that one group keeps if the log is too large.
+	keptMin = 64 << 10
 	// purgeWait bounds how long a snapshot waits for the space of purged entries. A log that takes
 	// longer is stuck itself.
 	purgeWait = 10 * time.Second
@@ -46,7 +47,7 @@ func (c *Config) segmentBytes() int64 {
 	return int64(cmp.Or(c.WAL.SegmentBytes, wal.SegmentBytesDefault))
 }
 
-// order returns the directories in which files give way. The caller adds the log and the groups.
+// order returns the directories in which space may be freed. The caller adds the log and groups.
 func (c *Config) order(log, snapshots space.Place) *space.Order {
 	none := func() bool { return false }
 	o := &space.Order{
@@ -72,9 +73,12 @@ func (c *Config) freeWhileClosed() bool {
 	for _, root := range o.Roots {
 		lock, err := root.FS.Lock(filepath.Join(root.Dir, datadir.Lock), 0o600)
 		if errors.Is(err, vfs.ErrLocked) {
-			return false // another process may be writing the files that look like leftovers
+			// Another process may be writing the files that look like leftovers.
+			return false
 		}
-		if err == nil { // a full disk may have no room for the file, and then nobody has locked it
+		// Go on after any other error. A full disk may have no room for the lock file, and then no
+		// process has locked it.
+		if err == nil {
 			defer lock.Close()
 		}
 	}
@@ -86,9 +90,10 @@ func (c *Config) freeWhileClosed() bool {
 	return o.ForOpen()
 }
 
-// order returns what gives way now. Groups come and go, so it is made for each use.
+// order returns the current sources of space. Groups come and go, so it is built for each use.
 func (s *Storage) order() *space.Order {
-	o, members := s.cfg.order(s.logPlace, s.snapshotPlace), s.offered()
+	o := s.cfg.order(s.logPlace, s.snapshotPlace)
+	members := s.registered()
 	for _, m := range members {
 		if m.starting {
 			o.Starting = append(o.Starting, m.Snapshots)
@@ -102,7 +107,8 @@ func (s *Storage) order() *space.Order {
 	if log, ok := s.log.(optional.Reclaimer); ok {
 		o.PurgeKept = func() bool { return s.purgeKept(members, log) }
 	}
-	// A host needs space before the program has opened all groups, so closed ones give way too.
+	// A host may need space before the program has opened all groups, so it also deletes files of
+	// closed ones.
 	if s.cfg.OnlyGroup == 0 {
 		o.Closed = &space.Closed{Cluster: s.cfg.WAL.ClusterID, Base: unknownBase, WhileClosed: s.whileClosed}
 		if log, ok := s.log.(optional.PurgeReporter); ok {
@@ -118,8 +124,8 @@ type forSnapshot struct{ storage *Storage }
 // FreeSpares is called by the store of snapshots.
 func (f forSnapshot) FreeSpares() bool { return f.storage.order().ForSnapshot() }
 
-// offerSpace lets the log ask for space: for files when a write has failed, and for purges before
-// that, since a purge must itself be written.
+// offerSpace lets the log ask for space. It has files deleted when a write has failed. It asks for
+// purges before the disk is full, since a purge must itself be written.
 func (s *Storage) offerSpace() {
 	if log, ok := s.log.(optional.DiskSharer); ok {
 		log.OnFullDisk(func() bool { return s.order().ForLog() })
@@ -195,11 +201,16 @@ func (s *Storage) purgeKept(members []*Member, log optional.Reclaimer) (purged b
 	// Ask all groups before waiting for any, so that one sync covers their purges.
 	var asked []*purge
 	for _, m := range members {
-		// A member that closes never answers: it waits for the caller, which may be writing its snapshot.
-		upTo, p := m.Snapshots.KeptUpTo(), new(purge)
+		upTo := m.Snapshots.KeptUpTo()
+		// The request also ends with the member. One that closes never answers: it waits for this
+		// caller, which may be writing its snapshot.
+		p := new(purge)
 		p.ended, p.end = context.WithCancelCause(m.Snapshots.Ending())
 		defer p.end(nil)
-		if upTo != 0 && m.Request(replica.Purge{Caller: p, Index: upTo, KeptAfter: upTo}) {
+		if upTo == 0 {
+			continue
+		}
+		if m.Request(replica.Purge{Caller: p, Index: upTo, KeptAfter: upTo}) {
 			asked = append(asked, p)
 		}
 	}
@@ -221,12 +232,13 @@ func (s *Storage) purgeKept(members []*Member, log optional.Reclaimer) (purged b
 	return purged
 }
 
-// keptUrgently returns how much of a log that takes up too much may remain behind snapshots: a part
-// of what it may take up, and of the free space.
+// keptUrgently returns how many bytes may remain behind snapshots if the log is too large: a
+// fraction of its limit or of the free space, whichever is less.
 func (s *Storage) keptUrgently() int64 { return min(s.cfg.LogBytesMax, s.freeForLog()) / keptOfLog }
 
-// keptForPeers returns how much may remain behind snapshots for peers that catch up. That yields
-// only to a nearly full disk: under a host's limit, a large group could never fill a new member.
+// keptForPeers returns how many bytes may remain behind snapshots for peers that catch up. Only a
+// nearly full disk limits that. If a host's limit applied, a new member of a large group could
+// never catch up.
 func (s *Storage) keptForPeers() int64 {
 	if free := s.freeForLog(); free < s.nearlyFullBytes() {
 		return free / keptOfLog

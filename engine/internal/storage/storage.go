@@ -27,7 +27,8 @@ type Storage struct {
 	logPlace, snapshotPlace space.Place
 	lastRepair              time.Time
 	list                    *repair.GroupList // nil unless a host keeps its log in files
-	lock                    io.Closer         // of a host's separate directory for snapshots, or nil
+	// lock is a host's lock on its separate directory for snapshots, or nil.
+	lock io.Closer
 
 	// mu guards members. There is no single owner: groups are opened and closed independently, and
 	// the log asks for space on goroutines of its own.
@@ -36,7 +37,8 @@ type Storage struct {
 	// for space.
 	members map[codec.GroupID]*Member
 
-	// deleting maps each removed group whose files were refused to a func() that ends the retries.
+	// deleting has the removed groups whose files could not be deleted yet. Each value is a func()
+	// that ends the retries.
 	deleting sync.Map
 }
 
@@ -106,8 +108,9 @@ func (c *Config) openLog() (pipeline.Log, error) {
 // snapshots, if it takes any.
 func (s *Storage) prepareForOne() error {
 	c := &s.cfg
+	// An import keeps the group of its export, since it can't know whether a host or a lone node
+	// will open it. So a single other group may be an import that is meant for this node.
 	if others := s.otherGroups(); len(others) == 1 && c.hasLogFiles() && c.Renumber != nil {
-		// An import can't know whether a host or a lone node will open it.
 		if err := c.Renumber(s.log.(FileLog).Log, others[0]); err != nil {
 			return fmt.Errorf("making the import of group %d in %s the only group: %w", others[0], c.WAL.Dir, err)
 		}
@@ -207,7 +210,7 @@ func (s *Storage) Close() error {
 	for group := range s.deleting.Range {
 		s.stopDeleting(group.(codec.GroupID))
 	}
-	// The list is written under the log's lock.
+	// Finish the list before closing the log, since only the log's lock keeps other processes out.
 	s.list.Wait()
 	err := s.log.Close()
 	if s.lock != nil {
