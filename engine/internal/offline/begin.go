@@ -30,16 +30,19 @@ type State struct {
 
 // Begin makes the only member of a new cluster, in which each group's log begins after an index with a state from a reader.
 //
-// A group looks as if a leader of term 1 had written entries up to there, and they were purged. So no rule of the protocol knows
-// about it, and nodes of every version can join. That leader's ID and the cluster's fingerprint are random: no other cluster has
-// them, even if it begins with the same index and member.
+// A group looks as if a leader of term 1 had written entries up to there, and they were purged. So
+// the protocol needs no rule for it, and nodes of every version can join. That leader's ID and the
+// cluster's fingerprint are random: no other cluster has them, even if it begins with the same
+// index and member.
 //
 // Each state passes through its state machine. That checks it, and gives the snapshot of an [pipeline.OnDisk] its log ID.
 func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 	if err := t.ClearUnfinished(fsys); err != nil {
 		return err
 	}
-	if err := t.mustBeEmpty(fsys); err != nil { // before a state on disk is replaced
+	// Loading a state replaces the data of a state machine on disk. So check the directories and
+	// all state machines before loading the first.
+	if err := t.mustBeEmpty(fsys); err != nil {
 		return err
 	}
 	for _, s := range states {
@@ -57,14 +60,17 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 		member.Incarnation = log.Incarnation()
 		registry := identity.NewRegistry(member.ID, log)
 		for _, s := range states {
-			id, m := codec.LogID{Leader: leader, Index: s.At}, codec.NewMembership(codec.SeveralLeadersPerTerm, member)
+			id := codec.LogID{Leader: leader, Index: s.At}
+			m := codec.NewMembership(codec.SeveralLeadersPerTerm, member)
 			m.Level = s.Level
 			base := codec.LogBase{ID: id, Membership: codec.MembershipRecord{ID: id, Membership: m}}
 			if err := t.writeFirstSnapshot(&s, base); err != nil {
 				return inGroup(s.Group, len(states), err)
 			}
-			registry.Metadata(s.Group, func(codec.NodeID) {}).SaveFingerprint(rand.Uint64() | 1) // durable once the log is closed
-			if err := writeGroup(log, s.Group, &codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: leader}, Jump: &base}); err != nil {
+			// A fingerprint of 0 would mean none. This one is durable once the log is closed.
+			registry.Metadata(s.Group, func(codec.NodeID) {}).SaveFingerprint(rand.Uint64() | 1)
+			first := codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: leader}, Jump: &base}
+			if err := writeGroup(log, s.Group, &first); err != nil {
 				return err
 			}
 		}
@@ -111,7 +117,9 @@ func (t *Target) writeFirstSnapshot(s *State, base codec.LogBase) (err error) {
 	if err != nil {
 		return err
 	}
-	w, err := store.Create(snapshot.Meta{Base: base, Sessions: snapshots.ClockAt(base.ID, s.Clock), Past: peers.RandomDigest(rand.Uint64())})
+	w, err := store.Create(snapshot.Meta{
+		Base: base, Sessions: snapshots.ClockAt(base.ID, s.Clock), Past: peers.RandomDigest(rand.Uint64()),
+	})
 	if err == nil {
 		err = snapshots.WriteState(source, base.ID.Index, w, snapshots.WarnOfCount(t.Urgent))
 		if err == nil {

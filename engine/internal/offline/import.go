@@ -25,7 +25,7 @@ type Export struct {
 	ResetTime bool
 }
 
-// plannedImport is an export that was verified, and what it becomes.
+// plannedImport is a verified export, with the group, snapshot and vote that it becomes.
 type plannedImport struct {
 	dir   string
 	hash  [32]byte
@@ -105,6 +105,9 @@ func planImport(e Export, m codec.Membership) (plannedImport, error) {
 func (t *Target) writeImports(log *wal.Log, planned []plannedImport) error {
 	for i := range planned {
 		p := &planned[i]
+		// The snapshot comes first, because the vote makes the group exist. A crash in between
+		// leaves only a snapshot, which a repeated call deletes. In the other order, it would leave
+		// a group without its state.
 		err := t.writeImportedState(p)
 		if err == nil {
 			// The node makes its log begin at the snapshot when it is opened.
@@ -123,6 +126,7 @@ func (t *Target) writeImportedState(p *plannedImport) error {
 		return err
 	}
 	defer from.Close() // it was only read
+	// The export was closed after planImport had verified it, so this may be another one.
 	if from.Info().Hash != p.hash {
 		return fmt.Errorf("%s was replaced during the import", brief.Value(p.dir))
 	}
@@ -130,7 +134,7 @@ func (t *Target) writeImportedState(p *plannedImport) error {
 }
 
 // mayAdd checks, without changing it, that a directory with files is that of the target and holds
-// only imports. occupied is the error for a directory that is no node's.
+// only imports. occupied is the error to return if the directory does not belong to a node.
 func (t *Target) mayAdd(fsys vfs.FS, occupied error) error {
 	if !exists(fsys, filepath.Join(t.Log.Dir, identityFile)) {
 		return occupied
@@ -147,7 +151,8 @@ func (t *Target) mayAdd(fsys vfs.FS, occupied error) error {
 		return occupied
 	}
 	if f.Owner.ClusterID != t.Log.ClusterID || f.Owner.Node != t.Log.Node {
-		return fmt.Errorf("it belongs to node %d of cluster %s: %w", f.Owner.Node, brief.Value(f.Owner.ClusterID), occupied)
+		return fmt.Errorf("it belongs to node %d of cluster %s: %w",
+			f.Owner.Node, brief.Value(f.Owner.ClusterID), occupied)
 	}
 	_, err = t.importedGroups(f.Log)
 	return err
@@ -156,8 +161,10 @@ func (t *Target) mayAdd(fsys vfs.FS, occupied error) error {
 // importedGroups returns the first entry of each group in a log, whose ID has the fingerprint of
 // its import. The error wraps [fs.ErrExist] unless all groups are as an import has left them.
 func (t *Target) importedGroups(log *wal.Log) (map[codec.GroupID]codec.LogID, error) {
-	used := fmt.Errorf("%s belongs to a node that has run, want an empty directory, or one with imports only: %w", t.Log.Dir, fs.ErrExist)
-	// A node records its epoch among the peers when it starts.
+	used := fmt.Errorf("%s belongs to a node that has run, want an empty directory, or one with imports only: %w",
+		t.Log.Dir, fs.ErrExist)
+	// An import leaves at least one group, and removes none. It records no peers either, whereas a
+	// node records its own epoch among them when it starts.
 	if len(log.Groups()) == 0 || len(log.GroupsRemoved()) > 0 || len(log.Peers()) > 0 {
 		return nil, used
 	}
@@ -167,6 +174,7 @@ func (t *Target) importedGroups(log *wal.Log) (map[codec.GroupID]codec.LogID, er
 		if err != nil {
 			return nil, err
 		}
+		// An import writes nothing but its vote to the log.
 		if !origin.IsImportVote(state.Vote) || !state.Base.ID.IsZero() || len(state.Frames) > 0 {
 			return nil, used
 		}
@@ -175,7 +183,9 @@ func (t *Target) importedGroups(log *wal.Log) (map[codec.GroupID]codec.LogID, er
 			return nil, err
 		}
 		if !origin.IsImport(base.ID) {
-			return nil, fmt.Errorf("%s has no snapshot of group %d, want the directory for snapshots of the earlier import: %w", t.Snapshots.Dir, group, fs.ErrExist)
+			return nil, fmt.Errorf(
+				"%s has no snapshot of group %d, want the directory for snapshots of the earlier import: %w",
+				t.Snapshots.Dir, group, fs.ErrExist)
 		}
 		first[group] = base.Membership.ID
 	}
@@ -209,21 +219,25 @@ func (t *Target) add(fsys vfs.FS, planned []plannedImport) (err error) {
 		}
 		defer lock.Close() // nothing was written to it
 	}
-	held, err := t.importedGroups(log) // again, since the node may have run before the lock was taken
+	// Check again: the node may have run since mayAdd released the lock.
+	held, err := t.importedGroups(log)
 	if err != nil {
 		return err
 	}
 	var missing []plannedImport
 	for _, p := range planned {
-		switch first, has := held[p.group]; {
+		first, has := held[p.group]
+		switch {
 		case !has:
 			missing = append(missing, p)
 		case first != p.meta.Base.Membership.ID:
-			return fmt.Errorf("%s has another import as group %d, want an empty directory, or another group: %w", t.Log.Dir, p.group, fs.ErrExist)
+			return fmt.Errorf("%s has another import as group %d, want an empty directory, or another group: %w",
+				t.Log.Dir, p.group, fs.ErrExist)
 		}
 	}
 	if len(missing) == 0 {
-		return fmt.Errorf("%s already has this import, want an empty directory, or another group: %w", t.Log.Dir, fs.ErrExist)
+		return fmt.Errorf("%s already has this import, want an empty directory, or another group: %w",
+			t.Log.Dir, fs.ErrExist)
 	}
 	for _, p := range missing {
 		if err := t.clearInterrupted(p.group); err != nil {

@@ -35,40 +35,45 @@ func (t *Target) snapshots(group codec.GroupID) snapshot.Config {
 	return c
 }
 
-// identityFile makes a directory that of a node: a log without it is rejected. Until the recovery is complete, it has the other name.
+// identityFile marks a directory as that of a node: a log without it is rejected. Until an import
+// or a recovery is complete, the file is named identityUnfinished.
 const (
 	identityFile       = "IDENTITY"
 	identityUnfinished = "IDENTITY.unfinished"
 )
 
-// make makes the data directory of a new node. write gets its empty log, and stores what belongs to it. The order makes that atomic: first a log
-// without an identity, which is rejected, then everything else, and the identity last.
+// make creates the data directory of a new node. write gets its empty log, and stores the node's
+// data. The order makes that atomic: first a log without an identity, which is rejected, then
+// everything else, and the identity last.
 func (t *Target) make(fsys vfs.FS, write func(*wal.Log) error) (err error) {
+	// Check the directory for snapshots first, so that a refusal creates no data directory.
 	if t.Apart {
-		if err := MustBeEmpty(t.Snapshots.FS, t.Snapshots.Dir); err != nil { // before the other one is made
+		if err := MustBeEmpty(t.Snapshots.FS, t.Snapshots.Dir); err != nil {
 			return err
 		}
 	}
-	release, err := claim(fsys, t.Log.Dir)
+	release, err := lockEmpty(fsys, t.Log.Dir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, release()) }()
 	t.inheritOwner()
 	if t.Apart {
-		release, err := claim(t.Snapshots.FS, t.Snapshots.Dir)
+		release, err := lockEmpty(t.Snapshots.FS, t.Snapshots.Dir)
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, release()) }()
 	}
 	identity, unfinished := filepath.Join(t.Log.Dir, identityFile), filepath.Join(t.Log.Dir, identityUnfinished)
-	log, err := wal.OpenSimulation(t.Log, wal.Simulation{FS: &renaming{fsys, identity, unfinished}, Random: rand.Reader})
+	logFS := &renaming{FS: fsys, name: identity, stored: unfinished}
+	log, err := wal.OpenSimulation(t.Log, wal.Simulation{FS: logFS, Random: rand.Reader})
 	if err != nil {
 		return err
 	}
 	if t.Apart {
-		// The claim proves to [Target.ClearUnfinished] that the snapshots there belong to this attempt.
+		// The claim proves to [Target.ClearUnfinished] that the snapshots there belong to this
+		// attempt. It precedes them, or a crash would leave snapshots that no retry may delete.
 		err = writeClaim(t.Snapshots.FS, t.Snapshots.Dir, log.Incarnation())
 	}
 	if err == nil {
@@ -77,6 +82,8 @@ func (t *Target) make(fsys vfs.FS, write func(*wal.Log) error) (err error) {
 	if err = errors.Join(err, log.Close()); err != nil {
 		return err
 	}
+	// The log is closed, so everything is durable. A crash before this rename leaves a directory
+	// that no node opens, and that a repeated call clears.
 	if err := fsys.Rename(unfinished, identity); err != nil {
 		return err
 	}
@@ -90,8 +97,9 @@ func (t *Target) inheritOwner() {
 	}
 }
 
-// claim locks a directory for a new node, which must be empty, so that only one is made there.
-func claim(fsys vfs.FS, dir string) (release func() error, err error) {
+// lockEmpty creates and locks a directory, so that only one node is made there. The directory must
+// be empty, except for the claims of earlier logs, which lockEmpty deletes.
+func lockEmpty(fsys vfs.FS, dir string) (release func() error, err error) {
 	if err := MustBeEmpty(fsys, dir); err != nil {
 		return nil, err
 	}
@@ -102,7 +110,8 @@ func claim(fsys vfs.FS, dir string) (release func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = MustBeEmpty(fsys, dir) // somebody else may have had the lock
+	// Check again: another call may have filled the directory before this one got the lock.
+	err = MustBeEmpty(fsys, dir)
 	if err == nil {
 		err = removeClaims(fsys, dir)
 	}
@@ -155,7 +164,8 @@ func MustBeEmpty(fsys vfs.FS, dir string) error {
 	case err != nil:
 		return err
 	case len(names) > 0:
-		return fmt.Errorf("%s has %d files, such as %s, want an empty directory: %w", dir, len(names), names[0], fs.ErrExist)
+		return fmt.Errorf("%s has %d files, such as %s, want an empty directory: %w",
+			dir, len(names), names[0], fs.ErrExist)
 	}
 	return nil
 }
@@ -165,8 +175,12 @@ func MustBeEmpty(fsys vfs.FS, dir string) error {
 func MustBeApart(call string, written, read []string) error {
 	for _, w := range written {
 		for _, r := range read {
-			if w != "" && r != "" && (inside(w, r) || inside(r, w)) {
-				return fault.Argument(call, w, fmt.Sprintf("a directory that is neither inside of %s nor around it", brief.Value(r)))
+			if w == "" || r == "" {
+				continue
+			}
+			if inside(w, r) || inside(r, w) {
+				want := fmt.Sprintf("a directory that is neither inside of %s nor around it", brief.Value(r))
+				return fault.Argument(call, w, want)
 			}
 		}
 	}
@@ -216,6 +230,7 @@ func (r *renaming) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, 
 
 // Lock implements [vfs.FS].
 func (r *renaming) Lock(name string, perm fs.FileMode) (io.Closer, error) {
+	// The caller holds this lock already, so the log would fail to take it.
 	if filepath.Base(name) == LockFile {
 		return io.NopCloser(nil), nil
 	}

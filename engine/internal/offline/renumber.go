@@ -13,12 +13,12 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// Renumber makes an imported group the first one, which is that of a node without a host. It does
+// Renumber turns an imported group into group 1, the group of a node without a host. It does
 // nothing if the group has taken part in an election, or the log has a first group of its own.
 //
 // It copies the snapshot, deletes the original, begins the new group's log, and removes the old
 // group. Each step is durable before the next, and a repeated call continues after an interruption.
-// The missing original tells that apart from a directory with two imports.
+// The missing original distinguishes an interrupted call from a directory with two imports.
 func (t *Target) Renumber(log *wal.Log, from codec.GroupID) error {
 	old, err := readGroup(log, from)
 	if err != nil || !isUnusedImport(&old) {
@@ -38,11 +38,17 @@ func (t *Target) Renumber(log *wal.Log, from codec.GroupID) error {
 	}
 	registry := identity.NewRegistry(t.Log.Node, log)
 	if fingerprint := registry.Metadata(from, func(codec.NodeID) {}).Fingerprint(); fingerprint != 0 {
-		registry.Metadata(firstGroup, func(codec.NodeID) {}).SaveFingerprint(fingerprint) // durable with the next write
+		// The fingerprint becomes durable with the next write.
+		registry.Metadata(firstGroup, func(codec.NodeID) {}).SaveFingerprint(fingerprint)
 	}
 	begun, err := readGroup(log, firstGroup)
-	if err != nil || (!begun.Vote.IsZero() && begun.Vote != old.Vote) {
+	if err != nil {
 		return err
+	}
+	// An interrupted call may have written the old group's vote already. Any other vote belongs to
+	// a first group that is not this import.
+	if !begun.Vote.IsZero() && begun.Vote != old.Vote {
+		return nil
 	}
 	first := codec.LogWrite{HasVote: true, Vote: old.Vote}
 	if begun.Base.ID.IsZero() && !old.Base.ID.IsZero() {
@@ -51,6 +57,8 @@ func (t *Target) Renumber(log *wal.Log, from codec.GroupID) error {
 	if err := writeGroup(log, firstGroup, &first); err != nil {
 		return err
 	}
+	// The old group goes last. Until then, the next start finds it and calls Renumber again. If it
+	// went first, a crash would lose its vote and its base.
 	return writeGroup(log, from, &codec.LogWrite{Remove: true})
 }
 
@@ -81,16 +89,20 @@ func (t *Target) moveSnapshot(log *wal.Log, from codec.GroupID, old *codec.LogSt
 		return false, err
 	}
 	isImport := func(id codec.LogID) bool { return origin.IsImport(id) || (!id.IsZero() && id == old.Base.ID) }
-	switch taken, _ := log.HasGroup(firstGroup); {
+	taken, _ := log.HasGroup(firstGroup)
+	switch {
 	case original.ID.IsZero() && isImport(copied.ID):
+		// An interrupted call has made the copy and deleted the original. Its folder may be left.
 	case taken || !isImport(original.ID):
 		return false, nil
 	case copied.ID.IsZero() || origin.Same(&copied, &original):
-		// An earlier copy may lack a durable name.
+		// Copy even if an interrupted call has done so, since the name of its copy may not be
+		// durable. A power cut after the original is deleted would then lose the state.
 		if err := t.copyToFirstGroup(from); err != nil {
 			return false, err
 		}
 	default:
+		// The first group has a different snapshot, which must not be replaced.
 		return false, nil
 	}
 	cfg := t.snapshots(from)

@@ -22,15 +22,16 @@ func (t *Target) ClearUnfinished(fsys vfs.FS) error {
 		return clearIfUnfinished(fsys, t.Log.Dir, func() error { return nil })
 	}
 	t.inheritOwner()
-	// The snapshots go first, since only the unfinished identity proves whose they are.
+	// The snapshots go first, since only the unfinished identity proves whose they are. In the
+	// other order, a crash would leave snapshots that no repeated call may delete.
 	if err := clearIfUnfinished(fsys, t.Log.Dir, func() error { return t.clearClaimed(fsys) }); err != nil {
 		return err
 	}
 	return clearIfUnfinished(t.Snapshots.FS, t.Snapshots.Dir, func() error { return nil })
 }
 
-// clearIfUnfinished calls first and empties a directory, if that is unfinished while this call
-// holds its lock. Without the lock, another call may finish it at any moment.
+// clearIfUnfinished empties a directory if it is unfinished. It calls first before it deletes
+// anything.
 func clearIfUnfinished(fsys vfs.FS, dir string, first func() error) error {
 	if !isUnfinished(fsys, dir) {
 		return nil
@@ -40,14 +41,15 @@ func clearIfUnfinished(fsys vfs.FS, dir string, first func() error) error {
 		return err
 	}
 	defer lock.Close() // nothing was written to it
+	// Check again: another call may have finished the node before this one got the lock.
 	if !isUnfinished(fsys, dir) {
 		return nil
 	}
 	if err := first(); err != nil {
 		return err
 	}
-	// Another call may be waiting for the lock. The unfinished identity proves that the rest may be
-	// deleted, so it goes last.
+	// The lock file stays, since another call may be about to lock it. The unfinished identity goes
+	// last: after a crash in between, it is the proof that the rest may be deleted.
 	written := func(name string) bool {
 		return name != LockFile && name != identityUnfinished && !datadir.IsDesktopFile(name)
 	}
@@ -59,13 +61,19 @@ func clearIfUnfinished(fsys vfs.FS, dir string, first func() error) error {
 
 // clearClaimed deletes the snapshots in their separate directory, if the unfinished log has claimed it.
 func (t *Target) clearClaimed(fsys vfs.FS) error {
-	unfinished := &renaming{fsys, filepath.Join(t.Log.Dir, identityFile), filepath.Join(t.Log.Dir, identityUnfinished)}
+	unfinished := &renaming{
+		FS: fsys, name: filepath.Join(t.Log.Dir, identityFile), stored: filepath.Join(t.Log.Dir, identityUnfinished),
+	}
 	owner, err := wal.ReadOwner(unfinished, t.Log.Dir)
-	if failed := (*fs.PathError)(nil); errors.As(err, &failed) && !errors.Is(err, fs.ErrNotExist) {
+	// Stop if the identity exists but can't be read. The caller would go on to delete it, and with
+	// it the proof of whose the snapshots are.
+	unreadable := errors.As(err, new(*fs.PathError)) && !errors.Is(err, fs.ErrNotExist)
+	if unreadable {
 		return err
 	}
 	if err != nil || !exists(t.Snapshots.FS, claimFile(t.Snapshots.Dir, owner.Incarnation)) {
-		return nil // the attempt ended before it wrote anything there
+		// The attempt ended before it wrote anything there.
+		return nil
 	}
 	lock, err := t.Snapshots.FS.Lock(filepath.Join(t.Snapshots.Dir, LockFile), 0o600)
 	if err != nil {
@@ -90,8 +98,10 @@ func clearSnapshots(fsys vfs.FS, folder string) error {
 	if !exists(fsys, folder) {
 		return nil
 	}
-	// The digests go first, since the folder is how a repeated call finds them.
-	if err := removeWhere(fsys, parent, func(name string) bool { return name == own+datadir.PastSuffix }); err != nil {
+	// The digests go first. A repeated call finds them only through the folder, so in the other
+	// order a crash would leave them behind for good.
+	isDigests := func(name string) bool { return name == own+datadir.PastSuffix }
+	if err := removeWhere(fsys, parent, isDigests); err != nil {
 		return err
 	}
 	if err := removeWhere(fsys, folder, datadir.IsSnapshotFile); err != nil {
@@ -146,7 +156,7 @@ func isUnfinished(fsys vfs.FS, dir string) bool {
 	return len(names) > 0 && hasOnlyBeginnings(fsys, dir, "")
 }
 
-// isForeign reports whether an import or a recovery writes nothing under that name in a data directory.
+// isForeign reports whether a name in a data directory is one that no import or recovery writes.
 func isForeign(name string) bool {
 	written := []string{LockFile, identityUnfinished, datadir.LogFolder, datadir.SnapshotFolder}
 	return !slices.Contains(written, name) && !datadir.IsNodeFile(name)
