@@ -27,6 +27,7 @@ func (r *Raft) WaitApplied(ctx context.Context, index Index) error {
 	if r.cfg.Witness {
 		return r.noState()
 	}
+	// Check the index again after a failed wait: if it was applied meanwhile, the call succeeds.
 	var err error
 	for r.loop.Applier.Applied() < index {
 		if err != nil {
@@ -51,7 +52,10 @@ func (r *Raft) awaitProgress(ctx context.Context, index Index) error {
 	case <-progress:
 	case <-now.changed:
 	case <-ctx.Done():
-		return &LagError{Node: r.cfg.NodeID, Index: index, Applied: applier.Applied(), Cause: pipeline.ContextEnded(ctx), Group: r.groupInErrors()}
+		return &LagError{
+			Node: r.cfg.NodeID, Index: index, Applied: applier.Applied(),
+			Cause: pipeline.ContextEnded(ctx), Group: r.groupInErrors(),
+		}
 	case <-r.stopped:
 		return r.stoppedErr()
 	}

@@ -10,18 +10,19 @@ import (
 //
 // Owner: the group's loop. Any goroutine may read waited.
 type commitWait struct {
-	// waiting is set if the previous round left this leader with uncommitted entries. Its commit
-	// index has then been commit from the time since on.
+	// waiting is set if the previous round left this leader with uncommitted entries.
 	waiting bool
-	commit  Index
-	since   consensus.Instant
+	// commit is the commit index at which the leader waits, and since is when that wait began.
+	commit Index
+	since  consensus.Instant
 	// waited is the duration as of the newest round. Heartbeats keep it up to date.
 	waited atomic.Int64
 }
 
 func (w *commitWait) noteRound(s *consensus.Status, now consensus.Instant) {
 	waiting := s.Role == consensus.Leader && s.LastLog.Index > s.Commit
-	if !waiting || !w.waiting || s.Commit != w.commit {
+	sameWait := waiting && w.waiting && s.Commit == w.commit
+	if !sameWait {
 		w.commit, w.since = s.Commit, now
 	}
 	w.waiting = waiting

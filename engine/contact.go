@@ -40,6 +40,7 @@ func (c *leaderContact) publish(leads bool, heardAt, now consensus.Instant) {
 	if leads {
 		at = consensus.Never
 	} else if before == consensus.Never {
+		// The node has led until this round, which counts as contact with a leader.
 		at = now
 	}
 	if at != before {

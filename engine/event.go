@@ -86,8 +86,8 @@ type Event interface{ Kind() EventKind }
 // largest cluster, since all of them may fail and return at once.
 const eventsMax = 4 * codec.MembershipNodesMax
 
-// hostEventsMax is the same for the events of all groups on a host, several of which a lost host
-// causes in each.
+// hostEventsMax is the same limit for a stream of all groups on a host. It is higher, since the
+// loss of another host causes several events in each group.
 const hostEventsMax = 16 * eventsMax
 
 // EventStream is a subscription to a node's events, returned by [Raft.Events]. Its methods may be
@@ -160,10 +160,13 @@ func (s *GroupEvents) Close() { s.stream.Close() }
 // eventHub distributes the events of a node, or of all groups on a host.
 type eventHub struct {
 	event.Hub[GroupEvent]
-	group  GroupID
-	host   *eventHub                   // of the group's host, which gets the events too; nil for none
-	counts [eventKindEnd]atomic.Uint64 // events of each kind
-	latest [eventKindEnd]atomic.Int64  // Unix time in nanoseconds of the latest event of each kind; 0 for none
+	group GroupID
+	// host is the hub of the group's host, which gets the events too. It is nil without a host.
+	host *eventHub
+	// counts has the number of events of each kind.
+	counts [eventKindEnd]atomic.Uint64
+	// latest has the Unix time in nanoseconds of the latest event of each kind, or 0 for none.
+	latest [eventKindEnd]atomic.Int64
 }
 
 func (h *eventHub) subscribe(queueMax int, kinds []EventKind) (*event.Stream[GroupEvent], error) {
@@ -263,8 +266,12 @@ type Removed struct{ LogID LogID }
 // if one node differs from all others, and every node reports it if it is unknown which of them are
 // right.
 type StatesDiverged struct {
-	Alone       NodeID // the node that differs from all others, and stops; 0 if it is unknown which are right
-	First, Last Index  // the states diverged at one of these entries; First is 1 if they may have diverged before the compared entries
+	// Alone is the node that differs from all others, and stops. It is 0 if it is unknown which
+	// nodes are right.
+	Alone NodeID
+	// First and Last bound the entries at one of which the states diverged. First is 1 if they may
+	// have diverged before the compared entries.
+	First, Last Index
 }
 
 // PeerLost: the peer no longer has entries that it had acknowledged to this leader.
@@ -330,8 +337,10 @@ type LogPurged struct{ Purged LogID }
 // Until it has caught up it can't be elected, and it grants no vote while a node that it has not
 // heard from may have newer entries.
 type DiskWentBack struct {
-	Node        NodeID
-	Last, Known Index // last entry in its log, and the last committed one that it was known to have; it may have had more
+	Node NodeID
+	// Last is the last entry in the node's log. Known is the last committed one that it was known
+	// to have; it may have had more.
+	Last, Known Index
 }
 
 // Rejoined: the log of this node was damaged or lost. It has set its data aside, and is a member

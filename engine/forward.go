@@ -60,15 +60,21 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 		return Result{}, err
 	}
 	result, err := r.awaitForward(ctx, c, timeout)
-	if (timeout == nil || c.timeout.Stop()) && err == nil {
+	timerIdle := true
+	if timeout != nil {
+		timerIdle = c.timeout.Stop()
+	}
+	if timerIdle && err == nil {
 		r.reuseForwardCall(c)
 	}
 	return result, err
 }
 
 // postForward hands a proposal to the loop. The timeout is nil if ctx ends before ForwardTimeout.
-// It is apart from [Raft.forward], so that its large frame is off the stack while the call waits.
-func (r *Raft) postForward(ctx context.Context, p *Proposal, kind codec.EntryKind, t *CallTrace) (*forwardCall, <-chan time.Time, error) {
+// It is separate from [Raft.forward], so that its large frame is off the stack during the wait.
+func (r *Raft) postForward(
+	ctx context.Context, p *Proposal, kind codec.EntryKind, t *CallTrace,
+) (*forwardCall, <-chan time.Time, error) {
 	limit := r.cfg.ProposalBytesMax
 	if kind == codec.EntrySession {
 		limit += session.HeaderBytesMax
@@ -83,10 +89,13 @@ func (r *Raft) postForward(ctx context.Context, p *Proposal, kind codec.EntryKin
 	t.forwards(r.publishedStatus.Load().Leader.ID)
 	c := r.newForwardCall()
 	f := &c.request
-	f.Proposal = pipeline.Proposal{Data: append(f.Proposal.Data, p.Data...), Kind: kind, IfLeader: p.IfLeader, Observe: t.observe()}
+	// Copy the data: the replica may still send it after the caller has given up.
+	data := append(f.Proposal.Data, p.Data...)
+	f.Proposal = pipeline.Proposal{Data: data, Kind: kind, IfLeader: p.IfLeader, Observe: t.observe()}
 	f.Parent, f.TraceState = t.parent(), t.state()
 	var timeout <-chan time.Time
-	if f.Timeout = timeLeft(ctx); f.Timeout == 0 || f.Timeout > r.cfg.ForwardTimeout {
+	f.Timeout = timeLeft(ctx)
+	if f.Timeout == 0 || f.Timeout > r.cfg.ForwardTimeout {
 		f.Timeout = r.cfg.ForwardTimeout
 		timeout = c.startTimeout(f.Timeout)
 	}
@@ -135,7 +144,8 @@ func (r *Raft) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan 
 
 // leaveForward returns the outcome of a call whose caller can wait no longer.
 func (r *Raft) leaveForward(c *forwardCall, ended *ContextError) (Result, error) {
-	if o, ok := c.answered(); ok { // the answer came at the same moment
+	// The answer may have arrived at the same moment, and is better than an unknown outcome.
+	if o, ok := c.answered(); ok {
 		return o.result, o.err
 	}
 	return Result{}, r.abandonForward(c, ended)
@@ -146,6 +156,7 @@ func (r *Raft) abandonForward(c *forwardCall, ended *ContextError) error {
 	var cause error = ended
 	defer r.box.PostMember(func(m *replica.Inbox) { m.Abandon(&c.request, cause) })
 	if c.withdraw() {
+		// No leader has the proposal, and none will get it now, so it certainly has no effect.
 		now := r.publishedStatus.Load()
 		ended.What = now.Awaits()
 		if now.Leader.ID != 0 {

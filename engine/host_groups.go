@@ -81,7 +81,10 @@ func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 // added again during the call. [Host.Group] tells, and the group can be opened again. If
 // [Host.Groups] says that it is removed, only snapshots are left. The host goes on trying to delete
 // them, also after a restart; [Host.FinishRemoval] tells whether they are gone.
-func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remove(ctx, group, false) }
+func (h *Host) Remove(ctx context.Context, group GroupID) error {
+	const abandon = false
+	return h.remove(ctx, group, abandon)
+}
 
 // Abandon closes this host's member of a group and deletes its data, as [Host.Remove] does, even if
 // the host is still a member. The host remembers the group's ID, and never helps to form it again.
@@ -108,7 +111,10 @@ func (h *Host) Remove(ctx context.Context, group GroupID) error { return h.remov
 //  4. Abandon the old group on each host that still has it.
 //
 // It returns the same errors as Remove, except those about the membership.
-func (h *Host) Abandon(group GroupID) error { return h.remove(context.Background(), group, true) }
+func (h *Host) Abandon(group GroupID) error {
+	const abandon = true
+	return h.remove(context.Background(), group, abandon)
+}
 
 // Dissolve is the first step in deleting a group: the leader removes all other members. Once
 // [Host.Abandon] has deleted the group here too, no host can lead it again, not even one that was
@@ -122,7 +128,8 @@ func (r *Raft) Dissolve(ctx context.Context) error {
 			return fmt.Errorf("dissolve the group on node %d, which is leaving it: %w", self, ErrNotMember)
 		}
 		// Other quorum systems can't be kept with one voter.
-		if err := errors.Join(ReplaceVoters(self)(e), SetQuorum(QuorumSystem{Kind: codec.QuorumMajority})(e)); err != nil {
+		majority := QuorumSystem{Kind: codec.QuorumMajority}
+		if err := errors.Join(ReplaceVoters(self)(e), SetQuorum(majority)(e)); err != nil {
 			return err
 		}
 		m.Nodes = slices.DeleteFunc(m.Nodes, func(n Node) bool { return n.ID != self })
@@ -133,8 +140,11 @@ func (r *Raft) Dissolve(ctx context.Context) error {
 
 func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 	r, _ := h.Group(group)
-	if logged, removed := host.Has(h.log, group); r == nil && (!logged || removed) {
-		return fault.Argument("Host.Remove", fmt.Sprintf("group %d, which this host does not have", group), "one of Host.Groups that is not removed")
+	logged, removed := host.Has(h.log, group)
+	hasData := logged && !removed
+	if r == nil && !hasData {
+		return fault.Argument("Host.Remove", fmt.Sprintf("group %d, which this host does not have", group),
+			"one of Host.Groups that is not removed")
 	}
 	if ctx.Err() != nil {
 		return pipeline.EndedWaiting(ctx, "a group to be removed")
@@ -196,7 +206,8 @@ func (r *Raft) endFor(ctx context.Context, abandon bool) error {
 	if err := r.Close(); err != nil {
 		return err
 	}
-	return r.checkLeft() // it may have been added again meanwhile
+	// The host may have been added to the group again before the member closed.
+	return r.checkLeft()
 }
 
 // awaitClosedLeft does what [Raft.awaitLeft] does for a group that is not open. For that it opens
@@ -204,6 +215,7 @@ func (r *Raft) endFor(ctx context.Context, abandon bool) error {
 func (h *Host) awaitClosedLeft(ctx context.Context, group GroupID) error {
 	r, err := h.openIdle(group, h.cfg.Witness)
 	if other := (*WitnessError)(nil); errors.As(err, &other) {
+		// A group can have its own Witness setting, which the caller doesn't pass here.
 		r, err = h.openIdle(group, other.Member)
 	}
 	if err != nil {
@@ -212,8 +224,11 @@ func (h *Host) awaitClosedLeft(ctx context.Context, group GroupID) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// Goroutine: ends the wait when the host closes; returns at once.
-	defer context.AfterFunc(h.running, func() { cancel(h.stopped()) })()
-	return cmp.Or(r.awaitLeft(ctx), r.Close())
+	stop := context.AfterFunc(h.running, func() { cancel(h.stopped()) })
+	defer stop()
+	waitErr := r.awaitLeft(ctx)
+	closeErr := r.Close()
+	return cmp.Or(waitErr, closeErr)
 }
 
 // awaitLeft returns nil once it is known that this host has left the group. If it has not, a leader
@@ -222,13 +237,15 @@ func (r *Raft) awaitLeft(ctx context.Context) error {
 	if r.checkLeft() == nil {
 		return nil
 	}
-	index, waited := r.ReadIndex(calls.Exempt(ctx))
-	if waited == nil {
-		_, waited = r.Wait(ctx, When("the newest membership", func(m Metrics) bool { return m.Commit >= index || r.checkLeft() == nil }))
+	index, waitErr := r.ReadIndex(calls.Exempt(ctx))
+	if waitErr == nil {
+		known := func(m Metrics) bool { return m.Commit >= index || r.checkLeft() == nil }
+		_, waitErr = r.Wait(ctx, When("the newest membership", known))
 	}
+	// A failed wait doesn't matter if the host has left: a removed member's read fails too.
 	err := r.checkLeft()
-	if err != nil && waited != nil {
-		err = fmt.Errorf("remove group %d: %w", r.group, waited)
+	if err != nil && waitErr != nil {
+		err = fmt.Errorf("remove group %d: %w", r.group, waitErr)
 	}
 	return err
 }
@@ -236,9 +253,24 @@ func (r *Raft) awaitLeft(ctx context.Context) error {
 // openIdle opens a member that applies nothing and does not lead.
 func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 	cfg := h.cfg
-	cfg.Witness, cfg.NoLeaderRestore, cfg.Switches.NoElections, cfg.Join, cfg.JoinExpect = witness, true, true, nil, 0
+	cfg.Witness = witness
+
+	// The member must not lead, join the group again, or take part in comparisons.
+	cfg.NoLeaderRestore = true
+	cfg.Switches.NoElections = true
+	cfg.Join = nil
+	cfg.JoinExpect = 0
 	cfg.JoinAsLearner = false
-	cfg.Logger, cfg.Observers, cfg.Stages, cfg.StageInterval, cfg.SyncTime, cfg.ApplyTime, cfg.Compare = nil, nil, nil, 0, nil, nil, 0
+	cfg.Compare = CompareOff
+
+	// The program has not opened this member, so it gets no reports about it.
+	cfg.Logger = nil
+	cfg.Observers = nil
+	cfg.Stages = nil
+	cfg.StageInterval = 0
+	cfg.SyncTime = nil
+	cfg.ApplyTime = nil
+
 	var sm StateMachine
 	if !witness {
 		sm = idleState{}
@@ -257,18 +289,28 @@ func (idleState) Apply([]Entry, []Result) error     { return errIdle }
 func (idleState) Snapshot() (SnapshotSource, error) { return nil, errIdle }
 func (idleState) Restore(io.Reader) error           { return errIdle }
 
-// checkLeft returns an error if this host may still be a member of the group. Whatever it has
-// acknowledged before it left is also on others.
+// checkLeft returns an error if this host may still be a member of the group. Once it has left,
+// other nodes have every entry that it has acknowledged.
 func (r *Raft) checkLeft() error {
 	now := r.publishedStatus.Load()
-	m, member, removed := now.Membership, now.Has(r.cfg.NodeID), now.Removed
+	member := now.Has(r.cfg.NodeID)
+	removed := now.Removed
 	switch {
-	case m == nil, !member && now.Committed, member && len(m.Nodes) == 1:
+	case now.Membership == nil:
+		return nil
+	case !member && now.Committed:
+		// An uncommitted membership is not enough, since a new leader could overwrite it.
+		return nil
+	case member && len(now.Membership.Nodes) == 1:
+		// The only member can't leave, and no other node depends on its entries.
 		return nil
 	case removed != nil && (removed.LogID.IsZero() || removed.LogID.Index >= now.MemberAt.Index):
+		// The removal is no older than the membership here, or has no entry because the other
+		// members have left too.
 		return nil
 	}
-	return fault.Argument("Host.Remove", fmt.Sprintf("group %d, of which this host is a member", r.group), "one whose membership no longer has it")
+	return fault.Argument("Host.Remove", fmt.Sprintf("group %d, of which this host is a member", r.group),
+		"one whose membership no longer has it")
 }
 
 // SpreadLeaders transfers leaderships away from this host, until it leads at most one group more
@@ -333,13 +375,14 @@ func (h *Host) countLeaders() *leaders {
 	return s
 }
 
-// choose returns the candidate that leads the fewest groups, or 0 if this host does not lead that
-// many more.
-func (s *leaders) choose(candidates []NodeID, more int) NodeID {
+// assign moves one leadership in the counts from this host to the candidate that leads the fewest
+// groups, and returns that candidate. It returns 0, and changes nothing, unless this host leads at
+// least gapMin groups more.
+func (s *leaders) assign(candidates []NodeID, gapMin int) NodeID {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := slices.MinFunc(candidates, func(a, b NodeID) int { return cmp.Compare(s.leads[a], s.leads[b]) })
-	if s.leads[s.self]-s.leads[next] < more {
+	if s.leads[s.self]-s.leads[next] < gapMin {
 		return 0
 	}
 	s.leads[s.self]--
@@ -353,10 +396,13 @@ func (s *leaders) spread(ctx context.Context, r *Raft) {
 	err := r.transfer(ctx, 0, func(candidates []NodeID) NodeID {
 		m := r.publishedStatus.Load().Membership
 		self, _ := m.Node(s.self)
-		if best, _ := m.Node(candidates[0]); best.Priority < self.Priority { // it would give the leadership back
+		// A voter with a lower priority would give the leadership back.
+		if best, _ := m.Node(candidates[0]); best.Priority < self.Priority {
 			return 0
 		}
-		next := s.choose(candidates, 2)
+		// With a gap of one, the two hosts would only swap their counts.
+		const gapMin = 2
+		next := s.assign(candidates, gapMin)
 		target.Store(uint64(next))
 		return next
 	})

@@ -121,7 +121,7 @@ func (c Config) importStates(address string, states []GroupState) error {
 
 // checkState validates a state, and completes it with what an export says about itself.
 func (c *Config) checkState(given GroupState) (s offline.State, err error) {
-	snapshotter, ok := given.StateMachine.(Snapshotter)
+	snapshotter, isSnapshotter := given.StateMachine.(Snapshotter)
 	s = offline.State{Group: given.Group, Machine: snapshotter, Reader: given.State, At: given.At}
 	export, exported := given.State.(*Exported)
 	switch {
@@ -142,12 +142,15 @@ func (c *Config) checkState(given GroupState) (s offline.State, err error) {
 		}
 	}
 	if s.Group == 0 || s.Group > groupMax {
-		return s, fault.Argument("ImportHostStates", fmt.Sprint("group ", s.Group), fmt.Sprint("1 to ", groupMax, ", since only an export names its group"))
+		return s, fault.Argument("ImportHostStates", fmt.Sprint("group ", s.Group),
+			fmt.Sprint("1 to ", groupMax, ", since only an export names its group"))
 	}
-	if err := c.checkNearMisses(given.StateMachine, !ok); err != nil {
+	// A warning about a near miss may explain the error below. Otherwise Open gives it later.
+	warns := !isSnapshotter
+	if err := c.checkNearMisses(given.StateMachine, warns); err != nil {
 		return s, err
 	}
-	if !ok {
+	if !isSnapshotter {
 		return s, fmt.Errorf("%T is %w", given.StateMachine, ErrNotSnapshotter)
 	}
 	return s, c.checkLevel(s.Level)

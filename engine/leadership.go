@@ -137,7 +137,9 @@ func (r *Raft) TransferLeadership(ctx context.Context, target NodeID) error {
 func (r *Raft) transfer(ctx context.Context, target NodeID, choose replica.Choice) error {
 	c := newCaller("the leadership to be transferred")
 	noLeader := &ContextError{Err: context.DeadlineExceeded, Cause: context.DeadlineExceeded, What: c.what}
-	_, err := r.request(ctx, c, replica.Transfer{Caller: c, Target: target, Choose: choose, Timeout: timeLeft(ctx), NoLeader: noLeader})
+	_, err := r.request(ctx, c, replica.Transfer{
+		Caller: c, Target: target, Choose: choose, Timeout: timeLeft(ctx), NoLeader: noLeader,
+	})
 	return r.logCall("TransferLeadership", err, "peer", target)
 }
 
@@ -166,7 +168,9 @@ func (r *Raft) OnLeader(start func(ctx context.Context, vote Vote), stop func(vo
 			now := r.publishedStatus.Load()
 			if now.Leads && quit.Err() == nil {
 				r.whileLeading(quit, now.Vote, start, stop)
-			} else if !r.awaitNewer(quit, now) {
+				continue
+			}
+			if !r.awaitNewer(quit, now) {
 				return
 			}
 		}
@@ -180,7 +184,10 @@ func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.
 	// Goroutine: cancels ctx; ends with the leadership or with quit, and is awaited below.
 	go func() {
 		now := r.publishedStatus.Load()
-		for now.Leads && now.Vote == vote && r.awaitNewer(quit, now) {
+		for now.Leads && now.Vote == vote {
+			if !r.awaitNewer(quit, now) {
+				break
+			}
 			now = r.publishedStatus.Load()
 		}
 		cancel()
@@ -224,9 +231,11 @@ func (r *Raft) OnLeaderUpdate(fn func(leader Node, vote Vote)) (end func(), err 
 	})
 }
 
-// followLeader calls fn for each leadership, and for a leader that is not the same as in the last call.
-// It waits a little before it names a leader that is incomplete.
-func (r *Raft) followLeader(fn func(Node, Vote), incomplete func(Node) bool, same func(a, b Node) bool) (end func(), err error) {
+// followLeader calls fn for each new leadership, and whenever same says that the leader differs
+// from the one last reported. It waits briefly before it reports a leader that is incomplete.
+func (r *Raft) followLeader(
+	fn func(Node, Vote), incomplete func(Node) bool, same func(a, b Node) bool,
+) (end func(), err error) {
 	return r.callBack(func(quit context.Context) {
 		var told Node
 		var vote Vote
@@ -234,10 +243,12 @@ func (r *Raft) followLeader(fn func(Node, Vote), incomplete func(Node) bool, sam
 			now := r.publishedStatus.Load()
 			isNews := func() bool {
 				leader := now.Reachable()
-				return first || !same(leader, told) || (leader.ID != 0 && now.Vote != vote)
+				newLeadership := leader.ID != 0 && now.Vote != vote
+				return first || !same(leader, told) || newLeadership
 			}
 			if isNews() && incomplete(now.Reachable()) {
-				// A job that runs under the previous leadership must not outlast it by the wait.
+				// Report the end of the previous leadership before the wait, or a job that the
+				// program runs under that leadership would go on for too long.
 				if told.ID != 0 {
 					told = Node{}
 					fn(told, vote)
@@ -269,8 +280,9 @@ func (r *Raft) lacksData(leader Node) bool {
 }
 
 // awaitComplete returns the first status without an incomplete leader, or the newest one when the
-// time is up. A leader looks at its data once in a heartbeat interval, and needs a commit before.
+// time is up.
 func (r *Raft) awaitComplete(quit context.Context, incomplete func(Node) bool) *publishedStatus {
+	// A leader checks its Data once per heartbeat interval, and must have committed an entry first.
 	ctx, cancel := context.WithTimeout(quit, 2*r.cfg.HeartbeatInterval+min(r.cfg.ElectionTimeoutMax, time.Second))
 	defer cancel()
 	for {
@@ -284,9 +296,10 @@ func (r *Raft) awaitComplete(quit context.Context, incomplete func(Node) bool) *
 	}
 }
 
-// callBack runs a registration on a goroutine of its own, until the node ends or end is called,
-// which also ends quit.
+// callBack runs a registration on its own goroutine, until the node ends or end is called. end
+// cancels quit, and waits for run to return.
 func (r *Raft) callBack(run func(quit context.Context)) (end func(), err error) {
+	// The node closes stopped under this lock, so no callback is added once it waits for them.
 	r.registering.Lock()
 	defer r.registering.Unlock()
 	select {
