@@ -99,22 +99,37 @@ type LogPointers struct {
 
 // Queues has the number of bytes in each queue that [Config] limits.
 type Queues struct {
-	IntakeBytes      int // proposals that wait to be appended; up to IntakeBytesMax
-	ReceiveBytes     int // received packets that wait to be processed; up to ReceiveBytesMax
-	UncommittedBytes int // accepted by this leader and not yet committed, with 192 bytes for each entry's caller
-	UnflushedBytes   int // written to this node's log and not yet durable
-	UnappliedBytes   int // UncommittedBytes, and committed entries that are not yet applied; up to UnappliedBytesMax
-	ForwardedBytes   int // forwarded by this node and not yet answered; up to ForwardBytesMax
-	TakenBytes       int // forwarded to this node and not yet answered; up to ForwardBytesMax for each peer
+	// IntakeBytes counts the proposals that wait to be appended, up to IntakeBytesMax.
+	IntakeBytes int
+	// ReceiveBytes counts the received packets that wait to be processed, up to ReceiveBytesMax.
+	ReceiveBytes int
+	// UncommittedBytes counts the entries that this leader has accepted and not yet committed, with
+	// 192 bytes for each entry's caller.
+	UncommittedBytes int
+	// UnflushedBytes counts the entries that are written to this node's log and not yet durable.
+	UnflushedBytes int
+	// UnappliedBytes is UncommittedBytes plus the committed entries that are not yet applied, up to
+	// UnappliedBytesMax.
+	UnappliedBytes int
+	// ForwardedBytes counts the unanswered proposals that this node has forwarded, up to
+	// ForwardBytesMax.
+	ForwardedBytes int
+	// TakenBytes counts the unanswered proposals that were forwarded to this node, up to
+	// ForwardBytesMax for each peer.
+	TakenBytes int
 }
 
 // Refusals counts rejected proposals by cause. A proposal that the node rejected and then forwarded
 // automatically, for example just after a leadership transfer, counts too.
 type Refusals struct {
-	NotLeader   uint64 // with a [NotLeaderError]
-	Leadership  uint64 // with a [LeadershipError]
-	IntakeFull  uint64 // beyond IntakeBytesMax: with a [BusyError], or because the context ended while waiting for room
-	ForwardFull uint64 // of a peer, beyond ForwardBytesMax; the peer sends them again, unless its protocol level is below 3
+	NotLeader  uint64 // with a [NotLeaderError]
+	Leadership uint64 // with a [LeadershipError]
+	// IntakeFull counts proposals beyond IntakeBytesMax: they got a [BusyError], or their context
+	// ended while they waited for room.
+	IntakeFull uint64
+	// ForwardFull counts a peer's proposals beyond ForwardBytesMax. The peer sends them again,
+	// unless its protocol level is below 3.
+	ForwardFull uint64
 	TooLarge    uint64 // with an error that wraps [ErrTooLarge]
 	Overload    uint64 // with an [OverloadError], because their deadline could not be met
 	Abandoned   uint64 // because their callers left while they waited for admission
@@ -151,10 +166,16 @@ func (c *Config) bounds() Bounds {
 
 // Lags says how far this node's own disk and state machine are behind.
 type Lags struct {
-	UnflushedEntries uint64        // in the log, not yet durable
-	DiskWaits        time.Duration // time since the last flush while something is waiting for one; 0 if nothing is
-	UnappliedEntries uint64        // committed, not yet applied
-	ApplyWaits       time.Duration // lower bound on how long entries have been waiting for the state machine; 0 if none are
+	// UnflushedEntries is the number of entries that are in the log, but not yet durable.
+	UnflushedEntries uint64
+	// DiskWaits is the time since the last flush while something is waiting for one, or 0 if
+	// nothing is.
+	DiskWaits time.Duration
+	// UnappliedEntries is the number of entries that are committed, but not yet applied.
+	UnappliedEntries uint64
+	// ApplyWaits is a lower bound on how long entries have been waiting for the state machine, or 0
+	// if none are.
+	ApplyWaits time.Duration
 }
 
 // Counts has a node's counters.
@@ -173,7 +194,9 @@ type Counts struct {
 	// something that the protocol rules out.
 	Malformed uint64
 	Disagreed uint64 // packets dropped because the sender has another vote mode
-	Agreed    uint64 // comparisons in which this node's state machine agreed with others; see [Config].Compare
+	// Agreed counts the comparisons in which this node's state machine agreed with others; see
+	// [Config].Compare.
+	Agreed uint64
 }
 
 // LoopCounts count the work of the node's loop. Calls of [Raft.Metrics] and [Watch] cause rounds
@@ -185,20 +208,32 @@ type LoopCounts struct {
 
 // PeerMetrics is a leader's view of one peer.
 type PeerMetrics struct {
-	Node          NodeID
-	Voter         bool
-	Match         Index         // last entry known to be durable there
-	Next          Index         // next entry to send
-	Streaming     bool          // false while looking for the last common entry
-	CaughtUp      bool          // everything was sent, no acknowledgement is overdue, a learner's backlog is short, and ApplyBehind is false
-	InflightBytes int           // sent, not yet acknowledged
-	WindowBytes   int           // current limit for InflightBytes, which adapts to the peer
-	Lost          bool          // the peer lost entries that it had acknowledged, and receives nothing from this leader
-	Snapshot      bool          // the peer needs purged entries, and is sent a snapshot
-	Outpaced      bool          // the peer fell behind the log that was kept for it, and has not caught up since; see [LogKeep]
-	ApplyBehind   bool          // committed entries wait for its state machine for longer than an election takes
-	Silent        time.Duration // age of the newest message that it acknowledged, or else of the leader's record of it
-	Level         Level         // last known protocol level of the peer, 0 for none
+	Node      NodeID
+	Voter     bool
+	Match     Index // last entry known to be durable there
+	Next      Index // next entry to send
+	Streaming bool  // false while looking for the last common entry
+	// CaughtUp means that everything was sent, no acknowledgement is overdue, a learner's backlog
+	// is short, and ApplyBehind is false.
+	CaughtUp      bool
+	InflightBytes int // sent, not yet acknowledged
+	WindowBytes   int // current limit for InflightBytes, which adapts to the peer
+	// Lost means that the peer lost entries that it had acknowledged, and receives nothing from
+	// this leader.
+	Lost bool
+	// Snapshot means that the peer needs purged entries, and is sent a snapshot.
+	Snapshot bool
+	// Outpaced means that the peer fell behind the log that was kept for it, and has not caught up
+	// since; see [LogKeep].
+	Outpaced bool
+	// ApplyBehind means that committed entries wait for the peer's state machine for longer than an
+	// election takes.
+	ApplyBehind bool
+	// Silent is the age of the newest message that the peer acknowledged, or else of the leader's
+	// record of the peer.
+	Silent time.Duration
+	// Level is the last known protocol level of the peer, 0 for none.
+	Level Level
 }
 
 // refusedCounts counts proposals that are rejected before they reach the Intake or the member.
@@ -206,8 +241,14 @@ type refusedCounts struct{ notLeader, tooLarge atomic.Uint64 }
 
 func (r *refusedCounts) read(in pipeline.Refused, member *replica.Refusals, callsFull uint64) Refusals {
 	return Refusals{
-		NotLeader: r.notLeader.Load() + member.NotLeader, Leadership: member.Leadership, IntakeFull: in.Full, ForwardFull: member.ForwardFull,
-		TooLarge: r.tooLarge.Load() + in.TooLarge, Overload: in.Overload + member.Overload, Abandoned: in.Abandoned, CallsFull: callsFull,
+		NotLeader:   r.notLeader.Load() + member.NotLeader,
+		Leadership:  member.Leadership,
+		IntakeFull:  in.Full,
+		ForwardFull: member.ForwardFull,
+		TooLarge:    r.tooLarge.Load() + in.TooLarge,
+		Overload:    in.Overload + member.Overload,
+		Abandoned:   in.Abandoned,
+		CallsFull:   callsFull,
 	}
 }
 
@@ -226,7 +267,7 @@ func (r *Raft) Metrics() Metrics {
 	return now.Value
 }
 
-// collect makes the metrics. It runs in the loop.
+// collect returns the current metrics. It runs in the loop.
 func (l *loop) collect() Metrics {
 	core, now := l.Member.Core(), l.clock()
 	s, g := core.Status(), l.Member.Gauges(now)
@@ -237,7 +278,8 @@ func (l *loop) collect() Metrics {
 			Blocked: s.Blocked, Transferee: s.Transferee, Switches: s.Switches,
 		},
 		LogPointers: LogPointers{
-			Purged: s.Purged, Snapshot: s.Snapshot, Applied: l.Applier.Applied(), Commit: s.Commit, Flushed: s.Flushed, Last: s.LastLog,
+			Purged: s.Purged, Snapshot: s.Snapshot, Applied: l.Applier.Applied(), Commit: s.Commit,
+			Flushed: s.Flushed, Last: s.LastLog,
 		},
 		Queues: Queues{
 			IntakeBytes: l.intake.Bytes(), ReceiveBytes: waiting, UncommittedBytes: g.OpenBytes,
@@ -252,14 +294,17 @@ func (l *loop) collect() Metrics {
 		Loop:       l.counts,
 		Refused:    l.raft.refused.read(l.intake.Refused(), &g.Refusals, l.raft.calls.Refused()),
 		Bounds:     l.cfg.bounds(),
-		Membership: l.sharedMembership(), Snapshots: snapshotMetrics(&s, l.Snapshots.State()),
+		Membership: l.sharedMembership(),
+		Snapshots:  snapshotMetrics(&s, l.Snapshots.State()),
 	}
 	line := l.intake.Line()
 	m.Admission = Admission{
-		WindowBytes: g.WindowBytes, Overloaded: g.Overloaded, Waiting: line.Calls + g.ForwardsWaiting, OldestWait: line.Oldest,
+		WindowBytes: g.WindowBytes, Overloaded: g.Overloaded,
+		Waiting: line.Calls + g.ForwardsWaiting, OldestWait: line.Oldest,
 		Delayed: line.Admitted, Delay: line.Waited, DeferredBytes: g.DeferredBytes,
 	}
-	if m.LeaderHeard = m.Leader != 0 && core.HearsLeader(now); !m.LeaderHeard {
+	m.LeaderHeard = m.Leader != 0 && core.HearsLeader(now)
+	if !m.LeaderHeard {
 		m.Absent = l.Member.Absent()
 	}
 	m.Levels.Node = l.Member.Level(l.cfg.NodeID)
@@ -267,8 +312,10 @@ func (l *loop) collect() Metrics {
 		m.Levels.Cluster = members.RequiredLevel()
 	}
 	m.Lags = Lags{
-		UnflushedEntries: uint64(s.LastLog.Index - s.Flushed.Index), UnappliedEntries: uint64(s.Commit - min(m.Applied, s.Commit)),
-		DiskWaits: l.Member.DiskWaits(now), ApplyWaits: g.ApplyWaits,
+		UnflushedEntries: uint64(s.LastLog.Index - s.Flushed.Index),
+		UnappliedEntries: uint64(s.Commit - min(m.Applied, s.Commit)),
+		DiskWaits:        l.Member.DiskWaits(now),
+		ApplyWaits:       g.ApplyWaits,
 	}
 	if s.Role == consensus.Leader {
 		m.Established = s.Established
@@ -293,7 +340,8 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 		p := &l.peers[i]
 		applyBehind := p.Apply != consensus.ApplyCurrent
 		peers = append(peers, PeerMetrics{
-			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next, Streaming: p.Streaming, CaughtUp: p.CaughtUp && !applyBehind,
+			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next,
+			Streaming: p.Streaming, CaughtUp: p.CaughtUp && !applyBehind,
 			InflightBytes: p.InflightBytes, WindowBytes: p.WindowBytes, Lost: p.Lost, Snapshot: p.Snapshot,
 			Outpaced: p.Outpaced, ApplyBehind: applyBehind, Silent: p.Silent(now), Level: l.Member.Level(p.Node),
 		})
@@ -303,7 +351,8 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 
 // sharedMembership returns a copy of the effective membership that all metrics share.
 func (l *loop) sharedMembership() EffectiveMembership {
-	if now := l.raft.publishedStatus.Load(); now.MemberAt != l.members.LogID || now.Committed != l.members.Committed {
+	now := l.raft.publishedStatus.Load()
+	if now.MemberAt != l.members.LogID || now.Committed != l.members.Committed {
 		l.members = l.raft.Membership()
 	}
 	return l.members
@@ -358,11 +407,18 @@ type GroupMetrics struct {
 
 // GroupWork counts what a host has done for a group, as its leader or as another member.
 type GroupWork struct {
-	Entries   uint64        // written to the log
-	Bytes     uint64        // of those entries in the log
-	Rounds    uint64        // passes of the group's loop: for writes, confirmed reads, heartbeats and calls such as [Raft.Metrics]
-	ApplyTime time.Duration // time spent in the state machine's Apply
-	Shed      uint64        // proposals that were not admitted: [Refusals].Overload, Abandoned and CallsFull
+	// Entries counts the entries written to the log.
+	Entries uint64
+	// Bytes is the size of those entries in the log.
+	Bytes uint64
+	// Rounds counts the passes of the group's loop: for writes, confirmed reads, heartbeats and
+	// calls such as [Raft.Metrics].
+	Rounds uint64
+	// ApplyTime is the time spent in the state machine's Apply.
+	ApplyTime time.Duration
+	// Shed counts the proposals that were not admitted: [Refusals].Overload, Abandoned and
+	// CallsFull.
+	Shed uint64
 }
 
 // The cost of work, for comparing groups: a round and an entry take about this much processor time,
@@ -376,20 +432,35 @@ const (
 // Cost estimates the CPU, disk and state machine time that the work took, so that groups with many
 // small writes, with large ones, with reads, and with a slow state machine can be compared.
 func (w GroupWork) Cost() time.Duration {
-	return time.Duration(w.Rounds)*roundCost + time.Duration(w.Entries)*entryCost + time.Duration(w.Bytes)*byteCost + w.ApplyTime
+	return time.Duration(w.Rounds)*roundCost + time.Duration(w.Entries)*entryCost +
+		time.Duration(w.Bytes)*byteCost + w.ApplyTime
 }
 
 func (w GroupWork) add(v GroupWork) GroupWork {
-	return GroupWork{w.Entries + v.Entries, w.Bytes + v.Bytes, w.Rounds + v.Rounds, w.ApplyTime + v.ApplyTime, w.Shed + v.Shed}
+	return GroupWork{
+		Entries:   w.Entries + v.Entries,
+		Bytes:     w.Bytes + v.Bytes,
+		Rounds:    w.Rounds + v.Rounds,
+		ApplyTime: w.ApplyTime + v.ApplyTime,
+		Shed:      w.Shed + v.Shed,
+	}
 }
 
 // since returns the work done after an earlier copy. The group may have been closed and opened
 // again in between, and counts from 0 then.
 func (w GroupWork) since(v GroupWork) GroupWork {
-	if w.Rounds < v.Rounds || w.Entries < v.Entries || w.Bytes < v.Bytes || w.ApplyTime < v.ApplyTime || w.Shed < v.Shed {
+	reopened := w.Rounds < v.Rounds || w.Entries < v.Entries || w.Bytes < v.Bytes ||
+		w.ApplyTime < v.ApplyTime || w.Shed < v.Shed
+	if reopened {
 		return w
 	}
-	return GroupWork{w.Entries - v.Entries, w.Bytes - v.Bytes, w.Rounds - v.Rounds, w.ApplyTime - v.ApplyTime, w.Shed - v.Shed}
+	return GroupWork{
+		Entries:   w.Entries - v.Entries,
+		Bytes:     w.Bytes - v.Bytes,
+		Rounds:    w.Rounds - v.Rounds,
+		ApplyTime: w.ApplyTime - v.ApplyTime,
+		Shed:      w.Shed - v.Shed,
+	}
 }
 
 // Busiest returns up to n groups that have caused the most work since an earlier copy of the
@@ -402,6 +473,7 @@ func (w GroupWork) since(v GroupWork) GroupWork {
 //	busiest := now.Busiest(5, before)
 func (m HostMetrics) Busiest(n int, since HostMetrics) []GroupMetrics {
 	groups := slices.Clone(m.Groups)
+	// Both lists are sorted by group, so one pass finds the earlier counts of each group.
 	before := since.Groups
 	for i := range groups {
 		g := &groups[i]
@@ -423,8 +495,11 @@ type workCounter struct{ entries, bytes, rounds, applyTime atomic.Uint64 }
 func (r *Raft) work() GroupWork {
 	c, refused := &r.hosted.work, r.intake.Refused()
 	return GroupWork{
-		Entries: c.entries.Load(), Bytes: c.bytes.Load(), Rounds: c.rounds.Load(), ApplyTime: time.Duration(c.applyTime.Load()),
-		Shed: refused.Overload + refused.Abandoned + r.calls.Refused(),
+		Entries:   c.entries.Load(),
+		Bytes:     c.bytes.Load(),
+		Rounds:    c.rounds.Load(),
+		ApplyTime: time.Duration(c.applyTime.Load()),
+		Shed:      refused.Overload + refused.Abandoned + r.calls.Refused(),
 	}
 }
 
@@ -459,7 +534,9 @@ func (h *Host) Metrics() HostMetrics {
 	m := HostMetrics{Total: h.past, Bounds: h.bounds}
 	h.mu.Unlock()
 	slices.SortFunc(groups, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
-	m.Open, m.Strays, m.Events = len(groups), h.network.Strays(), h.events.counted()
+	m.Open = len(groups)
+	m.Strays = h.network.Strays()
+	m.Events = h.events.counted()
 	s := &m.Shared
 	s.IntakeBytes, s.ReceiveBytes, s.UnappliedBytes, s.ForwardedBytes, s.TakenBytes = h.limits.Held()
 	m.Groups = make([]GroupMetrics, len(groups))
@@ -471,7 +548,9 @@ func (h *Host) Metrics() HostMetrics {
 			WaitingBytes: r.intake.Bytes() + r.parts.Unapplied.Held(), AdmissionWait: r.intake.Line().Oldest,
 			CommitWait: time.Duration(r.hosted.commitWait.waited.Load()),
 		}
-		m.Groups[i], m.Total, m.WaitingBytes = g, m.Total.add(g.GroupWork), m.WaitingBytes+g.WaitingBytes
+		m.Groups[i] = g
+		m.Total = m.Total.add(g.GroupWork)
+		m.WaitingBytes += g.WaitingBytes
 		switch {
 		case leader == h.cfg.NodeID:
 			m.Led++
@@ -558,21 +637,25 @@ func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
 	if ctx.Err() != nil {
 		return pipeline.EndedWaiting(ctx, "the node to finish a step")
 	}
-	handoff, gone, ended := make(chan *loop), make(chan struct{}), make(chan struct{})
-	defer close(gone)
-	ask := func(l *loop) {
+	// The loop pauses while this goroutine runs fn. Deferred calls release it, so that neither a
+	// panic in fn nor a caller that gives up can block the loop forever.
+	handoff := make(chan *loop)
+	callerGone := make(chan struct{})
+	fnReturned := make(chan struct{})
+	defer close(callerGone)
+	pause := func(l *loop) {
 		select {
 		case handoff <- l:
-			<-ended
-		case <-gone:
+			<-fnReturned
+		case <-callerGone:
 		}
 	}
-	if !r.afterRound(ask) {
+	if !r.afterRound(pause) {
 		return r.stoppedErr()
 	}
 	select {
 	case l := <-handoff:
-		defer close(ended)
+		defer close(fnReturned)
 		l.inspect(fn)
 		return nil
 	case <-ctx.Done():

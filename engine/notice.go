@@ -45,7 +45,8 @@ func (l *loop) reportLeadership(n event.Notice) {
 		l.emit(LeaderChanged{n.Leader, n.Vote})
 		args := []any{"leader", n.Leader.ID, "vote", n.Vote, "role", n.Role}
 		switch n.Leader.ID {
-		case 0: // as in every election
+		case 0:
+			// This happens in every election, so it is logged only for debugging.
 			log.Debug("no leader is known", args...)
 		case l.cfg.NodeID:
 			log.Info("node became the leader", args...)
@@ -66,7 +67,8 @@ func (l *loop) reportLeadership(n event.Notice) {
 		case n.LeaderEnded:
 			log.Warn("the leader's process has ended, starting an election", args...)
 		case n.LostLeader != 0:
-			log.Warn("leader is not responding, starting an election: check whether it is down, paused or unreachable", args...)
+			log.Warn("leader is not responding, starting an election: check whether it is down, paused or unreachable",
+				args...)
 		default:
 			log.Debug("election started", args...)
 		}

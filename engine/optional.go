@@ -15,9 +15,11 @@ import (
 // part is an interface that a program may implement in place of the engine's own log or transport.
 type part struct {
 	is        reflect.Type
-	component Component      // under which a near miss is logged
-	adapted   []reflect.Type // types that are made for wrapping, and don't implement it themselves
-	features  []feature
+	component Component // under which a near miss is logged
+	// adapted lists the types that programs wrap in order to implement the interface, which these
+	// types don't implement themselves.
+	adapted  []reflect.Type
+	features []feature
 }
 
 // These list every optional method that the engine looks for. A test compares them with the table
@@ -55,8 +57,8 @@ func (located) OffersReports() {}
 // walLogs differ from a [Log] only in the type of Group's result.
 var walLogs = []reflect.Type{reflect.TypeFor[*wal.Log](), reflect.TypeFor[*wal.Memory]()}
 
-// featureOf describes an optional interface of a [part]. Programs can't import most of them, so it
-// goes by the names of its methods.
+// featureOf describes an optional interface of a [part]. Programs can't import most of these
+// interfaces, so the feature is named after its methods.
 func featureOf[I any](without string) feature {
 	f := feature{is: reflect.TypeFor[I](), without: without}
 	var names []string
@@ -90,9 +92,11 @@ func (c *Config) warnOfPart(p part, value any) {
 			// without a logger is not told.
 			problems = append(problems, f.missedBy(t).consequence())
 		case f.attemptedBy(t):
-			problems, logger = append(problems, f.missedBy(t).consequence()), c.urgentLogger(p.component)
+			problems = append(problems, f.missedBy(t).consequence())
+			logger = c.urgentLogger(p.component)
 		case inner >= 0:
-			hidden, hiddenIn = append(hidden, f.name), wrapped[inner]
+			hidden = append(hidden, f.name)
+			hiddenIn = wrapped[inner]
 			logger = c.urgentLogger(p.component)
 		}
 	}
@@ -112,7 +116,8 @@ func (m nearMiss) consequence() string {
 
 // offeredBy reports whether a type has all methods of the feature that the engine calls.
 func (f feature) offeredBy(t reflect.Type) bool {
-	if t.Kind() == reflect.Interface { // of a nil field
+	// A wrapped field that is nil has only its interface type.
+	if t.Kind() == reflect.Interface {
 		return t.Implements(f.is)
 	}
 	got := signatures(t)
@@ -137,7 +142,8 @@ const wrapDepthMax = 4
 // wrappedBy returns the types of the values of this kind that v embeds or holds in a field, and of
 // those that they wrap in turn. It reads no other field, since the program may be writing to it.
 func (p part) wrappedBy(v reflect.Value, depth int) (wrapped []reflect.Type) {
-	if v = reflect.Indirect(v); v.Kind() != reflect.Struct || depth == 0 {
+	v = reflect.Indirect(v)
+	if v.Kind() != reflect.Struct || depth == 0 {
 		return nil
 	}
 	for _, field := range v.Fields() {
@@ -149,7 +155,8 @@ func (p part) wrappedBy(v reflect.Value, depth int) (wrapped []reflect.Type) {
 			if t.Kind() == reflect.Interface && !field.IsNil() {
 				field = field.Elem()
 			}
-			wrapped = append(append(wrapped, field.Type()), p.wrappedBy(field, depth-1)...)
+			wrapped = append(wrapped, field.Type())
+			wrapped = append(wrapped, p.wrappedBy(field, depth-1)...)
 		case t.Kind() == reflect.Struct:
 			wrapped = append(wrapped, p.wrappedBy(field, depth-1)...)
 		}

@@ -36,7 +36,7 @@ func (c *HostConfig) rules() storage.Rules {
 	return r
 }
 
-// storage returns the files of a complete configuration.
+// storage returns the settings for package storage. The defaults must have been applied to c.
 func (c *Config) storage(rules storage.Rules) storage.Config {
 	return storage.Config{
 		WAL: wal.Config{
@@ -85,7 +85,9 @@ func (c *Config) startStorage(checked *Config, rules storage.Rules, attempt func
 	if c.repairsItself() {
 		files.AwaitLeaders = checked.awaitLeaders
 	}
-	if c.Transport != nil { // a failed attempt has closed it, unless the log did not open
+	// A failed attempt closes the program's transport, unless the log did not open. Only in that
+	// case can the start be repeated.
+	if c.Transport != nil {
 		files.MayRepeat = isLogError
 	}
 	return c.explainDrawnID(storage.Start(&files, attempt))
@@ -93,7 +95,8 @@ func (c *Config) startStorage(checked *Config, rules storage.Rules, attempt func
 
 func isLogError(err error) bool { return errors.As(err, new(storage.LogError)) }
 
-// rejoined returns what a group reports once it is a member again, nil for nothing.
+// rejoined returns the event that a group emits once it is a member again, or nil if the group was
+// not part of a repair.
 func rejoined(done *storage.Repair, group GroupID) *Rejoined {
 	if !done.Had(group) {
 		return nil
@@ -104,16 +107,17 @@ func rejoined(done *storage.Repair, group GroupID) *Rejoined {
 // awaitLeaders returns nil once all groups have shown that they have a quorum without this node.
 func (c *Config) awaitLeaders(groups []GroupID) error {
 	asking := *c
-	if c.Listener != nil { // the repaired node still needs it
+	// Closing this transport would close the program's listener, which the repaired node needs.
+	if c.Listener != nil {
 		asking.Listener = newUnusedListener(c.Listener.Addr())
 	}
-	transport, err := newTransport(&asking, codec.Incarnation{1})
+	transport, err := newTransport(&asking, placeholderIncarnation)
 	if err != nil {
 		return err
 	}
 	defer transport.Close()
 	err = transport.Start(codec.Link{
-		Incarnation: codec.Incarnation{1},
+		Incarnation: placeholderIncarnation,
 		Verify:      func(NodeID, codec.Incarnation) error { return errors.New("this node is damaged") },
 		Deliver:     func([]codec.Packet) {},
 		Down:        func(NodeID, codec.Lane) {},

@@ -37,7 +37,8 @@ func (c *Config) askObservers() (trace tracer) {
 			continue
 		}
 		o := wanted(c.ClusterID, c.NodeID)
-		c.SyncTime, c.ApplyTime = both(c.SyncTime, o.SyncTime), both(c.ApplyTime, o.ApplyTime)
+		c.SyncTime = both(c.SyncTime, o.SyncTime)
+		c.ApplyTime = both(c.ApplyTime, o.ApplyTime)
 		if c.Stages != nil {
 			c.Stages = both(c.Stages, o.Stages)
 		}
@@ -100,8 +101,8 @@ type CallTrace struct {
 // tracer is [Observer].Trace.
 type tracer = func(context.Context, TracedCall) *CallTrace
 
-// trace returns the functions that follow a call, nil for most. Without a tracer that costs one
-// comparison, since the compiler inlines it.
+// trace returns the callbacks that trace a call, or nil if it is not traced. Without a tracer that
+// costs one comparison, since the compiler inlines it.
 func (r *Raft) trace(ctx context.Context, entries, bytes int) *CallTrace {
 	if r.tracer == nil {
 		return nil
@@ -109,7 +110,7 @@ func (r *Raft) trace(ctx context.Context, entries, bytes int) *CallTrace {
 	return r.tracer(ctx, TracedCall{Group: r.group, Entries: entries, Bytes: bytes})
 }
 
-// observe returns the function for the stages, nil if nothing follows the call.
+// observe returns the callback for the stages, or nil if the call is not traced.
 func (t *CallTrace) observe() func(StageTime) {
 	if t == nil {
 		return nil
@@ -268,13 +269,13 @@ const (
 const stageIntervalDefault = 500 * time.Microsecond
 
 // timed returns the function for the log to call once a write is durable, nil for most writes.
-// [Config].SyncTime receives one write at a time, so no group commit counts twice, and about every
-// second one counts under load.
 func (l *loop) timed(w *codec.LogWrite) func(written, durable time.Time) {
 	if w.Frame.IsZero() {
 		return nil
 	}
 	stages, tell := l.stages.Timed(w.Frame), l.cfg.SyncTime
+	// Time only one write at a time for [Config].SyncTime, so that no group commit counts twice.
+	// Under load, about every second one counts.
 	if tell == nil || l.Member.Flushed() < l.synced {
 		return stages
 	}

@@ -548,11 +548,16 @@ const (
 // Kinds of entries. [Raft.ReadLog] returns all of them; a state machine receives proposals only,
 // always as EntryNormal.
 const (
-	EntryNormal     = codec.EntryNormal     // a proposal
-	EntryBlank      = codec.EntryBlank      // an empty entry, such as the first one of each leader
-	EntryMembership = codec.EntryMembership // a membership
-	EntrySession    = codec.EntrySession    // a command of a [Session], or the opening or closing of one
-	EntryRestore    = codec.EntryRestore    // a part of a state that [Raft.Restore] loads
+	// EntryNormal is a proposal.
+	EntryNormal = codec.EntryNormal
+	// EntryBlank is an empty entry, such as the first one of each leader.
+	EntryBlank = codec.EntryBlank
+	// EntryMembership is a membership.
+	EntryMembership = codec.EntryMembership
+	// EntrySession is a command of a [Session], or the opening or closing of one.
+	EntrySession = codec.EntrySession
+	// EntryRestore is a part of a state that [Raft.Restore] loads.
+	EntryRestore = codec.EntryRestore
 )
 
 // What nodes compare; see [Config].Compare.
@@ -602,7 +607,10 @@ func ParseNodes(list string) ([]Node, error) {
 	for item := range strings.SplitSeq(list, ",") {
 		id, address, _ := strings.Cut(item, "=")
 		number, err := strconv.ParseUint(id, 10, 64)
-		if _, port, invalid := net.SplitHostPort(address); err != nil || number == 0 || invalid != nil || port == "" {
+		validID := err == nil && number > 0
+		_, port, err := net.SplitHostPort(address)
+		validAddress := err == nil && port != ""
+		if !validID || !validAddress {
 			return nil, fault.Argument(what, item, "ID=HOST:PORT with an ID above 0, such as 1=10.0.0.1:7001")
 		}
 		id = fmt.Sprint("ID ", number)
@@ -610,7 +618,8 @@ func ParseNodes(list string) ([]Node, error) {
 			if taken[own] {
 				return nil, fault.Argument(what, own+" twice", "a different one for each node")
 			}
-			taken[own] = own == id || !isUnspecified(address) // which means another machine on each
+			// An unspecified address may be repeated, since each node takes it for its own machine.
+			taken[own] = own == id || !isUnspecified(address)
 		}
 		nodes = append(nodes, Node{ID: NodeID(number), Address: address})
 	}

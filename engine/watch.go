@@ -46,19 +46,20 @@ func (r *Raft) follow(ctx context.Context, see func(Metrics) (more bool)) error 
 	if err != nil {
 		return err
 	}
-	for see(now.Value) {
-		if now = r.watch.Newer(now, r.box.Call, ctx.Done(), r.stopped); now != nil {
-			continue
+	for now != nil {
+		if more := see(now.Value); !more {
+			return nil
 		}
-		if ctx.Err() != nil {
-			return pipeline.ContextEnded(ctx)
-		}
-		if see(*r.last.Load()) {
-			return r.stoppedErr()
-		}
-		break
+		now = r.watch.Newer(now, r.box.Call, ctx.Done(), r.stopped)
 	}
-	return nil
+	if ctx.Err() != nil {
+		return pipeline.ContextEnded(ctx)
+	}
+	// The node has stopped. Its last metrics may still be the ones that the caller waits for.
+	if more := see(*r.last.Load()); !more {
+		return nil
+	}
+	return r.stoppedErr()
 }
 
 // currentMetrics returns the current metrics, or the context's error.
@@ -80,8 +81,10 @@ func (r *Raft) currentMetrics(ctx context.Context) (*watch.Copy[Metrics], error)
 
 // watched returns the metrics for calls that wait for newer ones. It runs in the loop.
 func (l *loop) watched() Metrics {
+	// If the state machine still has work, ask the applier to wake the loop when it advances.
+	// Otherwise the waiting calls would not see that change.
 	if l.Applier.Applied() < l.Member.Given() {
-		l.Applier.AwaitRoom() // a change by the state machine after this copy must be noticed, too
+		l.Applier.AwaitRoom()
 	}
 	return l.collect()
 }
