@@ -3,13 +3,12 @@ package codec
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
-	"sync"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/sealing"
 )
 
 // Compression is a compression algorithm for entries or snapshots.
@@ -49,44 +48,10 @@ func ParseCompression(name string) (Compression, error) {
 	return 0, fmt.Errorf("compression %s, want none, s2 or zstd", brief.Quote(name))
 }
 
-// compressScratch holds buffers for compression. The result is copied to a buffer of its exact size, because logs keep
-// frames in memory for a long time and count only their length.
-var compressScratch = sync.Pool{New: func() any { return new([]byte) }}
-
-// compressBody returns a new buffer with room for a header and the compressed body of buf, or nil
-// if that is not smaller. It reads only the body.
-func compressBody(buf []byte, c Compression, compress func(dst, src []byte, c Compression) []byte) []byte {
-	scratch := getShared[[]byte](&compressScratch)
-	defer putShared(&compressScratch, scratch)
-	var header [FrameHeaderSize]byte
-	*scratch = compress(append((*scratch)[:0], header[:]...), buf[FrameHeaderSize:], c)
-	if len(*scratch) >= len(buf) {
-		return nil
-	}
-	return slices.Clone(*scratch) // unlike make and copy, this doesn't clear the memory first
-}
-
 // Compress appends the compressed form of src to dst. If it is not smaller than src, store src with [CompressionNone]
 // instead.
 func Compress(dst, src []byte, c Compression) []byte {
-	if c == CompressionZstd {
-		zstdEncoderSemaphore.acquire()
-		defer zstdEncoderSemaphore.release()
-	}
-	return compress(dst, src, c)
-}
-
-// compress is [Compress] without a bound on the encoders in use.
-func compress(dst, src []byte, c Compression) []byte {
-	switch c {
-	case CompressionS2:
-		n := len(dst)
-		dst = slices.Grow(dst, s2.MaxEncodedLen(len(src)))
-		return dst[:n+len(s2.Encode(dst[n:cap(dst)], src))]
-	case CompressionZstd:
-		return compressZstd(dst, src)
-	}
-	panic(fmt.Sprintf("BUG: compression %d", uint8(c)))
+	return sealing.Compress(dst, src, sealing.Algorithm(c))
 }
 
 // Decompress decompresses data that [Compress] made from size bytes. It uses buf if that is large enough. If the data states
@@ -104,7 +69,7 @@ func Decompress(buf, stored []byte, c Compression, size int) ([]byte, error) {
 		if cap(buf) < size {
 			buf = make([]byte, 0, size)
 		}
-		out, err = unpack(buf[:0:size], stored, c)
+		out, err = sealing.Decompress(buf[:0:size], stored, sealing.Algorithm(c))
 	}
 	if err == nil && len(out) != size {
 		err = fmt.Errorf("unpacked to %d bytes, header says %d", len(out), size)
@@ -143,11 +108,4 @@ func unpackedSize(stored []byte, c Compression) (uint64, error) {
 		return h.FrameContentSize, nil
 	}
 	panic(fmt.Sprintf("BUG: compression %d", uint8(c)))
-}
-
-func unpack(dst, stored []byte, c Compression) ([]byte, error) {
-	if c == CompressionS2 {
-		return s2.Decode(dst, stored)
-	}
-	return decompressZstd(dst, stored)
 }

@@ -38,7 +38,7 @@ func checkFrameHolds(t *testing.T, f Frame, meta FrameMeta, entries [][]byte) {
 
 // reseal corrects the checksum of b, so that a test reaches the checks after it.
 func reseal(b []byte) []byte {
-	binary.LittleEndian.PutUint32(b[48:], frameChecksum(b))
+	binary.LittleEndian.PutUint32(b[48:], UpdateChecksum(Checksum(b[:48]), b[FrameHeaderSize:]))
 	return b
 }
 

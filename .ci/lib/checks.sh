@@ -115,7 +115,7 @@ wine_programs() {
 # as_386 and as_arm64 run short tests of the packages that lay out bytes.
 as_386() {
     if [ "$(uname -sm)" = "Linux x86_64" ]; then
-        GOARCH=386 summarized -short -timeout 5m ./codec ./wal ./wal/snapshot
+        GOARCH=386 summarized -short -timeout 5m ./codec ./internal/sealing ./wal ./wal/snapshot
     else
         left_out "tests as 386 (not Linux on x86-64)"
     fi
@@ -126,7 +126,7 @@ as_arm64() {
         left_out "tests as arm64 (no qemu-user)"
         return
     fi
-    GOARCH=arm64 summarized -exec qemu-aarch64 -short -timeout 5m ./codec ./wal/snapshot
+    GOARCH=arm64 summarized -exec qemu-aarch64 -short -timeout 5m ./codec ./internal/sealing ./wal/snapshot
     # The log's other tests take minutes under emulation, or start a process, which can hang there.
     GOARCH=arm64 summarized -exec qemu-aarch64 -short -timeout 5m -run '^Test(Contract|Record|Mark)' ./wal
 }

@@ -131,7 +131,7 @@ func platformChecks() []check {
 	return []check{
 		{name: "GitHub workflows", command: "workflows", watched: below(".github/")},
 		{name: "tests under Wine", command: "wine_tests", watched: anyOf(isForWindows, below(wineSources...))},
-		{name: "tests as 386", command: "as_386", watched: filesOf("codec")},
+		{name: "tests as 386", command: "as_386", watched: anyOf(filesOf("codec"), filesOf("internal/sealing"))},
 		{name: "programs under Wine", command: "wine_programs"},
 		{name: "tests as arm64", command: "as_arm64"},
 		{name: "Linux 6.12", command: "older_kernel"},
@@ -140,7 +140,7 @@ func platformChecks() []check {
 }
 
 // withoutGoroutines lists the packages in which the race detector has nothing to find.
-var withoutGoroutines = []string{".", "codec", "internal/lint", "engine/consensus", "engine/simulation", searchFolder, "cluster_benchmark/report"}
+var withoutGoroutines = []string{".", "codec", "internal/lint", "internal/sealing", "engine/consensus", "engine/simulation", searchFolder, "cluster_benchmark/report"}
 
 // inVirtualTime lists the packages whose tests only compute. Under the race detector they need up to
 // ten minutes of a core, so a slow machine would exceed the usual timeout.

@@ -1,4 +1,4 @@
-package codec
+package sealing
 
 import (
 	"bytes"
@@ -24,7 +24,12 @@ func numberedLines(size int) (text []byte) {
 
 func checkZstd(t *testing.T, text []byte) {
 	t.Helper()
-	got, err := Decompress(nil, Compress(nil, text, CompressionZstd), CompressionZstd, len(text))
+	stored := Compress(nil, text, Zstd)
+	var h zstd.Header
+	if err := h.Decode(stored); err != nil || !h.HasFCS || h.FrameContentSize != uint64(len(text)) {
+		t.Errorf("%d bytes have the header %+v, which must state their size: %v", len(text), h, err)
+	}
+	got, err := Decompress(make([]byte, 0, len(text)), stored, Zstd)
 	if err != nil || !bytes.Equal(got, text) {
 		t.Errorf("%d bytes don't come back: %v", len(text), err)
 	}
@@ -63,7 +68,7 @@ func TestZstdEncoderIsSizedForItsInput(t *testing.T) {
 		dropZstdEncoders()
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		Compress(dst, text, CompressionZstd)
+		Compress(dst, text, Zstd)
 		runtime.ReadMemStats(&after)
 		if got, want := int(after.TotalAlloc-before.TotalAlloc), 2*size+3<<19; got > want {
 			t.Errorf("an input of %d bytes took %d bytes, want at most %d", size, got, want)
@@ -94,7 +99,7 @@ func TestZstdWindowDoesNotChangeTheBytes(t *testing.T) {
 		if err := errors.Join(err, widest.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if got := Compress(nil, text, CompressionZstd); !bytes.Equal(got, want.Bytes()) {
+		if got := Compress(nil, text, Zstd); !bytes.Equal(got, want.Bytes()) {
 			t.Errorf("%d bytes become %d that differ from the %d of the default window",
 				size, len(got), want.Len())
 		}

@@ -1,4 +1,4 @@
-package codec
+package sealing
 
 import (
 	"errors"
@@ -65,7 +65,7 @@ type zstdEncoder struct {
 }
 
 // newZstdEncoder returns an encoder that starts no goroutines. Frames have their own checksum, so that of
-// zstd is disabled. A single segment states even a small uncompressed size, which [Decompress] requires.
+// zstd is disabled. A single segment states even a small uncompressed size, which codec.Decompress requires.
 func newZstdEncoder(class int) *zstdEncoder {
 	// The library doubles the window's buffer so that it has to slide it less often. Only the last
 	// window ever slides.

@@ -2,7 +2,7 @@
 
 //go:build !race
 
-package codec
+package sealing
 
 import (
 	"runtime"
