@@ -20,14 +20,17 @@ const (
 // Validate returns an error if the base names a leader without an index, or if its membership is invalid or newer than the
 // base. The zero base is valid: the log then starts with its first entry.
 func (b *LogBase) Validate() error {
-	switch m := b.Membership.ID; {
+	m := b.Membership.ID
+	afterBase := m.Index > b.ID.Index || m.Leader.Compare(b.ID.Leader) > 0
+	conflictsWithBase := m.Index == b.ID.Index && m != b.ID
+	switch {
 	case b.ID.Index == 0 && !b.ID.IsZero():
 		return fmt.Errorf("log base %v has index 0, want the zero log ID or an index above 0", b.ID)
 	case m.IsZero() && len(b.Membership.Membership.Configs) > 0:
 		return fmt.Errorf("log base %v has a membership without a log ID", b.ID)
 	case m.IsZero():
 		return nil
-	case m.Index == 0 || m.Index > b.ID.Index || m.Leader.Compare(b.ID.Leader) > 0 || m.Index == b.ID.Index && m != b.ID:
+	case m.Index == 0 || afterBase || conflictsWithBase:
 		return fmt.Errorf("log base %v has a membership at %v, want one at an index from 1 up to the base", b.ID, m)
 	}
 	return b.Membership.Membership.Validate()
@@ -57,12 +60,12 @@ func ReadLogBase(src []byte) (LogBase, int, error) {
 		return LogBase{}, 0, fmt.Errorf("log base version %d, want %d: %w", src[0], LogBaseVersion, ErrVersion)
 	}
 	r := reader{src: src}
-	r.byte()
+	r.byte() // the version
 	held := r.flags(flagBaseMembership) != 0
 	b := LogBase{ID: r.logID()}
 	if held {
 		b.Membership.ID = r.logID()
-		r.failed = r.failed || b.Membership.ID.IsZero()
+		r.require(!b.Membership.ID.IsZero())
 	}
 	if r.failed {
 		return LogBase{}, 0, fmt.Errorf("log base is cut short or has an unknown flag, at byte %d of %d: %w", r.pos,

@@ -39,6 +39,9 @@ type SnapshotID struct {
 	Hash SnapshotHash
 }
 
+// hasOnlyLog reports whether the size and the hash are both zero.
+func (id SnapshotID) hasOnlyLog() bool { return id == SnapshotID{Log: id.Log} }
+
 // SnapshotChunk is the [Data] of a [MessageSnapshot]: a part of the snapshot file, starting at Offset. An empty part asks
 // the receiver how much it has. Witnesses, which have no state, receive only the base.
 type SnapshotChunk struct {
@@ -54,7 +57,8 @@ type SnapshotChunk struct {
 
 func (c *SnapshotChunk) validate() error {
 	size := c.ID.Size
-	if c.Draft != 0 && c.ID == (SnapshotID{Log: c.ID.Log}) {
+	if c.Draft != 0 && c.ID.hasOnlyLog() {
+		// The file is still growing, so any offset may lie within it.
 		size = math.MaxInt64
 	}
 	switch n := int64(len(c.Bytes)); {
@@ -74,7 +78,8 @@ func (c *SnapshotChunk) validate() error {
 func AppendSnapshotChunk(dst []byte, c *SnapshotChunk) []byte {
 	le := binary.LittleEndian
 	if c.Base != nil {
-		if c.Base.ID != c.ID.Log || c.ID != (SnapshotID{Log: c.ID.Log}) || c.Offset != 0 || len(c.Bytes) > 0 || c.Draft != 0 {
+		describesFile := !c.ID.hasOnlyLog() || c.Offset != 0 || len(c.Bytes) > 0 || c.Draft != 0
+		if c.Base.ID != c.ID.Log || describesFile {
 			panic(fmt.Sprintf("BUG: chunk of snapshot %v with the base %v, offset %d and %d bytes", c.ID, c.Base.ID,
 				c.Offset, len(c.Bytes)))
 		}
@@ -118,7 +123,7 @@ func ReadSnapshotChunk(src []byte, log LogID) (SnapshotChunk, error) {
 		return SnapshotChunk{}, fmt.Errorf("snapshot chunk of %d bytes, limit %d: %w", len(body), SnapshotChunkBytesMax,
 			ErrTooLarge)
 	}
-	if src[1] != 0 {
+	if src[1]&flagChunkBase != 0 {
 		return readBaseChunk(head, body, log)
 	}
 	le := binary.LittleEndian

@@ -97,9 +97,9 @@ const (
 	RefusalLeadership RefusalReason = 2 // vote of the receiver: term, node, 1 if committed
 	RefusalBusy       RefusalReason = 3 // bytes, limit; the text names the full queue
 	RefusalTooLarge   RefusalReason = 4
-	RefusalUnknown    RefusalReason = 5 // the message has the log ID of the entry, or zero if unknown
+	RefusalUnknown    RefusalReason = 5 // the message has the entry's log ID, or zero if unknown
 	RefusalExpired    RefusalReason = 6 // session
-	RefusalApplied    RefusalReason = 7 // session, serial; the message has the log ID of the entry that was applied
+	RefusalApplied    RefusalReason = 7 // session, serial; the message has the applied entry's ID
 	RefusalAnswered   RefusalReason = 8 // session, serial, acknowledged
 	RefusalOther      RefusalReason = 9
 	// RefusalOverload has the nanoseconds that the proposal would need, and those that it has left. It answers only a
@@ -118,7 +118,9 @@ const (
 type Refusal struct {
 	Reason  RefusalReason
 	Numbers [3]uint64
-	Text    string // an explanation, or data that depends on the reason; at most [RefusalTextMax] bytes
+	// Text is an explanation, or data that depends on the reason. It has at most [RefusalTextMax]
+	// bytes.
+	Text string
 }
 
 // AppendRefusal appends the encoding of r. It shortens a text that is too long. An unknown reason panics.

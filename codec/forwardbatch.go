@@ -60,7 +60,7 @@ func ReadForwardBatch(dst [][]byte, src []byte) (ForwardBatch, [][]byte, error) 
 	return ForwardBatch{Kind: EntryKind(src[1]), IfLeader: readLeaderID(src[2:])}, dst, nil
 }
 
-// ForwardOutcome is what became of one entry of a [ForwardBatch]. The [Data] of a
+// ForwardOutcome is the outcome of one entry of a [ForwardBatch]. The [Data] of a
 // [MessageForwardBatchReply] with [StatusOK] is the version, followed by outcomes. Layout of each,
 // little endian:
 //
@@ -95,7 +95,7 @@ func AppendForwardOutcome(dst []byte, o *ForwardOutcome, before LogID) []byte {
 }
 
 // ReadForwardOutcomes decodes the outcomes of a reply, and calls each for them in order. Their data
-// aliases src. An error from each ends that. Other errors wrap [ErrVersion] or [ErrCorrupt].
+// aliases src. It stops at the first error from each, and returns it. Other errors wrap [ErrVersion] or [ErrCorrupt].
 func ReadForwardOutcomes(src []byte, each func(ForwardOutcome) error) error {
 	switch {
 	case len(src) > 0 && src[0] != ForwardBatchVersion:
@@ -107,13 +107,14 @@ func ReadForwardOutcomes(src []byte, each func(ForwardOutcome) error) error {
 	for rest := src[1:]; len(rest) > 0; {
 		at, flags := len(src)-len(rest), rest[0]
 		rest = rest[1:]
+		hasLog := flags&outcomeHasLog != 0
+		knownFlags := flags <= outcomeRefused|outcomeHasLog
+		ok := knownFlags && (!hasLog || len(rest) >= outcomeLogSize)
+		// An outcome without a log ID is that of the next entry.
 		o.Log.Index++
-		ok := flags <= outcomeRefused|outcomeHasLog
-		if flags&outcomeHasLog != 0 {
-			if ok = ok && len(rest) >= outcomeLogSize; ok {
-				o.Log = LogID{Leader: readLeaderID(rest), Index: Index(binary.LittleEndian.Uint64(rest[16:]))}
-				rest = rest[outcomeLogSize:]
-			}
+		if ok && hasLog {
+			o.Log = LogID{Leader: readLeaderID(rest), Index: Index(binary.LittleEndian.Uint64(rest[16:]))}
+			rest = rest[outcomeLogSize:]
 		}
 		if ok {
 			o.Data, rest, ok = cutEntry(rest)

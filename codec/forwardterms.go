@@ -27,8 +27,8 @@ type ForwardTerms struct {
 	// Follows is the Stream of the sender's previous batch if that is unanswered, and otherwise 0.
 	// A leader that has told the sender to repeat that batch refuses this one too.
 	Follows uint64
-	// Timeouts has the time that each entry may wait, or 0 for one that never leaves. It may end
-	// before the entries do.
+	// Timeouts has the time that each entry may wait, or 0 for one that is never withdrawn. It may
+	// have fewer elements than the batch has entries.
 	Timeouts []time.Duration
 }
 

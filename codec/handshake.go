@@ -65,8 +65,8 @@ const (
 	HandshakeHello            HandshakeStatus = 0 // sent by the dialing node
 	HandshakeAccepted         HandshakeStatus = 1
 	HandshakeWrongCluster     HandshakeStatus = 2 // the accepting node belongs to another cluster
-	HandshakeWrongNode        HandshakeStatus = 3 // the accepting node is not the one that was dialed
-	HandshakeWrongIncarnation HandshakeStatus = 4 // the node ID of the dialing node belongs to another data directory
+	HandshakeWrongNode        HandshakeStatus = 3 // another node than the dialed one answered
+	HandshakeWrongIncarnation HandshakeStatus = 4 // the dialer's ID has another data directory
 	HandshakeUnknownPeer      HandshakeStatus = 5 // node ID, role or lane not accepted
 
 	handshakeStatusEnd HandshakeStatus = 6
@@ -100,10 +100,12 @@ type Handshake struct {
 }
 
 func (h *Handshake) valid() bool {
-	known := h.Role == RolePeer && h.To != 0 || h.Role == RoleAsker
-	return h.Status < handshakeStatusEnd && known && h.Lane > 0 && h.Lane < LaneEnd &&
-		h.From != 0 && len(h.ClusterID) > 0 && len(h.ClusterID) <= ClusterIDBytesMax &&
-		len(h.Address) <= AddressBytesMax
+	// Only an asker may dial a node without knowing its ID.
+	validRole := (h.Role == RolePeer && h.To != 0) || h.Role == RoleAsker
+	knownLane := h.Lane > 0 && h.Lane < LaneEnd
+	validCluster := len(h.ClusterID) > 0 && len(h.ClusterID) <= ClusterIDBytesMax
+	validSender := h.From != 0 && len(h.Address) <= AddressBytesMax
+	return h.Status < handshakeStatusEnd && validRole && knownLane && validCluster && validSender
 }
 
 // AppendHandshake appends the encoding of a handshake: magic "MLRC", protocol version (2), status, role, lane, length of the
@@ -133,6 +135,7 @@ func ReadHandshake(src []byte) (Handshake, int, error) {
 	if string(src[:n]) != handshakeMagic[:n] {
 		return Handshake{}, 0, fmt.Errorf("handshake starts with %q, want %q: %w", src[:n], handshakeMagic, ErrCorrupt)
 	}
+	// The first 11 bytes end with the two lengths, which give the size of the rest.
 	if len(src) < 11 {
 		return Handshake{}, 0, ErrShort
 	}

@@ -140,7 +140,8 @@ func (m *Membership) Validate() error {
 		if n.ID <= last {
 			return fmt.Errorf("membership: node %d after node %d, want ids above 0, sorted and unique", n.ID, last)
 		}
-		if err := m.validateFlags(n, staying.advanceTo(n.ID)); err != nil {
+		stays := staying.advanceTo(n.ID)
+		if err := m.validateFlags(n, stays); err != nil {
 			return err
 		}
 		if len(n.Address) > AddressBytesMax {
@@ -292,18 +293,21 @@ func ReadMembership(src []byte) (Membership, int, error) {
 		m.Configs = append(m.Configs, VoterConfig{Voters: readIDs(&r), Quorum: readQuorum(&r)})
 	}
 	nodes := r.count(MembershipNodesMax)
-	for m.Nodes = slices.Grow(m.Nodes, nodes); nodes > 0; nodes-- {
+	m.Nodes = slices.Grow(m.Nodes, nodes)
+	for range nodes {
 		n := Node{ID: NodeID(r.uvarint()), Priority: r.byte()}
 		flags := r.flags(flagWitness | flagPromote | flagLeaving | flagIncarnate | bit(level >= Level3, flagData))
-		n.Witness, n.Promote, n.Leaving = flags&flagWitness != 0, flags&flagPromote != 0, flags&flagLeaving != 0
+		n.Witness = flags&flagWitness != 0
+		n.Promote = flags&flagPromote != 0
+		n.Leaving = flags&flagLeaving != 0
 		if flags&flagIncarnate != 0 {
 			copy(n.Incarnation[:], r.bytes(len(n.Incarnation)))
-			r.failed = r.failed || n.Incarnation.IsZero()
+			r.require(!n.Incarnation.IsZero())
 		}
 		n.Address = string(r.bytes(r.count(AddressBytesMax)))
 		if flags&flagData != 0 {
 			n.Data = string(r.bytes(r.count(MemberDataBytesMax)))
-			r.failed = r.failed || n.Data == ""
+			r.require(n.Data != "")
 		}
 		m.Nodes = append(m.Nodes, n)
 	}
@@ -331,6 +335,6 @@ func readMembershipLevel(r *reader) (Level, error) {
 		return 0, fmt.Errorf("the cluster needs protocol level %d, and this version has level %d; use a newer one: %w",
 			level, LevelEnd-1, ErrVersion)
 	}
-	r.failed = r.failed || level <= Level1
+	r.require(level > Level1)
 	return level, nil
 }

@@ -202,9 +202,12 @@ type Message struct {
 	// WantSnapshot can be set in heartbeat replies.
 	WantSnapshot bool
 	// Mode is the vote mode of the sender's membership, or 0 if it has none.
-	Mode   VoteMode
-	Stream uint64 // number of the append stream to this peer, which changes after each interruption; or a token chosen by the requester
-	Stamp  int64  // sender's clock in ns, from an arbitrary origin; replies echo it
+	Mode VoteMode
+	// Stream is the number of the append stream to this peer, which changes after each
+	// interruption, or a token chosen by the requester.
+	Stream uint64
+	// Stamp is the sender's clock in nanoseconds, from an arbitrary origin. Replies echo it.
+	Stamp int64
 }
 
 // Flags of a message.
@@ -263,7 +266,7 @@ func AppendMessage(dst []byte, m *Message, bodySize int) []byte {
 func (m *Message) valid() bool {
 	switch {
 	case m.Mode > OneLeaderPerTerm,
-		m.PreVote && (m.Transfer || m.Kind != MessageVote && m.Kind != MessageVoteReply),
+		m.PreVote && (m.Transfer || (m.Kind != MessageVote && m.Kind != MessageVoteReply)),
 		m.Transfer && m.Kind != MessageVote,
 		m.WantSnapshot && m.Kind != MessageHeartbeatReply:
 		return false
@@ -348,7 +351,8 @@ func ReadMessage(src []byte, limit int) (Packet, int, error) {
 func readBodyFrame(m *Message, body []byte) (Frame, error) {
 	f, size, err := ReadFrame(body)
 	switch {
-	case errors.Is(err, ErrShort) || err == nil && size != len(body):
+	case errors.Is(err, ErrShort) || (err == nil && size != len(body)):
+		// The message is complete, so ErrShort would make the caller wait for bytes that never come.
 		return Frame{}, fmt.Errorf("append message has %d bytes after its header, which are not exactly one frame: %w", len(body), ErrCorrupt)
 	case err != nil:
 		return Frame{}, err

@@ -193,7 +193,8 @@ func appendIDs(dst []byte, ids []NodeID) []byte {
 
 func readIDs(r *reader) (ids []NodeID) {
 	n := r.count(MembershipNodesMax)
-	for ids = slices.Grow(ids, n); n > 0; n-- {
+	ids = slices.Grow(ids, n)
+	for range n {
 		ids = append(ids, NodeID(r.uvarint()))
 	}
 	return ids

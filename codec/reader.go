@@ -13,6 +13,14 @@ type reader struct {
 	failed bool
 }
 
+// require fails the reader unless ok. Decoders use it to reject a value that has a shorter
+// encoding, such as an empty field whose flag is set: each value must have exactly one.
+func (r *reader) require(ok bool) {
+	if !ok {
+		r.failed = true
+	}
+}
+
 func (r *reader) bytes(n int) []byte {
 	if r.failed || n > len(r.src)-r.pos {
 		r.failed = true

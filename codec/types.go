@@ -98,7 +98,8 @@ func (v Vote) Covers(o Vote, mode VoteMode) bool {
 	if v.Leader.Node == o.Leader.Node {
 		return v.Committed || !o.Committed
 	}
-	return v.Committed && !o.Committed || o.Leader.IsZero()
+	// A quorum has granted a committed vote, so the candidate that this node voted for has lost.
+	return (v.Committed && !o.Committed) || o.Leader.IsZero()
 }
 
 // String returns, for example, "T5-N2+" for a committed vote and "T5-N2" for an uncommitted one.
