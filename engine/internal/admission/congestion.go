@@ -11,7 +11,7 @@ const (
 	// times its length. It does not restart the count, since even an overloaded window has free
 	// space for a moment when its callers time out together
 	// (TestOverloadIsRefusedAndTheRestAnswered).
-	persistentAfter = 3 * queueTime
+	persistentAfter = 3 * QueueTime
 	breakWeight     = 4
 	// nearlyLateShare is the part of the callers' timeout from which a frame shows congestion.
 	// Callers with a deadline below the target give up too soon to keep a window full

@@ -9,7 +9,7 @@ const fewBytes, fewCalls = 2 * bytesMin, 4
 // Factors of the target. A test in brackets exercises the rule.
 const (
 	// queueBaselines is how many times the baseline latency a frame may wait, if that is more than
-	// queueTime. Where a stage has a high fixed cost, a frame waits for the one before it however
+	// QueueTime. Where a stage has a high fixed cost, a frame waits for the one before it however
 	// small both are (TestFixedCostsDoNotShrinkTheWindow).
 	queueBaselines = 2
 	// groupCommitSyncs is explained at [Window.groupCommitTime] (TestChangingSites).
@@ -127,13 +127,13 @@ func (w *Window) Latency() time.Duration {
 
 // wantedTarget returns [Window.Target] before its limit.
 func (w *Window) wantedTarget() time.Duration {
-	target := w.Latency() + max(queueTime, queueBaselines*w.baseline.total(), w.sharedQueueTime())
+	target := w.Latency() + max(QueueTime, queueBaselines*w.baseline.total(), w.sharedQueueTime())
 	target *= w.parameters().targets
 	grouped := w.Latency() + w.groupCommitTime()
 	target = max(target, grouped)
 	o := &w.overload
 	if w.parameters().heedsCancelAge && o.waited > 0 && o.shedWithin(forgetAfter, w.now) {
-		target = min(target, max(queueTime, scaled(o.waited, cancelAgeShare)))
+		target = min(target, max(QueueTime, scaled(o.waited, cancelAgeShare)))
 		// If the slowest stage is a disk, a target without time for group commits would lower its
 		// capacity and so prolong the overload.
 		if grouped <= scaled(o.waited, groupedCancelAgeShare) {

@@ -101,7 +101,7 @@ func TestBulkDoubtsOneSlowCommit(t *testing.T) {
 		for range c.commits {
 			commitIn(&w, slow)
 		}
-		if (c.wantBelieved && w.Latency() != slow) || (!c.wantBelieved && w.Target()-w.Latency() != queueTime) {
+		if (c.wantBelieved && w.Latency() != slow) || (!c.wantBelieved && w.Target()-w.Latency() != QueueTime) {
 			t.Errorf("%s: a path of %v and a target of %v, want the slow commit believed: %v", name, w.Latency(), w.Target(), c.wantBelieved)
 		}
 	}

@@ -16,10 +16,10 @@ func TestQueueOfBulkWritesOnACrowdedHost(t *testing.T) {
 		"longer round trip":   {others: backlog, commit: ms, trip: 300 * ms, want: 450 * ms},
 		"slow syncs":          {others: backlog, commit: 30 * ms, flush: 120 * ms, want: 360 * ms},
 		"ceiling":             {others: backlog, commit: 30 * ms, trip: time.Second, flush: time.Second, want: probedMax},
-		"fast but busy disk":  {others: backlog, commit: ms, flush: 120 * ms, want: queueTime},
-		"busy link":           {others: backlog, commit: 30 * ms, flush: 30 * ms, want: queueTime},
-		"beside small writes": {others: 200, commit: 30 * ms, flush: 120 * ms, want: queueTime},
-		"not marked as bulk":  {others: backlog, unmarked: true, commit: 30 * ms, flush: 120 * ms, want: queueTime},
+		"fast but busy disk":  {others: backlog, commit: ms, flush: 120 * ms, want: QueueTime},
+		"busy link":           {others: backlog, commit: 30 * ms, flush: 30 * ms, want: QueueTime},
+		"beside small writes": {others: 200, commit: 30 * ms, flush: 120 * ms, want: QueueTime},
+		"not marked as bulk":  {others: backlog, unmarked: true, commit: 30 * ms, flush: 120 * ms, want: QueueTime},
 	} {
 		var w Window
 		w.NoteTrip(0)
@@ -35,7 +35,7 @@ func TestQueueOfBulkWritesOnACrowdedHost(t *testing.T) {
 		if got := (w.Target() - w.Latency()).Round(ms); got != c.want || w.Latency() != c.commit {
 			t.Errorf("%s: a queue of %v on a path of %v, want %v on %v", name, got, w.Latency(), c.want, c.commit)
 		}
-		if w.Update(w.now.Add(probePeriodMin), w.last, w.last, false); w.Target()-w.Latency() != queueTime {
+		if w.Update(w.now.Add(probePeriodMin), w.last, w.last, false); w.Target()-w.Latency() != QueueTime {
 			t.Errorf("%s: a target of %v after the others have finished, want the usual one", name, w.Target())
 		}
 	}
