@@ -101,7 +101,13 @@ func (r *Result) text(name string) string {
 		return r.Modified()
 	}
 	v, omitted := r.field(name)
-	if of, _, ok := strings.Cut(name, "latency_us."); !v.IsValid() || ok && r.Value(of+"latency_us.max") == 0 || omitted && v.IsZero() && !v.CanFloat() && v.Kind() != reflect.Bool {
+	if !v.IsValid() {
+		return ""
+	}
+	prefix, _, isLatency := strings.Cut(name, "latency_us.")
+	unanswered := isLatency && r.Value(prefix+"latency_us.max") == 0
+	leftOut := omitted && v.IsZero() && !v.CanFloat() && v.Kind() != reflect.Bool
+	if unanswered || leftOut {
 		return ""
 	}
 	switch value := v.Interface().(type) {
