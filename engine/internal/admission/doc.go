@@ -4,7 +4,8 @@
 // comes in as an argument.
 //
 // docs/flow-control.md explains how the window works with the other queues, what it promises, and
-// how to test a change to a rule.
+// how to test a change to a rule. estimates.md, in this folder, lists the estimates that steer the
+// window and the other waits.
 //
 // # Reading order
 //

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Each test here shows one wait or estimate of docs/flow-control.md on its own.
+// Each test here shows one wait of docs/flow-control.md, or one estimate of
+// ../admission/estimates.md, on its own.
 
 func TestWritesWaitForATransfer(t *testing.T) {
 	g, leader, target := led(t, 3)
