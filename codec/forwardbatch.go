@@ -95,7 +95,7 @@ func AppendForwardOutcome(dst []byte, o *ForwardOutcome, before LogID) []byte {
 }
 
 // ReadForwardOutcomes decodes the outcomes of a reply, and calls each for them in order. Their data
-// aliases src. It stops at the first error from each, and returns it. Other errors wrap [ErrVersion] or [ErrCorrupt].
+// aliases src. If each returns an error, decoding stops with that error. Other errors wrap [ErrVersion] or [ErrCorrupt].
 func ReadForwardOutcomes(src []byte, each func(ForwardOutcome) error) error {
 	switch {
 	case len(src) > 0 && src[0] != ForwardBatchVersion:

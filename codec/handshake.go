@@ -65,8 +65,8 @@ const (
 	HandshakeHello            HandshakeStatus = 0 // sent by the dialing node
 	HandshakeAccepted         HandshakeStatus = 1
 	HandshakeWrongCluster     HandshakeStatus = 2 // the accepting node belongs to another cluster
-	HandshakeWrongNode        HandshakeStatus = 3 // another node than the dialed one answered
-	HandshakeWrongIncarnation HandshakeStatus = 4 // the dialer's ID has another data directory
+	HandshakeWrongNode        HandshakeStatus = 3 // the answering node is not the dialed one
+	HandshakeWrongIncarnation HandshakeStatus = 4 // the dialer's ID belongs to another disk
 	HandshakeUnknownPeer      HandshakeStatus = 5 // node ID, role or lane not accepted
 
 	handshakeStatusEnd HandshakeStatus = 6

@@ -263,7 +263,7 @@ func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 	cfg.JoinAsLearner = false
 	cfg.Compare = CompareOff
 
-	// The program has not opened this member, so it gets no reports about it.
+	// The program has not opened this member, so its logger, observers and timing callbacks are left out. Its events still reach the host's streams.
 	cfg.Logger = nil
 	cfg.Observers = nil
 	cfg.Stages = nil
@@ -290,7 +290,7 @@ func (idleState) Snapshot() (SnapshotSource, error) { return nil, errIdle }
 func (idleState) Restore(io.Reader) error           { return errIdle }
 
 // checkLeft returns an error if this host may still be a member of the group. Once it has left,
-// other nodes have every entry that it has acknowledged.
+// no committed entry depends on its copy.
 func (r *Raft) checkLeft() error {
 	now := r.publishedStatus.Load()
 	member := now.Has(r.cfg.NodeID)

@@ -22,8 +22,7 @@ func (l *raftLog) onlyImported() bool {
 // damaged file or to another leader's import, without an older disk.
 func (c *Core) isImport(index codec.Index) bool { return index != 0 && index == c.log.imported }
 
-// checkOrigin marks the log as obsolete if the leader's cluster began with another state than this
-// log.
+// checkOrigin marks the log as obsolete if the leader's cluster began with another state than this log. For an import, it also clears the mark if both began alike.
 func (c *Core) checkOrigin(in *Input) {
 	at, kind := in.Message.Log, in.Message.Kind
 	switch {

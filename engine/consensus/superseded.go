@@ -55,7 +55,7 @@ func (c *Core) probeMaySupersede(in *Input, own codec.LogID) bool {
 		// The recovery is not committed here, so the leader can truncate it like any other entry.
 		return false
 	case own.Index <= c.log.base.Index+1:
-		// The log has no entries from before its recovery.
+		// The log has no entries from before its recovery. As with a log whose recovery was purged too, a probe that contradicts it stops the node.
 		return false
 	case !in.Frame.IsZero():
 		// This is no probe. [Core.takeFrame] recognizes a later recovery by its first entry.

@@ -236,7 +236,7 @@ func (c *Core) advanceTransfer() {
 	}
 	p := c.peer(t.to)
 	// The target was checked when the transfer began, but may have been removed or demoted since,
-	// or have lost its snapshot.
+	// or may now wait for a snapshot.
 	unfit := p == nil || !p.voter || p.snapshot.wanted || !c.remainsVoter(t.to)
 	if unfit || c.now >= min(t.deadline, c.targetDeadAt(p)) {
 		c.abortTransfer()

@@ -9,8 +9,7 @@
 // node with JoinExpect 0, such as a witness, answers, but joins later.
 //
 // The first membership, all nodes in the list, is decided as in single-decree Paxos ("Paxos Made Simple", L. Lamport, 2001), with new nodes as
-// acceptors. Each node sends its whole [State] with every request and every answer, and adopts any
-// newer ballot or proposal:
+// acceptors. Each node sends its whole [State] with every request and every answer, and adopts newer ballots and proposals by these rules:
 //
 //  1. A node with that evidence begins a ballot, if it is in its list, or in that of a node that has asked it.
 //  2. A node that hears of a higher ballot no longer takes part in any lower one.

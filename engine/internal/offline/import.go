@@ -174,7 +174,7 @@ func (t *Target) importedGroups(log *wal.Log) (map[codec.GroupID]codec.LogID, er
 		if err != nil {
 			return nil, err
 		}
-		// An import writes nothing but its vote to the log.
+		// [Target.Import] writes nothing but its vote to the log.
 		if !origin.IsImportVote(state.Vote) || !state.Base.ID.IsZero() || len(state.Frames) > 0 {
 			return nil, used
 		}

@@ -83,7 +83,7 @@ func (t *Target) make(fsys vfs.FS, write func(*wal.Log) error) (err error) {
 		return err
 	}
 	// The log is closed, so everything is durable. A crash before this rename leaves a directory
-	// that no node opens, and that a repeated call clears.
+	// that no node opens, and that [Target.ClearUnfinished] clears.
 	if err := fsys.Rename(unfinished, identity); err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// interval is how long a node waits after a repair before it gives up another damaged log. Damage
+// interval is the least time after a repair before a node may give up another damaged log. Damage
 // that recurs has a cause that a new log does not remove.
 const interval = 24 * time.Hour
 

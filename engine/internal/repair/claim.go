@@ -37,7 +37,7 @@ func (n Node) Claim(log codec.Incarnation) error {
 		return err
 	}
 	// Delete the old claims first, since a full disk may refuse the new one. A failure or a crash
-	// in between leaves no claim, which is better than one that names the wrong log.
+	// in between may leave no claim, which is better than one that names the wrong log.
 	for _, name := range below(dir, claims) {
 		err = remove(fsys, name)
 		if err != nil {

@@ -19,7 +19,7 @@ func Last(fsys vfs.FS, dir string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	// Version 0.4 writes no record, so only their folders tell of its repairs.
+	// Version 0.4 writes no record, so its repairs are known only by their folders.
 	folders, err := namedFolders(fsys, dir)
 	if err != nil {
 		return time.Time{}, err

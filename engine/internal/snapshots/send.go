@@ -140,7 +140,7 @@ func (ss *sending) round() {
 // [sending.startWaiting] then starts another.
 func (ss *sending) update(s *send, peer *consensus.PeerStatus, now consensus.Instant) {
 	g := ss.g
-	// A sender's chunks carry the vote with which it began, and a peer refuses any but its own.
+	// A sender's chunks carry the vote with which it began, and a peer refuses chunks whose vote differs from its current one.
 	if s.sender != nil && s.sender.Vote() != g.member.Status().Vote {
 		s.stop()
 	}

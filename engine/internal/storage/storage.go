@@ -108,7 +108,7 @@ func (c *Config) openLog() (pipeline.Log, error) {
 // snapshots, if it takes any.
 func (s *Storage) prepareForOne() error {
 	c := &s.cfg
-	// An import keeps the group of its export, since it can't know whether a host or a lone node
+	// An import may have any group number, since it can't know whether a host or a lone node
 	// will open it. So a single other group may be an import that is meant for this node.
 	if others := s.otherGroups(); len(others) == 1 && c.hasLogFiles() && c.Renumber != nil {
 		if err := c.Renumber(s.log.(FileLog).Log, others[0]); err != nil {
